@@ -5,58 +5,54 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sourcegraph/conc/iter"
+
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/runbooks"
-	"github.com/sourcegraph/conc/iter"
 )
+
+// A plan also lists undeclared access: rights that exist on the hosts although no task declares them, such as a
+// forgotten SSH key. The search for such rights is a survey. Each module that can revoke one kind of access implements
+// rights.Surveyor.
 
 const (
 	surveyWithin  = time.Minute
 	surveysAtOnce = 32
 )
 
-// siteTasks returns the tasks that the site declares. It returns nil for a script, whose tasks are known only at run
-// time.
-func (s *session) siteTasks() rights.Site {
-	if s.script != nil || s.book == nil {
-		return nil
-	}
-	return s.doc.Tasks(s.book.Name)
-}
-
 // undeclaredAccess lists the access rights that exist on the plan's hosts but that no task declares. It only checks if
 // the runbook manages access, or if the plan is for a drift check.
 func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rights.Right {
-	info := lists.First(s.doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == s.book.Name })
-	declares := func(kind rights.Surveyor) bool {
+	info := runbookInfo(s.doc, s.book.Name)
+	isManagedByPlan := func(kind rights.Surveyor) bool {
 		return slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool {
 			return slices.Contains(kind.Granting(), t.Module) && (t.Skipped == "" || s.coversWholeRunbook())
 		})
 	}
-	aboutAccess := slices.ContainsFunc(s.c.Modules.All(), func(m module.Module) bool {
+	managesAccess := slices.ContainsFunc(s.c.Modules.All(), func(m module.Module) bool {
 		kind, ok := m.NewArgs().(rights.Surveyor)
-		return ok && declares(kind)
+		return ok && isManagedByPlan(kind)
 	})
-	if info.BuiltIn || s.req.Rehearsal || (!aboutAccess && s.driftRunbooks == nil) {
+	if info.BuiltIn || s.req.Rehearsal || (!managesAccess && s.driftRunbooks == nil) {
 		return nil
 	}
 	conns := map[string]transport.Conn{}
 	for _, host := range s.doc.Site.Hosts {
 		conn, reached := s.dialed.Load(host.Name)
 		selected := len(s.req.Limit) == 0 || slices.Contains(s.req.Limit, host.Name)
-		if reached && selected && (aboutAccess || host.Node != nil) {
+		if reached && selected && (managesAccess || host.Node != nil) {
 			conns[host.Name], _ = conn.(transport.Conn)
 		}
 	}
-	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.driftRunbooks...), declares)
+	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.driftRunbooks...), isManagedByPlan)
 }
 
 // surveyAccess asks every module that manages access for the undeclared rights, on each host or on one node per
-// cluster. A failed read also becomes an entry of the result.
+// cluster. A failed read also becomes an entry of the result. running names the runbooks of this command. If everything
+// returns true for a module, its survey includes the kinds of access of which the site declares none.
 func (s *session) surveyAccess(
 	ctx context.Context, conns map[string]transport.Conn, running []string, everything func(rights.Surveyor) bool,
 ) []rights.Right {
@@ -85,6 +81,7 @@ func (s *session) surveyAccess(
 	return rights.List(iter.Mapper[accessQuestion, []rights.Right]{MaxGoroutines: surveysAtOnce}.Map(questions, ask)...)
 }
 
+// accessQuestion is the survey of one module on one host.
 type accessQuestion struct {
 	kind    rights.Surveyor
 	perHost bool

@@ -4,16 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/app/notify"
-	"github.com/sourcegraph/conc"
 )
+
+// A run can pause with a question, such as whether to start the next node. This file implements `pxrun approve`, which
+// answers from another process. The answer goes to the state folder if the run is on this machine, and otherwise to the
+// run record on the nodes.
 
 // Approve answers the question of a waiting run. word is the run ID as the user typed it, or "" for the only waiting
 // run. If r names a site, the run may belong to another controller.
@@ -37,7 +36,9 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 		}
 		q, err = store.AnswerOnly(id, question, yes, c.Owner)
 	}
-	if _, elsewhere := store.Waiting(id); err != nil && len(r.Files) == 0 && elsewhere && q.Number == 0 {
+	_, waits := store.Waiting(id)
+	waitsElsewhere := err != nil && waits && q.Number == 0
+	if waitsElsewhere && len(r.Files) == 0 {
 		return id, q, Invalid("run %s is waiting on another controller: specify its site with -i", id)
 	}
 	if err != nil && len(r.Files) > 0 {
@@ -97,6 +98,7 @@ func interruptedQuestionError(store *journal.Store, id, flags string) error {
 		"Answer again after the run has been resumed. To resume the run on this machine: pxrun resume %[1]s%s", id, flags)
 }
 
+// answerOnNodes answers a run of another controller, which polls its run record on the nodes.
 func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
 	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), func(id string) bool { return word != "" && matchPartialID(word)(id) })); err != nil {
 		return "", q, err
@@ -109,7 +111,8 @@ func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word,
 		return id, q, err
 	}
 	q, waits := store.Waiting(id)
-	if !waits || run.Remote == nil || run.Lab != s.req.Lab || question != "" && question != q.ID() {
+	waitsElsewhere := waits && run.Remote != nil && run.Lab == s.req.Lab
+	if !waitsElsewhere || (question != "" && question != q.ID()) {
 		return id, q, &journal.NoQuestionError{ID: id}
 	}
 	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
@@ -132,100 +135,4 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 		return waiting[0], nil
 	}
 	return "", Invalid("%d runs are waiting; specify one: %s\nTo see their questions: pxrun runs", len(waiting), strings.Join(waiting, ", "))
-}
-
-// newApprovalWaiter returns the function that blocks a paused run until somebody answers: at the run's terminal, or
-// with `pxrun approve` on this or another controller.
-func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
-	return func(ctx context.Context, p engine.PausePoint) (string, error) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		type reply struct {
-			answer journal.Answer
-			err    error
-		}
-		replies := make(chan reply, 4)
-		var asking conc.WaitGroup
-		defer asking.Wait()
-		defer cancel()
-		q := journal.Question{
-			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
-			Releases: p.Releases.Names(), Again: p.Again, Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
-		}
-		asking.Go(func() {
-			answer, err := s.mirror.Ask(ctx, q)
-			replies <- reply{answer, err}
-		})
-		asking.Go(func() {
-			answer, err := run.Ask(ctx, q, engine.SystemClock().Sleep)
-			replies <- reply{answer, err}
-		})
-		if s.c.Prompter != nil && s.detacher == nil {
-			asking.Go(func() {
-				err := s.c.View.Suspend(func() error {
-					for _, line := range q.SoFar {
-						s.c.View.Info(line)
-					}
-					if p.Handover {
-						if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
-							replies <- reply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
-						}
-						return nil
-					}
-					yes, err := s.confirmAtTerminal(ctx, q, p.Prompt)
-					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
-					return nil
-				})
-				if err != nil {
-					replies <- reply{err: err}
-				}
-			})
-		}
-		got := <-replies
-		switch {
-		case got.err != nil:
-			return "", got.err
-		case !got.answer.Yes:
-			return "", &engine.RejectedError{By: got.answer.By}
-		}
-		return got.answer.By, nil
-	}
-}
-
-func (s *session) confirmAtTerminal(ctx context.Context, q journal.Question, prompt bool) (bool, error) {
-	const elsewhere = " (or in another terminal: pxrun approve)"
-	switch {
-	case prompt:
-		return s.c.Prompter.Confirm(ctx, q.Asks)
-	case q.Asks != "":
-		return s.c.Prompter.ConfirmShown(ctx, "Do you confirm?"+elsewhere)
-	}
-	return s.c.Prompter.Confirm(ctx, "Start "+q.Hosts()+"?"+elsewhere)
-}
-
-// readSoFar summarizes the run's journal. If the journal cannot be read, the question is asked without a summary.
-func (s *session) readSoFar(run *journal.Run) []string {
-	store, err := s.c.Store()
-	if err != nil {
-		return nil
-	}
-	record, err := store.Load(run.ID())
-	if err != nil {
-		return nil
-	}
-	var soFar notify.SoFar
-	for _, e := range record.Events {
-		soFar.Add(e)
-	}
-	return soFar.Lines()
-}
-
-// blocksItsCaller reports whether a program, such as a CI job, would have to wait for the answer to a prompt.
-func (s *session) blocksItsCaller() bool {
-	background := s.detacher != nil || s.req.unattended()
-	return !background && s.c.Prompter == nil && !s.req.Rehearsal
-}
-
-func refusePrompt(_ context.Context, question string) error {
-	return fmt.Errorf("no terminal to ask this question: %s\nTo answer with pxrun approve, start or resume the run with --detach", question)
 }

@@ -19,6 +19,7 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	if past.Ended && past.Status != event.Cancelled {
 		return nil
 	}
+	// Look for a reboot among the changes that were cut off, and among those that had finished.
 	for _, u := range append(goesOn(past), past.Rebooted...) {
 		if h, known := s.doc.Site.Host(u.Change.Host); known && h.Cluster != "" && u.Change.Action == module.Reboot {
 			limit := min(recoverWithin, u.Since.Add(restartWithin).Sub(s.c.Now()))

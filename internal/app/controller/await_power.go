@@ -12,26 +12,29 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// A run can be interrupted while a node reboots. If that node hangs, the resume switches its power off and on through
+// its management controller (BMC), as the run would have done. powercycle.Granted finds the run's permission for that.
+
 // minRebootWait is the shortest time that a rebooting node gets to respond.
 const minRebootWait = 20 * time.Second
 
 // powerCycleHungNodes power-cycles the nodes that have not returned from a reboot, if the interrupted run was allowed
 // to do so. cut lists the interrupted changes; the wait for a power-cycled node starts again. The result has messages
 // for the journal.
-func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []event.Unfinished) (done []string, _ error) {
+func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []event.Unfinished) (messages []string, _ error) {
 	hosts := &powerCycleHosts{s: s}
 	defer hosts.close()
-	for i, u := range cut {
-		h, known := s.doc.Site.Host(u.Change.Host)
-		if !known || u.Change.Action != module.Reboot {
+	for i, unfinished := range cut {
+		h, known := s.doc.Site.Host(unfinished.Change.Host)
+		if !known || unfinished.Change.Action != module.Reboot {
 			continue
 		}
-		power, due := powercycle.Granted(ctx, hosts, run, h.Name)
+		power, untilPowerCycle := powercycle.Granted(ctx, hosts, run, h.Name)
 		if power == nil {
 			continue
 		}
-		if err := s.awaitNode(ctx, h, max(due, minRebootWait), "was rebooting", u.Since, s.notBack); err != nil {
-			return done, err
+		if err := s.awaitNode(ctx, h, max(untilPowerCycle, minRebootWait), "was rebooting", unfinished.Since, s.notBack); err != nil {
+			return messages, err
 		}
 		if _, err := hosts.Conn(ctx, h.Name); err == nil {
 			_ = power.Revoke(ctx, hosts) // it expires in any case
@@ -42,10 +45,10 @@ func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []eve
 			continue
 		}
 		s.c.View.Info("Power-cycling " + h.Name + ".")
-		done = append(done, h.Name+": did not respond after its reboot, so it was power-cycled through its BMC at "+power.Address())
+		messages = append(messages, h.Name+": did not respond after its reboot, so it was power-cycled through its BMC at "+power.Address())
 		cut[i].Since = s.c.Now()
 	}
-	return done, nil
+	return messages, nil
 }
 
 // powerCycleHosts implements powercycle.Hosts for use before the engine has connected.

@@ -10,27 +10,20 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
-	"github.com/pxrun/pxrun/modules/cluster"
 )
 
-// mirrorTo makes the mirror that keeps the run's record on nodes.
-func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
-	return records.NewMirror(records.Config{
-		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.warn,
-		Export:     func(m journal.Meta) journal.Meta { return exportMeta(m, s.c.Secrets.Redact) },
-		Disruptive: func(c module.Change) bool { return c.Action == module.Reboot || cluster.Reforms(c) },
-	})
-}
+// Any controller can resume a run from the run record on the nodes. The first controller may still be alive, for
+// example behind a broken network. Three checks keep the two from changing hosts at the same time: the run needs the
+// lease (Acquire), its journal must be the newest (claimRecords), and the lease must still be valid before each command
+// that writes (fencedConn).
 
-// custody is the engine.Locker of a recorded run. It takes the leases, and ensures that only the controller with the
-// newest journal changes hosts, because another controller may have resumed the same run.
+// custody is the engine.Locker of a recorded run.
 type custody struct {
 	s      *session
 	run    *journal.Run
@@ -44,9 +37,9 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 		return nil, err
 	}
 	held, err := k.acquireAfterExpiry(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
-	if tell := k.s.req.Locked; tell != nil && !k.held.Load() {
+	if reportAttempt := k.s.req.Locked; reportAttempt != nil && !k.held.Load() {
 		other, _ := errors.AsType[*engine.LockedError](err)
-		tell(other)
+		reportAttempt(other)
 	}
 	if err != nil {
 		return nil, err
@@ -56,9 +49,9 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 		k.s.mirror.Cover(slices.Concat(names, cl.Nodes))
 	}
 	if err := k.claimRecords(ctx, names); err != nil {
-		within, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+		releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 		defer cancel()
-		return nil, errors.Join(err, held.Release(within))
+		return nil, errors.Join(err, held.Release(releaseCtx))
 	}
 	return held, nil
 }
@@ -93,12 +86,12 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 	s, meta := k.s, k.run.Meta()
 	s.mirror.Cover(hosts)
-	relied := slices.Clone(s.reverted)
+	journalsInUse := slices.Clone(s.reverted)
 	if k.held.Swap(true) || len(meta.Resumed) > 0 {
-		relied = append(relied, meta)
+		journalsInUse = append(journalsInUse, meta)
 	}
-	if len(relied) > 0 {
-		if err := (records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}).Verify(ctx, relied); err != nil {
+	if len(journalsInUse) > 0 {
+		if err := (records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}).Verify(ctx, journalsInUse); err != nil {
 			return &engine.LostLeaseError{Cause: err}
 		}
 	}
@@ -153,6 +146,7 @@ func (f fencedConn) Put(ctx context.Context, file transport.File) error {
 	return f.Conn.Put(ctx, file)
 }
 
+// route chooses the connection for commands. It fails if a command would change the host after a takeover.
 func (f fencedConn) route(ctx context.Context, cs ...transport.Command) (transport.Conn, error) {
 	for _, c := range cs {
 		if lease.IsCommand(c) {

@@ -12,6 +12,9 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
+// With --detach, a run shows its plan in the terminal and then continues in the background. Ctrl-C no longer reaches
+// such a run. Cancel therefore writes a cancellation into the state folder, and the run polls for it.
+
 const (
 	// cancelPoll is how often a detached run looks for a cancellation.
 	cancelPoll = 250 * time.Millisecond
@@ -81,18 +84,23 @@ func (d *detacher) Handle(ctx context.Context, e event.Event) error {
 	return nil
 }
 
-// watch turns cancellations into interrupts.
+// watch turns cancellations into interrupts. An ordinary cancellation is one interrupt, which lets running changes
+// finish. A cancellation with Now makes it two, which stops the run at once.
 func (d *detacher) watch(ctx context.Context) {
 	for sent := 0; sent < 2 && engine.SystemClock().Sleep(ctx, d.poll) == nil; {
 		c, cancelled := d.s.run.Cancellation()
 		if cancelled && c.HandOver {
 			d.s.signals.HandOver()
 		}
-		if !cancelled || c.HandOver || sent == 1 && !c.Now {
+		wanted := 1
+		if c.Now {
+			wanted = 2
+		}
+		if !cancelled || c.HandOver || sent >= wanted {
 			continue
 		}
 		d.s.warn("cancelled by " + c.By)
-		for ; sent == 0 || sent == 1 && c.Now; sent++ {
+		for ; sent < wanted; sent++ {
 			select {
 			case d.s.signals.C <- struct{}{}:
 			case <-ctx.Done():

@@ -16,6 +16,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// Diagnose collects the material for a diagnostic report. It runs the reads of `pxrun status` and plans an upgrade,
+// while its caller observes every command through a Tap. An empty, temporary state folder keeps all caches out.
+
 // The phases of Diagnose.
 const (
 	PhaseStatus = "status"
@@ -85,13 +88,14 @@ func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite
 		return nil, err
 	}
 	s.uncached = true
-	steps := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
-	steps.keeps = func(t engine.Task) bool {
+	rewriter := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	// Plan only the built-in tasks: no hook, no gate and no task from the site's files.
+	rewriter.keeps = func(t engine.Task) bool {
 		return t.Point == nil && t.Module.Spec().Name != "gate" && !slices.Contains(s.doc.Names, t.Range.Filename)
 	}
 	book := *s.book
 	book.Site = site.doc.Site
-	book.Steps = steps.rewrite(book.Steps)
+	book.Steps = rewriter.rewrite(book.Steps)
 	s.startOnConnections(site.net.Conn)
 	defer func() { _ = s.Close() }() // it has only read
 	plan, problems := s.engine.Plan(ctx, &book)
@@ -101,6 +105,7 @@ func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite
 	return plan, nil
 }
 
+// tappedNetwork passes the connections to the cluster's nodes through a Tap.
 type tappedNetwork struct {
 	Network
 	nodes []inventory.Host

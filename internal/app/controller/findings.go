@@ -16,6 +16,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// A finding is a problem that a plan reports without stopping the run. `pxrun status` does not plan the site's
+// runbooks, so each plan saves its findings in the state folder (saveFindings), and status reads them there
+// (latestFindings).
+
 // findingsCache holds the latest findings on a cluster, by runbook name. pxrun status shows them (ADR 84).
 type findingsCache map[string]cachedFindings
 
@@ -36,8 +40,8 @@ func (c *Controller) loadFindingsCache(site *inventory.Site, cluster *inventory.
 }
 
 // dropOtherLabs removes the findings of earlier labs. Real hosts have the ID "".
-func (looks findingsCache) dropOtherLabs(id string) {
-	maps.DeleteFunc(looks, func(_ string, l cachedFindings) bool { return l.LabID != id })
+func (cache findingsCache) dropOtherLabs(id string) {
+	maps.DeleteFunc(cache, func(_ string, entry cachedFindings) bool { return entry.LabID != id })
 }
 
 // coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
@@ -55,37 +59,37 @@ func (s *session) saveFindings(plan *engine.Plan, found []finding.Finding) {
 	seen := *plan
 	seen.Findings = lists.Filter(found, func(f finding.Finding) bool { return f.State != finding.Outdated })
 	r.Compare(drift.Planned{Runbook: s.book, Plan: &seen}, s.c.Secrets.Redact)
-	looks, save := s.c.loadFindingsCache(s.doc.Site, s.book.Cluster, s.req.Lab)
+	cache, save := s.c.loadFindingsCache(s.doc.Site, s.book.Cluster, s.req.Lab)
 	lab := labOf(s.net)
-	looks.dropOtherLabs(lab)
-	looks[s.book.Name] = cachedFindings{Time: s.c.Now(), Findings: r.FindingsAfter(looks[s.book.Name].Findings), LabID: lab}
-	save(looks)
+	cache.dropOtherLabs(lab)
+	cache[s.book.Name] = cachedFindings{Time: s.c.Now(), Findings: r.FindingsAfter(cache[s.book.Name].Findings), LabID: lab}
+	save(cache)
 }
 
 // latestFindings merges the newest findings of each runbook, from the local cache or from a drift schedule on the
 // board. board may be nil.
 func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
-	looks, _ := m.c.loadFindingsCache(s.doc.Site, cluster, s.Request.Lab)
-	looks.dropOtherLabs(labOf(s.net))
+	cache, _ := m.c.loadFindingsCache(s.doc.Site, cluster, s.Request.Lab)
+	cache.dropOtherLabs(labOf(s.net))
 	for _, sch := range s.doc.Schedules {
 		if board == nil || !sch.Drift || sch.Cluster != cluster.Name {
 			continue
 		}
-		if state, err := drift.ParseState(board.Drift(sch.Name)); err == nil && state.Checked.After(looks[sch.Runbook].Time) {
-			looks[sch.Runbook] = cachedFindings{Time: state.Checked, Findings: state.Findings}
+		if state, err := drift.ParseState(board.Drift(sch.Name)); err == nil && state.Checked.After(cache[sch.Runbook].Time) {
+			cache[sch.Runbook] = cachedFindings{Time: state.Checked, Findings: state.Findings}
 		}
 	}
-	all := maps.Clone(looks)
-	maps.DeleteFunc(looks, func(name string, l cachedFindings) bool { return areFindingsOutdated(s.doc, all, name, l.Time) })
-	if len(looks) == 0 {
+	all := maps.Clone(cache)
+	maps.DeleteFunc(cache, func(name string, entry cachedFindings) bool { return areFindingsOutdated(s.doc, all, name, entry.Time) })
+	if len(cache) == 0 {
 		return nil
 	}
 	d := &health.Declared{Findings: []finding.Finding{}}
 	var ages []time.Duration
-	for _, name := range slices.Sorted(maps.Keys(looks)) {
-		age := max(m.c.Now().Sub(looks[name].Time).Round(time.Second), time.Second)
-		if ages = append(ages, age); len(looks[name].Findings) > 0 {
-			d.Findings, d.Age = finding.List(d.Findings, looks[name].Findings), max(d.Age, age)
+	for _, name := range slices.Sorted(maps.Keys(cache)) {
+		age := max(m.c.Now().Sub(cache[name].Time).Round(time.Second), time.Second)
+		if ages = append(ages, age); len(cache[name].Findings) > 0 {
+			d.Findings, d.Age = finding.List(d.Findings, cache[name].Findings), max(d.Age, age)
 		}
 	}
 	if len(d.Findings) == 0 {
@@ -95,13 +99,13 @@ func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, b
 }
 
 // areFindingsOutdated reports whether a runbook is gone from the files, is not compared, or was seen later as a part of another.
-func areFindingsOutdated(doc *runbooks.Document, looks findingsCache, name string, seen time.Time) bool {
-	counts := false
+func areFindingsOutdated(doc *runbooks.Document, cache findingsCache, name string, seen time.Time) bool {
+	isCompared := false
 	for _, info := range doc.Runbooks {
-		if slices.Contains(info.Uses, name) && looks[info.Name].Time.After(seen) {
+		if slices.Contains(info.Uses, name) && cache[info.Name].Time.After(seen) {
 			return true
 		}
-		counts = counts || info.Name == name && !info.BuiltIn && whyExcludedFromDrift(doc, info) == ""
+		isCompared = isCompared || (info.Name == name && !info.BuiltIn && whyExcludedFromDrift(doc, info) == "")
 	}
-	return !counts
+	return !isCompared
 }

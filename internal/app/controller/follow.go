@@ -13,10 +13,13 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
+// `pxrun runs follow` shows a run of another process by polling its journal. If the run is on another controller, each
+// poll first copies the run record from the nodes.
+
 // How often a follower reads the local journal, and the records on the nodes.
 const followLocal, followRemote = 150 * time.Millisecond, 3 * time.Second
 
-// containerWithin is how long a follower waits for a run whose container moves.
+// containerWithin is how long a follower waits if pxrun runs in a container that the run itself migrates.
 const containerWithin = 5 * time.Minute
 
 // Followed is how a run ended.
@@ -84,17 +87,18 @@ func currentRun(store *journal.Store, word string) (journal.Info, error) {
 	return store.Info(id)
 }
 
+// follower is the state of one call of Follow.
 type follower struct {
 	Followed
 	c     *Controller
 	store *journal.Store
 	sink  event.Sink
-	pull  func() error // nil without a site
+	pull  func() error // copies the run record from the nodes; nil without a site
 
-	offset  int64
-	last    event.Event
-	done    *event.RunDone
-	changed bool
+	offset  int64          // where the next read of the journal starts
+	last    event.Event    // the last event that was sent to the sink
+	done    *event.RunDone // nil until the run has ended
+	changed bool           // whether the run has started a change
 }
 
 func (f *follower) follow(ctx context.Context, word string) error {
@@ -106,12 +110,12 @@ func (f *follower) follow(ctx context.Context, word string) error {
 		return Invalid("run %s is on another controller, %s: specify its site with -i", run.ID, run.LastBy())
 	}
 	for {
-		var unread error // nodes restart during a run, so this matters only once the last heartbeat has expired
+		var pullErr error // nodes restart during a run, so this matters only once the last heartbeat has expired
 		pause := followLocal
 		if (onOtherController(run) || f.awaitsRestart(run)) && f.pull != nil {
 			pause = followRemote
-			if unread = f.pull(); unread != nil && !isInconclusive(unread) {
-				return unread
+			if pullErr = f.pull(); pullErr != nil && !isInconclusive(pullErr) {
+				return pullErr
 			}
 		}
 		if run, err = f.forwardNewEvents(ctx); err != nil {
@@ -119,8 +123,8 @@ func (f *follower) follow(ctx context.Context, word string) error {
 		}
 		switch {
 		case run.State == journal.Running, f.awaitsRestart(run):
-		case f.done == nil && unread != nil:
-			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot determine whether run %s is still running: %w", run.ID, unread))
+		case f.done == nil && pullErr != nil:
+			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot determine whether run %s is still running: %w", run.ID, pullErr))
 		default:
 			f.Result, f.Killed = f.result(run), f.done == nil
 			return nil
@@ -175,10 +179,12 @@ func (f *follower) awaitsRestart(run journal.Info) bool {
 	if !ok { // a container is stopped without notice, and is back soon
 		return run.Ended == nil && run.HandedOver != nil && run.HandedOver.Unit && away < containerWithin
 	}
-	visible := run.HandedOver != nil && run.Remote == nil || f.pull != nil && (run.Schedule != "" || run.Remote != nil)
-	return last.Restart != "" && visible && away < restartWithin
+	resumesHere := run.HandedOver != nil && run.Remote == nil
+	visibleOnNodes := f.pull != nil && (run.Schedule != "" || run.Remote != nil)
+	return last.Restart != "" && (resumesHere || visibleOnNodes) && away < restartWithin
 }
 
+// result reconstructs the error with which the run's own command has ended.
 func (f *follower) result(run journal.Info) error {
 	switch {
 	case run.Ended != nil && run.Ended.Exit != 0:

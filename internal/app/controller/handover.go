@@ -10,6 +10,9 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
+// Before the controller's machine shuts down, its runs are handed over: each run stops without ending, so that another
+// controller, or this one after the reboot, resumes it.
+
 // handOverWithin bounds the wait for runs to hand over: the engine's grace, the lease, the record and the last messages.
 const handOverWithin = 150 * time.Second
 
@@ -37,7 +40,7 @@ func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handOverWithin)
 	defer cancel()
 	for _, id := range ids {
-		for run, unread := store.Info(id); unread == nil && run.State == journal.Running; run, unread = store.Info(id) {
+		for run, readErr := store.Info(id); readErr == nil && run.State == journal.Running; run, readErr = store.Info(id) {
 			if engine.SystemClock().Sleep(ctx, cancelPoll) != nil {
 				return ids, errors.Join(err, fmt.Errorf("run %s has not stopped yet\nSee: pxrun runs show %[1]s%s", id, c.Flags))
 			}

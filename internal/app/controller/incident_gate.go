@@ -18,6 +18,11 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// An incident is a failure after an upgrade, such as a crashed guest. When one command upgrades several clusters, an
+// incident on the first must keep the update away from the others. ApplyMany therefore calls checkCanStart before each
+// cluster, and recordUpdated after it. Each updated cluster stores a soak.Record: its baseline, and in For the clusters
+// that still wait for the update.
+
 // incidentGate stops an update of several clusters without waves as soon as an updated cluster has an incident. The
 // baselines are stored on the clusters, so they survive a repeated command. A nil gate lets every cluster start.
 type incidentGate struct {
@@ -61,40 +66,40 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 	if err != nil {
 		return nil, err
 	}
-	y := &incidentGate{c: c, net: net, policies: map[string]checks.Policy{}, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
+	g := &incidentGate{c: c, net: net, policies: map[string]checks.Policy{}, flags: c.Hint(r), clusters: map[string]soak.Cluster{}}
 	for _, p := range parts {
 		name := p.Request.Cluster
-		y.names = append(y.names, name)
-		y.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
-		y.clusters[name] = soak.Of(doc.Site, name, "@apply", c.Board(doc, net, name), net.Open)
+		g.names = append(g.names, name)
+		g.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
+		g.clusters[name] = soak.Of(doc.Site, name, "@apply", c.Board(doc, net, name), net.Open)
 		if p.shouldRun() || p.Code() != engine.ExitDone {
-			y.pending = append(y.pending, name)
+			g.pending = append(g.pending, name)
 		}
 	}
-	return y, nil
+	return g, nil
 }
 
-func (y *incidentGate) close() {
-	if y == nil {
+func (g *incidentGate) close() {
+	if g == nil {
 		return
 	}
-	for _, cluster := range y.clusters {
+	for _, cluster := range g.clusters {
 		cluster.Store.Close()
 	}
-	_ = y.net.Close() // every write was confirmed or reported
+	_ = g.net.Close() // every write was confirmed or reported
 }
 
 // checkCanStart returns the reason why cluster next must not start, or "". It also shows the remedy.
-func (y *incidentGate) checkCanStart(ctx context.Context, next string) string {
-	if y == nil {
+func (g *incidentGate) checkCanStart(ctx context.Context, next string) string {
+	if g == nil {
 		return ""
 	}
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	against := func(name string) []string { return y.describeBlocker(ctx, name, next) }
-	for _, lines := range wait.All(y.names, len(y.names), against) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	blockerOf := func(name string) []string { return g.describeBlocker(ctx, name, next) }
+	for _, lines := range wait.All(g.names, len(g.names), blockerOf) {
 		if len(lines) > 0 {
-			y.c.View.Warn(next + " is held: " + strings.Join(lines, "\n"))
+			g.c.View.Warn(next + " is held: " + strings.Join(lines, "\n"))
 			return lines[0]
 		}
 	}
@@ -102,10 +107,10 @@ func (y *incidentGate) checkCanStart(ctx context.Context, next string) string {
 }
 
 // describeBlocker returns why cluster name blocks cluster next, followed by lines of advice, or nil.
-func (y *incidentGate) describeBlocker(ctx context.Context, name, next string) []string {
-	open, err := y.readBlockingIncidents(ctx, name, next)
+func (g *incidentGate) describeBlocker(ctx context.Context, name, next string) []string {
+	open, err := g.readBlockingIncidents(ctx, name, next)
 	switch {
-	case err != nil && slices.Contains(y.pending, name): // it cannot be planned, and is left out
+	case err != nil && slices.Contains(g.pending, name): // it cannot be planned, and is left out
 	case err != nil:
 		return []string{
 			"cluster " + name + " has installed the update, but cannot be read", transport.Explain(err),
@@ -114,7 +119,7 @@ func (y *incidentGate) describeBlocker(ctx context.Context, name, next string) [
 	case len(open) > 0:
 		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open))
 		if incident.WayBack(open) {
-			lines = append(lines, "If the update is the cause, roll it back: "+takeback.Command+" --cluster "+name+y.flags)
+			lines = append(lines, "If the update is the cause, roll it back: "+takeback.Command+" --cluster "+name+g.flags)
 		}
 		return append(lines, explain.Acceptance("If the update is not the cause, repeat this command with:", soak.Names(open))...)
 	}
@@ -123,42 +128,42 @@ func (y *incidentGate) describeBlocker(ctx context.Context, name, next string) [
 
 // readBlockingIncidents returns the incidents of cluster name that block cluster next. A cluster does not block
 // itself: its incidents are only stored, because its upgrade will replace the baseline.
-func (y *incidentGate) readBlockingIncidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
-	cluster := y.clusters[name]
+func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
+	cluster := g.clusters[name]
 	defer cluster.Store.Close() // the nodes may reboot before the next check
 	record, err := cluster.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if name == next {
-		found := soak.Open(cluster.Since(ctx, record, y.policies[name], true), y.policies[name])
+		found := soak.Open(cluster.Since(ctx, record, g.policies[name], true), g.policies[name])
 		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, true) })
 	}
 	if !slices.Contains(record.For, next) {
 		record = soak.Record{Accepted: record.Accepted}
 	}
-	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record, y.policies[name], true), y.policies[name], true)
+	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record, g.policies[name], true), g.policies[name], true)
 	return slices.Concat(ofSoak, stopped), err
 }
 
 // recordUpdated starts watching an updated cluster for incidents on behalf of the pending clusters, and removes it
 // from the waiting lists of the other clusters.
-func (y *incidentGate) recordUpdated(ctx context.Context, p *Part) {
-	if y == nil {
+func (g *incidentGate) recordUpdated(ctx context.Context, p *Part) {
+	if g == nil {
 		return
 	}
-	y.mu.Lock()
-	defer y.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	done := p.Request.Cluster
 	other := func(name string) bool { return name != done }
-	y.pending = lists.Filter(y.pending, other)
-	if len(y.pending) > 0 {
-		if _, err := y.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: y.c.Now(), For: y.pending}); err != nil {
-			y.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
+	g.pending = lists.Filter(g.pending, other)
+	if len(g.pending) > 0 {
+		if _, err := g.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: g.c.Now(), For: g.pending}); err != nil {
+			g.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
 		}
 	}
-	wait.All(y.names, len(y.names), func(name string) error { // errors are safe to ignore: an old record only blocks more
-		return y.clusters[name].Update(ctx, func(r *soak.Record) {
+	wait.All(g.names, len(g.names), func(name string) error { // errors are safe to ignore: an old record only blocks more
+		return g.clusters[name].Update(ctx, func(r *soak.Record) {
 			awaited := len(r.For) > 0
 			r.For = lists.Filter(r.For, other)
 			if awaited && len(r.For) == 0 {

@@ -14,9 +14,13 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 )
 
-// planWithObligations creates the plan and inherits the obligations of earlier runs. An obligation is something that a
-// rolling block left pending: an approval, a rejection, a soak, or the tasks between two hosts. Planning already finds
-// such runs on the nodes, so a second plan is needed only for pending tasks.
+// A new run must not bypass what an earlier run was waiting for. For example, if an upgrade stopped while it waited for
+// approval after the first node, the next upgrade needs that approval too. Such an item is an obligation: an approval,
+// a rejection, a soak (a time of observation), or the tasks between two hosts. Obligations belong to a rolling block,
+// which is recognised across runs by its Origin.
+
+// planWithObligations creates the plan and inherits the obligations of earlier runs. It plans a second time if the
+// obligations include tasks.
 func (s *session) planWithObligations(ctx context.Context) (*engine.Plan, error) {
 	plan, err := s.plan(ctx)
 	if err != nil || len(plan.Blocks) == 0 || plan.Script { // a script inherits obligations when it reaches each block
@@ -59,14 +63,14 @@ func (s *session) inheritObligations(ctx context.Context, blocks []*engine.Rolli
 	if err != nil {
 		return "", fmt.Errorf("cannot read the unfinished tasks of the previous run: %w", err)
 	}
-	for i, owed := range all {
-		if len(owed.Terms) == 0 {
+	for i, inherited := range all {
+		if len(inherited.Terms) == 0 {
 			continue
 		}
-		if len(blocks[i].Between) > 0 && slices.ContainsFunc(owed.Terms, func(o event.Obligation) bool { return o.Unclosed }) {
-			tasksOf = owed.From
+		if len(blocks[i].Between) > 0 && slices.ContainsFunc(inherited.Terms, func(o event.Obligation) bool { return o.Unclosed }) {
+			tasksOf = inherited.From
 		}
-		if err := s.engine.Owe(ctx, owed); err != nil {
+		if err := s.engine.Owe(ctx, inherited); err != nil {
 			return "", err
 		}
 	}
@@ -83,10 +87,11 @@ func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling)
 	if s.book.Cluster != nil {
 		nodes.Hosts = s.book.Cluster.Nodes
 	}
-	hasTerms := func(b *engine.Rolling) bool {
+	canLeaveObligations := func(b *engine.Rolling) bool {
 		return b.Pause == engine.AfterFirst || b.Pause == engine.BeforeHost || hasWorkAfterHost(b)
 	}
-	if len(s.mirror.Unsettled(store)) > 0 || !s.mirror.Asked() && slices.ContainsFunc(blocks, hasTerms) {
+	storeIsOutdated := len(s.mirror.Unsettled(store)) > 0
+	if storeIsOutdated || (!s.mirror.Asked() && slices.ContainsFunc(blocks, canLeaveObligations)) {
 		if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, matchRunIDs())); err != nil {
 			return nil, err
 		}
@@ -110,20 +115,20 @@ func hasWorkAfterHost(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Betwe
 // findEarlierObligations returns, for each block, the obligations of the last run that used the block's runbook on the
 // same machines: directly, as a task or from a script. If the current run has had the block before, only newer runs
 // count.
-func findEarlierObligations(store *journal.Store, mine journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
+func findEarlierObligations(store *journal.Store, current journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
 	runs, err := store.List()
 	if err != nil {
 		return nil, err
 	}
 	runs = slices.DeleteFunc(runs, func(r journal.Info) bool {
-		return r.ID == mine.ID || r.Command == "rehearse" || !sameMachines(r.Meta, mine) || fulfillsNoObligation(r.Meta)
+		return r.ID == current.ID || r.Command == "rehearse" || !sameMachines(r.Meta, current) || fulfillsNoObligation(r.Meta)
 	})
 	slices.SortStableFunc(runs, func(a, b journal.Info) int { return lastStart(b.Meta).Compare(lastStart(a.Meta)) })
-	mine.Resumed = mine.Resumed[:max(len(mine.Resumed)-1, 0)]
+	current.Resumed = current.Resumed[:max(len(current.Resumed)-1, 0)] // lastStart must ignore this process
 	all := make([]event.Inherited, len(blocks))
 	for i, b := range blocks {
 		for _, r := range runs {
-			if mine.Blocks[b.Name] != "" && !lastStart(r.Meta).After(lastStart(mine)) {
+			if current.Blocks[b.Name] != "" && !lastStart(r.Meta).After(lastStart(current)) {
 				break
 			}
 			names := matchingBlockNames(r.Blocks, b, blocks)
@@ -146,7 +151,7 @@ func findEarlierObligations(store *journal.Store, mine journal.Meta, blocks []*e
 // fulfillsNoObligation reports whether a run did nothing, or succeeded with only a part of its runbook.
 func fulfillsNoObligation(m journal.Meta) bool {
 	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
-	return m.Ended != nil && (!m.Ended.Began || partial && isSuccess(m.Ended.Status) && m.Ended.Changes == 0)
+	return m.Ended != nil && (!m.Ended.Began || (partial && isSuccess(m.Ended.Status) && m.Ended.Changes == 0))
 }
 
 func lastStart(m journal.Meta) time.Time {
@@ -161,7 +166,7 @@ func lastStart(m journal.Meta) time.Time {
 func matchingBlockNames(origins map[string]string, b *engine.Rolling, present []*engine.Rolling) (names []string) {
 	for name, origin := range origins {
 		gone := !slices.ContainsFunc(present, func(p *engine.Rolling) bool { return p.Origin == origin })
-		if origin == b.Origin || gone && path.Dir(origin) == path.Dir(b.Origin) {
+		if origin == b.Origin || (gone && path.Dir(origin) == path.Dir(b.Origin)) {
 			names = append(names, name)
 		}
 	}
@@ -169,15 +174,15 @@ func matchingBlockNames(origins map[string]string, b *engine.Rolling, present []
 }
 
 // obligationsForBlock transfers the pending obligations of another run's named blocks to block b.
-func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (owed []event.Obligation) {
+func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (inherited []event.Obligation) {
 	for _, o := range terms.Owed() {
 		if !slices.Contains(names, o.Block) {
 			continue
 		}
 		o.Block, o.Unclosed = b.Name, o.Unclosed && hasWorkAfterHost(b)
 		if o.First || o.RejectedBy != "" || !o.SoakSince.IsZero() || o.Unclosed {
-			owed = append(owed, o)
+			inherited = append(inherited, o)
 		}
 	}
-	return owed
+	return inherited
 }

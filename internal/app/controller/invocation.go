@@ -2,7 +2,6 @@ package controller
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
@@ -19,6 +19,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/lua"
 )
+
+// A run's journal.Meta stores its command line, so that a resume can repeat it. The metadata also travels through the
+// nodes to other controllers. exportMeta removes what must not leave this machine, and localizeMeta removes what must
+// not be trusted when it comes from a node.
 
 // Prefixes of the entries in journal.Meta.Withheld (sensitive options, which are not recorded) and Unconfirmed
 // (options from a node's record, which the user must repeat).
@@ -90,15 +94,17 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 	root, out := siteRoot(files), m
 	out.Files, out.Folder, out.VarFiles, out.Vars, out.Unconfirmed = files, "", nil, map[string]string{}, nil
 	out.Accept = lists.Filter(m.Accept, func(name string) bool { return checks.Validate(name) == nil })
-	doubt := func(flag, value string) {
+	requireConfirmation := func(flag, value string) {
 		out.Unconfirmed = append(out.Unconfirmed, flag+shellescape.StripUnsafe(value))
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Vars)) {
 		value := m.Vars[name] // variables also reach the commands that read secrets, so they must be single words
-		if was, ok := known.Vars[name]; ok && was == value || !unsafeValue.MatchString(name+"="+value) && !strings.Contains(name+value, " ") {
+		localValue, recorded := known.Vars[name]
+		harmless := !unsafeValue.MatchString(name+"="+value) && !strings.Contains(name+value, " ")
+		if harmless || (recorded && localValue == value) {
 			out.Vars[name] = value
 		} else {
-			doubt(flagVar, name+"="+value)
+			requireConfirmation(flagVar, name+"="+value)
 		}
 	}
 	for _, file := range m.VarFiles {
@@ -109,26 +115,27 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 		case same >= 0:
 			out.VarFiles = append(out.VarFiles, known.VarFiles[same])
 		default:
-			doubt(flagVarFile, filepath.Base(file))
+			requireConfirmation(flagVarFile, filepath.Base(file))
 		}
 	}
-	doubtful := func(arg string) bool { return unsafeValue.MatchString(arg) && !slices.Contains(known.Arguments, arg) }
+	isUntrusted := func(arg string) bool { return unsafeValue.MatchString(arg) && !slices.Contains(known.Arguments, arg) }
 	if m.Command != "run" {
-		out.Arguments = slices.DeleteFunc(slices.Clone(m.Arguments), doubtful)
+		out.Arguments = slices.DeleteFunc(slices.Clone(m.Arguments), isUntrusted)
 		for _, arg := range m.Arguments {
-			if doubtful(arg) {
-				doubt(flagArg, arg)
+			if isUntrusted(arg) {
+				requireConfirmation(flagArg, arg)
 			}
 		}
 		return out
 	}
+	// `pxrun run` executes a script file. Use the locally recorded file, or a file of the site with the same digest.
 	script := known.Extra[extraScript]
 	if rel := m.Extra[extraScript]; script == "" && filepath.IsLocal(rel) && hasDigest(filepath.Join(root, rel), m.Extra[extraDigest]) {
 		script = filepath.Join(root, rel)
 	}
 	if script == "" || slices.ContainsFunc(m.Arguments, unsafeValue.MatchString) || m.Extra[extraHTTP] == "true" {
 		script = ""
-		doubt(flagScript, filepath.Base(m.Extra[extraScript]))
+		requireConfirmation(flagScript, filepath.Base(m.Extra[extraScript]))
 	}
 	out.Extra = map[string]string{}
 	maps.Copy(out.Extra, m.Extra)
@@ -139,90 +146,4 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 func hasDigest(file, digest string) bool {
 	text, err := input.ReadFile(file, lua.MaxSource)
 	return err == nil && fmt.Sprintf("%x", sha256.Sum256(text)) == digest
-}
-
-// hasValueFor reports whether the request has a value for an entry of Withheld or Unconfirmed.
-func (r Request) hasValueFor(entry string) bool {
-	flag, value, _ := strings.Cut(entry, " ")
-	sameName := func(given string) bool { return assignedName(given) == assignedName(value) }
-	switch flag + " " {
-	case flagVar:
-		return slices.ContainsFunc(r.Vars, sameName)
-	case flagArg:
-		return slices.ContainsFunc(r.Arguments, sameName)
-	case flagVarFile:
-		return len(r.VarFiles) > 0
-	case flagScript:
-		return r.Script.File != ""
-	}
-	return false
-}
-
-// askForWithheldValues asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
-func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (Request, error) {
-	for _, arg := range slices.Concat(r.SpareArguments, c.environmentArguments()) {
-		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.hasValueFor) {
-			r.Arguments = append([]string{arg}, r.Arguments...)
-		}
-	}
-	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.hasValueFor); len(open) > 0 {
-		return r, unconfirmedOptionsError(m, open)
-	}
-	for _, entry := range m.Withheld {
-		_, name, _ := strings.Cut(entry, " ")
-		isVar := strings.HasPrefix(entry, flagVar)
-		inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
-		switch {
-		case entry == secretWords:
-			return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", m.ID)
-		case r.hasValueFor(entry), isVar && inEnviron:
-			continue
-		case isVar && (len(r.VarFiles) > 0 || c.AskSecret == nil): // loading reports a variable without a value
-			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", m.ID, entry))
-			continue
-		case c.AskSecret == nil:
-			return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nSpecify the argument again: %s=...", m.ID, entry)
-		}
-		value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not recorded): ", entry))
-		if err != nil {
-			return r, err
-		}
-		if isVar {
-			r.Vars = append(slices.Clone(r.Vars), name+"="+value)
-		} else {
-			r.Arguments = append(slices.Clone(r.Arguments), name+"="+value)
-		}
-	}
-	return r, nil
-}
-
-func unconfirmedOptionsError(m journal.Meta, entries []string) error {
-	var text strings.Builder
-	for _, entry := range entries {
-		flag, value, _ := strings.Cut(entry, " ")
-		text.WriteString("\n  " + flag + " " + shellescape.Quote(value))
-		if flag+" " == flagScript {
-			fmt.Fprintf(&text, "  (script arguments: %q; HTTP allowed: %t)", m.Arguments, m.Extra[extraHTTP] == "true")
-		}
-	}
-	return Invalid(
-		"the record of run %s was read from the nodes. For security, pxrun does not automatically reuse the options below, "+
-			"because they could read files or run programs on this machine.\n"+
-			"Check these options, and add them to the command:%s", m.ID, text.String())
-}
-
-// withheld lists the sensitive values of the command line.
-func (s *session) withheld() []string {
-	var entries []string
-	for _, v := range s.req.Vars {
-		if sensitive(s.doc, v) {
-			entries = append(entries, flagVar+assignedName(v))
-		}
-	}
-	for _, arg := range slices.Concat(s.req.Arguments, s.c.environmentArguments()) {
-		if s.sensitiveArgument(arg) {
-			entries = append(entries, flagArg+assignedName(arg))
-		}
-	}
-	return entries
 }

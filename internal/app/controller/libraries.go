@@ -15,6 +15,9 @@ import (
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
+// A library is a folder or git repository with runbooks and scripts that several sites share. The functions here
+// resolve the names that a library's script uses, and keep a library's folder from being mistaken for a site.
+
 // libraryOf is the library that a script belongs to, or nil.
 func (s *session) libraryOf(script *runbooks.Script) *library.Library {
 	if script.Code == nil {

@@ -10,12 +10,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sourcegraph/conc/pool"
+
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/runbooks"
-	"github.com/sourcegraph/conc/pool"
 )
+
+// A command for several clusters is split into one Part per cluster. PlanMany plans the parts in parallel, AgreeMany
+// asks for one approval, and ApplyMany gives each part an ordinary run. A wave is a group of clusters that must finish
+// before the next group starts.
 
 // Part holds the request, plan and result for one cluster of a command that works on several clusters.
 type Part struct {
@@ -140,8 +145,8 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	other := func(p *Part) bool { return p.Code() != engine.ExitInvalid || p.Err.Error() != parts[0].Err.Error() }
-	if len(parts) > 0 && !slices.ContainsFunc(parts, other) {
+	hasOtherResult := func(p *Part) bool { return p.Code() != engine.ExitInvalid || p.Err.Error() != parts[0].Err.Error() }
+	if len(parts) > 0 && !slices.ContainsFunc(parts, hasOtherResult) {
 		return parts[0].Err
 	}
 	return nil
@@ -238,20 +243,20 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	if err := c.AgreeMany(ctx, parts); err != nil {
 		return err
 	}
-	update, err := c.newIncidentGate(ctx, parts)
+	incidents, err := c.newIncidentGate(ctx, parts)
 	if err != nil {
 		return err
 	}
-	defer update.close()
+	defer incidents.close()
 	fan := signals.Fan()
 	defer fan.Close()
 	var failed atomic.Bool
 	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.shouldRun() }); len(todo) > 0; {
 		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
 		todo = todo[len(wave):]
-		atOnce, viewed := min(max(wave[0].AtOnce, 1), len(wave)), c.For
+		atOnce, controllerFor := min(max(wave[0].AtOnce, 1), len(wave)), c.For
 		if atOnce == 1 {
-			viewed = c.Alone
+			controllerFor = c.Alone
 		}
 		running := pool.New().WithMaxGoroutines(atOnce)
 		for _, p := range wave {
@@ -259,20 +264,20 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 				if failed.Load() || fan.Interrupted() || ctx.Err() != nil {
 					return
 				}
-				if reason := update.checkCanStart(ctx, p.Request.Cluster); reason != "" {
+				if reason := incidents.checkCanStart(ctx, p.Request.Cluster); reason != "" {
 					p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
 					failed.Store(true)
 					return
 				}
 				p.Began, p.Err = true, fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
-					p.Run, err = viewed(p.Request.Cluster).Apply(ctx, p.Request, own)
+					p.Run, err = controllerFor(p.Request.Cluster).Apply(ctx, p.Request, own)
 					return err
 				})
 				if p.Err != nil {
 					failed.Store(true)
 					return
 				}
-				update.recordUpdated(ctx, p)
+				incidents.recordUpdated(ctx, p)
 			})
 		}
 		running.Wait()

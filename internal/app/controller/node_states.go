@@ -12,6 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 )
 
+// The summary of a run and `pxrun status` say in which state an upgrade has left each node, such as drained or half
+// installed. The best source is the node itself, with its drain record. The journal gives the last known state of a
+// node that cannot be read.
+
 // statesWithin is how long the end of a run waits for a node's state.
 const statesWithin = 10 * time.Second
 

@@ -8,13 +8,14 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// listRefresher returns the refresher of apt's package lists. It returns nil unless a person is starting an upgrade
-// now.
+// listRefresher returns the object that refreshes apt's package lists during planning, so that an upgrade finds the
+// newest versions. It returns nil unless a person is starting an upgrade whose versions are still open. A resume, a
+// saved plan and the tested versions of another cluster have fixed them already.
 func (s *session) listRefresher() *packages.Refresher {
 	r := s.req
-	typed := r.beforeApply || (s.recorded && !r.unattended())
-	decided := s.past != nil || r.Saved != nil || r.Tested != nil
-	if !typed || decided || r.Rehearsal {
+	startedByPerson := r.beforeApply || (s.recorded && !r.unattended())
+	versionsFixed := s.past != nil || r.Saved != nil || r.Tested != nil
+	if !startedByPerson || versionsFixed || r.Rehearsal {
 		return nil
 	}
 	upgrades := slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool {

@@ -14,6 +14,9 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// Notifications link to the web pages of `pxrun serve`. Runs are often other processes than the server, so the server
+// stores its URL in a file in the state folder, one file per site.
+
 // PublishPages tells all processes of this state folder where a server shows a site, so that their messages link there.
 // An empty URL ends the links.
 func (c *Controller) PublishPages(doc *runbooks.Document, pages notify.Pages) error {

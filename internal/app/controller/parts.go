@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -15,6 +14,32 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
+
+// A run works on one cluster. A request for several clusters is therefore split into parts, each with a copy of the
+// request for one cluster. PlanMany, ApplyMany and DriftMany then work on the parts.
+
+// Parts divides a request among the selected clusters of its runbook, in the order in which they are to be changed.
+func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part, error) {
+	doc, problems, err := c.outline(ctx, r, split.After)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := splitByCluster(doc, r, split)
+	if err != nil && problems.HasErrors() { // otherwise each part reports them, if they concern its cluster
+		err = c.showProblems(problems)
+	}
+	return parts, err
+}
+
+// Split says how a request is divided among clusters.
+type Split struct {
+	Clusters ClusterChoice
+	// Drift means that a request without a runbook covers all runbooks that declare a state. Undeclared also includes
+	// clusters without such a runbook.
+	Drift, Undeclared bool
+	// After is the error that led to the split, or nil. Its document is reused, so the files are not read again.
+	After *SeveralError
+}
 
 // SeveralError is a request without a cluster for a runbook that has several. Parts splits it.
 type SeveralError struct {
@@ -45,75 +70,8 @@ func runbookInfo(doc *runbooks.Document, runbook string) (info runbooks.RunbookI
 	return info
 }
 
-// ClusterChoice is what --cluster says: names, patterns such as prod-*, and either after "!" to leave clusters out.
-type ClusterChoice []string
-
-// One is the cluster that is named alone and without a pattern; else "".
-func (s ClusterChoice) One() string {
-	if len(s) != 1 || strings.ContainsAny(s[0], "*?[!") {
-		return ""
-	}
-	return strings.TrimSpace(s[0])
-}
-
-// Has reports whether a cluster is selected. An empty selection has all.
-func (s ClusterChoice) Has(cluster string) bool {
-	named, wanted := false, false
-	for _, term := range s {
-		without, matches := matchCluster(term, cluster)
-		if without && matches {
-			return false
-		}
-		named, wanted = named || !without, wanted || matches
-	}
-	return wanted || !named
-}
-
-func matchCluster(term, cluster string) (without, matches bool) {
-	pattern, without := strings.CutPrefix(strings.TrimSpace(term), "!")
-	matches, _ = path.Match(pattern, cluster) // a malformed pattern matches nothing, which Check reports
-	return without, matches
-}
-
-// Check fails if a pattern matches none of names, or if all clusters are excluded. whose names the site or runbook in
-// the error.
-func (s ClusterChoice) Check(names []string, whose string) error {
-	for _, term := range s {
-		if !slices.ContainsFunc(names, func(name string) bool { _, ok := matchCluster(term, name); return ok }) {
-			return Invalid("no cluster of %s matches %q.%s\nAvailable clusters: %s", whose, term, diag.DidYouMean(term, names), strings.Join(names, ", "))
-		}
-	}
-	if !slices.ContainsFunc(names, s.Has) {
-		return Invalid("--cluster %s excludes all clusters", strings.Join(s, ","))
-	}
-	return nil
-}
-
 func clusterNames(site *inventory.Site) []string {
 	return lists.Map(site.Clusters, func(c *inventory.Cluster) string { return c.Name })
-}
-
-// Split says how a request is divided among clusters.
-type Split struct {
-	Clusters ClusterChoice
-	// Drift means that a request without a runbook covers all runbooks that declare a state. Undeclared also includes
-	// clusters without such a runbook.
-	Drift, Undeclared bool
-	// After is the error that led to the split, or nil. Its document is reused, so the files are not read again.
-	After *SeveralError
-}
-
-// Parts divides a request among the selected clusters of its runbook, in the order in which they are to be changed.
-func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part, error) {
-	doc, problems, err := c.outline(ctx, r, split.After)
-	if err != nil {
-		return nil, err
-	}
-	parts, err := splitByCluster(doc, r, split)
-	if err != nil && problems.HasErrors() { // otherwise each part reports them, if they concern its cluster
-		err = c.showProblems(problems)
-	}
-	return parts, err
 }
 
 // outline reads a site for its clusters and the names of its runbooks.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
+
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
@@ -32,6 +33,7 @@ func (c *Controller) PlanInMemory(ctx context.Context, r Request) (plan *engine.
 	return plan, saved, err
 }
 
+// inMemory converts a plan to a SavedPlan without writing a file.
 func (s *session) inMemory(plan *engine.Plan) (*SavedPlan, error) {
 	saved, err := s.saved(plan)
 	if err != nil {
@@ -40,6 +42,7 @@ func (s *session) inMemory(plan *engine.Plan) (*SavedPlan, error) {
 	return saved, saved.Parse()
 }
 
+// planAndSave loads the site, creates the plan and shows it. save may be nil.
 func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interrupts, save func(*session, *engine.Plan) error) (_ *engine.Plan, err error) {
 	s, err := c.prepare(ctx, r)
 	if err != nil {
@@ -78,14 +81,15 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 		return s.previewScript(ctx)
 	}
 	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name
+	// apt's simulations are slow, so their results are cached between plans.
 	earlier, save := aptCache[packages.Solutions](s.c, s.req, "simulations", cluster)
 	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.recorded, Refresher: s.listRefresher()}
 	s.signals.SetWorking(true)
 	plan, problems := s.engine.Plan(memo.In(ctx), s.book)
 	s.signals.SetWorking(false)
 	save(memo.Used())
-	cut := func(p *hcl.Diagnostic) bool { return p.Summary == diag.Interrupted }
-	if ctx.Err() != nil || plan == nil && slices.ContainsFunc(problems, cut) {
+	isInterruption := func(p *hcl.Diagnostic) bool { return p.Summary == diag.Interrupted }
+	if ctx.Err() != nil || (plan == nil && slices.ContainsFunc(problems, isInterruption)) {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}
 	if err := s.c.View.Suspend(func() error { return s.c.showProblems(problems) }); err != nil {

@@ -21,6 +21,11 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// The readiness check answers the question "would the next upgrade of this cluster be refused?" before any update is
+// pending. It plans the upgrade runbook as if a new kernel were available, so that each node must be drained and
+// rebooted. A refusal in that plan, such as for a guest that cannot migrate, makes the answer "blocked". `pxrun status`
+// and the periodic review use the check.
+
 // Readiness says whether each upgrade of the request's cluster could install a kernel now. It only reads, and runs no
 // code of the site. The answers are not redacted.
 func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.Document, r Request) []readiness.Readiness {
@@ -69,6 +74,7 @@ func whyUnplannable(r health.Report) error {
 	return nil
 }
 
+// unknownReadiness returns the answer "unknown" for each request. reason may be nil.
 func unknownReadiness(requests []Request, reason error) []readiness.Readiness {
 	_, running := errors.AsType[runningError](reason)
 	return lists.Map(requests, func(r Request) readiness.Readiness {

@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// The readiness check plans a hypothetical upgrade to find obstacles early. During a real run, the check would mistake
+// drained and rebooting nodes for obstacles, so it stops as soon as it finds a lease.
+
 // runningError reports that the readiness check was cancelled because a run is in progress.
 type runningError struct{ run string }
 

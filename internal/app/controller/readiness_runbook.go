@@ -11,41 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
-	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks"
 )
-
-const defaultUpgradeRunbook = "rolling_upgrade"
-
-// UpgradeSchedules are the enabled schedules that install updates on a cluster.
-func UpgradeSchedules(doc *runbooks.Document, cluster string) []runbooks.Schedule {
-	return lists.Filter(doc.Schedules, func(sch runbooks.Schedule) bool {
-		if !sch.Enabled || sch.Drift || sch.Cluster != cluster {
-			return false
-		}
-		_, calls := upgradeCall(doc, sch.Runbook)
-		return calls || isRollingUpgrade(doc, sch.Runbook)
-	})
-}
-
-// isRollingUpgrade reports whether the tasks of a runbook drain nodes and upgrade them.
-func isRollingUpgrade(doc *runbooks.Document, name string) bool {
-	book, _ := doc.Runbook(name)
-	if book == nil { // it is built only when it is named
-		return name == defaultUpgradeRunbook || slices.Contains(runbookInfo(doc, name).Uses, defaultUpgradeRunbook)
-	}
-	modules := lists.Map(book.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name })
-	return slices.Contains(modules, "drain") && slices.Contains(modules, "upgrade")
-}
-
-// upgradeCall finds the place where a Lua runbook calls an upgrade by name.
-func upgradeCall(doc *runbooks.Document, name string) (lua.Use, bool) {
-	script := doc.ScriptOf(name)
-	if script == nil || script.Code == nil {
-		return lua.Use{}, false
-	}
-	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && isRollingUpgrade(doc, calledName(u)) })
-}
 
 // assumedUpdate rewrites an upgrade runbook for the readiness check. The rewritten steps plan a hypothetical kernel
 // update, which shows whether the nodes could be drained and rebooted even if no update is pending.
@@ -98,6 +65,8 @@ func (a *assumedUpdate) rewrite(steps []engine.Step) (kept []engine.Step) {
 	return kept
 }
 
+// rewriteTask removes the site's gates and hooks from a task, and disables the task unless it can refuse an upgrade. A
+// task that installs packages gets an assumingModule. Task.Point is set for the tasks of hooks.
 func (a *assumedUpdate) rewriteTask(t engine.Task) *engine.Task {
 	t.Checks, t.Gates = nil, nil
 	t.Before, t.After = nil, nil

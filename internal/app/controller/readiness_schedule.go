@@ -16,6 +16,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// The readiness check predicts whether the next upgrade could run. Most of its answer comes from a plan of that
+// upgrade. This file adds the obstacles that no plan shows: the schedule is paused or never due, nobody would receive
+// its request for approval, or a node has an unfinished installation.
+
 // nextRun holds the facts outside the plan that can block the next scheduled upgrade, such as a pause or a
 // half-installed node.
 type nextRun struct {
@@ -93,6 +97,7 @@ func (n nextRun) pauseOf(sch schedule.Schedule) *schedule.Pause {
 	return n.board.Entry(sch.Name).Pause
 }
 
+// lacksApprover reports whether the schedule needs an approval that no notify block would ask for.
 func (n nextRun) lacksApprover(sch schedule.Schedule) bool {
 	if sch.Approval == nil {
 		return false
@@ -102,6 +107,7 @@ func (n nextRun) lacksApprover(sch schedule.Schedule) bool {
 	return !slices.ContainsFunc(notify.Approvers(all, sch.Approval.Ask), receives)
 }
 
+// unchecked names what could still stop the scheduled run, but is not covered by the readiness check.
 func (n nextRun) unchecked(sch schedule.Schedule) (parts []string) {
 	if n.doc.ScriptOf(sch.Runbook) != nil {
 		parts = append(parts, "your script")

@@ -16,6 +16,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
+// The readiness check plans a hypothetical upgrade (assumedUpdate) to find obstacles early. This file checks that the
+// upgrade would fit into its time. The estimates come from rolling.Proof, the plan's simulation of each node's drain,
+// reboot and return to service. A node that can never fit is a refusal. If the nodes fit only one by one, over several
+// runs, the result is a warning.
+
 // windowGate must match the gate name that the engine uses when no host fits into the window.
 const windowGate = "the window is too short"
 
@@ -28,10 +33,10 @@ func (a *assumedUpdate) addTimeReview(answer *readiness.Readiness, plan *engine.
 		}
 		proof, _ := planned.Showing.Data.(rolling.Proof)
 		available := availableTime(sch, block, now)
-		late := refuseSlowNodes(available, planned)
-		*answer = answer.With(slices.Concat(late, exceededLimits(proof, block, policy))...)
+		tooSlow := refuseSlowNodes(available, planned)
+		*answer = answer.With(slices.Concat(tooSlow, exceededLimits(proof, block, policy))...)
 		total := rolling.Duration(proof.Seconds) + planned.TrialTime + planned.Soak*time.Duration(max(planned.Rounds-1, 0))
-		if len(late) == 0 && total > available {
+		if len(tooSlow) == 0 && total > available {
 			answer.Warnings = append(answer.Warnings, readiness.Warning{
 				Saw: fmt.Sprintf("all nodes together need about %s, and a run has %s, so some nodes would wait for a later run",
 					roughSpan(total), roughSpan(available)),

@@ -15,6 +15,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// Each run copies its journal to nodes of its cluster; that copy is the run record. This file pulls the records into
+// the local journal.Store, so that commands also see the runs of other controllers. A pull is inconclusive if the nodes
+// could not be read. A parameter named word is a run as the user typed it: an ID, a part of one, or "last".
+
 // Record is the newest state of a run, from the state folder and the nodes of r's site, or of r.Cluster. It is Running only while its process
 // lives. The error is a *journal.NotFoundError if nobody has the run, and another one if the nodes cannot say.
 func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal.Record, error) {

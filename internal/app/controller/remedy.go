@@ -6,12 +6,18 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+
 	"github.com/pxrun/pxrun/internal/app/explain"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
+
+// After a refusal, pxrun prints a remedy: ways to continue, such as the same command with --accept. Package remedy
+// words that advice. This file tells it how the run was started, so that the suggested commands can be pasted. An
+// acceptance is the user's decision to continue despite one named problem.
 
 // acceptances returns the acceptances in force. An acceptance that expires during a run lasts until the run is
 // finished.
@@ -108,4 +114,13 @@ func ClusterFlag(cluster string, clustersInSite int) string {
 		return ""
 	}
 	return remedy.Flags("--cluster", strings.Fields(cluster))
+}
+
+// AcceptBlocks is the text for the site that accepts problems of a cluster.
+func (c *Controller) AcceptBlocks(site *inventory.Site, cluster string, names ...string) string {
+	in := remedy.Invocation{Today: c.Now()}
+	if len(site.Clusters) > 1 {
+		in.Cluster = cluster
+	}
+	return in.AcceptBlocks(names)
 }

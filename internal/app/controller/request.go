@@ -64,8 +64,8 @@ type Request struct {
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
 	Saved  *SavedPlan
 	Script Script
-	// inCombinedPlan is true if the plan is shown together with other clusters' plans. agreed is true once they are all
-	// approved.
+	// inCombinedPlan is true if the plan is shown together with other clusters' plans.
+	// combinedPlanApproved is true once they are all approved.
 	inCombinedPlan, combinedPlanApproved bool
 	// beforeApply says that the plan is made for a run that follows.
 	beforeApply bool

@@ -9,13 +9,18 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sourcegraph/conc/iter"
+
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/runbooks"
-	"github.com/sourcegraph/conc/iter"
 )
+
+// pxrun may run on a node that its own run reboots. Something must then resume the run after the boot: the timer or
+// server that started it, or else a systemd unit that Boot installs. The engine calls restarter.Check while it plans,
+// Prepare before the reboot, and HandOver to stop this process without ending the run.
 
 // Boot arranges for ResumeAfterBoot to be called at the next boot, for a run that reboots its own controller.
 type Boot interface {
@@ -33,9 +38,9 @@ type restarter struct {
 	s *session
 
 	mu       sync.Mutex
-	checked  bool
-	obstacle error
-	prepared bool
+	checked  bool  // whether obstacle holds the result of Check
+	obstacle error // why the run could not be resumed after a reboot, or nil
+	prepared bool  // whether Prepare has something for finish to revert
 }
 
 // supervised reports whether a timer or the server continues the run, so that it needs no unit of its own.
@@ -91,12 +96,12 @@ func (k *restarter) checkResumable(ctx context.Context) error {
 
 // checkWithController checks that another controller reads the site as this session
 // has, and can log in to the run's cluster.
-func (s *session) checkWithController(ctx context.Context, later *Controller, r Request) error {
+func (s *session) checkWithController(ctx context.Context, afterBoot *Controller, r Request) error {
 	const without = "without your terminal, SSH agent and environment"
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
 	}
-	doc, problems, err := later.Read(ctx, r, true)
+	doc, problems, err := afterBoot.Read(ctx, r, true)
 	if err != nil {
 		return err
 	}
@@ -117,7 +122,7 @@ func (s *session) checkWithController(ctx context.Context, later *Controller, r 
 			return fmt.Errorf("notify %q would stop working %s. %s", n.Name, without, n.Unreadable)
 		}
 	}
-	network, err := later.Connect(ctx, doc, r, func(string) {})
+	network, err := afterBoot.Connect(ctx, doc, r, func(string) {})
 	if err != nil {
 		return err
 	}
@@ -128,7 +133,7 @@ func (s *session) checkWithController(ctx context.Context, later *Controller, r 
 		if err == nil {
 			return nil
 		}
-		if _, now := s.net.Conn(ctx, *host); now != nil {
+		if _, errNow := s.net.Conn(ctx, *host); errNow != nil {
 			return nil //nolint:nilerr // a host that is down is for the gates
 		}
 		cause, _, _ := strings.Cut(transport.Explain(err), "\n")

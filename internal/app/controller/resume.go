@@ -13,6 +13,10 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
+// A resume continues a failed or interrupted run under the same ID. Resume chooses the run, and resume loads the site
+// with the recorded command line. takeOver then fetches the newest journal, waits for reboots and jobs that are still
+// going on, and plans and applies the remaining work.
+
 // Resume continues the run that word names, or the unfinished one if it is "". What r sets wins over what was recorded.
 func (c *Controller) Resume(ctx context.Context, word string, r Request, signals *Interrupts) (err error) {
 	if !r.AutoApprove && c.Prompter == nil {
@@ -169,9 +173,9 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err != nil {
 		return RecordError(err)
 	}
-	owned := true // until the bus owns the journal
+	mustCloseJournal := true // until the bus owns the journal
 	defer func() {
-		if owned {
+		if mustCloseJournal {
 			err = errors.Join(err, run.Close())
 		}
 	}()
@@ -179,12 +183,12 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		return err
 	}
 	s.replays = isReplay(record.Events, s.req.unattended(), c.Now())
-	cut := goesOn(record.History)
-	cycled, err := s.powerCycleHungNodes(ctx, id, cut)
+	interrupted := goesOn(record.History)
+	powerCycleMessages, err := s.powerCycleHungNodes(ctx, id, interrupted)
 	if err != nil {
 		return err
 	}
-	if err := s.awaitNodes(ctx, []string{id}, cut, restartWithin); err != nil {
+	if err := s.awaitNodes(ctx, []string{id}, interrupted, restartWithin); err != nil {
 		return err
 	}
 	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
@@ -199,8 +203,8 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.startRecordedEngine(run, &record.History, engine.Config{Command: "resume"}, signals); err != nil {
 		return err
 	}
-	owned = false
-	for _, text := range cycled {
+	mustCloseJournal = false
+	for _, text := range powerCycleMessages {
 		s.warn(text)
 	}
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {

@@ -19,6 +19,10 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// If pxrun runs on a node that its own run reboots, it installs a systemd unit and sets HandedOver in the run's
+// metadata. After the boot, that unit calls ResumeAfterBoot. Nobody is at a terminal then, so errors are retried for a
+// while and finally sent as a notification.
+
 const (
 	// bootPatience is how long after the boot the site may be unreadable, as in /etc/pve or on a network share.
 	bootPatience, bootRetry = 10 * time.Minute, 10 * time.Second
@@ -52,8 +56,10 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 		if err = refusal; err == nil {
 			err = c.resume(ctx, store, id, r, signals)
 		}
-		run, unread := store.Info(id)
-		if err == nil || unread != nil || !waits(run) || run.Generation != record.Generation || len(run.Resumed) != len(record.Resumed) {
+		run, readErr := store.Info(id)
+		resumedMeanwhile := run.Generation != record.Generation || len(run.Resumed) != len(record.Resumed)
+		stillWaits := readErr == nil && waits(run) && !resumedMeanwhile
+		if err == nil || !stillWaits {
 			return err // this process or another one has continued it
 		}
 		if ExitCode(err) == engine.ExitRefused || c.Now().Sub(began) > bootPatience ||
@@ -88,7 +94,7 @@ func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Stor
 	if err == nil {
 		err = errors.Join(run.Update(func(m *journal.Meta) { m.HandedOver = nil }), run.Close())
 	}
-	if doc, problems, unread := c.Read(ctx, r, true); unread == nil && !problems.HasErrors() {
+	if doc, problems, readErr := c.Read(ctx, r, true); readErr == nil && !problems.HasErrors() {
 		subject := fmt.Sprintf("pxrun: %s was not resumed after the boot", m.Runbook)
 		err = errors.Join(err, c.Notify(ctx, doc, notify.Message{Moment: string(event.Failed), Subject: subject, Body: text}))
 	}

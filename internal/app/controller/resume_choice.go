@@ -13,6 +13,10 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
+// This file decides which run `pxrun resume` continues. A parameter named word is the command's argument: a run ID, a
+// part of one, "last", or "". Without an argument, the only unfinished run is chosen. Among several, the user chooses,
+// or --auto-approve takes the newest.
+
 // findRun selects the run to resume. Unless word names a local run, it first fetches the records from the site's
 // nodes.
 func (c *Controller) findRun(ctx context.Context, store *journal.Store, word string, r Request) (string, error) {
@@ -24,12 +28,12 @@ func (c *Controller) findRun(ctx context.Context, store *journal.Store, word str
 		return "", err
 	}
 	site := r
-	if open := unfinishedRuns(runs); len(open) > 0 && (word == "" || word == "last") {
+	if unfinished := unfinishedRuns(runs); len(unfinished) > 0 && (word == "" || word == "last") {
 		// The run may supply variables, or the files that those of r only add to. A run of a lab never leads to real hosts.
-		if shareFiles(open[0].Files, r.Files) || len(r.Files) > 0 && !c.hasHosts(ctx, r) {
-			site = r.withRecordedRun(open[0].Meta)
+		if shareFiles(unfinished[0].Files, r.Files) || (len(r.Files) > 0 && !c.hasHosts(ctx, r)) {
+			site = r.withRecordedRun(unfinished[0].Meta)
 			site.Cluster = r.Cluster
-			c.expectKeys(store, open[0].ID)
+			c.expectKeys(store, unfinished[0].ID)
 		}
 	}
 	if len(site.Files) == 0 && r.Schedule != "" {
@@ -52,7 +56,7 @@ func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
 func resumeCandidates(store *journal.Store, r Request) ([]journal.Info, error) {
 	runs, err := store.List()
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
-		return run.Command == "release" || run.Command == replName || run.Urgent || r.Lab && !run.Lab
+		return run.Command == "release" || run.Command == replName || run.Urgent || (r.Lab && !run.Lab)
 	})
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool { return !store.InScope(run.ID) })
 	for i, run := range runs {
@@ -76,51 +80,51 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	if err != nil {
 		return "", err
 	}
-	open := slices.DeleteFunc(unfinishedRuns(runs), func(r journal.Info) bool { return ReplacedBy(store, r.Meta) != "" })
-	if i := slices.IndexFunc(runs, func(r journal.Info) bool { return r.State == journal.Running }); len(open) == 0 && i >= 0 {
+	unfinished := slices.DeleteFunc(unfinishedRuns(runs), func(r journal.Info) bool { return ReplacedBy(store, r.Meta) != "" })
+	if i := slices.IndexFunc(runs, func(r journal.Info) bool { return r.State == journal.Running }); len(unfinished) == 0 && i >= 0 {
 		return "", Invalid("there is no run to resume: run %s is still running.\nSee: pxrun runs follow %[1]s%s", runs[i].ID, c.Flags)
 	}
-	if len(open) == 0 {
+	if len(unfinished) == 0 {
 		if _, err := store.Find("last"); err != nil {
 			return "", Invalid("there is no run to resume: %w", err)
 		}
 		return "", nothingToResume(runs)
 	}
-	newest := open[0]
+	newest := unfinished[0]
 	for _, r := range runs { // one that waits for its window holds no lease that would refuse
 		if r.State == journal.Running && r.ID > newest.ID && r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab {
 			return "", Fail(engine.ExitRefused, fmt.Errorf(
 				"a newer run of cluster %s is still running: %s\nTo continue the older run anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
 		}
 	}
-	if len(open) == 1 {
+	if len(unfinished) == 1 {
 		return newest.ID, nil
 	}
 	if req.AutoApprove {
-		c.View.Warn(fmt.Sprintf("%d runs are unfinished; resuming the newest, %s (%s). See: pxrun runs", len(open), newest.ID, newest.Runbook))
+		c.View.Warn(fmt.Sprintf("%d runs are unfinished; resuming the newest, %s (%s). See: pxrun runs", len(unfinished), newest.ID, newest.Runbook))
 		return newest.ID, nil
 	}
-	return c.Prompter.ChooseRun(ctx, open)
+	return c.Prompter.ChooseRun(ctx, unfinished)
 }
 
 // unfinishedRuns lists the runs to resume, newest first and one per invocation. If a repetition failed before it
 // changed anything, the earlier run is listed instead. A run that was repeated successfully is omitted.
 func unfinishedRuns(runs []journal.Info) []journal.Info {
-	var open, succeeded []journal.Info
+	var unfinished, succeeded []journal.Info
 	for _, r := range runs {
 		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
-		switch i := slices.IndexFunc(open, same); {
+		switch i := slices.IndexFunc(unfinished, same); {
 		case r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r):
 		case r.Ended != nil && isSuccess(r.Ended.Status):
 			succeeded = append(succeeded, r)
 		case slices.ContainsFunc(succeeded, same):
 		case i < 0:
-			open = append(open, r)
-		case failedWithoutChange(open[i]) && !failedWithoutChange(r):
-			open[i] = r
+			unfinished = append(unfinished, r)
+		case failedWithoutChange(unfinished[i]) && !failedWithoutChange(r):
+			unfinished[i] = r
 		}
 	}
-	return open
+	return unfinished
 }
 
 func failedWithoutChange(r journal.Info) bool {
@@ -140,7 +144,11 @@ func sameInvocation(a, b journal.Meta) bool {
 
 // endedBeforeFirstTask reports whether a run was refused, was not approved, or could not be planned.
 func endedBeforeFirstTask(r journal.Info) bool {
-	return r.State == journal.Over && r.Ended != nil && !isSuccess(r.Ended.Status) && !r.Ended.Began && !r.Waited && r.Ended.Status != event.Deferred && r.Ended.Changes == 0
+	if r.State != journal.Over || r.Ended == nil {
+		return false
+	}
+	started := r.Ended.Began || r.Waited || r.Ended.Changes != 0
+	return !started && !isSuccess(r.Ended.Status) && r.Ended.Status != event.Deferred
 }
 
 // nothingToResume returns the error for a resume without a candidate. It lists the newest runs that stopped before

@@ -7,6 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
+// After a failure, a person has probably repaired something, so a resume must expect changed hosts. Soon after a crash
+// of pxrun itself, nobody has, and the resume continues as if the run had never stopped. Such a resume is a replay.
+
 // replayWithin is how long after a crash pxrun assumes that nobody has worked on the hosts.
 const replayWithin = time.Hour
 

@@ -18,32 +18,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// DoubtsOf gives the doubts that have stopped a resume; nil for any other error.
-func DoubtsOf(err error) []resume.Item {
-	if doubt, ok := errors.AsType[*resume.DoubtError](err); ok {
-		return doubt.Doubts
-	}
-	return nil
-}
-
-// QuestionID identifies a set of doubts with their values, in any order.
-func QuestionID(doubts []resume.Item) string {
-	lines := lists.Map(doubts, func(d resume.Item) string {
-		return fmt.Sprintf("%q %q %q %q %q", d.Reason, d.Work, d.Host, d.Old, d.New)
-	})
-	slices.Sort(lines)
-	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
-	return hex.EncodeToString(sum[:12])
-}
-
-// ParseChoice checks an answer to the doubts of a resume. "" is no answer.
-func ParseChoice(text string) (resume.Choice, error) {
-	choice := resume.Choice(text)
-	if choice != "" && choice != resume.ChoiceContinue && choice != resume.ChoiceStartOver {
-		return "", fmt.Errorf("%q is not a valid choice: use %s or %s", text, resume.ChoiceContinue, resume.ChoiceStartOver)
-	}
-	return choice, nil
-}
+// A doubt is finished work of which a resume cannot tell whether it must run again, for example a command whose input
+// has changed since. Planning then fails with a *resume.DoubtError. The controller discards that attempt, asks the user
+// to continue or to start over, and tries again with the answer. Without a terminal, --on-doubt gives the answer.
 
 // resumeOrAsk continues a run, with a copy of the session for each attempt. typed is the request without the recorded values.
 func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run journal.Info, typed Request, signals *Interrupts) error {
@@ -82,6 +59,33 @@ func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resu
 		answered = func(now []resume.Item) bool { return containsWork(doubts, now) }
 	}
 	return try(choice)
+}
+
+// DoubtsOf gives the doubts that have stopped a resume; nil for any other error.
+func DoubtsOf(err error) []resume.Item {
+	if doubt, ok := errors.AsType[*resume.DoubtError](err); ok {
+		return doubt.Doubts
+	}
+	return nil
+}
+
+// QuestionID identifies a set of doubts with their values, in any order.
+func QuestionID(doubts []resume.Item) string {
+	lines := lists.Map(doubts, func(d resume.Item) string {
+		return fmt.Sprintf("%q %q %q %q %q", d.Reason, d.Work, d.Host, d.Old, d.New)
+	})
+	slices.Sort(lines)
+	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
+	return hex.EncodeToString(sum[:12])
+}
+
+// ParseChoice checks an answer to the doubts of a resume. "" is no answer.
+func ParseChoice(text string) (resume.Choice, error) {
+	choice := resume.Choice(text)
+	if choice != "" && choice != resume.ChoiceContinue && choice != resume.ChoiceStartOver {
+		return "", fmt.Errorf("%q is not a valid choice: use %s or %s", text, resume.ChoiceContinue, resume.ChoiceStartOver)
+	}
+	return choice, nil
 }
 
 // containsWork reports whether all current doubts were shown. It ignores their values: a counter differs at each read,

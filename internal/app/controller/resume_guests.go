@@ -14,7 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// A run records who its guest hosts are, so that its resume does not work on another guest that has taken an ID.
+// Tasks can run inside guests, and Proxmox VE reuses guest IDs. If VM 101 is deleted and created again while a run is
+// stopped, the resume must not work on the new VM. A run therefore records an identity for each of its guests, and
+// rejectChangedGuests compares the identities before a resume.
 
 const (
 	// extraGuestIdentities is the key of a run's guestIdentities in the journal's Extra.

@@ -13,6 +13,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// After a failed run, users often apply the runbook again instead of resuming. If that later run succeeds, it replaces
+// the failed run, whose resume would only repeat old work. mayReplace compares the metadata of the two runs. coversWork
+// then compares their journals: the hosts, the arguments and the tasks.
+
 const lowestGuestID = 100
 
 // selectingArguments choose the work of a built-in runbook. Its other arguments only say how the work is done.
@@ -64,6 +68,7 @@ func mayReplace(later, old journal.Meta) bool {
 	return selectsAll(later.Tags, old.Tags) && selectsAll(later.Only, old.Only) && containsAll(old.SkipTags, later.SkipTags)
 }
 
+// sameProgram reports whether two runs used the same runbook or script of the same site.
 func sameProgram(a, b journal.Meta) bool {
 	if a.Command != b.Command || a.Runbook != b.Runbook || !sameMachines(a, b) {
 		return false
@@ -102,6 +107,7 @@ func coversWork(later, old *journal.Record) bool {
 		otherGuests := before["guests"] != after["guests"] && strings.HasPrefix(old.Runbook, "recover")
 		return !otherGuests && !slices.ContainsFunc(selectingArguments, func(name string) bool { return before[name] != after[name] })
 	}
+	// The meaning of the site's own arguments is unknown. A changed value that names a machine probably selects other work.
 	for _, inputs := range []map[string]string{before, after} {
 		for name, value := range inputs {
 			if before[name] != after[name] && namesMachine(value, hosts) {

@@ -11,26 +11,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
-// changedSources names the parts of the site that differ from those that were approved. Variables in given are set on purpose.
-func changedSources(approved, now map[string]string, given []string) []string {
-	names := slices.Concat(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
-	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
-		return approved[name] == now[name] || slices.ContainsFunc(given, func(v string) bool { return name == "var."+assignedName(v) })
-	})
-}
-
-// addsArguments reports whether a resume gives an argument that its run did not have.
-func addsArguments(had, given []string) bool {
-	return slices.ContainsFunc(given, func(argument string) bool { return !slices.Contains(had, argument) })
-}
-
-// mayAcceptChanges reports whether a resume may use edited files. After a failure or a cancellation, an edit is the
-// expected fix, so --auto-approve is enough. After a crash or the end of a window, a person must approve the edit
-// explicitly.
-func mayAcceptChanges(r Request, run journal.Info) bool {
-	fixExpected := run.Ended != nil && run.Ended.Status != event.Deferred
-	return !r.unattended() && !r.KeepSources && (!r.AutoApprove || r.AcceptChanges || fixExpected)
-}
+// When a plan is approved, the run records its sources: a fingerprint for each part of the site that it uses, under a
+// name such as "var.version". A resume compares the fingerprints, so that the old approval does not cover later edits.
 
 // checkSources refuses to resume a run with other files than it was approved with, unless a person approves the new plan. asked is
 // the request without the recorded values. Runs of older versions have no fingerprints.
@@ -57,4 +39,25 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: undo your edits, or review and approve a new plan: pxrun resume %s%s\n"+
 		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
+}
+
+// changedSources names the parts of the site that differ from those that were approved. Variables in given are set on purpose.
+func changedSources(approved, now map[string]string, given []string) []string {
+	names := slices.Concat(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
+		return approved[name] == now[name] || slices.ContainsFunc(given, func(v string) bool { return name == "var."+assignedName(v) })
+	})
+}
+
+// addsArguments reports whether a resume gives an argument that its run did not have.
+func addsArguments(had, given []string) bool {
+	return slices.ContainsFunc(given, func(argument string) bool { return !slices.Contains(had, argument) })
+}
+
+// mayAcceptChanges reports whether a resume may use edited files. After a failure or a cancellation, an edit is the
+// expected fix, so --auto-approve is enough. After a crash or the end of a window, a person must approve the edit
+// explicitly.
+func mayAcceptChanges(r Request, run journal.Info) bool {
+	fixExpected := run.Ended != nil && run.Ended.Status != event.Deferred
+	return !r.unattended() && !r.KeepSources && (!r.AutoApprove || r.AcceptChanges || fixExpected)
 }

@@ -17,6 +17,14 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// This file implements `pxrun release`. A failed run can leave temporary changes in place, such as a drained node or
+// Ceph's noout flag. Its journal has a pending undo (event.Pending) for each of them.
+//
+// Revert chooses the undos and groups them by site. revertOnSite waits for work that is still going on, and adds the
+// undos of other runs for the same nodes. revertScope holds back the undos of unfit nodes, to which no guest may
+// return, and runUndos runs the rest. A node that stays drained because its journal is lost is an orphan, and is
+// returned to service by its drain record.
+
 // Selection says which temporary changes to revert.
 type Selection struct {
 	Words []string // runs and hosts
@@ -28,8 +36,8 @@ type Selection struct {
 }
 
 // Revert undoes temporary changes that runs left behind. Without files in r it connects as those runs did.
-func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
-	store, err := c.loadStoreForRevert(ctx, r, o)
+func (c *Controller) Revert(ctx context.Context, r Request, selection Selection) error {
+	store, err := c.loadStoreForRevert(ctx, r, selection)
 	if err != nil {
 		return err
 	}
@@ -37,24 +45,24 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.Index(o.Words, "last"); i >= 0 { // reverting adds runs
+	if i := slices.Index(selection.Words, "last"); i >= 0 { // reverting adds runs
 		if id, err := store.Find("last"); err == nil {
-			o.Words = slices.Replace(slices.Clone(o.Words), i, i+1, id)
+			selection.Words = slices.Replace(slices.Clone(selection.Words), i, i+1, id)
 		}
 	}
-	chosen := choosePending(store, pending, o)
+	chosen := choosePending(store, pending, selection)
 	if err := rejectActiveRuns(store, chosen); err != nil {
 		return err
 	}
-	parts, err := c.releaseParts(store, r, o, chosen)
+	parts, err := c.releaseParts(store, r, selection, chosen)
 	if err != nil {
 		return err
 	}
 	if len(parts) == 0 {
-		if err := o.validateWords(store, store.PendingInScope(pending), nil); err != nil {
+		if err := selection.validateWords(store, store.PendingInScope(pending), nil); err != nil {
 			return err
 		}
-		c.nothingLeft(o)
+		c.nothingLeft(selection)
 		return nil
 	}
 	for _, part := range parts {
@@ -62,7 +70,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 			break
 		}
 		site := r.withRecordedSite(part.site)
-		orphans, failed := c.revertOnSite(ctx, store, site, o, pending, part.chosen)
+		orphans, failed := c.revertOnSite(ctx, store, site, selection, pending, part.chosen)
 		err = errors.Join(err, failed)
 		for _, orphan := range orphans {
 			err = errors.Join(err, c.releaseOrphan(ctx, site, orphan))
@@ -73,7 +81,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, o Selection) error {
 
 // loadStoreForRevert returns the store, updated with the records of r's site. If the selected changes are in a lab, it
 // reads only the lab.
-func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, o Selection) (*journal.Store, error) {
+func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, selection Selection) (*journal.Store, error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil {
 		return nil, err
@@ -82,9 +90,9 @@ func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, o Select
 	if err != nil {
 		return nil, err
 	}
-	runs := runsOf(choosePending(store, pending, o))
+	runs := runsOf(choosePending(store, pending, selection))
 	c.expectKeys(store, runs...)
-	for _, word := range slices.Concat(o.Words, runs) {
+	for _, word := range slices.Concat(selection.Words, runs) {
 		r.Lab = r.Lab || isLabRun(store, word)
 	}
 	return c.Runs(ctx, r, "")
@@ -93,6 +101,7 @@ func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, o Select
 // isModuleUndo reports whether a module has made a temporary change, and no hook or script.
 func isModuleUndo(p event.Pending) bool { return p.Undo.Origin == nil }
 
+// subjectsOf lists the hosts that the temporary changes concern.
 func subjectsOf(pending []event.Pending) (hosts []string) {
 	for _, p := range pending {
 		hosts = lists.AppendNew(hosts, p.Subject())
@@ -108,7 +117,7 @@ func runsOf(pending []event.Pending) (runs []string) {
 }
 
 // stillPending chooses again from the newest journals of the same runs: another controller may have continued or reverted them.
-func (s *session) stillPending(ctx context.Context, store *journal.Store, o Selection, runs []string) ([]event.Pending, error) {
+func (s *session) stillPending(ctx context.Context, store *journal.Store, selection Selection, runs []string) ([]event.Pending, error) {
 	for _, id := range runs {
 		if slices.ContainsFunc(s.reverted, func(m journal.Meta) bool { return m.ID == id }) {
 			continue
@@ -120,13 +129,13 @@ func (s *session) stillPending(ctx context.Context, store *journal.Store, o Sele
 		s.reverted = append(s.reverted, info.Meta)
 	}
 	pending, err := store.Pending()
-	return slices.DeleteFunc(choosePending(store, pending, o), func(p event.Pending) bool { return !slices.Contains(runs, p.Run) }), err
+	return slices.DeleteFunc(choosePending(store, pending, selection), func(p event.Pending) bool { return !slices.Contains(runs, p.Run) }), err
 }
 
 // revertOnSite reverts the chosen temporary changes in a new run, so that the journal records the undos. It returns
 // the drained nodes whose undos are in no journal.
 func (c *Controller) revertOnSite(
-	ctx context.Context, store *journal.Store, r Request, o Selection, left, chosen []event.Pending,
+	ctx context.Context, store *journal.Store, r Request, selection Selection, allPending, chosen []event.Pending,
 ) (_ []orphanedDrain, err error) {
 	r.SecretsOf = []string{} // only the inventory's secrets are required
 	site := r
@@ -135,7 +144,7 @@ func (c *Controller) revertOnSite(
 	if err != nil {
 		return nil, err
 	}
-	if err := o.validateWords(store, left, doc.Site); err != nil {
+	if err := selection.validateWords(store, allPending, doc.Site); err != nil {
 		return nil, err
 	}
 	s := &session{c: c, doc: doc, req: r, book: &engine.Runbook{Name: "release", Site: doc.Site}}
@@ -143,23 +152,23 @@ func (c *Controller) revertOnSite(
 	if err := s.connect(ctx); err != nil {
 		return nil, err
 	}
-	if chosen, err = s.stillPending(ctx, store, o, runsOf(chosen)); err != nil {
+	if chosen, err = s.stillPending(ctx, store, selection, runsOf(chosen)); err != nil {
 		return nil, err
 	}
-	if err := c.reclaim(ctx, s.net, store, o.affectedHosts(store, doc.Site, chosen)); err != nil {
+	if err := c.reclaim(ctx, s.net, store, selection.affectedHosts(store, doc.Site, chosen)); err != nil {
 		return nil, err
 	}
 	if err := s.awaitRuns(ctx, store, runsOf(chosen)); err != nil {
 		return nil, err
 	}
-	scope, err := s.readScope(ctx, store, o, chosen)
+	scope, err := s.readScope(ctx, store, selection, chosen)
 	if err != nil {
 		return nil, err
 	}
 	if len(scope.undos)+len(scope.drained) == 0 {
-		cleared, err := s.releaseJobs(ctx, store, o)
+		cleared, err := s.releaseJobs(ctx, store, selection)
 		if err == nil && cleared == 0 {
-			c.nothingLeft(o)
+			c.nothingLeft(selection)
 		}
 		return nil, err
 	}
@@ -167,9 +176,9 @@ func (c *Controller) revertOnSite(
 	if err := s.awaitRuns(ctx, store, others); err != nil {
 		return nil, err
 	}
-	orphans, err := s.revertScope(ctx, store, o, scope)
+	orphans, err := s.revertScope(ctx, store, selection, scope)
 	if err == nil {
-		_, err = s.releaseJobs(ctx, store, o)
+		_, err = s.releaseJobs(ctx, store, selection)
 	}
 	return orphans, err
 }
@@ -190,11 +199,11 @@ func (s *session) awaitRuns(ctx context.Context, store *journal.Store, runs []st
 }
 
 // revertScope runs the undos that are safe, and then checks the nodes.
-func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selection, scope releaseScope) ([]orphanedDrain, error) {
-	if o.Forget {
-		return s.runUndos(ctx, o, scope, nil)
+func (s *session) revertScope(ctx context.Context, store *journal.Store, selection Selection, scope releaseScope) ([]orphanedDrain, error) {
+	if selection.Forget {
+		return s.runUndos(ctx, selection, scope, nil)
 	}
-	unfit, err := s.findUnfit(ctx, store, scope, o.Unfinished)
+	unfit, err := s.findUnfit(ctx, store, scope, selection.Unfinished)
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +213,7 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selec
 		return nil, err
 	}
 	if len(permitted) > 0 {
-		return s.runUndos(ctx, o, scope, unfit)
+		return s.runUndos(ctx, selection, scope, unfit)
 	}
 	found, err := s.verifyRelease(ctx, scope, withheld, unfit)
 	if len(unfit) == 0 {
@@ -216,7 +225,7 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, o Selec
 }
 
 // runUndos runs or forgets the permitted undos in a recorded run, and then verifies the nodes.
-func (s *session) runUndos(ctx context.Context, o Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
+func (s *session) runUndos(ctx context.Context, selection Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
 	c, site := s.c, s.doc.Site
 	meta := journal.Meta{
 		Command: "release", Runbook: "release", Cluster: clusterOfPending(site, scope.undos), Version: c.Version, Controller: c.Owner, Lab: s.req.Lab,
@@ -224,14 +233,14 @@ func (s *session) runUndos(ctx context.Context, o Selection, scope releaseScope,
 	if _, err := s.begin(meta, &Interrupts{}); err != nil {
 		return nil, err
 	}
-	settle := s.engine.Undo
-	if o.Forget {
-		settle = s.engine.Forget
+	undoOrForget := s.engine.Undo
+	if selection.Forget {
+		undoOrForget = s.engine.Forget
 	}
 	began := c.Now()
 	permitted, withheld := unfit.split(scope)
-	kept, err := settle(ctx, site, permitted)
-	if len(kept) > 0 && !o.Forget && !slices.ContainsFunc(kept, isModuleUndo) {
+	kept, err := undoOrForget(ctx, site, permitted)
+	if len(kept) > 0 && !selection.Forget && !slices.ContainsFunc(kept, isModuleUndo) {
 		err = fmt.Errorf("%w\nFix the cause and repeat this command. Or revert the change manually, and then run: pxrun release --forget %s%s",
 			err, strings.Join(subjectsOf(kept), " "), c.Hint(s.req))
 	}
@@ -249,7 +258,7 @@ func (s *session) runUndos(ctx context.Context, o Selection, scope releaseScope,
 }
 
 // releaseJobs removes the files of finished background jobs: on the named hosts, and for the named runs on all nodes.
-func (s *session) releaseJobs(ctx context.Context, store *journal.Store, o Selection) (int, error) {
+func (s *session) releaseJobs(ctx context.Context, store *journal.Store, selection Selection) (int, error) {
 	runs, err := store.List()
 	if err != nil {
 		return 0, err
@@ -257,20 +266,20 @@ func (s *session) releaseJobs(ctx context.Context, store *journal.Store, o Selec
 	all := nodesOf(s.doc.Site)
 	var named []string
 	for _, h := range s.doc.Site.Hosts {
-		if slices.Contains(o.Words, h.Name) {
+		if slices.Contains(selection.Words, h.Name) {
 			named = append(named, h.Name)
 		}
 	}
-	ids := o.runs(store)
-	over := abandoned(runs)
-	if o.All {
-		return s.c.clearJobs(ctx, s.net, all, over)
+	ids := selection.runs(store)
+	isAbandoned := abandoned(runs)
+	if selection.All {
+		return s.c.clearJobs(ctx, s.net, all, isAbandoned)
 	}
-	cleared, err := s.c.clearJobs(ctx, s.net, named, over)
+	cleared, err := s.c.clearJobs(ctx, s.net, named, isAbandoned)
 	if err != nil || len(ids) == 0 {
 		return cleared, err
 	}
-	more, err := s.c.clearJobs(ctx, s.net, all, func(j detach.Left) bool { return slices.Contains(ids, j.Run) && over(j) })
+	more, err := s.c.clearJobs(ctx, s.net, all, func(j detach.Left) bool { return slices.Contains(ids, j.Run) && isAbandoned(j) })
 	return cleared + more, err
 }
 
@@ -283,14 +292,14 @@ func nodesOf(site *inventory.Site) (names []string) {
 	return names
 }
 
-func (c *Controller) nothingLeft(o Selection) {
-	if o.Forget {
+func (c *Controller) nothingLeft(selection Selection) {
+	if selection.Forget {
 		c.View.Info("Nothing to forget: no hook or script has a matching pending undo.")
 		return
 	}
-	if o.All {
+	if selection.All {
 		c.View.Info("Nothing is left in place.")
 		return
 	}
-	c.View.Info("Nothing is left in place for " + strings.Join(o.Words, ", ") + ".")
+	c.View.Info("Nothing is left in place for " + strings.Join(selection.Words, ", ") + ".")
 }

@@ -14,10 +14,33 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// This file turns the arguments of `pxrun release` into the pending undos to run. Each of Selection.Words names a run
+// or a host. The chosen undos may belong to several sites, so releaseParts groups them by the site to connect to.
+
+// choosePending returns the selected undos. A host name and --all select only undos of the current site
+// (store.InScope), whereas a run ID may belong to any site.
+func choosePending(store *journal.Store, pending []event.Pending, selection Selection) []event.Pending {
+	if selection.Forget {
+		pending = slices.DeleteFunc(slices.Clone(pending), isModuleUndo)
+	}
+	if selection.All {
+		return lists.Filter(pending, func(p event.Pending) bool {
+			return store.InScope(p.Run) || slices.Contains(selection.runs(store), p.Run)
+		})
+	}
+	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
+		return !slices.ContainsFunc(selection.Words, func(word string) bool {
+			id, err := store.Find(word)
+			ofRun := err == nil && (id == p.Run || listsDrain(store, id, p))
+			return ofRun || (matchesUndo(p, word) && store.InScope(p.Run))
+		})
+	})
+}
+
 // validateWords rejects arguments that name no run, host or pending undo. Otherwise a typo would revert nothing and
 // look like a success.
-func (o Selection) validateWords(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
-	for _, word := range o.Words {
+func (selection Selection) validateWords(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
+	for _, word := range selection.Words {
 		if _, err := store.Find(word); err == nil || slices.ContainsFunc(pending, func(p event.Pending) bool { return matchesUndo(p, word) }) {
 			continue
 		}
@@ -43,27 +66,12 @@ func rejectActiveRuns(store *journal.Store, chosen []event.Pending) error {
 		return err
 	}
 	for _, r := range runs {
-		if r.State == journal.Running && (r.Remote == nil || r.Remote.Diverged) && slices.ContainsFunc(chosen, func(p event.Pending) bool { return p.Run == r.ID }) {
+		runsHere := r.State == journal.Running && (r.Remote == nil || r.Remote.Diverged)
+		if runsHere && slices.ContainsFunc(chosen, func(p event.Pending) bool { return p.Run == r.ID }) {
 			return Fail(engine.ExitRefused, fmt.Errorf("run %s is still running and will revert its own temporary changes\nSee: pxrun runs", r.ID))
 		}
 	}
 	return nil
-}
-
-func choosePending(store *journal.Store, pending []event.Pending, o Selection) []event.Pending {
-	if o.Forget {
-		pending = slices.DeleteFunc(slices.Clone(pending), isModuleUndo)
-	}
-	if o.All {
-		return lists.Filter(pending, func(p event.Pending) bool { return store.InScope(p.Run) || slices.Contains(o.runs(store), p.Run) })
-	}
-	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
-		return !slices.ContainsFunc(o.Words, func(word string) bool {
-			id, err := store.Find(word)
-			ofRun := err == nil && (id == p.Run || listsDrain(store, id, p))
-			return ofRun || (matchesUndo(p, word) && store.InScope(p.Run))
-		})
-	})
 }
 
 // listsDrain reports whether the summary of a run lists the drain of an earlier run as left in place.
@@ -84,12 +92,12 @@ func listsDrain(store *journal.Store, run string, p event.Pending) bool {
 
 // affectedHosts lists the hosts on which a dead run may hold a lease. For a run ID or --all, these are all hosts of
 // the site. Otherwise they are the selected hosts and the nodes of their clusters.
-func (o Selection) affectedHosts(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
-	words := slices.Clone(o.Words)
+func (selection Selection) affectedHosts(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
+	words := slices.Clone(selection.Words)
 	for _, p := range chosen {
 		words = append(words, p.Undo.Host, p.Subject())
 	}
-	every := o.All || slices.ContainsFunc(o.Words, func(word string) bool {
+	allHosts := selection.All || slices.ContainsFunc(selection.Words, func(word string) bool {
 		_, err := store.Find(word)
 		return err == nil
 	})
@@ -101,7 +109,7 @@ func (o Selection) affectedHosts(store *journal.Store, site *inventory.Site, cho
 	}
 	var hosts []string
 	for _, h := range site.Hosts {
-		if every || clusters[h.Cluster] || slices.Contains(words, h.Name) {
+		if allHosts || clusters[h.Cluster] || slices.Contains(words, h.Name) {
 			hosts = append(hosts, h.Name)
 		}
 	}
@@ -116,7 +124,7 @@ type releasePart struct {
 
 // releaseParts sorts what is to be reverted by the site that its run worked on, so that "pxrun release RUN" works in any folder. What was done in
 // a lab is never reverted on real hosts, nor the other way round. There are no parts if there is no reason to connect.
-func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection, chosen []event.Pending) ([]releasePart, error) {
+func (c *Controller) releaseParts(store *journal.Store, req Request, selection Selection, chosen []event.Pending) ([]releasePart, error) {
 	runs, err := store.List()
 	if err != nil {
 		return nil, err
@@ -126,7 +134,7 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 		return nil, err
 	}
 	var parts []releasePart
-	add := func(r journal.Info, pending ...event.Pending) {
+	addToSiteOf := func(r journal.Info, pending ...event.Pending) {
 		site := journal.Meta{Lab: r.Lab || req.Lab}
 		if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(r.Files, r.VarFiles), isMissingFile) {
 			site.Files, site.VarFiles, site.Vars = r.Files, r.VarFiles, r.Vars
@@ -146,9 +154,9 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 		if req.Lab && !byID[p.Run].Lab && !c.Sandboxed {
 			return nil, Invalid("run %s changed real hosts, so --lab cannot be used: omit --lab, or specify runs from the lab\nSee: pxrun release", p.Run)
 		}
-		add(byID[p.Run], p)
+		addToSiteOf(byID[p.Run], p)
 	}
-	for _, word := range o.Words { // a run that was killed may have left its lease and its jobs
+	for _, word := range selection.Words { // a run that was killed may have left its lease and its jobs
 		id, err := store.Find(word)
 		if byID[id].OldLab {
 			return nil, Invalid("run %s was started in a lab that no longer runs, so there is nothing to revert", id)
@@ -156,11 +164,11 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, o Selection
 		mayShareDrain := slices.ContainsFunc(pending, func(p event.Pending) bool { return isDrain(p) && sameMachines(byID[p.Run].Meta, byID[id].Meta) })
 		namesItsSite := (byID[id].State == journal.Interrupted || mayShareDrain) && len(byID[id].Files) > 0
 		if err == nil && (namesItsSite || len(req.Files) > 0) {
-			add(byID[id])
+			addToSiteOf(byID[id])
 		}
 	}
 	if len(parts) == 0 && len(req.Files) > 0 {
-		add(journal.Info{})
+		addToSiteOf(journal.Info{})
 	}
 	return parts, nil
 }

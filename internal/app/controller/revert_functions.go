@@ -15,19 +15,23 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
+// Before `pxrun release` moves guests back to a node that was changed during its drain, it tests the node's functions:
+// its API and tools such as qm and pct. It also looks for hazards, which are new faults that endanger guests. A node
+// that fails stays drained, and only the guests that were shut down on it are started.
+
 // functionRetryTimeout is how long a failed test of a node's API or tools is retried, because the node may be booting.
 const functionRetryTimeout = time.Minute
 
 // checkFunctions refuses a node whose API or tools have stopped working during its drain, or that endangers its guests.
 func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
-	f := drainrecord.ReadFacts(ctx, node, s.net.Conn)
-	if !f.ChangedSinceDrain() {
+	facts := drainrecord.ReadFacts(ctx, node, s.net.Conn)
+	if !facts.ChangedSinceDrain() {
 		return unfitNode{}
 	}
 	var refusals module.Refusals
 	// An interrupted wait leaves the refusals of the last test.
 	_ = incident.Retest(ctx, engine.SystemClock().Sleep, functionRetryTimeout, func(waited time.Duration) (final bool, _ error) {
-		refusals, final = s.testNode(ctx, f)
+		refusals, final = s.testNode(ctx, facts)
 		if !final && waited == 0 {
 			s.c.View.Info(node + ": waiting for this fault to pass: " + refusals[0].Saw)
 		}
@@ -48,30 +52,30 @@ func requiredFunctions(r *drainrecord.Record) []string {
 }
 
 // testNode tests a node once. final says that waiting would not change the verdict.
-func (s *session) testNode(ctx context.Context, f drainrecord.Facts) (refusals module.Refusals, final bool) {
+func (s *session) testNode(ctx context.Context, facts drainrecord.Facts) (refusals module.Refusals, final bool) {
 	refusal := func(saw, look string) *module.Refusal {
 		return &module.Refusal{
-			Host: f.Node, Gate: "return " + f.Node + " to service", Saw: saw, Want: "a node whose API and tools work", Look: look,
+			Host: facts.Node, Gate: "return " + facts.Node + " to service", Saw: saw, Want: "a node whose API and tools work", Look: look,
 			Fix: "repair the node, then repeat this command",
 		}
 	}
 	names := function.All()
-	if len(f.Record.Servers()) > 0 { // pvestatd may be waiting for a storage server that the release will start
+	if len(facts.Record.Servers()) > 0 { // pvestatd may be waiting for a storage server that the release will start
 		names = lists.Filter(names, func(name string) bool { return !function.IsReported(name) })
 	}
-	required := requiredFunctions(f.Record)
+	required := requiredFunctions(facts.Record)
 	var broken, hazards []incident.Incident
-	conn, err := s.net.Conn(ctx, f.Node)
+	conn, err := s.net.Conn(ctx, facts.Node)
 	if err == nil {
 		progress := incident.ReadProgress(ctx, conn)
-		if broken, err = progress.FindBrokenFunctions(ctx, conn, f.Node, names, required); err == nil {
-			hazards, err = progress.FindHazards(ctx, conn, f.Node, f.Record.GuestsAwaySince())
+		if broken, err = progress.FindBrokenFunctions(ctx, conn, facts.Node, names, required); err == nil {
+			hazards, err = progress.FindHazards(ctx, conn, facts.Node, facts.Record.GuestsAwaySince())
 		}
 	}
 	if err != nil {
 		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "systemctl status pveproxy pvedaemon")}, false
 	}
-	host, _ := s.doc.Site.Host(f.Node)
+	host, _ := s.doc.Site.Host(facts.Node)
 	policy := s.c.Accepts(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})
 	for _, i := range broken {
 		if slices.Contains(required, i.Function) || !policy.Allows(i.Problem()) {

@@ -15,8 +15,11 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// releaseScope lists the undos and nodes that `pxrun release` works on. Several runs can share one drain, so returning
-// a node to service includes the undos of all those runs.
+// A node can be drained by several runs: for example, an upgrade fails, and a second upgrade fails on the same node.
+// Each run has its own pending undos. `pxrun release` must run all of them, even if the user names only one run.
+// readScope finds those runs through the journals and the node's drain record.
+
+// releaseScope lists the undos and nodes that `pxrun release` works on.
 type releaseScope struct {
 	// undos are in the order of their changes.
 	undos []event.Pending
@@ -35,8 +38,8 @@ func hasDrain(pending []event.Pending, node string) bool {
 }
 
 // runs are the IDs of the runs that the selection names.
-func (o Selection) runs(store *journal.Store) (ids []string) {
-	for _, word := range o.Words {
+func (selection Selection) runs(store *journal.Store) (ids []string) {
+	for _, word := range selection.Words {
 		if id, err := store.Find(word); err == nil {
 			ids = append(ids, id)
 		}
@@ -45,24 +48,24 @@ func (o Selection) runs(store *journal.Store) (ids []string) {
 }
 
 // readScope adds the drained nodes to the chosen undos, and the undos that other runs have pending for those nodes.
-func (s *session) readScope(ctx context.Context, store *journal.Store, o Selection, chosen []event.Pending) (releaseScope, error) {
+func (s *session) readScope(ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending) (releaseScope, error) {
 	scope := releaseScope{undos: chosen}
-	if o.Forget {
+	if selection.Forget {
 		return scope, nil
 	}
-	runs := o.runs(store)
-	asked := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
+	runs := selection.runs(store)
+	candidates := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
 		host, _ := s.doc.Site.Host(node)
 		inCluster := slices.ContainsFunc(runs, func(id string) bool {
 			info, err := store.Info(id)
 			return err == nil && info.Cluster == host.Cluster
 		})
-		selected := o.All || slices.Contains(o.Words, node)
+		selected := selection.All || slices.Contains(selection.Words, node)
 		return selected || inCluster || hasDrain(chosen, node)
 	})
-	for _, f := range wait.All(asked, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) }) {
-		named := slices.Contains(o.Words, f.Node)
-		selected := o.All || named || slices.ContainsFunc(runs, f.Record.DrainedBy)
+	for _, f := range wait.All(candidates, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) }) {
+		named := slices.Contains(selection.Words, f.Node)
+		selected := selection.All || named || slices.ContainsFunc(runs, f.Record.DrainedBy)
 		switch {
 		case hasDrain(chosen, f.Node), selected && f.Record != nil:
 			scope.drained = append(scope.drained, f)
@@ -78,37 +81,37 @@ func (s *session) readScope(ctx context.Context, store *journal.Store, o Selecti
 		return scope, err
 	}
 	scope.undos = inDrainOrder(undos)
-	return scope, refuseReserved(undos, slices.Concat(chosen, choosePending(store, undos, o)))
+	return scope, refuseReserved(undos, slices.Concat(chosen, choosePending(store, undos, selection)))
 }
 
 // addSharedUndos returns the undos of the scope, with those of all other runs for its nodes.
 func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scope releaseScope) ([]event.Pending, error) {
-	inRecord := func(run string) bool {
+	isInDrainRecord := func(run string) bool {
 		return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Record.DrainedBy(run) })
 	}
 	nodes := s.nodes()
 	nodes.Hosts = Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}.affectedHosts(store, s.doc.Site, nil)
-	if err := s.pullRecords(ctx, nodes, inRecord); err != nil && !isInconclusive(err) {
+	if err := s.pullRecords(ctx, nodes, isInDrainRecord); err != nil && !isInconclusive(err) {
 		return nil, err
 	}
-	belongs := func(p event.Pending) bool {
+	isInScope := func(p event.Pending) bool {
 		if !scope.drains(p.Subject()) {
 			return slices.ContainsFunc(scope.undos, func(q event.Pending) bool { return sameUndo(p, q) })
 		}
 		info, err := store.Info(p.Run)
 		ofSite := func(m journal.Meta) bool { return m.ID == p.Run || sameMachines(m, info.Meta) } // other sites may use the node's name
-		return err == nil && (inRecord(p.Run) || slices.ContainsFunc(s.reverted, ofSite))
+		return err == nil && (isInDrainRecord(p.Run) || slices.ContainsFunc(s.reverted, ofSite))
 	}
 	pending, err := store.Pending()
 	if err != nil {
 		return nil, err
 	}
-	pending = lists.Filter(pending, belongs)
+	pending = lists.Filter(pending, isInScope)
 	if err := rejectActiveRuns(store, pending); err != nil {
 		return nil, err
 	}
 	pending, err = s.stillPending(ctx, store, Selection{All: true}, runsOf(pending))
-	return lists.Filter(pending, belongs), err
+	return lists.Filter(pending, isInScope), err
 }
 
 func sameUndo(p, q event.Pending) bool {

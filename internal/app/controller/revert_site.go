@@ -9,6 +9,10 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
+// A hook or script can register an undo, whose code is in the site's files. To run that undo later, for example in
+// `pxrun release`, the engine needs the runbook as the original run had loaded it. This file has the engine's callbacks
+// for that.
+
 // loadUndoRunbook loads the runbook that declares a pending undo; see engine.Config.Declaring. It reads the site as a
 // resume would, so the same restrictions apply to an untrusted record from the nodes.
 func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *engine.Runbook, err error) {
@@ -19,25 +23,7 @@ func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *e
 	return book, err
 }
 
-// recordedHere implements engine.Config.RecordedHere.
-func (c *Controller) recordedHere(run string) bool {
-	store, err := c.Store()
-	if err != nil {
-		return false
-	}
-	info, err := store.Info(run)
-	return err == nil && info.Remote == nil && info.Holder == ""
-}
-
-// outputsOfRun implements engine.Config.OutputsOfRun.
-func (c *Controller) outputsOfRun(run, key string) []byte {
-	store, err := c.Store()
-	if err != nil {
-		return nil
-	}
-	return store.LoadOutputs(run, key)
-}
-
+// readDeclaring loads the runbook in which an undo was registered. An origin without a task means a Lua runbook.
 func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
 	origin := p.Undo.Origin
 	if origin.Task == "" && s.script != nil {
@@ -84,4 +70,23 @@ func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
 	r = r.withRecordedRun(info.Meta)
 	r.Files, r.Tags, r.SkipTags, r.Only, r.optionalNotify = s.req.Files, nil, nil, nil, true
 	return r, nil
+}
+
+// recordedHere reports whether this machine wrote a run's journal, as opposed to copying it from the untrusted nodes.
+func (c *Controller) recordedHere(run string) bool {
+	store, err := c.Store()
+	if err != nil {
+		return false
+	}
+	info, err := store.Info(run)
+	return err == nil && info.Remote == nil && info.Holder == ""
+}
+
+// outputsOfRun returns task outputs that an earlier run has stored under key, or nil.
+func (c *Controller) outputsOfRun(run, key string) []byte {
+	store, err := c.Store()
+	if err != nil {
+		return nil
+	}
+	return store.LoadOutputs(run, key)
 }

@@ -11,14 +11,9 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// startsGuest selects the undos that start a guest where it was shut down. A failed start makes nothing worse.
-func startsGuest(p event.Pending) bool {
-	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
-}
-
-func startsGuestOn(node string) func(event.Pending) bool {
-	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
-}
+// `pxrun release` must start the guests that went down with a drained node. Most have their own undo in a journal. This
+// file derives undos for the others from the node's drain record, in two cases. The node may be unfit for service, so
+// that its last undo does not run. Or a stopped guest is a server, such as for storage, that other guests need first.
 
 // addMissingGuestStarts returns the scope's undos, plus starts for stopped guests that no journal would start: guests
 // with the policy "leave", and guests of a lost journal. On a healthy node the last undo starts them anyway, which is
@@ -42,6 +37,15 @@ func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope,
 		undos = mergeStarts(undos, starts, f.Node, guests)
 	}
 	return undos
+}
+
+// startsGuest selects the undos that start a guest where it was shut down. A failed start makes nothing worse.
+func startsGuest(p event.Pending) bool {
+	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
+}
+
+func startsGuestOn(node string) func(event.Pending) bool {
+	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
 }
 
 // readStarts derives starts from a node's drain record. It also returns the names of all guests, in their start order.

@@ -7,6 +7,9 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
+// `pxrun release` must not return a half-upgraded node to service. If the node does not answer, only the journals can
+// tell how far its upgrade has come. Both functions take the events of the runs concerned, in the order of time.
+
 // findUntestedInstall is the last run that has installed packages on a node, if the node
 // has not returned to service since; else "".
 func findUntestedInstall(events []event.Event, node string) (run string) {
@@ -28,7 +31,7 @@ func findUntestedInstall(events []event.Event, node string) (run string) {
 // findUnfinishedInstall returns the ID of the run whose package installation on node has begun, if none has succeeded
 // since; otherwise "". A major upgrade is finished only at the reboot, before which the boot setup is checked.
 func findUnfinishedInstall(events []event.Event, node string) (run string) {
-	var before string
+	var before string // the value of run before the latest change began
 	var begun module.Change
 	for _, e := range events {
 		switch b := e.Body.(type) {
@@ -42,9 +45,9 @@ func findUnfinishedInstall(events []event.Event, node string) (run string) {
 		case event.ChangeDone:
 			switch {
 			case b.ID != begun.ID:
-			case b.Untouched:
+			case b.Untouched: // the change failed without any effect
 				run = before
-			case b.Error == "" && begun.Final == "":
+			case b.Error == "" && begun.Final == "": // Final marks an irreversible change, here a major upgrade
 				run = ""
 			}
 		}

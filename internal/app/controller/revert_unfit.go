@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
@@ -17,6 +18,10 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
+// `pxrun release` runs pending undos, which move guests back to drained nodes. It first checks each node. A node is
+// unfit if its package installation is unfinished, or if its API or tools are broken. The undos of an unfit node stay
+// pending, except for harmless ones.
+
 // unfitNode is a node to which no guest may return.
 type unfitNode struct {
 	name     string
@@ -26,6 +31,34 @@ type unfitNode struct {
 }
 
 type unfitNodes []unfitNode
+
+// findUnfit checks the nodes of a release. allowed are the nodes of --allow-unfinished.
+func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope releaseScope, allowed []string) (unfitNodes, error) {
+	var events []event.Event
+	for _, id := range runsOf(scope.undos) {
+		record, err := store.Load(id)
+		if err != nil {
+			return nil, RecordError(err)
+		}
+		events = append(events, record.Events...)
+	}
+	slices.SortStableFunc(events, func(a, b event.Event) int { return a.Time.Compare(b.Time) })
+	nodes := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
+		return scope.drains(node) || slices.Contains(subjectsOf(scope.undos), node)
+	})
+	checked := wait.All(nodes, 64, func(node string) (n unfitNode) {
+		if !slices.Contains(allowed, node) {
+			n = s.checkInstallation(ctx, node, events, allowed)
+		}
+		if len(n.refusals) == 0 {
+			n = s.checkFunctions(ctx, node)
+		}
+		n.name = node
+		s.adviseRollback(ctx, store, n)
+		return n
+	})
+	return lists.Filter(checked, func(n unfitNode) bool { return len(n.refusals) > 0 }), nil
+}
 
 func (all unfitNodes) has(node string) bool {
 	return slices.ContainsFunc(all, func(n unfitNode) bool { return n.name == node })
@@ -67,66 +100,38 @@ func enablesRecovery(p event.Pending) bool {
 	return p.ID == p.Subject()+"/noout" || strings.HasPrefix(p.ID, p.Subject()+"/ha/")
 }
 
-// findUnfit checks the nodes of a release. allowed are the nodes of --allow-unfinished.
-func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope releaseScope, allowed []string) (unfitNodes, error) {
-	var events []event.Event
-	for _, id := range runsOf(scope.undos) {
-		record, err := store.Load(id)
-		if err != nil {
-			return nil, RecordError(err)
-		}
-		events = append(events, record.Events...)
-	}
-	slices.SortStableFunc(events, func(a, b event.Event) int { return a.Time.Compare(b.Time) })
-	nodes := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
-		return scope.drains(node) || slices.Contains(subjectsOf(scope.undos), node)
-	})
-	checked := wait.All(nodes, 64, func(node string) (n unfitNode) {
-		if !slices.Contains(allowed, node) {
-			n = s.checkInstallation(ctx, node, events, allowed)
-		}
-		if len(n.refusals) == 0 {
-			n = s.checkFunctions(ctx, node)
-		}
-		n.name = node
-		s.adviseRollback(ctx, store, n)
-		return n
-	})
-	return lists.Filter(checked, func(n unfitNode) bool { return len(n.refusals) > 0 }), nil
-}
-
 // checkInstallation refuses a half upgraded node. The journals decide for a node that does not answer: guests would
 // return to the node as soon as it is back.
 func (s *session) checkInstallation(ctx context.Context, node string, events []event.Event, allowed []string) unfitNode {
-	r := &module.Refusal{
+	refusal := &module.Refusal{
 		Host: node, Gate: "return " + node + " to service", Want: "no unfinished installation", Look: major.UnfinishedLook,
 		Override: "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), node), ","),
 	}
-	n := unfitNode{refusals: module.Refusals{r}}
+	n := unfitNode{refusals: module.Refusals{refusal}}
 	conn, err := s.net.Conn(ctx, node)
 	if err != nil {
 		run := findUnfinishedInstall(events, node)
-		r.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
+		refusal.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
 		if run == "" {
 			run = findUntestedInstall(events, node)
-			r.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
-			r.Want = "a node that works with the update"
+			refusal.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
+			refusal.Want = "a node that works with the update"
 			n.permits = enablesRecovery
 		}
 		if run == "" {
 			return unfitNode{}
 		}
-		r.Look, r.Fix = "pxrun runs show "+run, "bring the node back online, then: pxrun resume "+run
+		refusal.Look, refusal.Fix = "pxrun runs show "+run, "bring the node back online, then: pxrun resume "+run
 		return n
 	}
-	u, err := upgrade.Unfinished(ctx, conn)
-	r.Saw, r.Fix = u.String(), u.Remedy()
+	installation, err := upgrade.Unfinished(ctx, conn)
+	refusal.Saw, refusal.Fix = installation.String(), installation.Remedy()
 	switch {
 	case err != nil:
-		r.Saw = "cannot read the node's packages: " + err.Error()
-	case r.Saw == "":
+		refusal.Saw = "cannot read the node's packages: " + err.Error()
+	case refusal.Saw == "":
 		return unfitNode{}
-	case u.Stage == major.Old: // no guest starts on a mix of two major versions
+	case installation.Stage == major.Old: // no guest starts on a mix of two major versions
 		n.permits = startsGuest
 	}
 	return n

@@ -15,6 +15,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// After `pxrun release` has run its undos, it reads the nodes to verify that they are in service. A remainder is a part
+// of a drain that is still in effect, such as a guest that has not returned. If the node still has its drain record,
+// the undos were in a lost journal, and releaseOrphan finishes the work. Otherwise a remainder is an error.
+
 // releaseRunbook returns nodes to service by their drain records, and needs no journal.
 const releaseRunbook = "release_nodes"
 
@@ -38,9 +42,9 @@ func (l *leftovers) add(u module.Undo) {
 
 // verifyRelease reads the drained nodes again. kept are the undos that are still pending, and unfit the nodes that were
 // refused. The error is about the other nodes.
-func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []event.Pending, unfit unfitNodes) (l leftovers, failed error) {
+func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []event.Pending, unfit unfitNodes) (found leftovers, failed error) {
 	for _, p := range kept {
-		l.add(p.Left())
+		found.add(p.Left())
 	}
 	for _, before := range scope.drained {
 		if before.Record == nil || ctx.Err() != nil {
@@ -56,17 +60,17 @@ func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []
 			failed = errors.Join(failed, fmt.Errorf("cannot check whether %s is in service: %w", node.Name, err))
 		case len(remains) == 0:
 		case drainrecord.ReadFacts(ctx, node.Name, s.net.Conn).Record != nil:
-			l.orphans = append(l.orphans, orphanedDrain{node, remains})
+			found.orphans = append(found.orphans, orphanedDrain{node, remains})
 		default:
 			for _, r := range remains {
 				failed = errors.Join(failed, fmt.Errorf("%s, although its undo has run\n  to revert manually, on %s: %s", r.State, node.Name, r.Command))
 			}
 		}
 		for _, r := range remains {
-			l.add(module.Undo{Host: node.Name, About: node.Name, Summary: r.State, State: r.State, ByHand: r.Command})
+			found.add(module.Undo{Host: node.Name, About: node.Name, Summary: r.State, State: r.State, ByHand: r.Command})
 		}
 	}
-	return l, failed
+	return found, failed
 }
 
 func (s *session) peersOf(node inventory.Host) []string {

@@ -18,14 +18,17 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// A review looks for problems that fail no run, and notifies the user once. It takes place periodically and after runs.
+// Each check returns schedule.Conditions: named facts that hold or do not hold, with a message (News). The board stores
+// the last value of each condition, and the message is sent only when the value changes.
+
 const (
 	// reviewWithin bounds a review, and reportWithin its reading of one cluster.
 	reviewWithin = 5 * time.Minute
 	reportWithin = 45 * time.Second
 )
 
-// review is a periodic check of one cluster for problems such as stale acceptances or a blocked upgrade. Each problem
-// is a schedule.Condition on the board, so that it is notified only once. req names the cluster.
+// review is the state of one review of the cluster that req names.
 type review struct {
 	c     *Controller
 	doc   *runbooks.Document
@@ -50,6 +53,8 @@ func (c *Controller) Review(ctx context.Context, net Network, doc *runbooks.Docu
 	return c.reviewAfter(ctx, net, doc, r, runProblems{})
 }
 
+// reviewAfter performs a review. run has the problems of the run that has just ended, and is zero for a periodic
+// review.
 func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, run runProblems) error {
 	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
 	defer cancel()
@@ -68,22 +73,22 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	if len(doc.Notifies) == 0 {
 		return err
 	}
-	seen := slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))
+	conditions := slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))
 	if run.status == "" { // only the timer's review plans, so that no run ends later
-		seen = append(seen, v.upgradeConditions(ctx, now)...)
+		conditions = append(conditions, v.upgradeConditions(ctx, now)...)
 	}
-	return errors.Join(err, v.notifyOnce(ctx, seen))
+	return errors.Join(err, v.notifyOnce(ctx, conditions))
 }
 
 // notifyOnce stores the observations and the message about their changes in one write, and then sends the message.
-func (v review) notifyOnce(ctx context.Context, seen []schedule.Condition) error {
-	if len(seen) == 0 {
+func (v review) notifyOnce(ctx context.Context, conditions []schedule.Condition) error {
+	if len(conditions) == 0 {
 		return nil
 	}
 	box := v.c.Outbox(v.doc, v.req, v.req.Cluster, v.store)
 	var news []string
 	err := v.store.Update(ctx, func(b *schedule.Board, now time.Time) error {
-		if news = b.Observe(seen, now); len(news) > 0 {
+		if news = b.Observe(conditions, now); len(news) > 0 {
 			b.Outbox.Add(box.Items(v.message(news), notify.Recipients(box.Targets, event.MomentAttention))...)
 		}
 		return nil

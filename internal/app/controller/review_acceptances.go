@@ -16,6 +16,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// An acceptance is an "accept" block of the site, which lets runs continue despite one named problem. A forgotten
+// acceptance would hide a future fault. The periodic review therefore notifies the user when an acceptance expires or
+// its problem is gone. The results are schedule.Conditions, whose News is sent when Holds changes.
+
 // acceptanceQuietPeriod suppresses notifications about a problem that comes and goes. It exceeds the cycle of a server
 // that runs once a month.
 const acceptanceQuietPeriod = 35 * 24 * time.Hour
@@ -43,18 +47,19 @@ func ReviewedAcceptances(doc *runbooks.Document, cluster string) []checks.Accept
 	})
 }
 
-func (v review) staleAcceptances(ctx context.Context) (seen []schedule.Condition) {
+// staleAcceptances returns the conditions for the cluster's acceptances, with a notice for each that expires soon.
+func (v review) staleAcceptances(ctx context.Context) (conditions []schedule.Condition) {
 	for _, a := range ReviewedAcceptances(v.doc, v.req.Cluster) {
 		c, known := v.judgeAcceptance(ctx, a)
 		if known {
-			seen = append(seen, c)
+			conditions = append(conditions, c)
 		}
 		stale := known && c.Holds
 		if !stale && a.Expired(v.c.Now().AddDate(0, 0, expiryNoticeDays)) {
-			seen = append(seen, expiryNotice(a))
+			conditions = append(conditions, expiryNotice(a))
 		}
 	}
-	return seen
+	return conditions
 }
 
 func expiryNotice(a checks.Acceptance) schedule.Condition {
@@ -65,6 +70,8 @@ func expiryNotice(a checks.Acceptance) schedule.Condition {
 	}
 }
 
+// judgeAcceptance returns a condition that holds if the acceptance has expired or its problem is gone, and does not
+// hold if the problem is present. known is false if the cluster's status cannot decide that.
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
 	stale := health.StaleAcceptance{Acceptance: a, Expired: a.Expired(v.c.Now())}
 	c = schedule.Condition{Name: "expired " + a.Name + " " + a.Until, Holds: true, News: stale.String() + "\nTo do: " + stale.Remedy()}
@@ -73,8 +80,8 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 	}
 	c.Name = fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
 	c.Calm = acceptanceQuietPeriod
-	cluster, possible := lists.Find(clustersOf(v.doc.Site, a), func(cluster string) bool { return !v.isGone(ctx, a.Name, cluster) })
-	if !possible {
+	cluster, mayExist := lists.Find(clustersOf(v.doc.Site, a), func(cluster string) bool { return !v.isGone(ctx, a.Name, cluster) })
+	if !mayExist {
 		return c, true
 	}
 	report := v.report(ctx, cluster)

@@ -19,29 +19,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-func policyIDs(entries []guestrule.Entry) (ids []int) {
-	for _, e := range entries {
-		ids = lists.AppendNew(ids, e.ID)
-	}
-	return ids
-}
-
-// addGuestPolicyRead adds a read of the guests that have policies to the lookout's batch of commands. After the batch
-// has run, the returned function gives the findings.
-func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
-	place := len(lookout.Also)
-	if len(entries) > 0 {
-		lookout.Also = append(lookout.Also, guestpolicy.Command(policyIDs(entries)))
-	}
-	return func(nodes []string) []pve.Finding {
-		for _, node := range nodes {
-			if answers := lookout.Answers[node]; len(answers) > place && answers[place].Exit == 0 {
-				return guestpolicy.Parse(answers[place].Stdout, policyIDs(entries)).Findings(entries)
-			}
-		}
-		return nil
-	}
-}
+// A guest policy says what a drain does with a guest, such as "shut down VM 101". Proxmox VE reuses IDs, so the policy
+// could later hit a different guest. The periodic review records which guest has each ID, and notifies the user of a
+// change. `pxrun status` shows the same problems (addGuestPolicyRead), and the readiness check warns of needless
+// policies (addPolicyReview).
 
 // trackPolicyGuests records which guest each policy is for, and returns the policies whose guest is gone or replaced.
 func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, error) {
@@ -63,19 +44,43 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 		state.Recorded = state.Next(entries, policy)
 		*stored = state.Recorded
 	})
-	var seen []schedule.Condition
+	var conditions []schedule.Condition
 	for _, f := range state.Findings(entries) {
 		name := f.Problem().Name()
 		if !policy.Allows(f.Problem()) {
-			seen = append(seen, schedule.Condition{Name: name, Holds: true, News: f.Saw + "\nProblem: " + name + "\nTo do: " + f.Remedy})
+			conditions = append(conditions, schedule.Condition{Name: name, Holds: true, News: f.Saw + "\nProblem: " + name + "\nTo do: " + f.Remedy})
 		}
 	}
 	for id, now := range state.Present {
 		if now.ID == id { // clear the condition, so that the next deletion is notified
-			seen = append(seen, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
+			conditions = append(conditions, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
 		}
 	}
-	return seen, err
+	return conditions, err
+}
+
+func policyIDs(entries []guestrule.Entry) (ids []int) {
+	for _, e := range entries {
+		ids = lists.AppendNew(ids, e.ID)
+	}
+	return ids
+}
+
+// addGuestPolicyRead adds a read of the guests that have policies to the lookout's batch of commands. After the batch
+// has run, the returned function gives the findings.
+func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
+	index := len(lookout.Also)
+	if len(entries) > 0 {
+		lookout.Also = append(lookout.Also, guestpolicy.Command(policyIDs(entries)))
+	}
+	return func(nodes []string) []pve.Finding {
+		for _, node := range nodes {
+			if answers := lookout.Answers[node]; len(answers) > index && answers[index].Exit == 0 {
+				return guestpolicy.Parse(answers[index].Stdout, policyIDs(entries)).Findings(entries)
+			}
+		}
+		return nil
+	}
 }
 
 // addPolicyReview adds what the plan's drains have found out about guest policies.

@@ -13,8 +13,26 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 )
 
+// The periodic review of a cluster includes the readiness check, which plans each scheduled upgrade in advance. An
+// obstacle is a problem that would make that upgrade refuse. This file turns the check's answers into
+// schedule.Conditions. A condition's News is sent when its Holds changes, so the user hears of each obstacle once.
+
 // obstacleQuietPeriod exceeds a day, so that a guest or a server that is switched on daily is not reported daily.
 const obstacleQuietPeriod = 26 * time.Hour
+
+// upgradeConditions are the obstacles of the scheduled upgrades, and the security updates that they leave out.
+func (v review) upgradeConditions(ctx context.Context, now time.Time) (conditions []schedule.Condition) {
+	if len(UpgradeSchedules(v.doc, v.req.Cluster)) == 0 {
+		return nil
+	}
+	var heldPackages []string
+	for _, answer := range v.readiness(ctx) {
+		answer = v.nextRun(ctx).withoutIntendedPause(answer)
+		conditions = slices.Concat(conditions, obstacleConditions(answer, v.known), incompleteCheckConditions(answer))
+		heldPackages = append(heldPackages, answer.Holds...)
+	}
+	return append(conditions, v.heldBackConditions(ctx, heldPackages, now)...)
+}
 
 func (v review) readiness(ctx context.Context) []readiness.Readiness {
 	answers := v.planUpgrades(ctx)
@@ -35,26 +53,12 @@ func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	defer cancel()
 	answers, _ := v.c.planReadiness(planning, v.net.Conn, v.doc.Site, requests)
 	if slices.ContainsFunc(answers, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }) {
-		delete(v.reports, v.req.Cluster)
+		delete(v.reports, v.req.Cluster) // forces the second reading
 	}
 	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
 		return unknownReadiness(requests, reason)
 	}
 	return answers
-}
-
-// upgradeConditions are the obstacles of the scheduled upgrades, and the security updates that they leave out.
-func (v review) upgradeConditions(ctx context.Context, now time.Time) (seen []schedule.Condition) {
-	if len(UpgradeSchedules(v.doc, v.req.Cluster)) == 0 {
-		return nil
-	}
-	var holds []string
-	for _, answer := range v.readiness(ctx) {
-		answer = v.nextRun(ctx).withoutIntendedPause(answer)
-		seen = slices.Concat(seen, obstacleConditions(answer, v.known), incompleteCheckConditions(answer))
-		holds = append(holds, answer.Holds...)
-	}
-	return append(seen, v.heldBackConditions(ctx, holds, now)...)
 }
 
 // withoutIntendedPause leaves out a pause that has an end or is accepted, since such a pause needs no message.
@@ -83,14 +87,14 @@ func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition 
 
 // obstacleConditions returns one condition per problem. A notification is sent for each new problem, and when the last
 // problem is gone.
-func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (seen []schedule.Condition) {
+func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (conditions []schedule.Condition) {
 	prefix := "obstacle " + answer.Schedule + " "
 	names, text := answer.Names(), answer.Text()
 	for _, name := range names {
-		seen = append(seen, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleQuietPeriod})
+		conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleQuietPeriod})
 	}
 	if !answer.Complete() {
-		return seen
+		return conditions
 	}
 	news := ""
 	if answer.State == readiness.Ready {
@@ -98,8 +102,8 @@ func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (
 	}
 	for _, key := range slices.Sorted(maps.Keys(known)) {
 		if name, found := strings.CutPrefix(key, prefix); found && !slices.Contains(names, name) {
-			seen = append(seen, schedule.Condition{Name: key, News: news, Calm: obstacleQuietPeriod})
+			conditions = append(conditions, schedule.Condition{Name: key, News: news, Calm: obstacleQuietPeriod})
 		}
 	}
-	return seen
+	return conditions
 }

@@ -15,6 +15,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// Scheduled upgrades can succeed and still leave a security update out, for example because its package is on hold. The
+// periodic review notifies the user after two weeks. It keeps its state in schedule.Conditions on the board, which
+// record since when they hold, and whose News is sent once.
+
 const (
 	heldBackFor = 14 * 24 * time.Hour
 	// upgradeEndsWithin is the time that a scheduled run gets to install an update.
@@ -25,30 +29,30 @@ const (
 )
 
 // heldBackConditions reports the security updates that have been left out for two weeks.
-func (v review) heldBackConditions(ctx context.Context, holds []string, now time.Time) (seen []schedule.Condition) {
+func (v review) heldBackConditions(ctx context.Context, heldPackages []string, now time.Time) (conditions []schedule.Condition) {
 	missing, complete := v.readMissingFixes(ctx)
 	policy := v.c.Accepts(v.doc, v.req)
 	schedules := UpgradeSchedules(v.doc, v.req.Cluster)
 	var overdue []health.MissingFix
 	for _, fix := range missing {
-		seen = append(seen, schedule.Condition{Name: missingPrefix + fix.Key(), Holds: true})
-		fix.HeldByArgument = slices.Contains(holds, fix.Package)
-		first := v.known[missingPrefix+fix.Key()]
-		if first.Holds && isOverdue(fix, first.Since, now, schedules) && !policy.Allows(heldBackProblem(fix)) {
+		conditions = append(conditions, schedule.Condition{Name: missingPrefix + fix.Key(), Holds: true})
+		fix.HeldByArgument = slices.Contains(heldPackages, fix.Package)
+		firstSeen := v.known[missingPrefix+fix.Key()]
+		if firstSeen.Holds && isOverdue(fix, firstSeen.Since, now, schedules) && !policy.Allows(heldBackProblem(fix)) {
 			overdue = append(overdue, fix)
 		}
 	}
 	news := heldBackNews(overdue)
 	for _, fix := range overdue {
-		seen = append(seen, schedule.Condition{Name: heldBackPrefix + fix.Key(), Holds: true, News: news})
+		conditions = append(conditions, schedule.Condition{Name: heldBackPrefix + fix.Key(), Holds: true, News: news})
 	}
 	keys := lists.Map(missing, health.MissingFix.Key)
 	for _, key := range v.activeConditions(missingPrefix) {
 		if complete && !slices.Contains(keys, key) {
-			seen = append(seen, schedule.Condition{Name: missingPrefix + key}, schedule.Condition{Name: heldBackPrefix + key})
+			conditions = append(conditions, schedule.Condition{Name: missingPrefix + key}, schedule.Condition{Name: heldBackPrefix + key})
 		}
 	}
-	return seen
+	return conditions
 }
 
 // isOverdue reports whether a security update has been missing for too long. An update that only waits for an

@@ -12,6 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
+// A rollback can fail after it has installed the old packages on a node, for example at the reboot. A second rollback
+// then finishes that node without changing a package. Its journal must still name the node, in a takeback.Restoring
+// event, or the node's rollback would count as unfinished for ever.
+
 // adoptRollback records that this run continues the unfinished rollback of another run. The module downgrade records
 // only the nodes on which it still has packages to change.
 func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {

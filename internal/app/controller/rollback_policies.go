@@ -4,20 +4,21 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
+
+// A rollback drains the same nodes as the upgrade that it reverses. It therefore needs the same guest policies: the
+// arguments that say what to do with guests that cannot migrate. This file finds the upgrade's journal and copies those
+// arguments, so that the user need not repeat them.
 
 // inheritPolicies gives a rollback the guest policies of the run that it rolls back. They become arguments of the
 // request, so a saved plan and a resume keep them. The session must be connected.
@@ -77,40 +78,6 @@ func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Docume
 	s.warnOfUnreadRecords(err)
 	return s.policiesOf(upgrade)
 }
-
-// RollbackArguments are those of the rollback that an upgrade advises: its ID, its guest policies and its overrides.
-func RollbackArguments(upgrade *journal.Record) []string {
-	given := advisedArguments(upgrade)
-	if upgrade.Runbook == takeback.Upgrade { // an interrupted run has no summary
-		given = append(given, upgrade.Arguments...)
-	}
-	byName := map[string]string{}
-	for _, argument := range given {
-		if name := assignedName(argument); stock.Advised.Includes(name) {
-			byName[name] = argument
-		}
-	}
-	return append([]string{"run=" + upgrade.ID}, slices.Sorted(maps.Values(byName))...)
-}
-
-// advisedArguments reads the command in a run's summary. It also has the policies that a site's own runbook has set.
-func advisedArguments(upgrade *journal.Record) (arguments []string) {
-	flags := ""
-	for _, e := range upgrade.Events {
-		if done, ok := e.Body.(event.RunDone); ok && done.Summary.Rollback != nil {
-			flags = done.Summary.Rollback.Flags
-		}
-	}
-	for _, found := range advisedArgument.FindAllStringSubmatch(flags, -1) {
-		argument := found[1] + strings.ReplaceAll(found[2], `'\''`, "'") + found[3]
-		if upgrade.Holder == "" || !unsafeValue.MatchString(argument) { // see localized
-			arguments = append(arguments, argument)
-		}
-	}
-	return arguments
-}
-
-var advisedArgument = lazy.Compile(` --arg (\w+=)(?:'((?:'\\''|[^'])*)'|(\S+))`)
 
 // namedUpgrade is the rollback's argument run.
 func (s *session) namedUpgrade() (word string) {

@@ -10,6 +10,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
+// A saved plan may be applied in another checkout, that is, another copy of the site's files, as in a later CI job. The
+// plan has a manifest with fingerprints of the files and variables that it has read. Locate moves the plan's paths to
+// the local checkout, and checkCheckout compares the fingerprints.
+
 // checkoutPlace returns the site's root, the working directory and the home directory.
 func (s *session) checkoutPlace() (checkout.Place, error) {
 	paths, err := Absolute([]string{siteRoot(s.req.Paths()), "."})
@@ -71,10 +75,11 @@ func (p *SavedPlan) Locate(file string, r Request) error {
 	if err != nil {
 		return err
 	}
+	workDir, planFile, given := paths[0], paths[1], paths[2:]
 	if p.Checkout == nil {
-		p.locateOld(paths[0], paths[2:])
+		p.locateOld(workDir, given)
 	} else {
-		p.locateByManifest(paths[0], paths[1], paths[2:])
+		p.locateByManifest(workDir, planFile, given)
 	}
 	if len(r.Files) == 0 && isMissingFile(p.Paths[0]) {
 		return Invalid("the site of %s is not at %s.\nFix: change to the site's folder, or specify the folder with -i", file, p.Paths[0])
@@ -85,6 +90,8 @@ func (p *SavedPlan) Locate(file string, r Request) error {
 	return nil
 }
 
+// locateByManifest moves the plan's paths to the local checkout. dir is the working directory, file is the plan's file,
+// and given are the paths of -i.
 func (p *SavedPlan) locateByManifest(dir, file string, given []string) {
 	m := p.Checkout
 	var root string

@@ -5,10 +5,62 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/runbooks"
 )
+
+// The inputs of a saved plan are the arguments, variables and environment with which it was created. This file shows
+// them to the user, without sensitive values, and checks that they are the same when the plan is applied.
+
+// checkInputs shows what a saved plan was made with, and refuses other arguments or another environment. Comparing the changes would not
+// find that: a window or a pause alters none of them.
+func (s *session) checkInputs(saved SavedPlan) error {
+	c := s.c
+	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
+		c.View.Info(strings.TrimSuffix(line, "\n"))
+	}
+	if saved.portable() {
+		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir {
+			c.View.Info("Using the site in " + at.Root)
+		}
+		return s.checkCheckout(false)
+	}
+	if saved.Inputs == nil {
+		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
+			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg. Arguments that you do not specify again use their defaults")
+		}
+		return nil
+	}
+	key, err := c.planKey()
+	if err != nil {
+		return err
+	}
+	if differences := changedInputs(saved.Inputs, s.doc.Inputs(key)); len(differences) > 0 {
+		return &engine.StaleError{Differences: differences}
+	}
+	return nil
+}
+
+func changedInputs(planned, now map[string]string) []string {
+	var differences []string
+	for name, was := range planned {
+		switch is, set := now[name]; {
+		case !set:
+			differences = append(differences, name+" was set for the plan and is missing now")
+		case is != was:
+			differences = append(differences, name+" has a different value")
+		}
+	}
+	for name := range now {
+		if _, set := planned[name]; !set {
+			differences = append(differences, name+" was not set for the plan")
+		}
+	}
+	slices.Sort(differences)
+	return differences
+}
 
 // assignedName is the NAME of NAME=VALUE.
 func assignedName(assignment string) string {
@@ -81,52 +133,4 @@ func (s *session) applyWords(file string) string {
 		}
 	}
 	return words
-}
-
-// checkInputs shows what a saved plan was made with, and refuses other arguments or another environment. Comparing the changes would not
-// find that: a window or a pause alters none of them.
-func (s *session) checkInputs(saved SavedPlan) error {
-	c := s.c
-	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
-		c.View.Info(strings.TrimSuffix(line, "\n"))
-	}
-	if saved.portable() {
-		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir {
-			c.View.Info("Using the site in " + at.Root)
-		}
-		return s.checkCheckout(false)
-	}
-	if saved.Inputs == nil {
-		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
-			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg. Arguments that you do not specify again use their defaults")
-		}
-		return nil
-	}
-	key, err := c.planKey()
-	if err != nil {
-		return err
-	}
-	if differences := changedInputs(saved.Inputs, s.doc.Inputs(key)); len(differences) > 0 {
-		return &engine.StaleError{Differences: differences}
-	}
-	return nil
-}
-
-func changedInputs(planned, now map[string]string) []string {
-	var differences []string
-	for name, was := range planned {
-		switch is, set := now[name]; {
-		case !set:
-			differences = append(differences, name+" was set for the plan and is missing now")
-		case is != was:
-			differences = append(differences, name+" has a different value")
-		}
-	}
-	for name := range now {
-		if _, set := planned[name]; !set {
-			differences = append(differences, name+" was not set for the plan")
-		}
-	}
-	slices.Sort(differences)
-	return differences
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 )
 
-// Review is what the command plan showed and the stored plan lacks. It is redacted, and it is not compared.
+// Review is the part of a saved plan's file that is only for people: `pxrun show` prints it, so that a reviewer sees
+// what `pxrun plan` printed. It is redacted, and does not affect whether the plan is stale.
 type Review struct {
 	// Flags is the line that says how the plan was asked for.
 	Flags string `json:"flags,omitempty"`

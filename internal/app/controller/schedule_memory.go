@@ -13,6 +13,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
+// A controller keeps one file per schedule in its state folder: a schedule.Memory, with the last success and any pause.
+// The file lets the timer notice a schedule that no longer succeeds, even if the cluster's board cannot be read.
+
 const memorySuffix = ".success"
 
 // ScheduleFolder has this machine's files about the schedules of a site. Sites may share a state folder.

@@ -2,15 +2,18 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
+
+// A script runs twice: as a preview, which gives the plan that the user approves, and then for real. The second pass
+// may take another path, so each of its tasks is compared with the approved plan. For a change that the plan did not
+// show, pxrun asks again, or fails if nobody can be asked.
 
 // approveChanges returns an error unless a script's task may make its changes. call is the script call that created
 // the task, or nil.
@@ -20,7 +23,7 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 	if s.approvedPlan != nil {
 		s.approvedPlan.limitBlocks(p)
 	}
-	if s.all || s.req.approvesAnyPlan() {
+	if s.all || s.req.approvesAnyPlan() { // all is set once the user has approved all further tasks
 		return nil
 	}
 	var unshown []string
@@ -65,57 +68,6 @@ func markReadInRun(hosts []engine.HostPlan) {
 	}
 }
 
-// shownChanges are the parts of a script's approved plan that its run has not come to yet.
-type shownChanges struct {
-	remaining  []hostChanges
-	blocks     []engine.BlockPlan
-	incomplete bool
-	// calls are the calls of the plan, by the paths of their tasks.
-	calls map[string]plannedCall
-	// readings are the times that the script has read in the plan. The run gets the same.
-	readings []replay.Entry
-}
-
-// hostChanges is what one task does on one host.
-type hostChanges struct {
-	path string
-	// stem is the task's path without its number, which depends on the order of parallel functions.
-	stem string
-	// call is the digest of the script's arguments.
-	call string
-	engine.HostPlan
-}
-
-func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
-	for _, t := range p.Tasks {
-		if t.Deferred != "" {
-			all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred, Code: t.Code}})
-		}
-		for _, h := range t.Hosts {
-			h.Changes = slices.DeleteFunc(slices.Clone(h.Changes), func(c module.Change) bool { return c.Asks })
-			if len(h.Changes) > 0 || h.Deferred != "" {
-				all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, h})
-			}
-		}
-	}
-	return all
-}
-
-func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
-	return &shownChanges{remaining: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
-}
-
-// limitBlocks caps the parallelism of rolling blocks at the approved value, because the run plans each block again.
-func (s *shownChanges) limitBlocks(p *engine.Plan) {
-	for i, now := range p.Blocks {
-		for _, shown := range s.blocks {
-			if shown.Name == now.Name && shown.Limit > 0 {
-				p.Blocks[i].Limit = min(shown.Limit, now.AtOnce)
-			}
-		}
-	}
-}
-
 // withCall is a copy of a plan whose tasks have the digest of a call.
 func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
 	if call == nil {
@@ -129,74 +81,34 @@ func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
 	return &marked
 }
 
-// consumeApproved removes a task's changes from the approved list, and returns those that the plan did not show. A
-// command that was shown once may run once.
-func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
-	for _, now := range changesByHost(p, stemOf) {
-		i := slices.IndexFunc(s.remaining, func(was hostChanges) bool { return was.covers(now) })
-		switch {
-		case i < 0:
-			unshown = append(unshown, now.describe()...)
-		case s.remaining[i].Host != "": // a task that was deferred as a whole stands for all its hosts
-			s.remaining = slices.Delete(s.remaining, i, i+1)
+// runSteps hands steps to the engine and remembers why they did not start, since the script may catch the error.
+func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
+	if s.trial {
+		return s.trySteps(ctx, steps)
+	}
+	call := replay.CallOf(ctx)
+	s.noteCall(ctx, call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
+	approved := false
+	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
+		if err := s.approveChanges(ctx, p, call); err != nil {
+			return err
 		}
-	}
-	return unshown
-}
-
-// replacesFixed reports whether a task takes the place of a command or content from the certain part of the plan.
-func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
-	return slices.ContainsFunc(changesByHost(p, stemOf), func(now hostChanges) bool {
-		return slices.ContainsFunc(s.remaining, func(was hostChanges) bool { return s.calls[was.path].Fixed && now.replaces(was) })
+		approved = true
+		return call.Begin(ctx, runsCommands(p))
 	})
-}
-
-func (h hostChanges) replaces(was hostChanges) bool {
-	if h.stem != was.stem || h.Host != was.Host || h.call == was.call {
-		return false
+	if s.previews && result.Changed {
+		_ = call.Begin(ctx, false) // a plan writes nothing
 	}
-	return slices.ContainsFunc(was.Changes, func(old module.Change) bool {
-		return old.Impact.Opaque || slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.ID == old.ID })
-	})
-}
-
-func (h hostChanges) describe() (lines []string) {
-	if h.Deferred != "" {
-		return []string{"was not planned: task " + h.stem}
+	if err != nil {
+		call.Fail()
 	}
-	for _, c := range h.Changes {
-		lines = append(lines, fmt.Sprintf("was not planned on %s: %s", c.Host, c.Summary))
+	if err != nil && (!approved || result.Status == "") && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
+		s.updateNotes(func(n *scriptNotes) {
+			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
+		})
 	}
-	return lines
-}
-
-func (h hostChanges) sameTask(now hostChanges) bool {
-	return h.stem == now.stem && h.call == now.call && (h.Host == "" || (h.Host == now.Host && h.Item == now.Item))
-}
-
-// covers reports whether the approved changes h include now. It extends the engine's rule for HCL tasks: a script
-// computes its arguments, so the arguments, commands and new values must match too.
-func (h hostChanges) covers(now hostChanges) bool {
-	if !h.sameTask(now) || !h.Covers(now.Changes) {
-		return false
+	if result.Changed {
+		s.changed.Add(1)
 	}
-	for _, c := range now.Changes {
-		i := slices.IndexFunc(h.Changes, func(was module.Change) bool { return was.ID == c.ID })
-		if i >= 0 && h.Changes[i].Predicted == "" && describeEffect(h.Changes[i]) != describeEffect(c) {
-			return false
-		}
-	}
-	return true
-}
-
-// describeEffect is the command of a change, or else its new values.
-func describeEffect(c module.Change) string {
-	if c.Impact.Opaque {
-		return c.Text()
-	}
-	if c.Varies {
-		return ""
-	}
-	after, _ := json.Marshal(c.After) // a module must show values that JSON can hold
-	return string(after)
+	return result, err
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// `pxrun run FILE.lua WORD...` runs a script that no runbook block declares. This file builds the session and the
+// journal metadata for such a script. The words after the file name become the script's table args.
+
 // Check is Plan for pxrun run --check. Its error has the exit code, which says whether the plan lists a change.
 func (c *Controller) Check(ctx context.Context, r Request, signals *Interrupts) error {
 	plan, err := c.Plan(ctx, r, "", signals)

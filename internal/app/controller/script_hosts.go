@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
+// A Lua runbook chooses its hosts while it runs, so the loader cannot check its tasks. This file does that at run time:
+// it adds the site's gates to each task, and warns if the task uses a node of another cluster.
+
 // targetsHost reports whether the runbook lists a host. Without a list, all hosts count except nodes of other
 // clusters.
 func (s *scriptRun) targetsHost(host string) bool {
@@ -45,6 +48,7 @@ func (s *scriptRun) addSafeguards(t *engine.Task) error {
 	return nil
 }
 
+// firstUse reports whether this is the script's first use of a node of another cluster.
 func (s *scriptRun) firstUse(host string) (first bool) {
 	s.updateNotes(func(n *scriptNotes) {
 		if first = !slices.Contains(n.foreign, host); first {

@@ -1,17 +1,12 @@
 package controller
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// scriptNotes collects what explains a script's outcome and is not reported when it happens.
+// scriptNotes collects facts that may explain a surprising result of a Lua script, such as a refused task whose error
+// the script has caught. They are shown as warnings when the script ends.
 type scriptNotes struct {
 	unstarted []unstartedTask
 	skipped   string   // the last command or request that --check did not perform
@@ -47,36 +42,4 @@ func (s *scriptRun) updateNotes(update func(*scriptNotes)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	update(&s.notes)
-}
-
-// runSteps hands steps to the engine and remembers why they did not start, since the script may catch the error.
-func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
-	if s.trial {
-		return s.trySteps(ctx, steps)
-	}
-	call := replay.CallOf(ctx)
-	s.noteCall(ctx, call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
-	approved := false
-	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
-		if err := s.approveChanges(ctx, p, call); err != nil {
-			return err
-		}
-		approved = true
-		return call.Begin(ctx, runsCommands(p))
-	})
-	if s.previews && result.Changed {
-		_ = call.Begin(ctx, false) // a plan writes nothing
-	}
-	if err != nil {
-		call.Fail()
-	}
-	if err != nil && (!approved || result.Status == "") && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
-		s.updateNotes(func(n *scriptNotes) {
-			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
-		})
-	}
-	if result.Changed {
-		s.changed.Add(1)
-	}
-	return result, err
 }

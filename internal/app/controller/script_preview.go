@@ -14,6 +14,10 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
+// The plan of a Lua runbook is a preview: the script runs with real reads, but its changes are only planned and return
+// placeholder results. Where the script depends on such a result, the real run may differ. preview.Tracker records
+// these places as gaps, which make the plan incomplete.
+
 // previewScript runs the script with all changes only planned.
 func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	s.signals.SetWorking(true)
@@ -35,12 +39,14 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
 
-	root := pass.newLog()
-	failure := pass.interpret(root.In(tracker.In(pass.series.Context())))
+	callLog := pass.newLog()
+	failure := pass.interpret(callLog.In(tracker.In(pass.series.Context())))
 	if errors.Is(failure, preview.ErrEndless) {
 		s.warn(failure.Error())
 		failure = nil
 	}
+
+	// Build the plan from the tasks that the script has called.
 	plan := pass.series.Planned()
 	plan.Created = s.plannedAt
 	plan.Resume = s.scriptReview.Items
@@ -51,8 +57,8 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		}
 	}
 	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
-	goesAhead := !stepwise && runsDespite(failure, plan, pass.printed.Load())
-	onlyFailed := stepwise && failure != nil && len(plan.Tasks) == 0
+	applicable := !stepwise && runsDespite(failure, plan, pass.printed.Load())
+	failedBeforeAnyTask := stepwise && failure != nil && len(plan.Tasks) == 0
 	if pass.series.Context().Err() == nil {
 		pass.addFailure(ctx, plan, failure)
 	}
@@ -62,15 +68,15 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		if call.AfterRead && s.req.approvesAnyPlan() && !stepwise {
 			markReadInRun(plan.Tasks[i].Hosts)
 		}
-		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (goesAhead && hasError(plan.Tasks[i]))
+		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (applicable && hasError(plan.Tasks[i]))
 	}
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}
-	if onlyFailed { // there is no plan to show
+	if failedBeforeAnyTask { // there is no plan to show
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
-	s.approvedPlan = newShownChanges(plan, pass.stemOf, root.Readings())
+	s.approvedPlan = newShownChanges(plan, pass.stemOf, callLog.Readings())
 	s.approvedPlan.calls = pass.calls
 	return plan, nil
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
+// A Lua script cannot continue in the middle, so a resume runs it again from its first line. To avoid repeating work,
+// each run logs the script's calls and their results in the journal. The resume replays finished calls from that log.
+// Package replay implements the log; this file connects it to the session.
+
 // interpretRecorded runs the script and records its calls, so that a resume can replay them.
 func (s *scriptRun) interpretRecorded(ctx context.Context) error {
 	log := s.newLog()

@@ -12,13 +12,60 @@ import (
 	"strings"
 
 	"github.com/google/renameio/v2"
+	"github.com/zclconf/go-cty/cty"
+
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/outside"
-	"github.com/zclconf/go-cty/cty"
 )
+
+// This file implements the two Lua functions with which a script publishes results: report.save writes a file on the
+// controller, and notify sends a message. Both become an outside.Action, which a plan shows but does not perform.
+
+// saveReport is a script's report.save.
+func (s *scriptRun) saveReport(ctx context.Context, path, text string) error {
+	if err := checkReportPath(path); err != nil {
+		return err
+	}
+	folder, err := s.reportFolder()
+	if err != nil {
+		return err
+	}
+	a := outside.Action{Kind: outside.File, Name: "report", Path: filepath.Join(folder, path)}
+	a.Summary = "save " + a.Path
+	return s.deliver(ctx, a, text, func(context.Context) error {
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			return err
+		}
+		return writeReport(folder, path, s.c.Secrets.Redact(text))
+	})
+}
+
+// sendMessage is a script's notify.
+func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only []string) error {
+	to, err := notifyTargets(s.doc, only)
+	if err != nil {
+		return errors.New(err.Error()) // without the exit code for invalid input: the run has begun
+	}
+	subject = strings.Join(strings.Fields(s.c.Secrets.Redact(subject)), " ")
+	if len(only) == 0 {
+		to = notify.Recipients(to, event.MomentAttention)
+	}
+	if len(to) == 0 && !s.c.Sandboxed {
+		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block subscribes to "attention": ` + subject})
+	}
+	m := notify.Message{Moment: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
+	if s.book.Cluster != nil {
+		m.Subject = "pxrun: " + s.book.Cluster.Name + ": " + subject
+	}
+	if s.req.Lab {
+		m.Subject = "[lab] " + m.Subject
+	}
+	a := outside.Action{Kind: outside.Message, Name: "notify", Summary: "notify: " + subject}
+	return s.deliver(ctx, a, body, func(ctx context.Context) error { return s.post(ctx, m, to) })
+}
 
 // reportExtensions keep a script from replacing site files, scripts or keys by mistake.
 var reportExtensions = []string{".csv", ".tsv", ".txt", ".md", ".html", ".json", ".prom", ".log"}
@@ -48,25 +95,6 @@ func writeReport(dir, path, text string) (err error) {
 	return safefile.SyncDir(filepath.Join(dir, filepath.Dir(path)))
 }
 
-// saveReport is a script's report.save.
-func (s *scriptRun) saveReport(ctx context.Context, path, text string) error {
-	if err := checkReportPath(path); err != nil {
-		return err
-	}
-	folder, err := s.reportFolder()
-	if err != nil {
-		return err
-	}
-	a := outside.Action{Kind: outside.File, Name: "report", Path: filepath.Join(folder, path)}
-	a.Summary = "save " + a.Path
-	return s.deliver(ctx, a, text, func(context.Context) error {
-		if err := os.MkdirAll(folder, 0o700); err != nil {
-			return err
-		}
-		return writeReport(folder, path, s.c.Secrets.Redact(text))
-	})
-}
-
 // reportFolder is the working directory for a file of the command line. A runbook of the site is also run by services, which
 // can write only to the state folder, and on several clusters at once.
 func (s *session) reportFolder() (string, error) {
@@ -78,30 +106,6 @@ func (s *session) reportFolder() (string, error) {
 		return filepath.Join(state, "reports"), err
 	}
 	return filepath.Join(state, "reports", s.book.Cluster.Name), err
-}
-
-// sendMessage is a script's notify.
-func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only []string) error {
-	to, err := notifyTargets(s.doc, only)
-	if err != nil {
-		return errors.New(err.Error()) // without the exit code for invalid input: the run has begun
-	}
-	subject = strings.Join(strings.Fields(s.c.Secrets.Redact(subject)), " ")
-	if len(only) == 0 {
-		to = notify.Recipients(to, event.MomentAttention)
-	}
-	if len(to) == 0 && !s.c.Sandboxed {
-		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block subscribes to "attention": ` + subject})
-	}
-	m := notify.Message{Moment: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
-	if s.book.Cluster != nil {
-		m.Subject = "pxrun: " + s.book.Cluster.Name + ": " + subject
-	}
-	if s.req.Lab {
-		m.Subject = "[lab] " + m.Subject
-	}
-	a := outside.Action{Kind: outside.Message, Name: "notify", Summary: "notify: " + subject}
-	return s.deliver(ctx, a, body, func(ctx context.Context) error { return s.post(ctx, m, to) })
 }
 
 // post sends a script's message through the run's outbox.

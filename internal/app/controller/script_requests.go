@@ -12,6 +12,10 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
+// A script can act on other things than hosts: it can send an HTTP request or a message, or save a report. Such an
+// outside.Action is planned, approved and recorded like a change on a host. Reports and messages only inform people
+// (Kind.Informs), so the rules for them are looser.
+
 // sendHTTPRequest handles every HTTP request of a script.
 func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send func(context.Context) error) error {
 	a := outside.HTTP(r.Method, r.Server, r.Changes)

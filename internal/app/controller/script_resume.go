@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -12,8 +11,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
-	"github.com/pxrun/pxrun/internal/plan/resume"
 )
+
+// Before a script is resumed, pxrun checks whether its finished work is still valid, because the script or the hosts
+// may have changed. Package replay decides that from trials: silent passes through the script that change nothing.
+// During a trial it may probe a finished task, which means planning the task again to see whether its state is still in
+// place.
 
 // stopReadTime bounds the reads that are repeated when a script has stopped.
 const stopReadTime = 30 * time.Second
@@ -89,37 +92,4 @@ func (s *scriptRun) trySteps(ctx context.Context, steps []engine.Step) (result e
 		_ = call.Begin(ctx, false) // a trial writes nothing
 	}
 	return result, err
-}
-
-// Lengths in the items of a resume, in characters.
-const (
-	maxItemText = 200
-	itemContext = 60
-)
-
-// shortenItem masks an item, and cuts its values to the part that differs.
-func (s *session) shortenItem(item resume.Item) resume.Item {
-	mask := func(text string) []rune { return []rune(s.c.Secrets.RedactCommand(s.c.Secrets.Redact(text))) }
-	before, now := mask(s.maskAnswer(item.Old)), mask(s.maskAnswer(item.New))
-	same := 0
-	for same < min(len(before), len(now)) && before[same] == now[same] {
-		same++
-	}
-	from := max(same-itemContext, 0)
-	item.Work = strings.ReplaceAll(excerptFrom(mask(item.Work), 0), "\n", " ")
-	item.Old = excerptFrom(before, from)
-	item.New = excerptFrom(now, from)
-	return item
-}
-
-func excerptFrom(text []rune, from int) string {
-	to := min(from+maxItemText, len(text))
-	part := string(text[from:to])
-	if from > 0 {
-		part = "…" + part
-	}
-	if to < len(text) {
-		part += "…"
-	}
-	return part
 }

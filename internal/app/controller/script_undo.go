@@ -13,6 +13,10 @@ import (
 	"github.com/pxrun/pxrun/modules/scripts"
 )
 
+// A Lua script can register undos for its temporary changes. This file covers two special cases: an undo that is
+// registered by a script which another script has called, and an undo that runs after its script has ended, as in
+// `pxrun release`.
+
 // calledUndos registers the undos of a script that another script has called.
 type calledUndos struct {
 	lua.Undos

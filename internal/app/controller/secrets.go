@@ -9,6 +9,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// These functions decide which values of a command line are kept out of output and journals. A word is an argument of
+// `pxrun run FILE.lua`, such as "pve1" or "password=x". For a secret word, the journal keeps only an entry in
+// Meta.Withheld, so that a resume can ask for the value again.
+
 // publicNames lists the names and addresses that are never masked, even if a secret contains them. Output would be
 // useless without them.
 func publicNames(doc *runbooks.Document) []string {

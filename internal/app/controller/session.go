@@ -19,28 +19,32 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/presence"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/cluster"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// session is one run: what was loaded, the connections, and the engine with its listeners.
+// session holds everything that one command needs for one runbook: the loaded site, the connections, and the engine
+// with its event sinks. Controller.prepare creates it, and connect adds the network. Then planOnly starts an engine for
+// a plan, or begin starts one for a run with a journal. closeSession ends the session.
 type session struct {
 	// scriptReview has the decisions for the resume of a script.
 	scriptReview replay.Review
 
 	// edited says that a resume has other files, variables or arguments than its run had.
 	edited bool
-	// replays is engine.Config.Replay.
+	// replays says that the resume directly follows a crash; see isReplay.
 	replays bool
 	// uncached makes each host answer every read about its packages.
 	uncached bool
 
-	// dialed has the connections of the engine, by host. compared are the runbooks of a comparison.
+	// dialed has the connections of the engine, by host. driftRunbooks is nil except in a drift check.
 	dialed        *sync.Map
 	driftRunbooks []string
 
@@ -213,9 +217,10 @@ func (s *session) pendingUndosOfOtherRuns(run *journal.Run) []event.Pending {
 
 // shareFiles reports whether two sites have a file in common, named by itself or by its folder.
 func shareFiles(a, b []string) bool {
+	isFileIn := func(file, folder string) bool { return filepath.Ext(file) != "" && filepath.Dir(file) == folder }
 	return slices.ContainsFunc(a, func(x string) bool {
 		return slices.ContainsFunc(b, func(y string) bool {
-			return x == y || filepath.Ext(x) != "" && filepath.Dir(x) == y || filepath.Ext(y) != "" && filepath.Dir(y) == x
+			return x == y || isFileIn(x, y) || isFileIn(y, x)
 		})
 	})
 }
@@ -326,7 +331,7 @@ func closeSession(s *session, err error) error {
 		s.run.SetExit(ExitCode(err))
 	}
 	failed := s.Close()
-	if failed == nil || err == nil && s.onlyOutput() {
+	if failed == nil || (err == nil && s.onlyOutput()) {
 		return cmp.Or(err, failed)
 	}
 	if s.recorded {
@@ -338,4 +343,22 @@ func closeSession(s *session, err error) error {
 // onlyOutput reports whether the output is all that the session produced: a plan, or a script that changed nothing.
 func (s *session) onlyOutput() bool {
 	return s.run == nil || (s.req.Script.File != "" && s.run.History().Changes == 0)
+}
+
+// siteTasks returns the tasks that the site declares. It returns nil for a script, whose tasks are known only at run
+// time.
+func (s *session) siteTasks() rights.Site {
+	if s.script != nil || s.book == nil {
+		return nil
+	}
+	return s.doc.Tasks(s.book.Name)
+}
+
+// mirrorTo makes the mirror that keeps the run's record on nodes.
+func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
+	return records.NewMirror(records.Config{
+		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.warn,
+		Export:     func(m journal.Meta) journal.Meta { return exportMeta(m, s.c.Secrets.Redact) },
+		Disruptive: func(c module.Change) bool { return c.Action == module.Reboot || cluster.Reforms(c) },
+	})
 }

@@ -8,12 +8,17 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
+
+// `-i site/cluster.hcl` reads only that file, although site/users.hcl may belong to the same site. Usually this
+// deserves just a warning. But a task that revokes undeclared access would remove the users of the omitted file, so
+// such a plan is refused.
 
 const includeOmitted = "To read all files of the site, specify its folder instead of a file."
 

@@ -8,10 +8,14 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
+
+// Some decisions concern files that a command does not load, such as whether a neighbouring file belongs to the same
+// site. They use an outline, which needs only the HCL syntax, and no variables or secrets.
 
 const maxSiteFile = 1 << 20
 

@@ -13,6 +13,9 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// Several sites can share one state folder. A command without a run ID, such as `pxrun resume`, must not pick a run of
+// another site. The store therefore gets a scope: a filter for the runs of the site that the user means.
+
 // SiteStore is Store for a command that may omit the run ID. Its scope is the site that r names, or else the site in the
 // current folder. Outside a site, all runs are in scope. The site is read only when the scope is needed.
 func (c *Controller) SiteStore(ctx context.Context, r Request) (*journal.Store, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -22,6 +20,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
+
+// This file implements `pxrun status`. A Monitor loads sites and reads their clusters in parallel. For each cluster,
+// readCluster judges the health of the nodes, and adds what pxrun itself has stored: temporary changes, open questions
+// and the results of schedules.
 
 // ClusterStatus is the state of one cluster, or the error of a site. Its texts are not redacted.
 type ClusterStatus struct {
@@ -131,7 +133,7 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 		return err
 	}
 	s.clusters = slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool {
-		return name != "" && c.Name != name || !m.Clusters.Has(c.Name)
+		return (name != "" && c.Name != name) || !m.Clusters.Has(c.Name)
 	})
 	if s.Name == "" && len(doc.Site.Clusters) > 0 {
 		if err := m.Clusters.Check(clusterNames(doc.Site), "the site"); err != nil {
@@ -140,7 +142,7 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	}
 	if len(s.clusters) > 0 {
 		s.net, err = m.c.Connect(ctx, doc, r, m.c.View.Warn)
-	} else if name == "" && len(m.Clusters) == 0 || s.Name == "" { // otherwise another site may have it
+	} else if (name == "" && len(m.Clusters) == 0) || s.Name == "" { // otherwise another site may have it
 		_, err = ChooseCluster(doc, name)
 	}
 	if err == nil {
@@ -194,6 +196,8 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 	return slices.Concat(bySite...)
 }
 
+// readCluster reads and judges one cluster. The lookout attaches further reads to the first command on each node, so
+// that they cost no round trip.
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
 	var lookout records.Lookout
 	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
@@ -243,38 +247,6 @@ func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inv
 	save(cache)
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
 	return snapshot, upkeep
-}
-
-func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster) ([]event.Pending, error) {
-	store, err := m.c.Store()
-	if err != nil {
-		return nil, err
-	}
-	own, err := Absolute(site.Request.Paths())
-	if err != nil {
-		return nil, err
-	}
-	read := store.Pending
-	if m.Pending != nil {
-		read = m.Pending
-	}
-	pending, err := read()
-	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
-		host, known := site.doc.Site.Host(p.Subject())
-		ofSite := !isModuleUndo(p) && known && host.Cluster == "" // such a host has no status of its own
-		if !ofSite && !slices.Contains(cluster.Nodes, p.Undo.Host) && !slices.Contains(cluster.Nodes, p.Subject()) {
-			return true
-		}
-		run, err := store.Info(p.Run)
-		return err == nil && (ranElsewhere(run.Meta, own[0], cluster.Name) || isDifferentLab(run.LabID, labOf(site.net)))
-	}), err
-}
-
-// ranElsewhere reports whether a run used other files and another cluster. Host names cannot decide this, because many
-// sites have a pve1. In doubt it returns false.
-func ranElsewhere(run journal.Meta, path, cluster string) bool {
-	sameSite := slices.ContainsFunc(run.Files, func(f string) bool { return f == path || filepath.Dir(f) == path || f == filepath.Dir(path) })
-	return !sameSite && run.Cluster != "" && run.Cluster != cluster
 }
 
 // Close closes the connections.

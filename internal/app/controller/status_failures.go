@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/zclconf/go-cty/cty"
+
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
@@ -19,8 +21,11 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
-	"github.com/zclconf/go-cty/cty"
 )
+
+// `pxrun status` predicts what the loss of one node, location, corosync link or storage server would do to a cluster.
+// Package failure computes that forecast. This file collects its input: the members, the guests, Ceph, and the
+// locations of the nodes.
 
 // predictFailures predicts the effect of each single failure. Call it after reading the cluster's health. It reuses
 // the results cached in reads.
@@ -40,6 +45,7 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	return c.Forecast()
 }
 
+// readCluster builds the model of a cluster from the members that have quorum.
 func (r *sharedReads) readCluster(ctx context.Context, cluster *inventory.Cluster, members []pve.NodeState) (failure.Cluster, error) {
 	quorate := lists.Filter(members, func(s pve.NodeState) bool { return s.Writable })
 	hosts := lists.Map(quorate, func(s pve.NodeState) string { return s.Host })

@@ -11,8 +11,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// findResolvedIncidents names the incidents in a cluster's update record that the next upgrade will close. It contacts
-// nodes only while an incident is open that a success can close.
+// findResolvedIncidents names the incidents (failures after an upgrade) that are still recorded as open, but have
+// passed since. The next upgrade will close them, so status need not report them as obstacles. record is the JSON in
+// which the cluster stores its last update. Nodes are contacted only for incidents that a later success can close.
 func (m *Monitor) findResolvedIncidents(ctx context.Context, site *inventory.Site, record []byte, connect engine.Connect) (names []string) {
 	var update struct {
 		Open []incident.Incident `json:"open"`

@@ -12,7 +12,8 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// dropEndedLocks reads the guests again if a report has locks: their tasks may have ended during the readiness check.
+// dropEndedLocks removes outdated guest locks from a status report. A task such as a backup locks its guest, and may
+// have ended during the slow readiness check that follows the report. The first node with quorum is asked again.
 func (r *sharedReads) dropEndedLocks(ctx context.Context, report *health.Report, nodes []string) {
 	for _, node := range nodes {
 		if report.Guests.Locked == 0 {

@@ -18,6 +18,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// `pxrun status` includes the readiness check, which plans a hypothetical upgrade to see whether it would be refused,
+// and the forecast of single failures. Both are slow, so a Monitor that reads repeatedly caches them for a few minutes.
+
 const (
 	// readinessWithin bounds the plans of one reading, unless the monitor has a timeout.
 	readinessWithin = 30 * time.Second
@@ -35,6 +38,8 @@ type cachedReadiness struct {
 	until       time.Time
 }
 
+// clusterFingerprint summarises the guests and problems of a cluster. A cached answer is valid only while it is
+// unchanged.
 func clusterFingerprint(r health.Report) string {
 	placement := lists.Map(r.GuestList, func(g health.Guest) string { return g.Node + "/" + g.HA })
 	return fmt.Sprint(r.Guests.Total, r.Guests.Running, placement, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
@@ -50,20 +55,20 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 		}
 		return status
 	}
-	complete := func(status ClusterStatus) ClusterStatus {
+	addFreshObstacles := func(status ClusterStatus) ClusterStatus {
 		stored, _ := s.boards.Load(cluster.Name)
 		board, _ := stored.(*schedule.Board)
 		next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
 		status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
 		return status
 	}
-	return complete(m.readWithPlans(ctx, planner, s, cluster, complete))
+	return addFreshObstacles(m.readWithPlans(ctx, planner, s, cluster, addFreshObstacles))
 }
 
 // readWithPlans reads the cluster's health, and then plans its upgrades with the same connections and read results.
 // planner loads the site for the plans.
 func (m *Monitor) readWithPlans(
-	ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster, complete func(ClusterStatus) ClusterStatus,
+	ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster, addFreshObstacles func(ClusterStatus) ClusterStatus,
 ) ClusterStatus {
 	r := s.Request
 	r.Cluster = cluster.Name
@@ -73,17 +78,17 @@ func (m *Monitor) readWithPlans(
 	ctx = frame.Once(ctx, readsOfHealthAndPlan())
 
 	stored, _ := s.readiness.LoadOrStore(cluster.Name, &cachedReadiness{})
-	kept, _ := stored.(*cachedReadiness)
-	expired := !m.c.Now().Before(kept.until)
+	cached, _ := stored.(*cachedReadiness)
+	expired := !m.c.Now().Before(cached.until)
 	status := m.readCluster(ctx, s, cluster, connect)
-	status.Report.Readiness = kept.answers
-	status.Report.Forecast = kept.forecast
-	basis := clusterFingerprint(status.Report)
-	if !expired && basis == kept.fingerprint {
+	status.Report.Readiness = cached.answers
+	status.Report.Forecast = cached.forecast
+	current := clusterFingerprint(status.Report)
+	if !expired && current == cached.fingerprint {
 		return status
 	}
 	if m.BeforeReadiness != nil && ctx.Err() == nil {
-		m.BeforeReadiness(complete(status))
+		m.BeforeReadiness(addFreshObstacles(status))
 	}
 	predict := func(checked bool) failure.Forecast {
 		if !checked && !m.Failures {
@@ -104,11 +109,11 @@ func (m *Monitor) readWithPlans(
 		status.Report.Readiness = planned
 		status.Report.Forecast = predict(!leased && planning.Err() == nil)
 		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes)
-		if leased { // the report lacks this run, so the basis would not change when the run ends
-			*kept = cachedReadiness{answers: planned}
+		if leased { // the report lacks this run, so the fingerprint would not change when the run ends
+			*cached = cachedReadiness{answers: planned}
 			return status
 		}
 	}
-	*kept = cachedReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, fingerprint: basis, until: m.c.Now().Add(readinessFor)}
+	*cached = cachedReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, fingerprint: current, until: m.c.Now().Add(readinessFor)}
 	return status
 }

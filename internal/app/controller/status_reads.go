@@ -18,6 +18,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// `pxrun status` has three phases that need partly the same data: the health check, the readiness check (a plan of the
+// next upgrade), and the forecast of failures. This file lets each phase reuse the reads of the phase before it.
+
 // readsOfHealthAndPlan lists the reads whose results the readiness check reuses from the health check. It excludes
 // "id", which has the node's clock, and "guests", which must match the guests' configurations.
 func readsOfHealthAndPlan() []frame.Read {
@@ -34,6 +37,7 @@ type sharedReads struct {
 
 type sharedRead struct{ host, script string }
 
+// connectRecording returns a connection that runs every command, and caches the results that predictFailures needs.
 func (r *sharedReads) connectRecording(ctx context.Context, host string) (transport.Conn, error) {
 	conn, err := r.dial(ctx, host)
 	if err != nil {

@@ -3,9 +3,13 @@ package controller
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/board"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/app/schedule"
@@ -13,35 +17,39 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// Besides the health of the nodes, `pxrun status` shows pxrun's own unfinished business: temporary changes, runs that
+// wait for approval, and undelivered notifications. The records.Lookout has already fetched the list of open runs and
+// the board, together with the health reads.
+
 // recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
 const recordsWithin = 15 * time.Second
 
 // readRecords adds what runs have left in place, and the messages that wait. It copies records from the nodes that answer
 // only if a run of another machine may have left something, or may have reverted what is known here.
-func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout, status *ClusterStatus) {
+func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus) {
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
 	warn := func(f pve.Finding) {
 		f.Severity = pve.Warning
 		status.Report.Findings = append(status.Report.Findings, f)
 	}
-	var up []string
+	var reachable []string
 	for _, n := range status.Report.Nodes {
 		if _, known := s.doc.Site.Host(n.Name); known && n.Error == "" {
-			up = append(up, n.Name)
+			reachable = append(reachable, n.Name)
 		}
 	}
 	status.Left, status.Err = m.leftInCluster(s, cluster)
-	if store, err := m.c.Store(); err == nil && len(up) > 0 && m.Pending == nil {
-		if news := seen.News(store); len(news)+len(status.Left) > 0 {
-			visit := &session{c: m.c, doc: s.doc, req: s.Request}
-			if err := visit.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: up, Connect: s.net.Conn}, matchRunIDs(news...)); err != nil {
+	if store, err := m.c.Store(); err == nil && len(reachable) > 0 && m.Pending == nil {
+		if updatedRuns := lookout.News(store); len(updatedRuns)+len(status.Left) > 0 {
+			reader := &session{c: m.c, doc: s.doc, req: s.Request}
+			if err := reader.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: reachable, Connect: s.net.Conn}, matchRunIDs(updatedRuns...)); err != nil {
 				warn(pve.Finding{Check: "records", Saw: "runs that were started on other machines may be missing here: " + err.Error(), Look: "pxrun runs"})
 			}
 			status.Left, status.Err = m.leftInCluster(s, cluster)
 		}
 	}
-	for _, id := range seen.Unsettled() {
+	for _, id := range lookout.Unsettled() {
 		if asks := m.c.Asks(id); asks != "" {
 			warn(pve.Finding{
 				Check: "question", Subject: id, Run: id, Saw: "run " + id + " is waiting: " + asks, Look: "pxrun runs show " + id,
@@ -49,7 +57,7 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 			})
 		}
 	}
-	if waiting := m.undelivered(s, cluster, seen); len(waiting) > 0 {
+	if waiting := m.undelivered(s, cluster, lookout); len(waiting) > 0 {
 		warn(pve.Finding{
 			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
 			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
@@ -59,12 +67,12 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 }
 
 // undelivered returns the messages that could not be sent. Without the board, it knows only this machine's messages.
-func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout) []outbox.Item {
+func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout) []outbox.Item {
 	if len(s.doc.Notifies) == 0 {
 		return nil
 	}
 	var shared outbox.Box
-	if b := peekedBoard(s, cluster, seen); b != nil {
+	if b := peekedBoard(s, cluster, lookout); b != nil {
 		shared = b.Outbox
 	}
 	return m.c.Outbox(s.doc, s.Request, cluster.Name, nil).Waiting(shared)
@@ -72,13 +80,46 @@ func (m *Monitor) undelivered(s *monitoredSite, cluster *inventory.Cluster, seen
 
 // peekedBoard returns the schedule board that was fetched with the status reads. It is nil if it was not requested or
 // no node has it.
-func peekedBoard(s *monitoredSite, cluster *inventory.Cluster, seen *records.Lookout) (found *schedule.Board) {
+func peekedBoard(s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout) (found *schedule.Board) {
 	for _, node := range cluster.Nodes {
-		for _, answer := range seen.Answers[node] {
+		for _, answer := range lookout.Answers[node] {
 			if b, ok := board.Peeked(answer, SchedulesOn(s.doc, cluster.Name)); ok {
 				found = b
 			}
 		}
 	}
 	return found
+}
+
+// leftInCluster returns the temporary changes that runs have left on a cluster.
+func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster) ([]event.Pending, error) {
+	store, err := m.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	own, err := Absolute(site.Request.Paths())
+	if err != nil {
+		return nil, err
+	}
+	read := store.Pending
+	if m.Pending != nil {
+		read = m.Pending
+	}
+	pending, err := read()
+	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
+		host, known := site.doc.Site.Host(p.Subject())
+		ofSite := !isModuleUndo(p) && known && host.Cluster == "" // such a host has no status of its own
+		if !ofSite && !slices.Contains(cluster.Nodes, p.Undo.Host) && !slices.Contains(cluster.Nodes, p.Subject()) {
+			return true
+		}
+		run, err := store.Info(p.Run)
+		return err == nil && (ranElsewhere(run.Meta, own[0], cluster.Name) || isDifferentLab(run.LabID, labOf(site.net)))
+	}), err
+}
+
+// ranElsewhere reports whether a run used other files and another cluster. Host names cannot decide this, because many
+// sites have a pve1. In doubt it returns false.
+func ranElsewhere(run journal.Meta, path, cluster string) bool {
+	sameSite := slices.ContainsFunc(run.Files, func(f string) bool { return f == path || filepath.Dir(f) == path || f == filepath.Dir(path) })
+	return !sameSite && run.Cluster != "" && run.Cluster != cluster
 }

@@ -14,11 +14,15 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// `pxrun status` warns of a stalled schedule: one whose last due runs were all lost, because they failed or never
+// started. The facts come from the schedule's entry on the cluster's board. If the board cannot be read, they come from
+// this machine's copy, the schedule.Memory.
+
 // CheckSchedule is the catalogue's check of a schedule's last success.
 const CheckSchedule = "schedule"
 
-// StalledFinding describes a schedule whose last due runs have not succeeded. e is nil if the board cannot be read.
-func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch schedule.Schedule, count schedule.Success, e *schedule.Entry) pve.Finding {
+// StalledFinding describes a schedule whose last due runs have not succeeded. entry is nil if the board cannot be read.
+func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch schedule.Schedule, count schedule.Success, entry *schedule.Entry) pve.Finding {
 	last := "no successful run is recorded"
 	if !count.Last.IsZero() {
 		last = "the last success was " + sch.Stamp(count.Last)
@@ -28,20 +32,20 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 	cause := "no controller has started the last run"
 	remedy := "check the timer, and run on its machine: pxrun schedule check " + target
 	switch {
-	case e == nil:
+	case entry == nil:
 		verdict = "have no known success"
 		cause = c.Owner + " cannot read the schedule board"
-	case e.Pause.Endless():
-		cause = e.Pause.Describe(sch)
+	case entry.Pause.Endless():
+		cause = entry.Pause.Describe(sch)
 		remedy = "end the pause: pxrun schedule resume " + target
-	case e.Claim != nil:
-		cause = "the run on " + e.Claim.Controller + " has not finished"
-		remedy = "check that run: pxrun runs show " + cmp.Or(e.Claim.Run, "last") + c.Hint(r)
-	case len(e.History) > 0 && !count.Counted.After(e.Settled):
-		o := e.History[len(e.History)-1]
-		cause = "last result: " + string(o.Status)
-		if o.Reason != "" {
-			cause += ", " + strings.ReplaceAll(o.Reason, "\n", " ")
+	case entry.Claim != nil:
+		cause = "the run on " + entry.Claim.Controller + " has not finished"
+		remedy = "check that run: pxrun runs show " + cmp.Or(entry.Claim.Run, "last") + c.Hint(r)
+	case len(entry.History) > 0 && !count.Counted.After(entry.Settled):
+		outcome := entry.History[len(entry.History)-1]
+		cause = "last result: " + string(outcome.Status)
+		if outcome.Reason != "" {
+			cause += ", " + strings.ReplaceAll(outcome.Reason, "\n", " ")
 		}
 		remedy = "fix the cause, then wait for the next run or start one: pxrun schedule run " + target
 	}
@@ -78,35 +82,35 @@ func (m *Monitor) readSchedules(ctx context.Context, s *monitoredSite, cluster s
 
 func (m *Monitor) readSchedule(ctx context.Context, s *monitoredSite, sch schedule.Schedule, b *schedule.Board, status *ClusterStatus) {
 	local := m.c.ScheduleMemory(s.Request, sch.Name)
-	var e *schedule.Entry
+	var entry *schedule.Entry
 	switch {
 	case b != nil:
-		e = b.Entry(sch.Name)
+		entry = b.Entry(sch.Name)
 	case local.Timing != "":
 		b = local.Board(sch.Name)
 	default:
 		return
 	}
 	count := sch.CountLost(b, local, m.c.Now(), schedule.SkipPlanned)
-	if count.Stalled() && e != nil {
-		m.amendResumedRun(ctx, s, sch, e)
+	if count.Stalled() && entry != nil {
+		m.amendResumedRun(ctx, s, sch, entry)
 		count = sch.CountLost(b, local, m.c.Now(), schedule.SkipPlanned)
 	}
 	status.LastSuccess[sch.Name] = count.Last
 	if count.Stalled() {
-		status.Report.Findings = append(status.Report.Findings, m.c.StalledFinding(s.doc, s.Request, sch, count, e))
-	} else if e != nil && e.Pause.Endless() {
+		status.Report.Findings = append(status.Report.Findings, m.c.StalledFinding(s.doc, s.Request, sch, count, entry))
+	} else if entry != nil && entry.Pause.Endless() {
 		status.Report.Findings = append(status.Report.Findings, pve.Finding{
 			Severity: pve.Info, Check: CheckSchedule, Subject: sch.Name + ":paused",
-			Saw:    "schedule " + sch.Name + " has no upcoming run, because it is " + e.Pause.Describe(sch),
+			Saw:    "schedule " + sch.Name + " has no upcoming run, because it is " + entry.Pause.Describe(sch),
 			Remedy: "end the pause: pxrun schedule resume " + sch.Name + m.c.Hint(s.Request),
 		})
 	}
 }
 
 // amendResumedRun updates a copy of the entry if a person has finished its last run. The board learns of that later.
-func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch schedule.Schedule, e *schedule.Entry) {
-	id := e.OpenRun(m.c.Now())
+func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch schedule.Schedule, entry *schedule.Entry) {
+	id := entry.OpenRun(m.c.Now())
 	if id == "" {
 		return
 	}
@@ -117,8 +121,8 @@ func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch sch
 	if err != nil || record.State != journal.Over || len(record.Rollbacks) > 0 {
 		return
 	}
-	o := schedule.Outcome{Firing: schedule.Firing{Run: id}, Status: record.History.Status, Ended: record.History.Last}
-	if o.Succeeded() {
-		e.Amend(o)
+	outcome := schedule.Outcome{Firing: schedule.Firing{Run: id}, Status: record.History.Status, Ended: record.History.Last}
+	if outcome.Succeeded() {
+		entry.Amend(outcome)
 	}
 }

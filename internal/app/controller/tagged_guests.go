@@ -18,6 +18,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// A group of the inventory can consist of the guests that have a Proxmox VE tag. Only the cluster knows those guests,
+// so the site is loaded twice: first to find the tags and the nodes, and again with the guests that the nodes have
+// reported.
+
 // taggedGuests holds the names of the guests that tags have selected, by cluster, tag and guest ID. Saved plans and
 // run records store it.
 type taggedGuests map[string]map[string]map[int]string

@@ -7,6 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
+// The HCL function timestamp() has one value for a whole run. Otherwise a task that uses it would differ between the
+// plan, the run and a resume.
+
 // extraTimestamp is the key of a run's value of timestamp() in the journal's Extra.
 const extraTimestamp = "timestamp"
 

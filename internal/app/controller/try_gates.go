@@ -12,6 +12,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// A gate is a safety check that must pass before a run continues. Users can try their own gates and hooks without a
+// run, to find a broken one before an upgrade depends on it. The engine does the trying. A Lua runbook has no list of
+// tasks, so this file finds its gates through the task() calls in the script's text.
+
 // TryGates tries the site's gates and hooks in a runbook, and in the runbooks that its script calls. It changes
 // nothing. The results are not redacted.
 func (c *Controller) TryGates(ctx context.Context, r Request) ([]tryout.Result, error) {

@@ -11,12 +11,13 @@ import (
 
 // showPlanWithAdvice shows a plan, followed by advice about unreachable hosts.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
-	if s.req.inCombinedPlan && (!s.recorded || s.req.Saved != nil && plan.Blocked() == nil) {
-		return nil // see PlanMany
+	// PlanMany shows the plans of several clusters together. A run shows its own only if it is new or now blocked.
+	if s.req.inCombinedPlan && (!s.recorded || (s.req.Saved != nil && plan.Blocked() == nil)) {
+		return nil
 	}
 	err := s.showPlan(plan)
-	if way := s.unreachableHostsAdvice(plan); way != "" {
-		s.c.View.Info(way)
+	if advice := s.unreachableHostsAdvice(plan); advice != "" {
+		s.c.View.Info(advice)
 	}
 	return err
 }
@@ -24,20 +25,23 @@ func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 // unreachableHostsAdvice explains how to apply a plan without its unreachable hosts. It returns "" if there is no
 // advice.
 func (s *session) unreachableHostsAdvice(plan *engine.Plan) string {
-	away, needy, more := plan.Unreached()
-	answers := func(host string) bool { return !slices.Contains(away, host) }
-	names := strings.Join(away, ", ")
+	unreachable, dependentTasks, hasOtherProblems := plan.Unreached()
+	isReachable := func(host string) bool { return !slices.Contains(unreachable, host) }
+	names := strings.Join(unreachable, ", ")
+	clusterChosenByUser := s.req.Cluster != "" && !s.req.splitByCluster
+	blockFailed := slices.ContainsFunc(plan.Blocks, func(b engine.BlockPlan) bool { return b.Error != "" })
+	anyReachable := slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, isReachable) })
 	switch {
-	case len(away) == 0, s.req.Cluster != "" && !s.req.splitByCluster,
-		slices.ContainsFunc(plan.Blocks, func(b engine.BlockPlan) bool { return b.Error != "" }), // its gates say how
-		!slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, answers) }):
+	case len(unreachable) == 0, clusterChosenByUser, !anyReachable:
 		return ""
-	case len(needy) > 0:
-		return fmt.Sprintf("Task %s requires %s, even with --limit.", path.Base(needy[0]), names)
+	case blockFailed: // the gates of the rolling block give their own advice
+		return ""
+	case len(dependentTasks) > 0:
+		return fmt.Sprintf("Task %s requires %s, even with --limit.", path.Base(dependentTasks[0]), names)
 	}
-	way := fmt.Sprintf("To apply only the changes that do not need %s, add --limit '!%s'", names, strings.Join(away, ",!"))
-	if more {
-		return way + ", and fix the other problems or undo the edits that cause them."
+	advice := fmt.Sprintf("To apply only the changes that do not need %s, add --limit '!%s'", names, strings.Join(unreachable, ",!"))
+	if hasOtherProblems {
+		return advice + ", and fix the other problems or undo the edits that cause them."
 	}
-	return way + " to the command."
+	return advice + " to the command."
 }

@@ -16,6 +16,10 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// An urgent run, such as the shutdown of a cluster on battery power, must start whatever else is broken. This file has
+// its exceptions: it tolerates a full state folder and missing secrets of notifications, and does not wait long for a
+// login.
+
 // urgentDial is how long an urgent run waits for a login. Its task tries again.
 const urgentDial = 8 * time.Second
 
@@ -83,9 +87,9 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	if problems.HasErrors() && r.Runbook != "" && c.Prompter == nil {
 		r.optionalNotify = true
 		for _, lost := range []string{"some notifications", "the site's gates, and perhaps some notifications"} {
-			if less := c.loadUrgent(ctx, r); less != nil {
+			if reduced := c.loadUrgent(ctx, r); reduced != nil {
 				c.View.Warn("continuing without " + lost + ": " + problems.Error())
-				return less, nil
+				return reduced, nil
 			}
 			r.withoutGates = true
 		}

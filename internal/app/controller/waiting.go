@@ -7,6 +7,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// These functions help `pxrun approve` to find the runs that wait for an answer, on this controller or on another one.
+
 // SiteToAnswer returns the site whose hosts may have open questions: the one that r names, or else the one in the current
 // folder. The document is nil if there is no such site. It reads no secret.
 func (c *Controller) SiteToAnswer(ctx context.Context, r Request) (Request, *runbooks.Document) {

@@ -1,0 +1,109 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/sourcegraph/conc"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/notify"
+)
+
+// newApprovalWaiter returns the function that blocks a paused run until somebody answers: at the run's terminal, or
+// with `pxrun approve` on this or another controller.
+func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
+	return func(ctx context.Context, p engine.PausePoint) (string, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		type reply struct {
+			answer journal.Answer
+			err    error
+		}
+		replies := make(chan reply, 4)
+		var asking conc.WaitGroup
+		defer asking.Wait()
+		defer cancel()
+		q := journal.Question{
+			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
+			Releases: p.Releases.Names(), Again: p.Again, Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
+		}
+		asking.Go(func() {
+			answer, err := s.mirror.Ask(ctx, q)
+			replies <- reply{answer, err}
+		})
+		asking.Go(func() {
+			answer, err := run.Ask(ctx, q, engine.SystemClock().Sleep)
+			replies <- reply{answer, err}
+		})
+		if s.c.Prompter != nil && s.detacher == nil {
+			asking.Go(func() {
+				err := s.c.View.Suspend(func() error {
+					for _, line := range q.SoFar {
+						s.c.View.Info(line)
+					}
+					if p.Handover {
+						if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
+							replies <- reply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
+						}
+						return nil
+					}
+					yes, err := s.confirmAtTerminal(ctx, q, p.Prompt)
+					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
+					return nil
+				})
+				if err != nil {
+					replies <- reply{err: err}
+				}
+			})
+		}
+		got := <-replies
+		switch {
+		case got.err != nil:
+			return "", got.err
+		case !got.answer.Yes:
+			return "", &engine.RejectedError{By: got.answer.By}
+		}
+		return got.answer.By, nil
+	}
+}
+
+func (s *session) confirmAtTerminal(ctx context.Context, q journal.Question, prompt bool) (bool, error) {
+	const elsewhere = " (or in another terminal: pxrun approve)"
+	switch {
+	case prompt:
+		return s.c.Prompter.Confirm(ctx, q.Asks)
+	case q.Asks != "":
+		return s.c.Prompter.ConfirmShown(ctx, "Do you confirm?"+elsewhere)
+	}
+	return s.c.Prompter.Confirm(ctx, "Start "+q.Hosts()+"?"+elsewhere)
+}
+
+// readSoFar summarizes the run's journal. If the journal cannot be read, the question is asked without a summary.
+func (s *session) readSoFar(run *journal.Run) []string {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil
+	}
+	record, err := store.Load(run.ID())
+	if err != nil {
+		return nil
+	}
+	var soFar notify.SoFar
+	for _, e := range record.Events {
+		soFar.Add(e)
+	}
+	return soFar.Lines()
+}
+
+// blocksItsCaller reports whether a program, such as a CI job, would have to wait for the answer to a prompt.
+func (s *session) blocksItsCaller() bool {
+	background := s.detacher != nil || s.req.unattended()
+	return !background && s.c.Prompter == nil && !s.req.Rehearsal
+}
+
+func refusePrompt(_ context.Context, question string) error {
+	return fmt.Errorf("no terminal to ask this question: %s\nTo answer with pxrun approve, start or resume the run with --detach", question)
+}

@@ -1,0 +1,101 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/runbooks"
+)
+
+// This file chooses the runbooks that a drift check compares with the hosts. By default these are all runbooks that
+// declare a desired state. Scripts, and procedures such as upgrades, do not declare one.
+
+// driftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
+func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
+	doc, problems, err := c.Read(ctx, r, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	if problems.HasErrors() {
+		return nil, nil, c.showProblems(problems)
+	}
+	names, cluster := []string{}, r.Cluster
+	if r.Runbook != "" || len(r.Only) > 0 {
+		book, err := c.chooseRunbook(doc, r.Runbook)
+		if err != nil {
+			return nil, nil, err
+		}
+		if doc.ScriptOf(book.Name) != nil {
+			return nil, nil, Invalid("runbook %q is a script, so it declares no desired state to compare.\nTo see what it would change: pxrun plan %[1]s", book.Name)
+		}
+		if err := requireSingleCluster(doc, book.Name, r.Cluster); err != nil {
+			return nil, nil, err
+		}
+		if names = append(names, book.Name); !undeclared || book.Cluster == nil {
+			return names, nil, nil
+		}
+		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
+	}
+	for _, info := range doc.Runbooks {
+		wholeSite := r.Runbook == "" && !r.splitByCluster // all of the site
+		forOtherCluster := !wholeSite && !slices.Contains(clustersOfRunbook(info), cluster)
+		if info.BuiltIn || info.Name == r.Runbook || forOtherCluster || isPart(doc, info) {
+			continue
+		}
+		if why := whyExcludedFromDrift(doc, info); why == "" {
+			if len(info.Clusters) > 1 && (wholeSite || info.Cluster != cluster) {
+				return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
+			}
+			names = append(names, info.Name)
+		} else if r.Runbook == "" {
+			leftOut = append(leftOut, fmt.Sprintf("runbook %s: %s", info.Name, why))
+		}
+	}
+	if len(names) == 0 && (!undeclared || len(doc.Site.Clusters) == 0) {
+		lines := slices.Concat([]string{"the files have no runbook to compare the cluster with."}, leftOut)
+		return nil, nil, Invalid("%s\nSpecify a runbook, or create one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
+	}
+	return names, leftOut, nil
+}
+
+// isPart reports whether a runbook is compared as a task of another one, so that its differences would be listed twice.
+func isPart(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
+	return len(part.Arguments) == 0 && part.Cluster != "" && slices.ContainsFunc(doc.Runbooks, func(whole runbooks.RunbookInfo) bool {
+		return whole.Cluster == part.Cluster && slices.Contains(whole.Uses, part.Name) && whyExcludedFromDrift(doc, whole) == ""
+	})
+}
+
+// whyExcludedFromDrift returns the reason why a drift check skips a runbook that the user has not named, or "".
+func whyExcludedFromDrift(doc *runbooks.Document, info runbooks.RunbookInfo) string {
+	if doc.ScriptOf(info.Name) != nil {
+		return "it is a script"
+	}
+	if info.Drift != nil && !*info.Drift {
+		return "it sets drift = false"
+	}
+	for _, a := range info.Arguments {
+		if a.Default == cty.NilVal {
+			return "it needs the argument " + a.Name
+		}
+	}
+	if book, _ := doc.Runbook(info.Name); info.Drift == nil && drift.Procedure(book) != "" {
+		return fmt.Sprintf("it is a procedure (%s)", drift.Procedure(book))
+	}
+	return ""
+}
+
+// checkTagsOf refuses a tag that none of the runbooks has.
+func checkTagsOf(doc *runbooks.Document, names, tags []string) error {
+	for _, tag := range tags {
+		if len(names) > 0 && !slices.ContainsFunc(names, func(name string) bool { return checkTags(doc, name, []string{tag}) == nil }) {
+			return checkTags(doc, names[0], []string{tag})
+		}
+	}
+	return nil
+}

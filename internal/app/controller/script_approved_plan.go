@@ -1,0 +1,139 @@
+package controller
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+)
+
+// The approved plan of a script works as a checklist. When the running script reaches a task, approveChanges calls
+// consumeApproved, which ticks the task's changes off. A task is recognised by its name, its host and a digest of the
+// arguments that the script has passed.
+
+// shownChanges are the parts of a script's approved plan that its run has not come to yet.
+type shownChanges struct {
+	remaining  []hostChanges
+	blocks     []engine.BlockPlan
+	incomplete bool
+	// calls are the calls of the plan, by the paths of their tasks.
+	calls map[string]plannedCall
+	// readings are the times that the script has read in the plan. The run gets the same.
+	readings []replay.Entry
+}
+
+// hostChanges is what one task does on one host.
+type hostChanges struct {
+	path string
+	// stem is the task's path without its number, which depends on the order of parallel functions.
+	stem string
+	// call is the digest of the script's arguments.
+	call string
+	engine.HostPlan
+}
+
+func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
+	return &shownChanges{remaining: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
+}
+
+// consumeApproved removes a task's changes from the approved list, and returns those that the plan did not show. A
+// command that was shown once may run once.
+func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
+	for _, now := range changesByHost(p, stemOf) {
+		i := slices.IndexFunc(s.remaining, func(was hostChanges) bool { return was.covers(now) })
+		switch {
+		case i < 0:
+			unshown = append(unshown, now.describe()...)
+		case s.remaining[i].Host != "": // a task that was deferred as a whole stands for all its hosts
+			s.remaining = slices.Delete(s.remaining, i, i+1)
+		}
+	}
+	return unshown
+}
+
+// covers reports whether the approved changes h include now. It extends the engine's rule for HCL tasks: a script
+// computes its arguments, so the arguments, commands and new values must match too.
+func (h hostChanges) covers(now hostChanges) bool {
+	if !h.sameTask(now) || !h.Covers(now.Changes) {
+		return false
+	}
+	for _, c := range now.Changes {
+		i := slices.IndexFunc(h.Changes, func(was module.Change) bool { return was.ID == c.ID })
+		if i >= 0 && h.Changes[i].Predicted == "" && describeEffect(h.Changes[i]) != describeEffect(c) {
+			return false
+		}
+	}
+	return true
+}
+
+func (h hostChanges) sameTask(now hostChanges) bool {
+	return h.stem == now.stem && h.call == now.call && (h.Host == "" || (h.Host == now.Host && h.Item == now.Item))
+}
+
+// describeEffect is the command of a change, or else its new values.
+func describeEffect(c module.Change) string {
+	if c.Impact.Opaque {
+		return c.Text()
+	}
+	if c.Varies {
+		return ""
+	}
+	after, _ := json.Marshal(c.After) // a module must show values that JSON can hold
+	return string(after)
+}
+
+// replacesFixed reports whether a task takes the place of a command or content from the certain part of the plan.
+func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
+	return slices.ContainsFunc(changesByHost(p, stemOf), func(now hostChanges) bool {
+		return slices.ContainsFunc(s.remaining, func(was hostChanges) bool { return s.calls[was.path].Fixed && now.replaces(was) })
+	})
+}
+
+// replaces reports whether h is the same task as was, but with other arguments for its command or for the same object.
+func (h hostChanges) replaces(was hostChanges) bool {
+	if h.stem != was.stem || h.Host != was.Host || h.call == was.call {
+		return false
+	}
+	return slices.ContainsFunc(was.Changes, func(old module.Change) bool {
+		return old.Impact.Opaque || slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.ID == old.ID })
+	})
+}
+
+// limitBlocks caps the parallelism of rolling blocks at the approved value, because the run plans each block again.
+func (s *shownChanges) limitBlocks(p *engine.Plan) {
+	for i, now := range p.Blocks {
+		for _, shown := range s.blocks {
+			if shown.Name == now.Name && shown.Limit > 0 {
+				p.Blocks[i].Limit = min(shown.Limit, now.AtOnce)
+			}
+		}
+	}
+}
+
+func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
+	for _, t := range p.Tasks {
+		if t.Deferred != "" {
+			all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred, Code: t.Code}})
+		}
+		for _, h := range t.Hosts {
+			h.Changes = slices.DeleteFunc(slices.Clone(h.Changes), func(c module.Change) bool { return c.Asks })
+			if len(h.Changes) > 0 || h.Deferred != "" {
+				all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, h})
+			}
+		}
+	}
+	return all
+}
+
+func (h hostChanges) describe() (lines []string) {
+	if h.Deferred != "" {
+		return []string{"was not planned: task " + h.stem}
+	}
+	for _, c := range h.Changes {
+		lines = append(lines, fmt.Sprintf("was not planned on %s: %s", c.Host, c.Summary))
+	}
+	return lines
+}

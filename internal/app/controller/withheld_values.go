@@ -1,0 +1,102 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
+
+// A resume repeats the recorded command line of its run, but the user must supply two kinds of options again.
+// journal.Meta.Withheld lists sensitive options whose values were never stored, such as "--var password".
+// Meta.Unconfirmed lists options that came from a node and could read files or run programs on this machine.
+
+// askForWithheldValues asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
+func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (Request, error) {
+	for _, arg := range slices.Concat(r.SpareArguments, c.environmentArguments()) {
+		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.hasValueFor) {
+			r.Arguments = append([]string{arg}, r.Arguments...)
+		}
+	}
+	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.hasValueFor); len(open) > 0 {
+		return r, unconfirmedOptionsError(m, open)
+	}
+	for _, entry := range m.Withheld {
+		_, name, _ := strings.Cut(entry, " ")
+		isVar := strings.HasPrefix(entry, flagVar)
+		inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
+		switch {
+		case entry == secretWords:
+			return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", m.ID)
+		case r.hasValueFor(entry), isVar && inEnviron:
+			continue
+		case isVar && (len(r.VarFiles) > 0 || c.AskSecret == nil): // loading reports a variable without a value
+			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", m.ID, entry))
+			continue
+		case c.AskSecret == nil:
+			return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nSpecify the argument again: %s=...", m.ID, entry)
+		}
+		value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not recorded): ", entry))
+		if err != nil {
+			return r, err
+		}
+		if isVar {
+			r.Vars = append(slices.Clone(r.Vars), name+"="+value)
+		} else {
+			r.Arguments = append(slices.Clone(r.Arguments), name+"="+value)
+		}
+	}
+	return r, nil
+}
+
+// hasValueFor reports whether the request has a value for an entry of Withheld or Unconfirmed.
+func (r Request) hasValueFor(entry string) bool {
+	flag, value, _ := strings.Cut(entry, " ")
+	sameName := func(given string) bool { return assignedName(given) == assignedName(value) }
+	switch flag + " " {
+	case flagVar:
+		return slices.ContainsFunc(r.Vars, sameName)
+	case flagArg:
+		return slices.ContainsFunc(r.Arguments, sameName)
+	case flagVarFile:
+		return len(r.VarFiles) > 0
+	case flagScript:
+		return r.Script.File != ""
+	}
+	return false
+}
+
+func unconfirmedOptionsError(m journal.Meta, entries []string) error {
+	var text strings.Builder
+	for _, entry := range entries {
+		flag, value, _ := strings.Cut(entry, " ")
+		text.WriteString("\n  " + flag + " " + shellescape.Quote(value))
+		if flag+" " == flagScript {
+			fmt.Fprintf(&text, "  (script arguments: %q; HTTP allowed: %t)", m.Arguments, m.Extra[extraHTTP] == "true")
+		}
+	}
+	return Invalid(
+		"the record of run %s was read from the nodes. For security, pxrun does not automatically reuse the options below, "+
+			"because they could read files or run programs on this machine.\n"+
+			"Check these options, and add them to the command:%s", m.ID, text.String())
+}
+
+// withheld lists the sensitive values of the command line.
+func (s *session) withheld() []string {
+	var entries []string
+	for _, v := range s.req.Vars {
+		if sensitive(s.doc, v) {
+			entries = append(entries, flagVar+assignedName(v))
+		}
+	}
+	for _, arg := range slices.Concat(s.req.Arguments, s.c.environmentArguments()) {
+		if s.sensitiveArgument(arg) {
+			entries = append(entries, flagArg+assignedName(arg))
+		}
+	}
+	return entries
+}
