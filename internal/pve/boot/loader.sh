@@ -17,7 +17,9 @@ exit 0
 fi
 sha256sum /boot/efi/EFI/*/*[xXaA]64.[eE][fF][iI] /boot/grub/*/core.efi /boot/grub/*/modinfo.sh /usr/lib/grub/*/modinfo.sh /usr/lib/grub/*/grubx64.efi.signed /usr/lib/grub/*/grubaa64.efi.signed 2>/dev/null | sed 's/^/sum /'
 if mountpoint -q /boot/efi; then echo mounted; fi
-awk '$1 !~ /^#/ && $2 == "/boot/efi" { print "fstab" }' /etc/fstab
+[ ! -f /etc/fstab ] || while read -r device at _ || [ -n "$at" ]; do
+	case "$device $at" in [!#]*" /boot/efi") echo fstab ;; esac
+done </etc/fstab
 o=$(debconf-show grub-efi-amd64 grub-efi-arm64 grub-pc 2>/dev/null)
 case $o in *"force_efi_extra_removable: true"*) echo removable;; esac
 [ -z "$o" ] || for d in $(sed -n 's/,/ /g; s|.*grub-pc/install_devices:||p' <<EOF

@@ -10,7 +10,8 @@ feed() {
 $fed
 EOF
 }
-feed "$files" sed 's/^/conf /'
+print_conf() { while IFS= read -r line; do printf 'conf %s\n' "$line"; done; }
+feed "$files" print_conf
 # ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for in $1.
 loses() {
 	addresses=$(ip -o addr show)
@@ -53,6 +54,8 @@ unknown() {
 plain() {
 	feed "$files" awk '$1 ~ /^#/ || $0 == "source /etc/network/interfaces.d/*" { next } /\[|[$%]|glob|regex|source/ { exit 1 }'
 }
+# select_passed sets $passed to the lines of ifquery's check that have passed, and fails if there are none.
+select_passed() { passed=$(grep -F '[pass]'); }
 # inputs prints what ifquery and loses compare, without timers and counters.
 inputs() {
 	printf '%s\n' "$files"
@@ -68,7 +71,7 @@ if [ -n "${PXRUN_SETTLED:-}" ] && plain; then digest=$(inputs 2>&1 | sha256sum |
 # Each ifquery starts Python. If the first finds nothing wrong with plain files, the second would say nothing new.
 if [ -n "$digest" ] && [ "$digest" = "$PXRUN_SETTLED" ]; then
 	echo "settled $digest"
-elif ! checked=$(ifquery -c -a 2>/dev/null) || ! passed=$(feed "$checked" grep -F '[pass]') ||
+elif ! checked=$(ifquery -c -a 2>/dev/null) || ! feed "$checked" select_passed ||
 	! plain || [ -n "$(loses "$passed")" ]; then
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"

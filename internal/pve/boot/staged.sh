@@ -19,11 +19,12 @@ if edited /etc/ssh/sshd_config /etc/ssh/sshd_config.d/* && command -v sshd >/dev
 	printf '%s\n' "$o" | sed 's/^/sshd /'
 fi
 [ -f /etc/fstab ] || exit 0
-awk 'NF > 2 && $1 !~ /^#/ && $3 != "swap" {
+entries=$(awk 'NF > 2 && $1 !~ /^#/ && $3 != "swap" {
 	gsub(/"/, "", $1)
 	if ($4 !~ /(^|,)(noauto|nofail|_netdev|x-systemd.automount)(,|$)/) { print "absent", $1, $2; next }
 	if ($2 == "/boot/efi") print "absent-optional", $1, $2
-}' /etc/fstab | while read -r fact device at; do
+}' /etc/fstab)
+while read -r fact device at; do
 	case $device in
 	UUID=*) p=/dev/disk/by-uuid/${device#*=};;
 	LABEL=*|PARTUUID=*|PARTLABEL=*) p=;;
@@ -32,4 +33,6 @@ awk 'NF > 2 && $1 !~ /^#/ && $3 != "swap" {
 	esac
 	[ -e "$p" ] || { [ "$p" != "$device" ] && findfs "$(printf %b "$device")" >/dev/null 2>&1; } ||
 		printf '%s %s %s\n' "$fact" "$at" "$device"
-done
+done <<EOF
+$entries
+EOF

@@ -36,7 +36,7 @@ for f in ` + packages.WayBackDir + `/[0-9]*/begun; do
 	if [ -e "$f" ] && [ "${n##*/}" -gt "$last" ]; then last=${n##*/}; fi
 done
 d=` + packages.WayBackDir + `/$last
-[ ! -e "$d/begun" ] || sed 's/^/begun /' "$d/begun"
+[ ! -e "$d/begun" ] || while read -r line || [ -n "$line" ]; do printf 'begun %s\n' "$line"; done <"$d/begun"
 [ ! -e "$d/back" ] || stat -c 'back %Y' "$d/back"
 [ ! -e "$d/unfinished" ] || echo 'restoring yes'
 for f in "$d"/*.deb; do [ ! -e "$f" ] || echo 'archives yes'; break; done

@@ -15,7 +15,7 @@ import (
 func standingReads() []frame.Read {
 	names := []string{"os", "files", "subscription", "audit", "busy"}
 	return append(lists.Filter(Reads(), func(r frame.Read) bool { return slices.Contains(names, r.Name) }), frame.Read{
-		Name: "selections", Seconds: 20,
+		Name: "selections", Seconds: 30,
 		Command: `sh -c 'dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" | grep -E "^hold |^install pve-manager "; true'`,
 	})
 }
