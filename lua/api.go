@@ -132,7 +132,7 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if s.undos.invocation != nil && isLookup(name) && s.replayLookup(l, f, args) {
 			return 1
 		}
-		if len(s.undos.followed) > 0 && isRecorded(name) {
+		if len(s.undos.tracked) > 0 && isRecorded(name) {
 			s.must(l, s.saveUndoRecords(l))
 		}
 		if !f.Computes {

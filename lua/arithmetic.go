@@ -8,8 +8,8 @@ import (
 
 // operator is an arithmetic operator.
 type operator struct {
-	event   string // its metamethod
-	compute func(a, b float64) float64
+	metamethod string // its metamethod
+	compute    func(a, b float64) float64
 }
 
 var (
@@ -31,7 +31,7 @@ func stringArithmetic() map[string]lua.LGFunction {
 		modulo,
 		exponentiation,
 	} {
-		methods[o.event] = o.call
+		methods[o.metamethod] = o.call
 	}
 	return methods
 }
@@ -50,13 +50,13 @@ func (o operator) call(l *lua.LState) int {
 		return 1
 	}
 	for _, operand := range []lua.LValue{left, right} {
-		method := l.GetMetaField(operand, o.event)
+		method := l.GetMetaField(operand, o.metamethod)
 		if method != lua.LNil && operand.Type() != lua.LTString {
 			l.Push(callForValue(l, method, left, right))
 			return 1
 		}
 	}
-	l.RaiseError("cannot perform %s operation between %s and %s", o.event[2:], left.Type(), right.Type())
+	l.RaiseError("cannot perform %s operation between %s and %s", o.metamethod[2:], left.Type(), right.Type())
 	return 0
 }
 

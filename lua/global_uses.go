@@ -12,18 +12,18 @@ import (
 
 // globalUses is what one file does with global variables.
 type globalUses struct {
-	read     []globalRead // the first read of each, in the order of the lines
-	reads    map[globalRead]bool
-	set      []string
-	updates  map[globalRead]int // assignments that fail while their variable is nil, as x = x + 1; it may be a local
-	updated  []string           // the globals among them
-	locals   []string
-	literals []string // strings and field names
-	required map[string]bool
-	dynamic  bool // it may set globals, or require files, whose names are computed
+	firstReads []globalAtLine // the first read of each, in the order of the lines
+	reads      map[globalAtLine]bool
+	defined    []string
+	updates    map[globalAtLine]int // assignments that fail while their variable is nil, as x = x + 1; it may be a local
+	updated    []string             // the globals among them
+	locals     []string
+	literals   []string // strings and field names
+	required   map[string]bool
+	dynamic    bool // it may set globals, or require files, whose names are computed
 }
 
-type globalRead struct {
+type globalAtLine struct {
 	name string
 	line int
 }
@@ -32,7 +32,7 @@ type globalRead struct {
 // names are global. The top 6 bits of an instruction are its opcode, and the low 18 bits index the name.
 func (u *globalUses) scanCode(main *lua.FunctionProto) {
 	first := map[string]int{}
-	u.reads = map[globalRead]bool{}
+	u.reads = map[globalAtLine]bool{}
 	for queue := []*lua.FunctionProto{main}; len(queue) > 0; queue = queue[1:] {
 		p := queue[0]
 		queue = append(queue, p.FunctionPrototypes...)
@@ -46,9 +46,9 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 			case lua.OP_GETGLOBAL:
 				name, line := p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]
 				first[name] = min(line, cmp.Or(first[name], line))
-				u.reads[globalRead{name, line}] = true
+				u.reads[globalAtLine{name, line}] = true
 			case lua.OP_SETGLOBAL:
-				u.assign(globalRead{p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]})
+				u.assign(globalAtLine{p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]})
 			case lua.OP_SETLIST:
 				if instruction>>9&0x1ff == 0 {
 					i++ // the next word is an operand
@@ -57,18 +57,18 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 		}
 	}
 	for _, name := range keysOf(first) {
-		u.read = append(u.read, globalRead{name, first[name]})
+		u.firstReads = append(u.firstReads, globalAtLine{name, first[name]})
 	}
-	slices.SortStableFunc(u.read, func(a, b globalRead) int { return a.line - b.line })
+	slices.SortStableFunc(u.firstReads, func(a, b globalAtLine) int { return a.line - b.line })
 }
 
 // assign records an assignment to a global. An update such as x = x + 1 does not count as defining the global.
-func (u *globalUses) assign(at globalRead) {
+func (u *globalUses) assign(at globalAtLine) {
 	if u.updates[at] > 0 {
 		u.updates[at]--
 		u.updated = append(u.updated, at.name)
 	} else {
-		u.set = append(u.set, at.name)
+		u.defined = append(u.defined, at.name)
 	}
 }
 
@@ -102,14 +102,14 @@ func failsOnNil(expr ast.Expr, name string) bool {
 
 // scanTree finds updates, and the uses of _G and require.
 func (u *globalUses) scanTree(chunk []ast.Stmt) {
-	u.required, u.updates = map[string]bool{}, map[globalRead]int{}
+	u.required, u.updates = map[string]bool{}, map[globalAtLine]int{}
 	understood := map[ast.Expr]bool{}
 	setsField := func(table, key ast.Expr) {
 		if !isName(table, "_G") {
 			return
 		}
 		if name, ok := key.(*ast.StringExpr); ok {
-			u.set, understood[table] = append(u.set, name.Value), true
+			u.defined, understood[table] = append(u.defined, name.Value), true
 		} else {
 			u.dynamic = true
 		}
@@ -127,7 +127,7 @@ func (u *globalUses) scanTree(chunk []ast.Stmt) {
 			assigns(n.Lhs...)
 			for i, target := range n.Lhs[:min(len(n.Lhs), len(n.Rhs))] {
 				if v, ok := target.(*ast.IdentExpr); ok && failsOnNil(n.Rhs[i], v.Value) {
-					u.updates[globalRead{v.Value, v.Line()}]++
+					u.updates[globalAtLine{v.Value, v.Line()}]++
 				}
 			}
 		case *ast.FuncDefStmt:

@@ -12,9 +12,9 @@ import (
 // fields at the selection, at the failure of the run (nil if not recorded), and now.
 type guestHistory struct {
 	selected, atFailure, now map[string]Value
-	// final means that the run has changed nothing since atFailure.
-	final bool
-	own   replay.GuestChanges
+	// unchangedSinceFailure means that the run has changed nothing since atFailure.
+	unchangedSinceFailure bool
+	runChanges            replay.GuestChanges
 }
 
 // difference describes why a resume must not use the guest, or returns "".
@@ -37,10 +37,10 @@ func (h guestHistory) difference(filter map[string]Value) string {
 // runReplacedGuest reports whether the run itself accounts for the guest's new identity.
 func (h guestHistory) runReplacedGuest() bool {
 	if h.atFailure != nil {
-		return h.own.Possible && isSameGuest(h.atFailure, h.now)
+		return h.runChanges.Possible && isSameGuest(h.atFailure, h.now)
 	}
 	onlyRenamed := len(identifiersOf(h.selected)) == 0 && h.selected["kind"] == h.now["kind"]
-	return onlyRenamed && h.own.Direct && !h.own.Unfinished
+	return onlyRenamed && h.runChanges.Direct && !h.runChanges.Unfinished
 }
 
 // runChangedField reports whether the run itself accounts for a condition that the guest no longer meets.
@@ -48,13 +48,13 @@ func (h guestHistory) runChangedField(key string, want Value) bool {
 	isRuntimeState := key == "status" || key == "node"
 	switch {
 	case h.atFailure != nil && !guestMatches(h.atFailure, map[string]Value{key: want}):
-		return h.own.Possible
-	case h.atFailure != nil && h.final:
-		return isRuntimeState && h.own.Unfinished
+		return h.runChanges.Possible
+	case h.atFailure != nil && h.unchangedSinceFailure:
+		return isRuntimeState && h.runChanges.Unfinished
 	case isRuntimeState:
-		return h.own.Possible
+		return h.runChanges.Possible
 	}
-	return h.own.Direct
+	return h.runChanges.Direct
 }
 
 // isSameGuest compares the identifiers of two guests, or their names if one guest has no identifier.

@@ -27,8 +27,8 @@ type replayedGuest struct{ fields, filter map[string]Value }
 type guestChecks struct {
 	unverified []replayedGuest
 	// now and atFailure are loaded once, so that the changes of this process do not count as differences.
-	now, atFailure guestsByID
-	final          bool
+	now, atFailure        guestsByID
+	unchangedSinceFailure bool
 }
 
 // checkReplayedCall verifies the guests in the recorded result of a list or a lookup.
@@ -93,7 +93,7 @@ func (s *session) verifyGuests(l *lua.LState, required bool) {
 		}
 		history := guestHistory{
 			selected: g.fields, atFailure: checks.atFailure[id], now: checks.now[id],
-			final: checks.final, own: s.root.ChangesOfGuest(id),
+			unchangedSinceFailure: checks.unchangedSinceFailure, runChanges: s.root.ChangesOfGuest(id),
 		}
 		if difference := history.difference(g.filter); difference != "" {
 			differences = append(differences, difference)
@@ -113,7 +113,7 @@ func (s *session) loadGuestStates() (err error) {
 	text, final := s.root.GuestsAtFailure()
 	var stored map[int]map[string]any
 	_ = json.Unmarshal([]byte(text), &stored) // a killed run has no such record
-	checks.final = final
+	checks.unchangedSinceFailure = final
 	checks.atFailure = guestsByID{}
 	for id, fields := range stored {
 		checks.atFailure[id] = decodeGuestFields(fields)

@@ -23,8 +23,8 @@ type skippedResponse struct {
 type skippedRequests struct {
 	door    outside.Door // collects the skipped work for the report; nil until a request is skipped
 	repeats map[string]int
-	// assumed says that the script has read a status.
-	assumed bool
+	// statusWasRead says that the script has read a status.
+	statusWasRead bool
 }
 
 // maxRepeats is how often a script may make the same request before it counts as waiting for another answer.
@@ -45,7 +45,7 @@ func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LV
 		if l.Get(2) != lua.LString("status") {
 			s.must(l, s.meter.end(errNeedsAnswer))
 		}
-		s.omitted.assumed = true
+		s.omitted.statusWasRead = true
 		l.Push(lua.LNumber(http.StatusOK))
 		return 1
 	}))
@@ -64,7 +64,7 @@ func (s *session) tolerateSkippedRequests(result Result, err error) (Result, err
 	raisedItself := failed != nil && failed.Cause == nil
 	waits := result.Verdict != nil && result.Verdict.Outcome == Retry
 	decided := result.Verdict != nil || len(result.Values) > 0 || raisedItself
-	if !errors.Is(err, errNeedsAnswer) && !waits && !(decided && s.omitted.assumed) {
+	if !errors.Is(err, errNeedsAnswer) && !waits && !(decided && s.omitted.statusWasRead) {
 		return result, err
 	}
 	what := "the result of " + filepath.Base(s.script.Name)

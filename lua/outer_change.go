@@ -70,7 +70,7 @@ func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen ma
 func globalsOf(p *lua.FunctionProto) (names []string) {
 	var uses globalUses
 	uses.scanCode(p)
-	for _, read := range uses.read {
+	for _, read := range uses.firstReads {
 		names = append(names, read.name)
 	}
 	return names

@@ -6,59 +6,59 @@ import "math"
 // Scripts would notice: math.floor(math.log10(1000)) would be 2. This file computes them in double-double arithmetic,
 // and rounds once.
 
-// precise is the sum of a number and its rounding error.
-type precise struct{ high, low float64 }
+// doubleDouble is the sum of a number and its rounding error.
+type doubleDouble struct{ high, low float64 }
 
 var (
-	ln2      = precise{math.Ln2, math.Ln2 - 0x1.62e42fefa39efp-1}
-	log10OfE = precise{math.Log10E, math.Log10E - 0x1.bcb7b1526e50ep-2}
+	ln2      = doubleDouble{math.Ln2, math.Ln2 - 0x1.62e42fefa39efp-1}
+	log10OfE = doubleDouble{math.Log10E, math.Log10E - 0x1.bcb7b1526e50ep-2}
 )
 
 // maxExponent is the largest x for which neither e^x nor e^-x leaves the normal numbers.
 const maxExponent = 708
 
-func exactSum(a, b float64) precise {
+func exactSum(a, b float64) doubleDouble {
 	sum := a + b
 	fromB := sum - a
-	return precise{sum, (a - (sum - fromB)) + (b - fromB)}
+	return doubleDouble{sum, (a - (sum - fromB)) + (b - fromB)}
 }
 
-func (a precise) plus(b precise) precise {
+func (a doubleDouble) plus(b doubleDouble) doubleDouble {
 	sum := exactSum(a.high, b.high)
 	return exactSum(sum.high, sum.low+a.low+b.low)
 }
 
-func (a precise) times(b precise) precise {
+func (a doubleDouble) times(b doubleDouble) doubleDouble {
 	product := float64(a.high * b.high) // the conversion forbids fusing
 	return exactSum(product, math.FMA(a.high, b.high, -product)+a.high*b.low+a.low*b.high)
 }
 
-func reciprocal(x float64) precise { return precise{1 / x, math.FMA(-1/x, x, 1) / x} }
+func reciprocal(x float64) doubleDouble { return doubleDouble{1 / x, math.FMA(-1/x, x, 1) / x} }
 
 // expMinusOne sums the series of e^a - 1, for a between -ln(2)/2 and ln(2)/2.
-func (a precise) expMinusOne() precise {
-	var sum precise
+func (a doubleDouble) expMinusOne() doubleDouble {
+	var sum doubleDouble
 	for n := 17.0; n >= 1; n-- {
-		sum = sum.plus(precise{high: 1}).times(a.times(reciprocal(n)))
+		sum = sum.plus(doubleDouble{high: 1}).times(a.times(reciprocal(n)))
 	}
 	return sum
 }
 
-func (a precise) exp() float64 {
+func (a doubleDouble) exp() float64 {
 	doublings := math.Round(a.high / math.Ln2)
-	rest := a.plus(ln2.times(precise{high: -doublings}))
-	return math.Ldexp(rest.expMinusOne().plus(precise{high: 1}).high, int(doublings))
+	rest := a.plus(ln2.times(doubleDouble{high: -doublings}))
+	return math.Ldexp(rest.expMinusOne().plus(doubleDouble{high: 1}).high, int(doublings))
 }
 
 // preciseLog improves math.Log of a positive, finite number by one step of Newton's method.
-func preciseLog(x float64) precise {
+func preciseLog(x float64) doubleDouble {
 	fraction, doublings := math.Frexp(x)
 	if fraction < math.Sqrt2/2 {
 		fraction, doublings = 2*fraction, doublings-1
 	}
 	guess := math.Log(fraction)
-	excess := precise{high: guess}.expMinusOne().plus(precise{high: 1 - fraction})
-	return exactSum(guess, -excess.high/fraction).plus(ln2.times(precise{high: float64(doublings)}))
+	excess := doubleDouble{high: guess}.expMinusOne().plus(doubleDouble{high: 1 - fraction})
+	return exactSum(guess, -excess.high/fraction).plus(ln2.times(doubleDouble{high: float64(doublings)}))
 }
 
 func positiveAndFinite(x float64) bool { return x > 0 && x <= math.MaxFloat64 }
@@ -73,12 +73,12 @@ func power(x, y float64) float64 {
 	if exact || y == 0 || y == 0.5 || math.Abs(x) == 1 || !positiveAndFinite(math.Abs(rough)) {
 		return rough
 	}
-	return math.Copysign(preciseLog(math.Abs(x)).times(precise{high: y}).exp(), rough)
+	return math.Copysign(preciseLog(math.Abs(x)).times(doubleDouble{high: y}).exp(), rough)
 }
 
 func exponential(x float64) float64 {
 	if math.Abs(x) < maxExponent {
-		return precise{high: x}.exp()
+		return doubleDouble{high: x}.exp()
 	}
 	return math.Exp(x)
 }

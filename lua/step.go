@@ -140,8 +140,8 @@ type stepResults struct {
 	// of stored.go, or is "" if plain loses nothing.
 	plain Value
 	exact string
-	// guest finds the script's own table for a stored guest, or nil. Guests are not copied, so that they work as keys.
-	guest func(id int, fields any) *lua.LTable
+	// findGuest finds the script's own table for a stored guest, or nil. Guests are not copied, so that they work as keys.
+	findGuest func(id int, fields any) *lua.LTable
 }
 
 func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (kept stepResults, err error) {
@@ -157,7 +157,7 @@ func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua
 	for t, id := range e.ids {
 		tables[id-1] = t
 	}
-	kept.guest = func(id int, _ any) *lua.LTable { return tables[id-1] }
+	kept.findGuest = func(id int, _ any) *lua.LTable { return tables[id-1] }
 	return kept, err
 }
 
@@ -177,7 +177,7 @@ func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.L
 	if scope != nil && scope.IsSecret(exact) { // the journal would mask a part of it, such as a number
 		return "", nil, errStoredSecret
 	}
-	if e.shares && scope != nil { // plain JSON would repeat such a table, perhaps without an end
+	if e.hasSharedTable && scope != nil { // plain JSON would repeat such a table, perhaps without an end
 		return exact, nil, nil
 	}
 	if plain, err = s.exactValue(results[0]); err == nil {
@@ -206,7 +206,7 @@ func (s *session) restoreResults(l *lua.LState, name string, kept stepResults) [
 			return nil, false, nil
 		}
 		copied := d.table(id)
-		d.tables[id] = cmp.Or(kept.guest(int(id), object["guest"]), copied)
+		d.tables[id] = cmp.Or(kept.findGuest(int(id), object["guest"]), copied)
 		_, err := d.decodeTable(copied, object, old) // other results may refer to the tables in it
 		return d.tables[id], true, err
 	}

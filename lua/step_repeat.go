@@ -18,7 +18,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 		return s.restoreResults(l, name, stepResults{plain: plain})
 	}
 	scope := s.scopeOf(l).Rerun(s.scopeName(name))
-	recorded := stepResults{plain: plain, exact: scope.Result(), guest: s.guestFinder(f)}
+	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
 	results, replayed := s.replayFunction(l, name, scope, f)
 	if replayed {
 		now, err := s.storeResults(l, scope, results)

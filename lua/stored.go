@@ -43,8 +43,8 @@ type encoder struct {
 
 	ids   map[*lua.LTable]int
 	depth int
-	// shares says that a table has occurred twice.
-	shares bool
+	// hasSharedTable says that a table has occurred twice.
+	hasSharedTable bool
 }
 
 // encode encodes a value. path names it in errors.
@@ -110,7 +110,7 @@ func storedString(text string) any {
 
 func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {
 	if id, seen := e.ids[t]; seen {
-		e.shares = true
+		e.hasSharedTable = true
 		return map[string]int{"ref": id}, nil
 	}
 	if e.depth++; e.depth > maxStoredDepth {

@@ -118,10 +118,10 @@ func undoRegistrationBuiltin(env Environment, name string, read func(*session, [
 		}
 		u.Always = args[2].(map[string]Value)["always"].(bool)
 		identity := fmt.Sprintf("%q %q %q %q %v %t", u.Host, u.Command.Script, u.Command.Argv, u.Function, u.Values, u.Always)
-		var c *capture
+		var c *undoCapture
 		if u.Function != "" {
 			if c, err = s.captureUndo(l, u.Function); err == nil {
-				u.Record, err = c.text()
+				u.Record, err = c.recordJSON()
 			}
 			if err != nil {
 				s.raise(l, name, err)
@@ -167,7 +167,7 @@ func (s *session) registerUndo(l *lua.LState, u Undo, texts []string) error {
 
 func dropUndo(s *session, l *lua.LState, args []Value) int {
 	id, undos := args[0].(string), s.environment().Undos
-	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(c *capture) bool { return c.id == id })
+	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.id == id })
 	var err error
 	switch {
 	case undos == nil:

@@ -44,14 +44,14 @@ var fromPreamble = map[string]bool{"preamble": true}
 // maxUndoRecord bounds a record, in bytes.
 const maxUndoRecord = 256 << 10
 
-// capture is the record of one undo, together with the places that its values come from.
-type capture struct {
+// undoCapture is the record of one undo, together with the places that its values come from.
+type undoCapture struct {
 	s       *session
 	l       *lua.LState
 	encoder *encoder
 	record  undoRecord
 	name    string
-	following
+	trackingState
 
 	// preamble has the functions, secrets and texts by their paths, as they were at the end of the preamble.
 	preamble map[string]lua.LValue
@@ -59,16 +59,16 @@ type capture struct {
 	scanOnly bool
 	slots    map[slotKey]*slot
 	tables   map[*lua.LTable]*capturedTable
-	reached
+	reachedValues
 }
 
-// reached lists the functions, variables and tables that the latest encodeVariables visited.
-type reached struct {
-	functions  map[*lua.LFunction]bool
-	globals    []string
-	usedSlots  []*slot
-	usedTables []*capturedTable
-	requires   bool
+// reachedValues lists the functions, variables and tables that the latest encodeVariables visited.
+type reachedValues struct {
+	functions   map[*lua.LFunction]bool
+	globals     []string
+	usedSlots   []*slot
+	usedTables  []*capturedTable
+	usesRequire bool
 	// postponed encodes the values that were set after the registration. They come last, so that a table which they
 	// share with another variable is stored where the preamble has its functions and secrets.
 	postponed []func() error
@@ -94,8 +94,8 @@ type slot struct {
 	path       string
 	value      lua.LValue
 	isVariable bool
-	// follows means that later assignments by the script are copied to value. updated means that this has happened.
-	follows, updated bool
+	// tracked means that later assignments by the script are copied to value. updated means that this has happened.
+	tracked, updated bool
 	warned           bool
 }
 
@@ -107,12 +107,12 @@ type capturedTable struct {
 	fields []*slot
 }
 
-func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *capture {
-	return &capture{s: s, l: l, name: name, preamble: preamble, slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{}}
+func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *undoCapture {
+	return &undoCapture{s: s, l: l, name: name, preamble: preamble, slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{}}
 }
 
 // scanUndoVariables finds the variables that the named undo function can currently reach, without recording them.
-func (s *session) scanUndoVariables(l *lua.LState, name string) *capture {
+func (s *session) scanUndoVariables(l *lua.LState, name string) *undoCapture {
 	c := s.newCapture(l, name, map[string]lua.LValue{})
 	c.scanOnly = true
 	_ = c.encodeVariables() // the registration reports what is wrong
@@ -128,14 +128,14 @@ func (s *session) notePreamble(l *lua.LState) {
 }
 
 // captureUndo records what a function needs at the time of its registration.
-func (s *session) captureUndo(l *lua.LState, name string) (*capture, error) {
+func (s *session) captureUndo(l *lua.LState, name string) (*undoCapture, error) {
 	c := s.newCapture(l, name, s.undos.preambles[name])
 	if err := c.encodeVariables(); err != nil {
 		return nil, err
 	}
 	c.captureLookups()
 	c.record.Seed = strconv.FormatUint(s.call.Seed, 10)
-	c.record.Readings = s.undos.readings
+	c.record.Readings = s.undos.clockReadings
 	c.record.Now = s.undos.lastReading
 	if c.record.Now == 0 {
 		c.record.Now = float64(s.environment().Now().UnixMilli()) / 1000
@@ -144,8 +144,8 @@ func (s *session) captureUndo(l *lua.LState, name string) (*capture, error) {
 }
 
 // encodeVariables writes the values of the slots to the record. It adds a slot for each variable and field that has none.
-func (c *capture) encodeVariables() (err error) {
-	c.reached = reached{functions: map[*lua.LFunction]bool{}}
+func (c *undoCapture) encodeVariables() (err error) {
+	c.reachedValues = reachedValues{functions: map[*lua.LFunction]bool{}}
 	c.encoder = &encoder{s: c.s, encodeHook: c.encodeSpecial}
 	c.record.Globals, c.record.Modules = nil, nil
 	c.record.Private = map[int]string{}
@@ -168,7 +168,7 @@ func (c *capture) encodeVariables() (err error) {
 	return fmt.Errorf("the undo function %q uses a value that cannot be recorded: %w", c.name, err)
 }
 
-func (c *capture) encodeGlobal(name string) error {
+func (c *undoCapture) encodeGlobal(name string) error {
 	stored, err := c.encodeSlot(name, c.slotAt(c.s.globalKey(name)))
 	c.record.Globals = append(c.record.Globals, name, stored)
 	return err
@@ -178,17 +178,17 @@ func (s *session) globalKey(name string) slotKey {
 	return slotKey{table: s.state.G.Global, key: lua.LString(name)}
 }
 
-func (c *capture) slotAt(key slotKey) *slot {
+func (c *undoCapture) slotAt(key slotKey) *slot {
 	if c.slots[key] == nil {
 		c.slots[key] = &slot{
 			slotKey: key, value: key.read(), isVariable: key.upvalue != nil || key.table == c.s.state.G.Global,
-			follows: c.id != "" || isEmpty(key.read()),
+			tracked: c.id != "" || isEmpty(key.read()),
 		}
 	}
 	return c.slots[key]
 }
 
-func (c *capture) encodeSlot(path string, at *slot) (*any, error) {
+func (c *undoCapture) encodeSlot(path string, at *slot) (*any, error) {
 	at.path = path
 	c.usedSlots = append(c.usedSlots, at)
 	stored := new(any)
@@ -203,11 +203,11 @@ func (c *capture) encodeSlot(path string, at *slot) (*any, error) {
 	return stored, encode()
 }
 
-func (c *capture) encodeFunction(path string, f *lua.LFunction) (any, error) {
+func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 	c.functions[f] = true
 	stored := &storedFunction{Upvalues: []any{}}
 	for _, name := range globalsOf(f.Proto) {
-		c.requires = c.requires || name == "require"
+		c.usesRequire = c.usesRequire || name == "require"
 		if !slices.Contains(c.globals, name) && !c.s.isLibrary(c.s.state.G.Global.RawGetString(name)) {
 			c.globals = append(c.globals, name)
 		}
@@ -216,7 +216,7 @@ func (c *capture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 		if slices.Contains(hiddenNames, name) {
 			continue
 		}
-		c.requires = c.requires || name == "require"
+		c.usesRequire = c.usesRequire || name == "require"
 		value, err := c.encodeSlot(fieldPath(path, lua.LString(name)), c.slotAt(slotKey{upvalue: f.Upvalues[i]}))
 		if err != nil {
 			return nil, err
@@ -226,7 +226,7 @@ func (c *capture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 	return stored, nil
 }
 
-func (c *capture) captureTable(t *lua.LTable) *capturedTable {
+func (c *undoCapture) captureTable(t *lua.LTable) *capturedTable {
 	if c.tables[t] != nil {
 		return c.tables[t]
 	}
@@ -243,7 +243,7 @@ func (c *capture) captureTable(t *lua.LTable) *capturedTable {
 	return captured
 }
 
-func (c *capture) encodeTable(path string, t *capturedTable) (any, error) {
+func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
 	shell, err := c.encoder.encodeTable(path, t.shell)
 	stored, isFirst := shell.(*storedTable)
 	if err != nil || !isFirst {
@@ -261,7 +261,7 @@ func (c *capture) encodeTable(path string, t *capturedTable) (any, error) {
 	return stored, nil
 }
 
-func (c *capture) encodeField(path string, stored *storedTable, field *slot) error {
+func (c *undoCapture) encodeField(path string, stored *storedTable, field *slot) error {
 	value, err := c.encodeSlot(path, field)
 	if err != nil || field.value == lua.LNil {
 		return err
@@ -294,7 +294,7 @@ func (s *session) isLibrary(v lua.LValue) bool {
 }
 
 // encodeSpecial encodes tables, functions, secrets, and texts that may be secrets.
-func (c *capture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
+func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
 	if t, isTable := v.(*lua.LTable); isTable && !c.s.isLibrary(t) {
 		if !c.scanOnly {
 			c.s.resolvePlaceholder(c.l, t, "")
@@ -342,7 +342,7 @@ func looksSecret(path, text string) bool {
 }
 
 // variablesText identifies the recorded variables; "" if the function uses none.
-func (c *capture) variablesText() string {
+func (c *undoCapture) variablesText() string {
 	if len(c.usedSlots) == 0 {
 		return ""
 	}
@@ -354,7 +354,7 @@ func (c *capture) variablesText() string {
 	return string(data)
 }
 
-func (c *capture) text() (string, error) {
+func (c *undoCapture) recordJSON() (string, error) {
 	data, err := json.Marshal(c.record)
 	if err == nil && len(data) > maxUndoRecord {
 		err = fmt.Errorf("the variables used by the undo function %q are larger than %s", c.name, size(maxUndoRecord))

@@ -47,13 +47,13 @@ func (s *session) addLiteralLookups() {
 }
 
 // captureLookups stores the results of the lookups in the undo's record, except for failures and possible secrets.
-func (c *capture) captureLookups() {
+func (c *undoCapture) captureLookups() {
 	s := c.s
 	if !s.undos.scanned {
 		s.undos.scanned = true
 		s.addLiteralLookups()
 	}
-	c.lookups = len(s.undos.lookups)
+	c.lookupCount = len(s.undos.lookups)
 	c.record.Lookups = map[string]any{}
 	for key, call := range s.undos.lookups {
 		if values, err := call.f.Call(s.meter.ctx, call.args); err == nil {
@@ -72,7 +72,7 @@ func (c *capture) captureLookups() {
 }
 
 // namesField reports whether the function, or one that it can call, has a name in its code.
-func (c *capture) namesField(name string) bool {
+func (c *undoCapture) namesField(name string) bool {
 	var names func(p *lua.FunctionProto) bool
 	names = func(p *lua.FunctionProto) bool {
 		return slices.Contains(p.Constants, lua.LValue(lua.LString(name))) || slices.ContainsFunc(p.FunctionPrototypes, names)
@@ -85,7 +85,7 @@ func (c *capture) namesField(name string) bool {
 	return false
 }
 
-func (c *capture) addLookup(key, name string, result Value) {
+func (c *undoCapture) addLookup(key, name string, result Value) {
 	value, err := c.s.lua(c.l, result)
 	if err != nil {
 		return

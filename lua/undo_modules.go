@@ -12,11 +12,11 @@ import (
 
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
-func (c *capture) hasUnrecordedModule() bool {
-	return c.requires && len(c.record.Modules)/2 < len(c.s.undos.modules)
+func (c *undoCapture) hasUnrecordedModule() bool {
+	return c.usesRequire && len(c.record.Modules)/2 < len(c.s.undos.modules)
 }
 
-func (c *capture) encodeModule(name string) error {
+func (c *undoCapture) encodeModule(name string) error {
 	stored, err := c.encoder.encode(modulePath(name), c.s.loaded[name])
 	c.record.Modules = append(c.record.Modules, name, stored)
 	return err

@@ -88,7 +88,7 @@ func (s *session) isProtected(source *textSource) bool {
 }
 
 // encodePrivate stores a text on the controller. The file's name is random, since a digest would let a reader test guesses.
-func (c *capture) encodePrivate(path, text string) (any, error) {
+func (c *undoCapture) encodePrivate(path, text string) (any, error) {
 	state := &c.s.undos
 	index := slices.IndexFunc(state.private, func(p privateText) bool { return p.text == text })
 	if index < 0 {

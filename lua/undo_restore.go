@@ -99,11 +99,11 @@ func (due *undoInvocation) classifyRestoredText(text string, old lua.LValue) {
 	switch {
 	case old == lua.LString(text):
 	case due.inputs.Trusted:
-		due.named = append(due.named, text)
+		due.trustedTexts = append(due.trustedTexts, text)
 	case isPlainWord(text):
-		due.hasValues = true
+		due.hasUntrustedWords = true
 	default:
-		due.unverified = true
+		due.hasUntrustedText = true
 	}
 }
 
@@ -145,12 +145,12 @@ func mayChange(name string, args []Value) bool {
 // checkAccess refuses a call that the run itself could not have made, or that a forged record could lead astray.
 func (due *undoInvocation) checkAccess(name string, args []Value) error {
 	if strings.HasPrefix(name, "http.") {
-		if due.unverified {
+		if due.hasUntrustedText {
 			return errors.New(unverifiedAdvice)
 		}
-		if due.hasValues {
+		if due.hasUntrustedWords {
 			address, _ := args[0].(string)
-			return checkServer(address, due.named)
+			return checkServer(address, due.trustedTexts)
 		}
 	}
 	host := ""
@@ -164,7 +164,7 @@ func (due *undoInvocation) checkAccess(name string, args []Value) error {
 		return nil
 	}
 	switch limit := due.inputs.Limit; {
-	case due.unverified && !slices.Contains(due.inputs.Keepers, host):
+	case due.hasUntrustedText && !slices.Contains(due.inputs.Keepers, host):
 		return errors.New(unverifiedAdvice)
 	case limit != nil && mayChange(name, args) && !slices.Contains(limit, host):
 		return fmt.Errorf("the undo was registered by a run whose --limit excludes %s", host)

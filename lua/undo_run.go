@@ -33,29 +33,29 @@ type undoState struct {
 	// declared has each function's variables as they were at undo.define.
 	declared map[string]map[slotKey]*slot
 	// updated has the IDs of the undos whose variables have changed since the registration.
-	updated  map[string]bool
-	modules  []string // in the order in which they were loaded
-	sources  []*textSource
-	private  []privateText
-	followed []*capture
-	lookups  map[string]lookup
-	scanned  bool // addLiteralLookups has run
-	// readings are the times that the preamble has read, and lastReading the latest of all.
-	readings    []float64
-	lastReading float64
+	updated map[string]bool
+	modules []string // in the order in which they were loaded
+	sources []*textSource
+	private []privateText
+	tracked []*undoCapture
+	lookups map[string]lookup
+	scanned bool // addLiteralLookups has run
+	// clockReadings are the times that the preamble has read, and lastReading the latest of all.
+	clockReadings []float64
+	lastReading   float64
 }
 
 // undoInvocation is the execution of one recorded undo.call.
 type undoInvocation struct {
-	function string
-	values   map[string]Value
-	named    []string // texts of the site that may name servers
-	inputs   undo.Inputs
-	record   undoRecord
-	// hasValues means that the function gets single words (see plainWord) from a record that a node could have forged.
+	function     string
+	values       map[string]Value
+	trustedTexts []string // texts of the site that may name servers
+	inputs       undo.Inputs
+	record       undoRecord
+	// hasUntrustedWords means that the function gets single words (see plainWord) from a record that a node could have forged.
 	// unverified means that it gets arbitrary strings from such a record.
-	hasValues, unverified bool
-	firstReading          float64
+	hasUntrustedWords, hasUntrustedText bool
+	firstReading                        float64
 
 	restorer *decoder
 	restored map[slotKey]bool
@@ -76,7 +76,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 	if err := checkUndoValues(values); err != nil {
 		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
 	}
-	due := &undoInvocation{function: function, values: values, named: slices.Clone(named), hasValues: len(values) > 0, inputs: undo.InputsOf(ctx)}
+	due := &undoInvocation{function: function, values: values, trustedTexts: slices.Clone(named), hasUntrustedWords: len(values) > 0, inputs: undo.InputsOf(ctx)}
 	if due.inputs.Record != "" {
 		if err := json.Unmarshal([]byte(due.inputs.Record), &due.record); err != nil {
 			return fmt.Errorf("cannot use the recorded variables of %q: %w", function, errDamaged)
@@ -86,7 +86,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 	due.restored = map[slotKey]bool{}
 	files, _ := s.withRequired()
 	for _, f := range files {
-		due.named = append(due.named, string(f.text))
+		due.trustedTexts = append(due.trustedTexts, string(f.text))
 	}
 	call.Limits = call.Limits.withDefaults()
 	ctx, cancel := context.WithTimeoutCause(ctx, call.Limits.Time, call.Limits.timeError())
@@ -126,7 +126,7 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 		}
 	} else if isLookup(name) && s.environment().Undos != nil {
 		s.noteLookup(f, args)
-	} else if len(s.undos.followed) > 0 && isRecorded(name) {
+	} else if len(s.undos.tracked) > 0 && isRecorded(name) {
 		if err := s.noteAssignments(l, mayChange(name, args)); err != nil {
 			s.raise(l, name, err)
 		}

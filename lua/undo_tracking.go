@@ -17,20 +17,20 @@ import (
 // undoRecorder has the additional methods of pxrun's own implementation of Undos.
 type undoRecorder = undo.Recorder
 
-// following is the state of a capture after its registration.
-type following struct {
+// trackingState is the state of a capture after its registration.
+type trackingState struct {
 	// id is the undo's ID. call identifies its function and argument values.
 	id, call string
 	// registered is false while the registration is written, during which the other functions of a parallel go on.
 	registered bool
-	// begun says that the script has made a change since the registration.
-	begun bool
+	// changeMade says that the script has made a change since the registration.
+	changeMade bool
 	// superseded says that the function was registered again. ended says that this was with the same values.
 	superseded, ended bool
 	// outdated says that the slots differ from the record, and unsaved that the record differs from the journal.
 	outdated, unsaved bool
-	// lookups counts the lookups of the script that the record has.
-	lookups int
+	// lookupCount counts the lookups of the script that the record has.
+	lookupCount int
 }
 
 // isEmpty reports whether a value is nil, false, 0, "" or a table without fields.
@@ -54,25 +54,25 @@ func (s *session) undoID(identity string) string {
 
 // startTracking begins to track the variables of a new registration. Assignments that prepared this registration are
 // not copied to earlier registrations of the same function.
-func (s *session) startTracking(c *capture) {
-	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(old *capture) bool { return old.id == c.id })
-	for _, old := range s.undos.followed {
+func (s *session) startTracking(c *undoCapture) {
+	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(old *undoCapture) bool { return old.id == c.id })
+	for _, old := range s.undos.tracked {
 		if old.name != c.name {
 			continue
 		}
 		old.superseded = true
-		old.ended = old.ended || (old.call == c.call && old.begun)
+		old.ended = old.ended || (old.call == c.call && old.changeMade)
 		for _, at := range old.usedSlots {
 			if !isEmpty(at.value) || (at.isVariable && old.differs(at)) {
-				at.follows = false
+				at.tracked = false
 			}
 		}
 	}
-	s.undos.followed = append(s.undos.followed, c)
+	s.undos.tracked = append(s.undos.tracked, c)
 }
 
 // differs reports whether the script has assigned another value than the undo gets.
-func (c *capture) differs(at *slot) bool {
+func (c *undoCapture) differs(at *slot) bool {
 	now := at.read()
 	if now == at.value {
 		return false
@@ -84,7 +84,7 @@ func (c *capture) differs(at *slot) bool {
 }
 
 // addNewFields makes an empty slot for each field that a table has gained.
-func (c *capture) addNewFields() {
+func (c *undoCapture) addNewFields() {
 	for _, t := range c.usedTables {
 		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
 			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
@@ -99,21 +99,21 @@ func (c *capture) addNewFields() {
 
 // applyAssignments copies the script's assignments to the record, and returns the changed slots that keep their old
 // value. Before a read-only call, no slot is emptied, because the script may be preparing its next registration.
-func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
+func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
 	c.l = l
 	c.addNewFields()
 	// If the script has overwritten an untracked variable, its other assignments may not be meant for this undo either.
-	reused := slices.ContainsFunc(c.usedSlots, func(at *slot) bool { return !at.follows && c.differs(at) })
+	reused := slices.ContainsFunc(c.usedSlots, func(at *slot) bool { return !at.tracked && c.differs(at) })
 	for _, at := range c.usedSlots {
 		isAddition := !at.isVariable && isEmpty(at.value)
 		switch {
 		case !c.differs(at):
-		case !at.follows, reused && !isAddition && (c.begun || at.updated):
+		case !at.tracked, reused && !isAddition && (c.changeMade || at.updated):
 			kept = append(kept, at)
 		case !beforeRead || isEmpty(at.value) || !isEmpty(at.read()):
 			at.value = at.read()
 			at.updated = true
-			at.follows = !c.superseded || !c.begun
+			at.tracked = !c.superseded || !c.changeMade
 			c.outdated = true
 			c.s.undos.updated[c.id] = true
 		}
@@ -128,7 +128,7 @@ func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot
 		}
 		c.outdated, c.unsaved = false, true
 	}
-	if !c.superseded && c.lookups != len(c.s.undos.lookups) {
+	if !c.superseded && c.lookupCount != len(c.s.undos.lookups) {
 		c.captureLookups()
 		c.unsaved = true
 	}
@@ -137,21 +137,21 @@ func (c *capture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot
 
 // markFirstChange is called at the first change after the registration. It stops tracking the variables that the script
 // set to false, 0 or "" before the registration and has not assigned since: they hold a value to restore.
-func (c *capture) markFirstChange() {
-	c.begun = true
+func (c *undoCapture) markFirstChange() {
+	c.changeMade = true
 	for _, at := range c.usedSlots {
 		declared := c.s.undos.declared[c.name][at.slotKey]
 		wasSet := at.upvalue != nil && declared != nil && declared.value != at.value
 		if wasSet && !at.updated {
-			at.follows = false
+			at.tracked = false
 		}
 	}
 }
 
 // refuseAmbiguity fails if a value that the record has left out may be meant for the undo.
-func (c *capture) refuseAmbiguity(kept []*slot) error {
+func (c *undoCapture) refuseAmbiguity(kept []*slot) error {
 	for _, at := range kept {
-		if !c.superseded && (!c.begun || at.follows) {
+		if !c.superseded && (!c.changeMade || at.tracked) {
 			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
 				"call undo.call after the assignment, or use another variable", at.path, c.name)
 		}
@@ -160,7 +160,7 @@ func (c *capture) refuseAmbiguity(kept []*slot) error {
 }
 
 // warnOfIgnoredAssignments reports the first slot that is not reported yet.
-func (c *capture) warnOfIgnoredAssignments(keeper undoRecorder, kept []*slot) {
+func (c *undoCapture) warnOfIgnoredAssignments(keeper undoRecorder, kept []*slot) {
 	i := slices.IndexFunc(kept, func(at *slot) bool { return !at.warned })
 	if i < 0 || c.superseded || c.s.preview != nil {
 		return
@@ -179,7 +179,7 @@ func (c *capture) warnOfIgnoredAssignments(keeper undoRecorder, kept []*slot) {
 // replayed calls, so that a resume produces the same records.
 func (s *session) noteAssignments(l *lua.LState, changes bool) error {
 	keeper, ok := s.environment().Undos.(undoRecorder)
-	for _, c := range s.undos.followed {
+	for _, c := range s.undos.tracked {
 		if !ok || c.ended || !c.registered {
 			continue
 		}
@@ -194,7 +194,7 @@ func (s *session) noteAssignments(l *lua.LState, changes bool) error {
 			return err
 		}
 		c.warnOfIgnoredAssignments(keeper, kept)
-		if !c.begun {
+		if !c.changeMade {
 			c.markFirstChange()
 		}
 	}
@@ -207,11 +207,11 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 	if !ok || s.preview != nil {
 		return nil
 	}
-	for _, c := range s.undos.followed {
+	for _, c := range s.undos.tracked {
 		if !c.unsaved || c.outdated {
 			continue
 		}
-		record, err := c.text()
+		record, err := c.recordJSON()
 		if err == nil {
 			err = keeper.Update(context.WithoutCancel(s.meter.ctx), c.id, record)
 		}
@@ -220,21 +220,21 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 		}
 		c.unsaved = false
 	}
-	s.undos.followed = slices.DeleteFunc(s.undos.followed, func(c *capture) bool { return c.ended })
+	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.ended })
 	return nil
 }
 
 // finishTracking completes the records when the script has ended. After a failure it warns of values that they do not have.
 func (s *session) finishTracking(failed bool) {
 	keeper, ok := s.environment().Undos.(undoRecorder)
-	if !ok || s.preview != nil || len(s.undos.followed) == 0 {
+	if !ok || s.preview != nil || len(s.undos.tracked) == 0 {
 		return
 	}
 	over := s.meter.over
 	s.meter.over = nil // also an interrupted script must record what it has done
 	s.meter.next = s.meter.steps + maxUndoRecord
 	defer func() { s.meter.over = over }()
-	for _, c := range s.undos.followed {
+	for _, c := range s.undos.tracked {
 		if c.ended {
 			continue
 		}
@@ -255,8 +255,8 @@ func (s *session) trackClockReading(seconds float64) float64 {
 	if s.undos.invocation != nil {
 		return s.undos.invocation.replayClock(seconds)
 	}
-	if s.undos.preambleEndedBy == "" && len(s.undos.readings) < most {
-		s.undos.readings = append(s.undos.readings, seconds)
+	if s.undos.preambleEndedBy == "" && len(s.undos.clockReadings) < most {
+		s.undos.clockReadings = append(s.undos.clockReadings, seconds)
 	}
 	s.undos.lastReading = seconds
 	return seconds

@@ -32,14 +32,14 @@ func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 	files, incomplete := s.withRequired()
 	var literals []string
 	for _, f := range files {
-		known, literals = append(known, f.globals.set...), append(literals, f.globals.literals...)
+		known, literals = append(known, f.globals.defined...), append(literals, f.globals.literals...)
 		incomplete = incomplete || f.globals.dynamic
 	}
 	slices.Sort(known)
 	known = slices.Compact(known)
 	var warnings diag.List
 	for _, f := range files {
-		for _, read := range f.globals.read {
+		for _, read := range f.globals.firstReads {
 			if _, set := slices.BinarySearch(known, read.name); set {
 				continue
 			}

@@ -32,7 +32,7 @@ func (s *Script) Uses() []Use {
 	own := map[string]bool{}
 	var waiting []*section
 	for _, f := range files {
-		for _, name := range f.globals.set {
+		for _, name := range f.globals.defined {
 			own[name] = true
 		}
 		for _, statement := range f.statements() {
@@ -133,11 +133,11 @@ func (part *section) scan(statement ast.Stmt, own map[string]bool) {
 		switch n := node.(type) {
 		case *ast.FuncDefStmt:
 			own[":"+definedFunction(n)] = true
-			own[part.global(n.Name.Func)] = true
+			own[part.globalName(n.Name.Func)] = true
 		case *ast.AssignStmt:
 			own[":"+definedFunction(n)] = true
 			for _, target := range n.Lhs {
-				own[part.global(target)] = true
+				own[part.globalName(target)] = true
 			}
 		case *ast.Field:
 			name, _ := literal(n.Key).(string)
@@ -146,19 +146,19 @@ func (part *section) scan(statement ast.Stmt, own map[string]bool) {
 			}
 		case *ast.FuncCallExpr:
 			noted[n.Func] = true
-			part.call(n)
+			part.addCall(n)
 		case *ast.IdentExpr, *ast.AttrGetExpr:
 			expr := n.(ast.Expr)
 			part.mentions = append(part.mentions, lastName(expr))
-			if name := part.global(expr); name != "" && !noted[expr] {
+			if name := part.globalName(expr); name != "" && !noted[expr] {
 				part.uses = append(part.uses, Use{Name: name, At: part.file.wordAt(expr.Line(), name)})
 			}
 		}
 	})
 }
 
-func (part *section) call(n *ast.FuncCallExpr) {
-	name := part.global(n.Func)
+func (part *section) addCall(n *ast.FuncCallExpr) {
+	name := part.globalName(n.Func)
 	if n.Method != "" {
 		name = ":" + n.Method
 		part.mentions = append(part.mentions, n.Method)
@@ -177,14 +177,14 @@ func (part *section) call(n *ast.FuncCallExpr) {
 	part.uses = append(part.uses, use)
 }
 
-// global is the name of a global or of one of its fields; "" for any other expression.
-func (part *section) global(expr ast.Expr) string {
+// globalName is the name of a global or of one of its fields; "" for any other expression.
+func (part *section) globalName(expr ast.Expr) string {
 	suffix := ""
 	if field, ok := expr.(*ast.AttrGetExpr); ok && lastName(field) != "" {
 		expr, suffix = field.Object, "."+lastName(field)
 	}
 	ident, ok := expr.(*ast.IdentExpr)
-	if !ok || !part.file.globals.reads[globalRead{ident.Value, ident.Line()}] {
+	if !ok || !part.file.globals.reads[globalAtLine{ident.Value, ident.Line()}] {
 		return ""
 	}
 	return ident.Value + suffix
