@@ -16,14 +16,14 @@ import (
 // haMigration is a VM that the HA manager has migrated.
 type haMigration struct{ sid, guest, from, to string }
 
-// freezeScript prints, for each VM (vm:100), for how many milliseconds its last migration off this node froze it; 0 if no task log says.
-const freezeScript = tasklog.LastFunc + `for sid in "$@"; do
+// migrationDowntimeScript prints, for each VM (vm:100), for how many milliseconds its last migration off this node froze it; 0 if no task log says.
+const migrationDowntimeScript = tasklog.LastFunc + `for sid in "$@"; do
 	ms=$(last_task qmigrate "${sid#vm:}" 500 | grep -ao 'downtime [0-9]* ms' | tail -n 1 | tr -cd 0-9)
 	echo "${ms:-0}"
 done`
 
-// recordFreezes reports the downtime of migrations, in one round trip per source node. What cannot be read is left out.
-func recordFreezes(ctx context.Context, t module.Target, migrations []haMigration) {
+// recordMigrationDowntimes reports the downtime of migrations, in one round trip per source node. What cannot be read is left out.
+func recordMigrationDowntimes(ctx context.Context, t module.Target, migrations []haMigration) {
 	bySource := map[string][]haMigration{}
 	for _, m := range migrations {
 		bySource[m.from] = append(bySource[m.from], m)
@@ -33,7 +33,7 @@ func recordFreezes(ctx context.Context, t module.Target, migrations []haMigratio
 		if err != nil {
 			continue
 		}
-		c := transport.Command{Script: freezeScript, Timeout: 20 * time.Second}
+		c := transport.Command{Script: migrationDowntimeScript, Timeout: 20 * time.Second}
 		for _, m := range bySource[node] {
 			c.Argv = append(c.Argv, m.sid)
 		}

@@ -64,7 +64,7 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 		}
 		s, err = f.read(ctx, t)
 	}
-	defer func() { recordFreezes(ctx, t, f.migrated) }()
+	defer func() { recordMigrationDowntimes(ctx, t, f.migrated) }()
 	// A cluster whose HA manager has not run yet has nothing here.
 	if err == nil {
 		f.begun = s.Now

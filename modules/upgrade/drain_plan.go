@@ -197,7 +197,7 @@ func (e emptying) note(l ledger) module.Change {
 		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
-			Script: revertDrainRecordScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: reviveLimit,
+			Script: revertDrainRecordScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: reviveAllTimeout,
 		}},
 		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },
 	}

@@ -33,8 +33,8 @@ var reviveAllScript = reviveScript + guest.RunningFunc + reviveAllFile
 //go:embed drain_revive_all.sh
 var reviveAllFile string
 
-// reviveLimit bounds revive_all.
-const reviveLimit = time.Hour
+// reviveAllTimeout bounds revive_all.
+const reviveAllTimeout = time.Hour
 
 // reviveHAScript starts the HA guests after a node ($1) has left maintenance mode. It only warns about guests that
 // stay down. The undo of the drain record fails for such guests, but does not run if an earlier undo has failed.

@@ -100,7 +100,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 // simulateBlock simulates the rest of a block, and takes the guests into account that could not start again.
 func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Roll, s rolling.Situation) rolling.Proof {
 	p := rolling.Prove(s)
-	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).excusedStops(t, p)...)
+	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).guestsAllowedToStayDown(t, p)...)
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}

@@ -40,8 +40,8 @@ func (b blockArgs) guestsToStop(p rolling.Proof) (ids []int) {
 	return slices.Compact(ids)
 }
 
-// excusedStops are the guests that a run stops even if they cannot start again.
-func (b blockArgs) excusedStops(t module.Target, p rolling.Proof) (ids []int) {
+// guestsAllowedToStayDown are the guests that a run stops even if they cannot start again.
+func (b blockArgs) guestsAllowedToStayDown(t module.Target, p rolling.Proof) (ids []int) {
 	policy := accept.PolicyOf(t)
 	for _, step := range p.Steps() {
 		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)

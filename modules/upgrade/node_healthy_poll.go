@@ -18,7 +18,7 @@ type healthPoll struct {
 	readAll    func(context.Context) gates.Facts
 	readStatus func(context.Context) (*ceph.Status, error)
 	judge      func(gates.Facts) []gates.Verdict
-	counts     func(gates.Verdict) bool
+	isAwaited  func(gates.Verdict) bool
 
 	facts       gates.Facts
 	verdicts    []gates.Verdict
@@ -30,7 +30,7 @@ func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts fu
 		readAll:    func(ctx context.Context) gates.Facts { return readHealthFacts(ctx, t, host, args) },
 		readStatus: func(ctx context.Context) (*ceph.Status, error) { return gates.ReadCephStatus(ctx, t, host) },
 		judge:      func(f gates.Facts) []gates.Verdict { return judgeHealth(t, host, args, f) },
-		counts:     counts,
+		isAwaited:  counts,
 	}
 }
 
@@ -51,7 +51,7 @@ func (p *healthPoll) refresh(ctx context.Context) {
 }
 
 func (p *healthPoll) failing() []gates.Verdict {
-	return lists.Filter(p.verdicts, func(v gates.Verdict) bool { return v.Stops() && p.counts(v) })
+	return lists.Filter(p.verdicts, func(v gates.Verdict) bool { return v.Stops() && p.isAwaited(v) })
 }
 
 func (p *healthPoll) awaitsOnlyRecovery() bool {

@@ -29,7 +29,7 @@ func TestOnlyAFullReadingEndsTheWaitForCeph(t *testing.T) {
 				{Reading: module.Reading{Gate: gates.WellPGs, OK: f.Ceph.Status.PGs.Degraded == 0}},
 			}
 		},
-		counts: func(gates.Verdict) bool { return true },
+		isAwaited: func(gates.Verdict) bool { return true },
 	}
 	for left := 30; left > 0; left-- {
 		status.PGs.Degraded = left

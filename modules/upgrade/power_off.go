@@ -59,7 +59,7 @@ func powerOff(ownBootID, ownMachine func() string) module.Module {
 			if err != nil {
 				return nil, err
 			}
-			s := &stopping{args: args, all: nodes, ownBoot: ownBootID(), ownIDs: strings.Fields(strings.ToLower(ownMachine()))}
+			s := &clusterStop{args: args, declaredNodes: nodes, controllerBootID: ownBootID(), controllerIDs: strings.Fields(strings.ToLower(ownMachine()))}
 			if args.Urgent() {
 				return s.planUrgent(ctx, t)
 			}
@@ -70,20 +70,20 @@ func powerOff(ownBootID, ownMachine func() string) module.Module {
 
 const stopGate = "stop the cluster"
 
-// stopping holds the state of one shutdown of a whole cluster.
-type stopping struct {
-	args    powerOffArgs
-	all     []string
-	ownBoot string
-	ownIDs  []string
+// clusterStop holds the state of one shutdown of a whole cluster.
+type clusterStop struct {
+	args             powerOffArgs
+	declaredNodes    []string
+	controllerBootID string
+	controllerIDs    []string
 
 	*powerView
 	power.Stop
 }
 
 // readAndSchedule reads the cluster, and decides in which order the guests and the nodes shut down.
-func (s *stopping) readAndSchedule(ctx context.Context, t module.Target, within time.Duration) {
-	s.powerView = readPowerViewWithServers(ctx, t, s.all, within)
+func (s *clusterStop) readAndSchedule(ctx context.Context, t module.Target, within time.Duration) {
+	s.powerView = readPowerViewWithServers(ctx, t, s.declaredNodes, within)
 	needed, servers := s.lastGuests()
 	last := func(g guest.Guest) bool { return slices.Contains(needed, g.ID) || slices.Contains(servers, g.ID) }
 	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: s.site.HA.Armed() != ""}
@@ -94,11 +94,11 @@ func (s *stopping) readAndSchedule(ctx context.Context, t module.Target, within 
 		s.Stages = [][]guest.Guest{nil}
 	}
 	waves := make([][]string, 3)
-	for _, node := range s.all {
+	for _, node := range s.declaredNodes {
 		wave := 0
-		if n := s.nodes[node]; n.bootID != "" && n.bootID == s.ownBoot {
+		if n := s.nodes[node]; n.bootID != "" && n.bootID == s.controllerBootID {
 			wave = 2
-		} else if n.monitor || s.servers.ServedBy(node) != "" {
+		} else if n.hasMonitor || s.servers.ServedBy(node) != "" {
 			wave = 1
 		}
 		waves[wave] = append(waves[wave], node)
@@ -108,7 +108,7 @@ func (s *stopping) readAndSchedule(ctx context.Context, t module.Target, within 
 
 // wasRunning reports whether a guest counts as running, so that cluster_start must start it. If a node has just
 // failed, the cluster keeps the status of its guests for some minutes.
-func (s *stopping) wasRunning(g guest.Guest) bool {
+func (s *clusterStop) wasRunning(g guest.Guest) bool {
 	return s.runs(g) && !onlyForBackup(g) || slices.Contains(s.unreachableNodes, g.Node) && g.Status == "running"
 }
 
@@ -116,7 +116,7 @@ func (s *stopping) wasRunning(g guest.Guest) bool {
 func onlyForBackup(g guest.Guest) bool { return g.Lock == "backup" && g.Status == "prelaunch" }
 
 // mustStayStopped reports whether a guest must not start before cluster_start.
-func (s *stopping) mustStayStopped(g guest.Guest) bool {
+func (s *clusterStop) mustStayStopped(g guest.Guest) bool {
 	switch {
 	case !s.wasRunning(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
 		return true
@@ -128,7 +128,7 @@ func (s *stopping) mustStayStopped(g guest.Guest) bool {
 
 // autostartsToDisable returns the guests whose onboot must be turned off, and the HA guests that must be set to
 // stopped.
-func (s *stopping) autostartsToDisable() (onboots, resources []guest.Guest) {
+func (s *clusterStop) autostartsToDisable() (onboots, resources []guest.Guest) {
 	return s.guestsWhere(func(g guest.Guest) bool {
 			return g.Autostarts() && s.mustStayStopped(g) && slices.Contains(s.up, g.Node)
 		}),
@@ -139,12 +139,12 @@ func (s *stopping) autostartsToDisable() (onboots, resources []guest.Guest) {
 
 // shutdownRecord returns the record that must be on the nodes before anything changes. It includes all existing
 // entries.
-func (s *stopping) shutdownRecord() power.Record {
+func (s *clusterStop) shutdownRecord() power.Record {
 	r := power.Record{}
 	r.Add(s.record.String())
 	add := func(kind, name string) { r[power.Entry{Stop: s.ID, Kind: kind, Name: name}] = false }
 	for _, node := range s.up {
-		if add(power.Stopped, node); s.HA && s.nodes[node].ha {
+		if add(power.Stopped, node); s.HA && s.nodes[node].haRunning {
 			add(power.HAOff, node)
 		}
 		for _, sid := range s.nodes[node].running {
@@ -170,7 +170,7 @@ func (s *stopping) shutdownRecord() power.Record {
 	return r
 }
 
-func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
+func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
 	if s.readAndSchedule(ctx, t, 30*time.Second); len(s.up) == 0 {
 		return nil, s.unreachableErr
 	}
@@ -192,7 +192,7 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 			t.Record(s.up[0], v.Reading)
 		}
 	}
-	refusals = append(refusals, refuseUnstartable(t, s.policy(t), stopGate, s.cannotStart(ctx, t))...)
+	refusals = append(refusals, refuseUnstartable(t, s.policy(t), stopGate, s.startRefusals(ctx, t))...)
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
@@ -201,8 +201,8 @@ func (s *stopping) plan(ctx context.Context, t module.Target) ([]module.Change, 
 	return steps, nil
 }
 
-// cannotStart refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.
-func (s *stopping) cannotStart(ctx context.Context, t module.Target) module.Refusals {
+// startRefusals refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.
+func (s *clusterStop) startRefusals(ctx context.Context, t module.Target) module.Refusals {
 	var ids []int
 	for _, g := range s.guestsWhere(func(g guest.Guest) bool { return s.quorate() && s.wasRunning(g) && slices.Contains(s.up, g.Node) }) {
 		ids = append(ids, g.ID)
@@ -210,7 +210,7 @@ func (s *stopping) cannotStart(ctx context.Context, t module.Target) module.Refu
 	return provision.StartRefusals(ctx, t, ids...)
 }
 
-func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
+func (s *clusterStop) steps(c *ceph.Cluster) (out []module.Change) {
 	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
 		out = append(out, powerStep(s.up[0], id, summary, apply, facts...))
 	}
@@ -245,7 +245,7 @@ func (s *stopping) steps(c *ceph.Cluster) (out []module.Change) {
 
 // powerOff schedules the power-off of each node in a planned stop. It fails if a node has rebooted meanwhile, because
 // that node runs HA and guests again.
-func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
+func (s *clusterStop) powerOff(ctx context.Context, t module.Target) error {
 	if err := s.checkNoReboots(ctx, t); err != nil {
 		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
 	}
@@ -260,7 +260,7 @@ func (s *stopping) powerOff(ctx context.Context, t module.Target) error {
 }
 
 // checkNoReboots fails if a node is unreachable, is rebooting, or has rebooted since the stop began.
-func (s *stopping) checkNoReboots(ctx context.Context, t module.Target) error {
+func (s *clusterStop) checkNoReboots(ctx context.Context, t module.Target) error {
 	v := readPowerNodes(ctx, t, s.up, powerReadTimeout)
 	err := v.unreachableErr
 	for _, node := range v.up {
@@ -283,7 +283,7 @@ func stopsOf(guests []guest.Guest) (impact module.Impact) {
 // stageName names a stage after its first guest's order.
 func stageName(guests []guest.Guest) string { return startupGroup("guests", guests[0]) }
 
-func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) error {
+func (s *clusterStop) shutDown(ctx context.Context, t module.Target, stage int) error {
 	within := s.args.Within
 	for _, g := range s.Stages[stage] {
 		within = max(within, g.Startup.Down)
@@ -298,7 +298,7 @@ func (s *stopping) shutDown(ctx context.Context, t module.Target, stage int) err
 	return nil
 }
 
-func (s *stopping) warnOfForcedStops(t module.Target, r power.Record, guests []guest.Guest) {
+func (s *clusterStop) warnOfForcedStops(t module.Target, r power.Record, guests []guest.Guest) {
 	for _, g := range guests {
 		if _, hard := r[power.Entry{Stop: s.ID, Kind: power.Hard, Name: g.SID()}]; hard {
 			t.Warn(g.Node, g.String()+" did not shut down in time and was forced to stop")
@@ -306,7 +306,7 @@ func (s *stopping) warnOfForcedStops(t module.Target, r power.Record, guests []g
 	}
 }
 
-func (s *stopping) disableAutostarts(ctx context.Context, t module.Target) error {
+func (s *clusterStop) disableAutostarts(ctx context.Context, t module.Target) error {
 	if !s.quorate() { // /etc/pve is read-only, so cluster_start must handle the guests that the boot starts
 		return nil
 	}
@@ -322,7 +322,7 @@ func (s *stopping) disableAutostarts(ctx context.Context, t module.Target) error
 	return err
 }
 
-func (s *stopping) setNoout(ctx context.Context, t module.Target, via string) error {
+func (s *clusterStop) setNoout(ctx context.Context, t module.Target, via string) error {
 	entry := power.Record{{Stop: s.ID, Kind: power.Flag, Name: "noout"}: false}
 	if err := runOn(ctx, t, via, "write the shutdown record", power.Append(entry)); err != nil {
 		return err
@@ -334,7 +334,7 @@ func (s *stopping) setNoout(ctx context.Context, t module.Target, via string) er
 }
 
 // powerOffSummary describes the shutdowns that happen after the run has ended.
-func (s *stopping) powerOffSummary() string {
+func (s *clusterStop) powerOffSummary() string {
 	var waves []string
 	for i, nodes := range s.Waves {
 		waves = append(waves, fmt.Sprintf("%s after %s", strings.Join(nodes, ", "), humanize.Duration(s.Delay(i))))
@@ -346,7 +346,7 @@ func (s *stopping) powerOffSummary() string {
 }
 
 // powerOffFacts returns the values that powerOffSummary shows.
-func (s *stopping) powerOffFacts() []any {
+func (s *clusterStop) powerOffFacts() []any {
 	facts := []any{guestList(s.Last)}
 	for i, nodes := range s.Waves {
 		facts = append(facts, nodes, s.Delay(i))
@@ -354,7 +354,7 @@ func (s *stopping) powerOffFacts() []any {
 	return facts
 }
 
-func (s *stopping) announcePowerOff(t module.Target) {
+func (s *clusterStop) announcePowerOff(t module.Target) {
 	module.Tell(t, "", fmt.Sprintf("the nodes start to power off within %s. To start the cluster: pxrun apply cluster_start",
 		humanize.Duration(s.Delay(len(s.Waves)-1))))
 }

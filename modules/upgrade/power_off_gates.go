@@ -20,13 +20,13 @@ import (
 )
 
 // undeclaredNodes returns the cluster members that the site does not declare.
-func (s *stopping) undeclaredNodes() []string { return without(s.site.Names(), s.all) }
+func (s *clusterStop) undeclaredNodes() []string { return without(s.site.Names(), s.declaredNodes) }
 
 func without(names, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
 }
 
-func (s *stopping) policy(t module.Target) checks.Policy {
+func (s *clusterStop) policy(t module.Target) checks.Policy {
 	return gatePolicy(t, nil, nil, s.args.Ignore)
 }
 
@@ -44,7 +44,7 @@ func siteGateProblem(g module.Gate) checks.Problem {
 
 // findProblems lists the problems that affect a stop of the cluster. The Gate of each verdict is the name that the
 // older argument "ignore" uses for it. silence is the error from reading Ceph.
-func (s *stopping) findProblems(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
+func (s *clusterStop) findProblems(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
 	add := func(gate string, p checks.Problem, saw, want, look string) {
 		p.Legacy = gate
 		all = append(all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Fault: p})
@@ -101,7 +101,7 @@ func (s *stopping) findProblems(c *ceph.Cluster, silence error, policy checks.Po
 
 // siteGates returns the site's gate blocks for the reachable nodes. It returns none after a partial stop, which would
 // itself make these gates fail.
-func (s *stopping) siteGates(t module.Target) []module.Gate {
+func (s *clusterStop) siteGates(t module.Target) []module.Gate {
 	all := slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool {
 		return slices.Contains(s.unreachableNodes, g.Host) || s.policy(t).Allows(siteGateProblem(g)) // asking may take long
 	})

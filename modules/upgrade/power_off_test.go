@@ -12,7 +12,7 @@ func TestTheRecordHasTheGuestsThatRan(t *testing.T) {
 	vm := func(id int, node, status, lock string) guest.Guest {
 		return guest.Guest{ID: id, Kind: guest.VM, Node: node, Status: status, Lock: lock}
 	}
-	s := stopping{Stop: power.Stop{ID: 7}, powerView: &powerView{
+	s := clusterStop{Stop: power.Stop{ID: 7}, powerView: &powerView{
 		up: []string{"pve1"}, unreachableNodes: []string{"dead"}, nodes: map[string]powerNode{"pve1": {running: []string{"vm:100", "vm:101"}}},
 		site: &guest.Site{Guests: []guest.Guest{
 			vm(100, "pve1", "running", "backup"), vm(101, "pve1", "prelaunch", "backup"), vm(102, "pve1", "running", ""),

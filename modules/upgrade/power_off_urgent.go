@@ -24,11 +24,11 @@ const urgentTimeout = 5 * time.Second
 // planUrgent plans an emergency stop with a deadline. Its first change covers any state of the cluster, so that the
 // plan cannot become stale. That change does not fail because of a single node. Each node has its own confirmation
 // instead, so that the summary shows which nodes power off and which may not.
-func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
-	h := &emergencyStop{stopping: s, boots: map[string]string{}}
+func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
+	h := &emergencyStop{clusterStop: s, boots: map[string]string{}}
 	summary := fmt.Sprintf("shut down all guests and power off %s within %s, even if gates are closed or other runs are active",
-		strings.Join(s.all, ", "), humanize.Duration(s.args.Deadline))
-	c := powerStep(s.all[0], "deadline", summary, h.stopCluster, s.all, s.args.Deadline)
+		strings.Join(s.declaredNodes, ", "), humanize.Duration(s.args.Deadline))
+	c := powerStep(s.declaredNodes[0], "deadline", summary, h.stopCluster, s.declaredNodes, s.args.Deadline)
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	if situation := module.SituationOf(t); !module.Performing(t) && !situation.Urgent { // somebody reads this plan
 		s.readAndSchedule(ctx, t, urgentTimeout)
@@ -38,7 +38,7 @@ func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Ch
 		c.Facts = append(c.Facts, s.powerOffFacts())
 	}
 	changes := []module.Change{c}
-	for _, node := range s.all {
+	for _, node := range s.declaredNodes {
 		confirm := powerStep(node, "confirm/"+node, "confirm that "+node+" is going to power off", func(ctx context.Context, _ module.Target) error {
 			return module.Untouched(h.confirm(ctx, node))
 		})
@@ -48,7 +48,7 @@ func (s *stopping) planUrgent(ctx context.Context, t module.Target) ([]module.Ch
 	return changes, nil
 }
 
-func (s *stopping) timetable() map[string]any {
+func (s *clusterStop) timetable() map[string]any {
 	table := map[string]any{"then": s.powerOffSummary()}
 	for i, stage := range s.Stages {
 		table[fmt.Sprintf("stage %*d", len(fmt.Sprint(len(s.Stages))), i+1)] = fmt.Sprintf("by %s: %s", humanize.Duration(s.End(i)), guestList(stage))
@@ -63,7 +63,7 @@ func (s *stopping) timetable() map[string]any {
 // emergencyStop is a cluster stop with a deadline. Each node gets a schedule that it follows without the controller.
 // The controller only signals when a stage has finished early, so that the nodes need not wait.
 type emergencyStop struct {
-	*stopping
+	*clusterStop
 	t     module.Target
 	began time.Duration // since the command began
 
@@ -111,7 +111,7 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 	defer chores.Wait()
 	defer cancel()
 	_ = onEach(ctx, h.up, 3*urgentTimeout, h.schedulePowerOff) // failures are retried below
-	for _, node := range h.all {
+	for _, node := range h.declaredNodes {
 		retries.Go(func() {
 			for t.Sleep(beside, time.Second) == nil {
 				if !slices.Contains(h.scheduledNodes(), node) {
@@ -250,10 +250,10 @@ func (h *emergencyStop) awaitStage(ctx context.Context, stage int, chores <-chan
 			return nil //nolint:nilerr // it ends the wait, and is returned after it
 		}
 		busy := v.nodesWhere(func(n powerNode) bool {
-			return last && h.HA && n.ha || slices.ContainsFunc(n.running, func(sid string) bool { return !slices.Contains(kept, sid) })
+			return last && h.HA && n.haRunning || slices.ContainsFunc(n.running, func(sid string) bool { return !slices.Contains(kept, sid) })
 		})
 		if last && h.spent() < h.End(stage)/2 {
-			busy = union(busy, without(h.all, h.scheduledNodes()))
+			busy = union(busy, without(h.declaredNodes, h.scheduledNodes()))
 		}
 		if busy = union(busy, h.uncertainNodes(v)); len(busy) > 0 {
 			return errors.New("waiting for " + strings.Join(busy, ", "))
@@ -282,7 +282,7 @@ func (h *emergencyStop) awaitStage(ctx context.Context, stage int, chores <-chan
 		return withdrawn
 	}
 	if err != nil {
-		if stop := module.GoOn(ctx, h.t, h.all[0]); stop != nil {
+		if stop := module.GoOn(ctx, h.t, h.declaredNodes[0]); stop != nil {
 			return stop
 		}
 		h.warnAndContinue("", err.Error())

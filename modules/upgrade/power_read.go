@@ -25,9 +25,9 @@ import (
 type powerNode struct {
 	bootID  string
 	running []string // "vm:100"
-	// monitor and ceph mean that the node has a Ceph monitor and a Ceph configuration. ha means that an HA service has not
+	// hasMonitor and ceph mean that the node has a Ceph monitor and a Ceph configuration. ha means that an HA service has not
 	// stopped yet, and haOff that an HA service is not active.
-	monitor, ceph, ha, haOff bool
+	hasMonitor, hasCephConfig, haRunning, haOff bool
 	// offScheduled means that pxrun has scheduled the node's power-off, and poweringOff that this power-off has begun.
 	// stopping means that the node is shutting down for any reason.
 	offScheduled, poweringOff, stopping bool
@@ -57,8 +57,8 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(lines, w) })
 	}
 	n = powerNode{
-		bootID: strings.TrimPrefix(lines[0], "boot "), record: record, monitor: has("monitor"), ceph: has("ceph"), offScheduled: has("ordered"),
-		ha: has("active", "activating", "deactivating"), haOff: has("inactive", "failed", "deactivating"),
+		bootID: strings.TrimPrefix(lines[0], "boot "), record: record, hasMonitor: has("monitor"), hasCephConfig: has("ceph"), offScheduled: has("ordered"),
+		haRunning: has("active", "activating", "deactivating"), haOff: has("inactive", "failed", "deactivating"),
 		poweringOff: has("going"), stopping: has("stopping"),
 	}
 	n.running = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "vm:") && !strings.HasPrefix(l, "ct:") })
@@ -182,10 +182,10 @@ func (v *powerView) guestsWhere(is func(guest.Guest) bool) []guest.Guest {
 
 // cephNodes are the nodes through which Ceph can be asked.
 func (v *powerView) cephNodes() []string {
-	if monitors := v.nodesWhere(func(n powerNode) bool { return n.monitor }); len(monitors) > 0 {
+	if monitors := v.nodesWhere(func(n powerNode) bool { return n.hasMonitor }); len(monitors) > 0 {
 		return monitors
 	}
-	return v.nodesWhere(func(n powerNode) bool { return n.ceph })
+	return v.nodesWhere(func(n powerNode) bool { return n.hasCephConfig })
 }
 
 // askCeph returns Ceph's status and flags; nil if the cluster has no Ceph.

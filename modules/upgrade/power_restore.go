@@ -43,8 +43,8 @@ func powerRestore() module.Module {
 // clusterRestore holds the state of one start of a whole cluster. Until the last step, a guest's failure only causes a
 // warning, so that the other guests start.
 type clusterRestore struct {
-	args powerRestoreArgs
-	all  []string
+	args          powerRestoreArgs
+	expectedNodes []string
 	*powerView
 }
 
@@ -89,7 +89,7 @@ func (r clusterRestore) warnOfStopProblems(t module.Target) {
 		t.Warn("", "the cluster stop forced "+guestList(hard)+" to power off: check the guest file systems and databases")
 	}
 	took := r.record.Open(power.Stopped)
-	if missed := without(r.all, took); len(missed) > 0 && len(took) > 0 {
+	if missed := without(r.expectedNodes, took); len(missed) > 0 && len(took) > 0 {
 		t.Warn("", fmt.Sprintf("%s did not respond when the cluster stop started: guests that ran there may be missing from the shutdown record", strings.Join(missed, ", ")))
 	}
 }
@@ -216,7 +216,7 @@ func (r clusterRestore) markDone(ctx context.Context, t module.Target, done func
 
 // verifyAndCloseRecord reads the cluster again, marks the restored entries as done, and fails if any entry remains.
 func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Target) error {
-	r.powerView = readPowerView(ctx, t, r.all, powerReadTimeout)
+	r.powerView = readPowerView(ctx, t, r.expectedNodes, powerReadTimeout)
 	if !r.quorate() || r.site.Missing("configs") != "" {
 		return errNoQuorum
 	}

@@ -81,10 +81,10 @@ func (v *powerView) servesEntries() (names []string) {
 }
 
 // lastGuests are the IDs of the guests that run until the run has ended, and of the servers that these need.
-func (s *stopping) lastGuests() (last, servers []int) {
+func (s *clusterStop) lastGuests() (last, servers []int) {
 	for _, g := range s.guestsWhere(s.runs) {
 		neededVote := len(s.unreachableNodes) > 0 && s.servers.Has(g.ID, infra.QDevice)
-		neededByRun := neededVote || isControllerGuest(g, s.ownIDs) || s.servers.Has(g.ID, infra.Access, infra.Names)
+		neededByRun := neededVote || isControllerGuest(g, s.controllerIDs) || s.servers.Has(g.ID, infra.Access, infra.Names)
 		if neededByRun || slices.Contains(s.args.Last, g.ID) {
 			last = append(last, g.ID)
 			servers = append(servers, s.servers.Behind(g)...)
@@ -95,7 +95,7 @@ func (s *stopping) lastGuests() (last, servers []int) {
 
 // serverVerdicts reports the servers that cluster_start could not start, because their dependencies are circular.
 // It also reports the guests whose disks need a manual login.
-func (s *stopping) serverVerdicts() (all []gates.Verdict) {
+func (s *clusterStop) serverVerdicts() (all []gates.Verdict) {
 	for _, g := range s.servers.Guests() {
 		if s.runs(g) && s.servers.Circular(g) {
 			all = append(all, gates.HarmVerdict(s.servers.Cycle(g)))

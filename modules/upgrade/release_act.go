@@ -105,7 +105,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 		}
 		return nil
 	}})
-	recordFreezes(ctx, t, v.migrated)
+	recordMigrationDowntimes(ctx, t, v.migrated)
 	switch {
 	case ctx.Err() != nil:
 		return err

@@ -18,8 +18,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
-// summary is what an upgrade has done, kept on the node.
-type summary struct {
+// upgradeSummary is what an upgrade has done, kept on the node.
+type upgradeSummary struct {
 	Run      string            `json:"run"`
 	Packages []packages.Change `json:"packages"`
 	Kept     []string          `json:"kept,omitempty"`
@@ -32,7 +32,7 @@ func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before package
 	if err != nil {
 		return err
 	}
-	done := summary{Run: t.Run()}
+	done := upgradeSummary{Run: t.Run()}
 	var missing []string
 	for _, c := range slices.Concat(before.Upgrade.Installs, before.Upgrade.Removes) {
 		switch version := after.Configured[c.Name]; {
@@ -160,7 +160,7 @@ func parseJobDuration(out string) (time.Duration, bool) {
 
 // writeUpgradeSummary stores on the node what this run has installed, including before a resume. The task's outputs
 // are read from this summary.
-func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done summary) error {
+func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done upgradeSummary) error {
 	for _, c := range earlier.Packages {
 		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
 			done.Packages = append(done.Packages, c)
@@ -187,14 +187,14 @@ func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done sum
 
 // readOutcome reads the host's packages and this run's upgrade summary. The summary is empty if another run made the
 // last upgrade.
-func readOutcome(ctx context.Context, t module.Target) (packages.State, summary, error) {
+func readOutcome(ctx context.Context, t module.Target) (packages.State, upgradeSummary, error) {
 	s, err := readPackages(ctx, t)
 	return s, summaryOfRun(t, s), err
 }
 
-func summaryOfRun(t module.Target, s packages.State) (done summary) {
+func summaryOfRun(t module.Target, s packages.State) (done upgradeSummary) {
 	if json.Unmarshal(s.Summary, &done) != nil || done.Run != t.Run() || done.Run == "" {
-		done = summary{} // none, or cut off by a full disk
+		done = upgradeSummary{} // none, or cut off by a full disk
 	}
 	return done
 }
