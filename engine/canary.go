@@ -57,13 +57,13 @@ func shortCanaryWarning(t module.Trial, most time.Duration) string {
 
 // withCanaryTime returns a copy in which the candidate's duration includes the canary test.
 func (p rollingSnapshot) withCanaryTime() rollingSnapshot {
-	p.takes += p.trial.Wait
+	p.estimate += p.canaryTest.Wait
 	return p
 }
 
 // canaryCoversSoak reports whether the canary test before the candidate also covers the rest of a host's soak.
 func (p rollingSnapshot) canaryCoversSoak(host string) bool {
-	return host == p.trial.First && p.block.overlapsSoak(p.trial) && p.withCanaryTime().checkTimeLimits().action == proceed
+	return host == p.canaryTest.First && p.block.overlapsSoak(p.canaryTest) && p.withCanaryTime().checkTimeLimits().action == proceed
 }
 
 // checkTimeWithCanary is checkTimeLimits including the canary test. If the work does not fit although no other host
@@ -78,8 +78,8 @@ func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	if alone := p.checkTimeLimits(); alone.action != proceed {
 		return alone
 	}
-	done := p.now.Add(p.takes)
-	end := WithinWindow(done.Add(p.trial.Wait), p.beginBy)
+	done := p.now.Add(p.estimate)
+	end := WithinWindow(done.Add(p.canaryTest.Wait), p.beginBy)
 	if p.block.Hours != nil {
 		_, closes := p.block.Hours.At(p.now)
 		end = WithinWindow(end, closes)
@@ -87,15 +87,15 @@ func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	if p.block.StopAfter > 0 {
 		end = WithinWindow(end, p.began.Add(p.block.StopAfter))
 	}
-	return rollingDecision{trialLimit: shortCanaryWait(end.Sub(done))}
+	return rollingDecision{canaryLimit: shortCanaryWait(end.Sub(done))}
 }
 
 // activeCanaryTest is a canary test whose second host has started. No further host starts until the test has passed.
 type activeCanaryTest struct {
 	module.Trial
-	g      *rolling
-	limit  time.Duration // the longest wait; 0 means no limit
-	passed chan struct{}
+	rolling *rolling
+	limit   time.Duration // the longest wait; 0 means no limit
+	passed  chan struct{}
 	// stopChecks ends the checks for incidents. They begin with the second host's drain, during which the first soaks.
 	stopChecks func()
 }
@@ -106,7 +106,7 @@ func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.D
 	if t.Await == nil {
 		return
 	}
-	g.trial = &activeCanaryTest{Trial: t, g: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
+	g.trial = &activeCanaryTest{Trial: t, rolling: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
 	n, _ := g.r.b.roller(g.b)
 	g.r.records[n.index].trial.Store(g.trial)
 }
@@ -129,17 +129,17 @@ func (r *run) pendingCanaryTest(n *node, host string) *activeCanaryTest {
 
 // await waits until the first host has run guests for the soak time, and at least for the rest of its own soak.
 func (t *activeCanaryTest) await(ctx context.Context, look *target) error {
-	r := t.g.r
+	r := t.rolling.r
 	look.lookAgain()
 	err := guard(look.n.spec.Name, func() error {
 		return t.Await(ctx, look, func(until string, d time.Duration) error { return t.sleep(ctx, look, until, d) })
 	})
 	if err == nil {
-		t.g.endSoak(ctx, t.First)
+		t.rolling.endSoak(ctx, t.First)
 	}
 	t.stopChecks()
-	if incident := t.g.monitor.incident(); incident != nil {
-		return cmp.Or(r.checkWatchBeforeChange(ctx, t.g.monitor.watch, t.Second), incident)
+	if incident := t.rolling.monitor.incident(); incident != nil {
+		return cmp.Or(r.checkWatchBeforeChange(ctx, t.rolling.monitor.watch, t.Second), incident)
 	}
 	if err := cmp.Or(err, r.stopped()); err != nil {
 		return err
@@ -161,7 +161,7 @@ func (t *activeCanaryTest) sleep(ctx context.Context, look *target, until string
 	}
 	e.tell(ctx, step, t.Second, event.Waiting{For: until, Saw: t.First + " is being tested with guests", Limit: d})
 	began := e.cfg.Clock.Now()
-	err := t.g.monitor.sleep(ctx, d)
+	err := t.rolling.monitor.sleep(ctx, d)
 	waited := event.Waited{For: until, Duration: e.cfg.Clock.Now().Sub(began)}
 	if err != nil {
 		waited.Error = err.Error()

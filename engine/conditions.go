@@ -133,7 +133,7 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	if len(hp.Changes) > 0 {
 		return
 	}
-	if p.isMeantToDiffer(n, hp, cause) {
+	if p.isProbablyAffected(n, hp, cause) {
 		p.doubtful.Store(n.task.Path, true)
 	}
 	if isRead(hp.footprint) && p.followsOnlyFiles(n, hp) {
@@ -145,8 +145,8 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	}
 }
 
-// isMeantToDiffer reports whether the earlier changes probably alter what a task finds, and not just possibly.
-func (p *planner) isMeantToDiffer(n *node, hp *HostPlan, cause *certainty.Change) bool {
+// isProbablyAffected reports whether the earlier changes probably alter what a task finds, and not just possibly.
+func (p *planner) isProbablyAffected(n *node, hp *HostPlan, cause *certainty.Change) bool {
 	if hp.footprint.Reads == traits.Anything {
 		return true
 	}

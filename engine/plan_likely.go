@@ -54,7 +54,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	t.sheet = nil // skip the conflict checks and gates for a task that may not run
 	t.late = nil
 	p.planCall(ctx, t, asked, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, &hp)
-	doubtful := p.usesDoubtful(n) && !p.savedPlanPredicts(n, &hp)
+	doubtful := p.inheritDoubtfulResult(n) && !p.savedPlanPredicts(n, &hp)
 	expected := n.evaluate(likely, n.task.When)
 	dangerous := slices.ContainsFunc(hp.Changes, isDangerous)
 	switch {
@@ -64,7 +64,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	case hp.Error != "" || hp.Deferred != "":
 		return p.withDeletion(n, scope, deferred)
 	case hp.argumentsUnknown && !dangerous && (doubtful || len(hp.Changes) == 0 || expected.skip != ""):
-		if expected.skip == "" && p.doubtsOnlyFiles(n) {
+		if expected.skip == "" && p.isDoubtfulOnlyAfterFiles(n) {
 			deferred.keepHiddenValues(n, hp.Changes)
 			deferred.unlisted = n.shown(hp.Changes, p.e.cfg.Secrets)
 		}
@@ -78,8 +78,8 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	return hp
 }
 
-// usesDoubtful reports whether a task uses a result that the plan can only guess poorly. Its own result is then no better.
-func (p *planner) usesDoubtful(n *node) bool {
+// inheritDoubtfulResult reports whether a task uses a result that the plan can only guess poorly. Its own result is then no better.
+func (p *planner) inheritDoubtfulResult(n *node) bool {
 	for _, r := range n.task.refers(nil) {
 		if _, doubtful := p.doubtful.Load(r.Path); doubtful {
 			p.doubtful.Store(n.task.Path, true)
@@ -89,8 +89,8 @@ func (p *planner) usesDoubtful(n *node) bool {
 	return false
 }
 
-// doubtsOnlyFiles reports whether each doubtful result that a task uses is a read that follows only changes of files.
-func (p *planner) doubtsOnlyFiles(n *node) bool {
+// isDoubtfulOnlyAfterFiles reports whether each doubtful result that a task uses is a read that follows only changes of files.
+func (p *planner) isDoubtfulOnlyAfterFiles(n *node) bool {
 	return !slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
 		_, doubtful := p.doubtful.Load(r.Path)
 		_, afterFiles := p.afterFiles.Load(r.Path)

@@ -201,10 +201,10 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 		return resumption{superseded: true, result: result}
 	}
 	if w.Temporary[n.task.Path] {
-		return resumption{decision: resume.Decide(resume.History{Finished: pc.t.IsDone(), Undone: true}, "")}
+		return resumption{decision: resume.Decide(resume.History{Finished: pc.recorded.IsDone(), Undone: true}, "")}
 	}
 	if !n.isGeneral() { // the hosts show its state
-		if !w.e.cfg.Edited && !w.startsOver(n, pc.host, pc.t.Latest()) {
+		if !w.e.cfg.Edited && !w.startsOver(n, pc.host, pc.recorded.Latest()) {
 			r, _ = w.resumeInBlock(n, c, s, fresh)
 		}
 		return r
@@ -247,11 +247,11 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	if decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditOfFinishedBlock {
 		return w.skipCall(pc, decision)
 	}
-	mayNowPass := h.Edited || (w.edited && h.FollowsChange) || w.startsOver(pc.n, pc.host, pc.t.Latest())
+	mayNowPass := h.Edited || (w.edited && h.FollowsChange) || w.startsOver(pc.node, pc.host, pc.recorded.Latest())
 	if mayNowPass {
 		return w.repeatCall(pc, decision)
 	}
-	r, inBlock := w.resumeInBlock(pc.n, pc.c, pc.scope, fresh)
+	r, inBlock := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh)
 	switch {
 	case inBlock:
 	case h.FollowsChange:
@@ -268,10 +268,10 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 func (w *pastWork) resumeWithOtherArguments(pc pastCall, h resume.History) (_ resumption, applies bool) {
 	finished := resume.Decide(resume.History{Finished: true}, "")
 	choice, renewed := w.choiceOnAnswer(pc)
-	isSameWork := renewed && h.Finished && pc.c.known() && !w.hasNewList(pc)
+	isSameWork := renewed && h.Finished && pc.call.known() && !w.hasNewList(pc)
 	if isSameWork && w.compareArguments(pc) != identity.Same {
-		_, wasPerformed := pc.t.Identities[pc.c.item]
-		isWork := pc.n.causesWork() && !isRead(footprintOf(pc.c.args)) && (wasPerformed || pc.t.HasMade(pc.c.item))
+		_, wasPerformed := pc.recorded.Identities[pc.call.item]
+		isWork := pc.node.causesWork() && !isRead(footprintOf(pc.call.args)) && (wasPerformed || pc.recorded.HasMade(pc.call.item))
 		if isWork && choice.Action == resume.Skip {
 			return w.skipCall(pc, choice.Decision), true
 		}
@@ -288,15 +288,15 @@ func (w *pastWork) resumeWithOtherArguments(pc pastCall, h resume.History) (_ re
 }
 
 func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
-	return resumption{decision: decision, superseded: true, result: w.itemResult(pc.n, pc.host, pc.c, pc.t)}
+	return resumption{decision: decision, superseded: true, result: w.itemResult(pc.node, pc.host, pc.call, pc.recorded)}
 }
 
 // repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
 func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
 	r := resumption{decision: decision}
-	if pc.t.Latest() > 0 {
-		r.result = w.itemResult(pc.n, pc.host, pc.c, pc.t)
-		r.problem = w.checkCondition(pc.n, pc.c, pc.t)
+	if pc.recorded.Latest() > 0 {
+		r.result = w.itemResult(pc.node, pc.host, pc.call, pc.recorded)
+		r.problem = w.checkCondition(pc.node, pc.call, pc.recorded)
 	}
 	if decision.Reason == resume.FollowsChange && r.result.Outputs != cty.NilVal && w.isUnchangedRead(pc) {
 		r.ownAnswer = w.loadAnswer(pc).Digest
@@ -305,12 +305,12 @@ func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption 
 }
 
 func (w *pastWork) isUnchangedRead(pc pastCall) bool {
-	return isRead(footprintOf(pc.c.args)) && w.compareArguments(pc) == identity.Same && !w.failedCheckUses(pc.n, pc.host)
+	return isRead(footprintOf(pc.call.args)) && w.compareArguments(pc) == identity.Same && !w.failedCheckUses(pc.node, pc.host)
 }
 
 // reuseResult keeps as much of a call's earlier result as is recorded.
 func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
-	n, c, host, t := pc.n, pc.c, pc.host, pc.t
+	n, c, host, t := pc.node, pc.call, pc.host, pc.recorded
 	if r.failure = w.failureToReplay(n, c); r.failure != nil || t.Latest() == 0 {
 		return r
 	}

@@ -31,20 +31,20 @@ func usesCurrentAnswer(c progress.Choice) bool {
 	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
 }
 
-// findInterference checks a finished call again, and compares its state with the state when the run stopped.
-func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
-	n := pc.n
+// findExternalChange checks a finished call again, and compares its state with the state when the run stopped.
+func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
+	n := pc.node
 	atStop := w.stateAtStop(n, pc.work())
-	now := w.e.checkCall(ctx, w.b, n, pc.c)
-	reads := isRead(footprintOf(pc.c.args))
+	now := w.e.checkCall(ctx, w.b, n, pc.call)
+	reads := isRead(footprintOf(pc.call.args))
 	switch {
 	case reads && now.state == progress.Intact:
 		return w.compareAnswers(ctx, pc, r.result.Outputs, now)
 	case now.state == progress.Intact:
 	case reads || n.spec.Purpose == module.Check:
 		found.AnswerChanged = atStop != progress.Altered
-		found.readsAgain = atStop == progress.Intact // otherwise the run itself may be the cause
-		found.keepsOld = !found.readsAgain
+		found.repeatsRead = atStop == progress.Intact // otherwise the run itself may be the cause
+		found.keepsOld = !found.repeatsRead
 		found.oldValue = "passed"
 		found.newValue = "does not pass"
 	case atStop == progress.Intact:
@@ -58,7 +58,7 @@ func (w *pastWork) findInterference(ctx context.Context, pc pastCall, r resumpti
 
 // compareAnswers judges the present answer of a read. first is cty.NilVal if the first answer was not stored.
 func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Value, now checkResult) (found externalChange) {
-	n := pc.n
+	n := pc.node
 	failedAtStop := w.stateAtStop(n, pc.work()) == progress.Altered
 	if !n.outputsUsed() {
 		found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
@@ -67,19 +67,19 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 		return found
 	}
 	atStop := w.answerAtStop(pc)
-	present := w.b.answerDigest(pc.n, now.outputs)
+	present := w.b.answerDigest(pc.node, now.outputs)
 	if present == atStop.Digest || w.differsInDetailOnly(ctx, pc, first, atStop.outputs(), now.outputs) {
 		return found
 	}
 	old := first
-	if first != cty.NilVal && present == w.b.answerDigest(pc.n, first) {
+	if first != cty.NilVal && present == w.b.answerDigest(pc.node, first) {
 		found.WorkReverted = (failedAtStop || atStop.Digest != "") && w.hasCommandAfter(pc)
 		old = atStop.outputs()
 	} else {
 		found.AnswerChanged = w.altersWork(ctx, pc, now.outputs)
 		found.keepsOld = first != cty.NilVal && atStop.Digest == "" && !failedAtStop && w.mayBeSavedValue(ctx, pc, now.outputs)
 		startsOver := found.AnswerChanged && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
-		found.readsAgain = !found.keepsOld || startsOver
+		found.repeatsRead = !found.keepsOld || startsOver
 	}
 	found.oldValue = w.showAnswer(pc, old)
 	found.newValue = w.showAnswer(pc, now.outputs)
@@ -94,8 +94,10 @@ func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty
 		return false
 	}
 	results := w.resultsWithAnswer(pc, present)
-	fails := func(check pastCall) bool { return w.e.checkCall(ctx, w.b, check.n, check.c).state == progress.Altered }
-	return !slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
+	fails := func(check pastCall) bool {
+		return w.e.checkCall(ctx, w.b, check.node, check.call).state == progress.Altered
+	}
+	return !slices.ContainsFunc(w.b.usersOf(pc.node), func(user *node) bool {
 		hosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: results})
 		return user.isAssertion() && slices.ContainsFunc(hosts, func(host string) bool {
 			return slices.ContainsFunc(w.callsOf(user, host, results), fails)
@@ -105,31 +107,31 @@ func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty
 
 // mayHaveOverwritten reports whether a later change of the run may have altered the answer of a read.
 func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
-	machine := pc.n.actsOn(w.b, pc.host).Name
+	machine := pc.node.actsOn(w.b, pc.host).Name
 	mayOverwrite := func(change *certainty.Change) bool {
-		return change.Task > pc.n.index && (change.Host == machine || w.b.nodes[change.Task].whole())
+		return change.Task > pc.node.index && (change.Host == machine || w.b.nodes[change.Task].whole())
 	}
-	return w.changed.Affecting(pc.n.readerOf(machine, footprintOf(pc.c.args)), mayOverwrite) != nil
+	return w.changed.Affecting(pc.node.readerOf(machine, footprintOf(pc.call.args)), mayOverwrite) != nil
 }
 
 // compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.
 // An answer that differs every time, such as a new token, causes no doubt.
 func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found externalChange) {
-	first := w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, pc.c.item}).Answer
-	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile {
+	first := w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
+	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile {
 		return found
 	}
-	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
+	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
 	if now.state != progress.Intact {
 		return found
 	}
-	present := w.b.answerDigest(pc.n, now.outputs)
+	present := w.b.answerDigest(pc.node, now.outputs)
 	if first == "" {
 		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
 	} else {
 		found.AnswerChanged = present != first && w.isStableAnswer(ctx, pc, present)
 	}
-	found.readsAgain = found.AnswerChanged
+	found.repeatsRead = found.AnswerChanged
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = w.showAnswer(pc, now.outputs)
 	return found
@@ -140,9 +142,9 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found ex
 // when the run stopped.
 func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, first, atStop, present cty.Value) bool {
 	if first == cty.NilVal {
-		return footprintOf(pc.c.args).Volatile
+		return footprintOf(pc.call.args).Volatile
 	}
-	if footprintOf(pc.c.args).Volatile && w.haveSameEffect(ctx, pc, first, present) {
+	if footprintOf(pc.call.args).Volatile && w.haveSameEffect(ctx, pc, first, present) {
 		return true
 	}
 	return atStop != cty.NilVal && !w.haveSameEffect(ctx, pc, first, atStop) && w.haveSameEffect(ctx, pc, atStop, present)
@@ -152,28 +154,28 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, first, 
 // value of a volatile read, such as a time or a random number, so only conditions and assertions are compared for such
 // a read.
 func (w *pastWork) haveSameEffect(ctx context.Context, pc pastCall, one, other cty.Value) bool {
-	volatile := footprintOf(pc.c.args).Volatile
+	volatile := footprintOf(pc.call.args).Volatile
 	isAlike := func(a, b pastCall) bool {
 		switch {
-		case !a.c.known() || !b.c.known():
+		case !a.call.known() || !b.call.known():
 			return volatile
-		case a.c.skip != b.c.skip:
+		case a.call.skip != b.call.skip:
 			return false
-		case a.n.isAssertion():
-			return w.e.checkCall(ctx, w.b, a.n, a.c).state == w.e.checkCall(ctx, w.b, b.n, b.c).state
+		case a.node.isAssertion():
+			return w.e.checkCall(ctx, w.b, a.node, a.call).state == w.e.checkCall(ctx, w.b, b.node, b.call).state
 		}
-		return volatile || w.isSameCall(a.c, b.c)
+		return volatile || w.isSameCall(a.call, b.call)
 	}
 	withOne := w.resultsWithAnswers(pc.host, map[progress.Work]cty.Value{pc.work(): one})
 	withOther := w.resultsWithAnswers(pc.host, map[progress.Work]cty.Value{pc.work(): other})
-	return !slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
+	return !slices.ContainsFunc(w.b.usersOf(pc.node), func(user *node) bool {
 		hosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: withOne})
 		otherHosts, _, _ := w.e.selectHosts(w.b, user, Scope{Results: withOther})
 		if hosts == nil {
 			return !volatile && user.left == ""
 		}
 		return !slices.Equal(hosts, otherHosts) || slices.ContainsFunc(hosts, func(host string) bool {
-			if hasOwnAnswerToCome := !pc.n.once() && pc.n.includes(host) && !w.progressOf(pc.n, host).IsDone(); hasOwnAnswerToCome {
+			if hasOwnAnswerToCome := !pc.node.once() && pc.node.includes(host) && !w.progressOf(pc.node, host).IsDone(); hasOwnAnswerToCome {
 				return false
 			}
 			return !slices.EqualFunc(w.callsOf(user, host, withOne), w.callsOf(user, host, withOther), isAlike)
@@ -192,9 +194,9 @@ func (w *pastWork) hasCommandAfter(pc pastCall) bool {
 }
 
 func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
-	return slices.ContainsFunc(w.b.nodes[pc.n.index+1:], func(later *node) bool {
+	return slices.ContainsFunc(w.b.nodes[pc.node.index+1:], func(later *node) bool {
 		hasMade := func(host string) bool {
-			concerned := host == pc.host || pc.n.once() || !pc.n.includes(host)
+			concerned := host == pc.host || pc.node.once() || !pc.node.includes(host)
 			return concerned && len(w.progressOf(later, host).Made) > 0
 		}
 		return counts(later) && slices.ContainsFunc(w.hostsOf[later.task.Path], hasMade)
@@ -205,7 +207,7 @@ func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
 func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Value) bool {
 	before := w.originalResults()
 	after := w.resultsWithAnswer(pc, outputs)
-	return slices.ContainsFunc(w.b.usersOf(pc.n), func(user *node) bool {
+	return slices.ContainsFunc(w.b.usersOf(pc.node), func(user *node) bool {
 		if user.left != "" {
 			return false
 		}
@@ -215,7 +217,7 @@ func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Valu
 			return true
 		}
 		return slices.ContainsFunc(hosts, func(host string) bool {
-			ownAnswer := host == pc.host || pc.n.once() || !pc.n.includes(host)
+			ownAnswer := host == pc.host || pc.node.once() || !pc.node.includes(host)
 			isUnaltered := func(old, now pastCall) bool { return !w.altersCall(ctx, old, now, ownAnswer) }
 			return !slices.EqualFunc(w.callsOf(user, host, before), w.callsOf(user, host, after), isUnaltered)
 		})
@@ -250,23 +252,23 @@ func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty
 // altersCall reports whether the resume would act differently with a new answer. ownAnswer is false if the call's host
 // has its own answer to that read.
 func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, ownAnswer bool) bool {
-	n := now.n
-	isFinished := n.isGeneral() && now.t.IsDone()
+	n := now.node
+	isFinished := n.isGeneral() && now.recorded.IsDone()
 	switch {
-	case !now.c.known():
-		return old.c.known() || (ownAnswer && !isFinished)
-	case old.c.known() && w.isSameCall(old.c, now.c):
+	case !now.call.known():
+		return old.call.known() || (ownAnswer && !isFinished)
+	case old.call.known() && w.isSameCall(old.call, now.call):
 		return false
 	case n.isAssertion():
-		return now.c.runs() && w.e.checkCall(ctx, w.b, n, now.c).state != progress.Intact
+		return now.call.runs() && w.e.checkCall(ctx, w.b, n, now.call).state != progress.Intact
 	case !isFinished:
 		return true
-	case !old.c.runs():
-		return now.c.runs() && (old.c.skip != "" || now.t.Ending == progress.Skipped)
-	case n.isImperative(old.c.args):
+	case !old.call.runs():
+		return now.call.runs() && (old.call.skip != "" || now.recorded.Ending == progress.Skipped)
+	case n.isImperative(old.call.args):
 		return w.edited // it may run again
 	}
-	return isRead(footprintOf(old.c.args)) || w.e.checkCall(ctx, w.b, n, old.c).state != progress.Intact
+	return isRead(footprintOf(old.call.args)) || w.e.checkCall(ctx, w.b, n, old.call).state != progress.Intact
 }
 
 func (w *pastWork) isSameCall(a, b *call) bool {
@@ -287,7 +289,7 @@ func hookDigests(c *call) (digests []string) {
 
 // showAnswer returns the outputs of a read as text, unless they may be secret.
 func (w *pastWork) showAnswer(pc pastCall, outputs cty.Value) string {
-	if w.e.mayBeSecret(w.b, pc.n, pc.c.args, outputs) {
+	if w.e.mayBeSecret(w.b, pc.node, pc.call.args, outputs) {
 		return secret.Masked
 	}
 	if outputs == cty.NilVal {

@@ -14,12 +14,12 @@ import (
 
 // pastCall is a task evaluated for one host and item, together with its progress in the journal.
 type pastCall struct {
-	n     *node
-	c     *call
+	node  *node
+	call  *call
 	scope Scope
 	// host is the call's host, or the host that has run a run_once task.
-	host string
-	t    progress.Task
+	host     string
+	recorded progress.Task
 }
 
 // pastCallOf adds the progress in the journal to a call that was evaluated in the scope s.
@@ -29,12 +29,12 @@ func (w *pastWork) pastCallOf(n *node, c *call, s Scope) pastCall {
 }
 
 func (pc pastCall) work() progress.Work {
-	return progress.Work{Step: pc.n.task.Path, Host: pc.host, Item: pc.c.item}
+	return progress.Work{Step: pc.node.task.Path, Host: pc.host, Item: pc.call.item}
 }
 
 // isFinishedCommand reports whether the call has run the site's own code, whose effect pxrun cannot check.
 func (pc pastCall) isFinishedCommand() bool {
-	return pc.c.runs() && pc.t.HasMade(pc.c.item) && footprintOf(pc.c.args).Writes == traits.Anything
+	return pc.call.runs() && pc.recorded.HasMade(pc.call.item) && footprintOf(pc.call.args).Writes == traits.Anything
 }
 
 // isUnguardedCommand reports whether a footprint belongs to a command without a guard, that is, without creates or

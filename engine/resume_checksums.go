@@ -51,18 +51,18 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 	if !w.needsLostAnswer(pc, r) {
 		return found
 	}
-	machine := pc.n.actsOn(w.b, pc.c.host).Name
-	isLater := func(change *certainty.Change) bool { return change.Task > pc.n.index }
-	if w.changed.Affecting(pc.n.readerOf(machine, footprintOf(pc.c.args)), isLater) == nil {
+	machine := pc.node.actsOn(w.b, pc.call.host).Name
+	isLater := func(change *certainty.Change) bool { return change.Task > pc.node.index }
+	if w.changed.Affecting(pc.node.readerOf(machine, footprintOf(pc.call.args)), isLater) == nil {
 		return found
 	}
-	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
-	isConfirmed := now.outputs != cty.NilVal && w.e.checksumOf(pc.n, now.outputs) == pc.t.Checksums[pc.c.item]
+	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	isConfirmed := now.outputs != cty.NilVal && w.e.checksumOf(pc.node, now.outputs) == pc.recorded.Checksums[pc.call.item]
 	if isConfirmed || w.e.links.failed(machine) { // the plan reports an unreachable host
 		return found
 	}
 	found.AnswerChanged = true
-	found.readsAgain = true
+	found.repeatsRead = true
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = "does not pass"
 	if now.state == progress.Intact {
@@ -74,8 +74,8 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 
 // needsLostAnswer reports whether a finished read is made again for later tasks, and nothing about its answer is stored here.
 func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
-	n := pc.n
-	if !isRead(footprintOf(pc.c.args)) || r.result.Outputs != cty.NilVal {
+	n := pc.node
+	if !isRead(footprintOf(pc.call.args)) || r.result.Outputs != cty.NilVal {
 		return false
 	}
 	isNeeded := false
@@ -83,25 +83,25 @@ func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 	case resume.OutputLost:
 		isNeeded = w.needsOutput(n, pc.host)
 	case resume.FollowsChange:
-		hadAnswer := n.outputsUsed() && pc.t.Ending == progress.Completed
-		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.startsOver(n, pc.host, pc.t.Latest())
+		hadAnswer := n.outputsUsed() && pc.recorded.Ending == progress.Completed
+		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.startsOver(n, pc.host, pc.recorded.Latest())
 	default:
 	}
-	return isNeeded && w.e.loadStored(n, approvedKey{n.task.Path, pc.host, pc.c.item}).Answer == ""
+	return isNeeded && w.e.loadStored(n, approvedKey{n.task.Path, pc.host, pc.call.item}).Answer == ""
 }
 
 // repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
 // for example by a new session token.
 func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
 	isEdited := w.edited && w.compareArguments(pc) == identity.Different
-	return !isEdited && !w.failedCheckUses(pc.n, pc.host)
+	return !isEdited && !w.failedCheckUses(pc.node, pc.host)
 }
 
 // wouldPassOnOwnValue reports whether an answer that fails its checksum may be the run's own work, and would become an
 // argument of a change. A task that restores a saved value would then write the temporary value.
 func (w *pastWork) wouldPassOnOwnValue(ctx context.Context, pc pastCall, present cty.Value) bool {
-	n := pc.n
-	if pc.t.Checksums[pc.c.item] == "" || footprintOf(pc.c.args).Volatile || w.compareArguments(pc) == identity.Different {
+	n := pc.node
+	if pc.recorded.Checksums[pc.call.item] == "" || footprintOf(pc.call.args).Volatile || w.compareArguments(pc) == identity.Different {
 		return false
 	}
 	if n.task.OnFailure != Stop || len(n.place) > 0 { // The run would go on after a refusal, but not after a question.

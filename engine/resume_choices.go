@@ -40,7 +40,7 @@ func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.
 		c.Position = 0
 		return c == continued
 	}
-	mayAsk := w.mayAsk(pc.n) || h.AnswerChanged // after a crash, only confirmLostAnswer finds that
+	mayAsk := w.mayAsk(pc.node) || h.AnswerChanged // after a crash, only confirmLostAnswer finds that
 	if !mayAsk || slices.ContainsFunc(w.listChoices(), isSameDoubt) {
 		return continued.Decision
 	}
@@ -79,8 +79,8 @@ func (w *pastWork) startsOver(n *node, host string, position int) bool {
 
 // choiceOn returns the newest choice about the call itself that is yet to be carried out, or the zero value.
 func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
-	position := pc.t.End
-	if made := pc.t.MadeAt(pc.c.item); made > 0 && !pc.t.IsDone() {
+	position := pc.recorded.End
+	if made := pc.recorded.MadeAt(pc.call.item); made > 0 && !pc.recorded.IsDone() {
 		position = made
 	}
 	for _, c := range slices.Backward(w.listChoices()) {
@@ -95,7 +95,7 @@ func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
 func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		usesIt := func(r Ref) bool { return r.Path == c.Step }
-		if !usesCurrentAnswer(c) || c.Position < pc.t.LastChange || !slices.ContainsFunc(pc.n.task.refers(nil), usesIt) {
+		if !usesCurrentAnswer(c) || c.Position < pc.recorded.LastChange || !slices.ContainsFunc(pc.node.task.refers(nil), usesIt) {
 			continue
 		}
 		if read := w.b.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
@@ -108,7 +108,7 @@ func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 // actsOnNewAnswer reports whether a command uses an answer with which somebody has chosen to continue. Finished work after
 // that command stays finished.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
-	choice, found := w.choiceOnAnswer(pastCall{n: n, host: host})
+	choice, found := w.choiceOnAnswer(pastCall{node: n, host: host})
 	return found && choice.Action == resume.Skip && n.isImperative(nil)
 }
 

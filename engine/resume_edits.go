@@ -12,19 +12,19 @@ import (
 
 // compareArguments compares a call with the one that the task last had.
 func (w *pastWork) compareArguments(pc pastCall) identity.Match {
-	c := pc.c
+	c := pc.call
 	if pc.host != c.host && w.b.host(pc.host) != nil {
-		c = pc.n.evaluate(w.e.scope(w.b, pc.n, w.b.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
+		c = pc.node.evaluate(w.e.scope(w.b, pc.node, w.b.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
 	}
 	if !c.runs() {
 		return identity.Unknown
 	}
-	match := w.b.identities.Compare(pc.t.Identities[c.item], c.args)
+	match := w.b.identities.Compare(pc.recorded.Identities[c.item], c.args)
 	if match == identity.Same || w.b.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
 		return identity.Same
 	}
 	// older versions of pxrun recorded no identities
-	if match == identity.Unknown && !pc.n.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) {
+	if match == identity.Unknown && !pc.node.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) {
 		return identity.Same
 	}
 	return match
@@ -32,12 +32,12 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 
 // storedArgumentsAre reports whether the stored outputs of an item came from the call's present arguments.
 func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
-	return w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, item}).Arguments == valueDigest(pc.c.args)
+	return w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, item}).Arguments == valueDigest(pc.call.args)
 }
 
 // hasEditedSource finds the edit of a source file, which Config.Edited does not cover.
 func (w *pastWork) hasEditedSource(pc pastCall) bool {
-	return pc.c.runs() && identity.HasSource(pc.c.args) && !w.usesLostOutput(pc.n) && w.compareArguments(pc) == identity.Different
+	return pc.call.runs() && identity.HasSource(pc.call.args) && !w.usesLostOutput(pc.node) && w.compareArguments(pc) == identity.Different
 }
 
 // hasEditedSources is hasEditedSource for the calls of a task that need no result.
@@ -49,12 +49,12 @@ func (w *pastWork) hasEditedSources(n *node) bool {
 
 // isBlockEdited reports whether a later task of the same block was edited, and needs what the block has cleaned up.
 func (w *pastWork) isBlockEdited(pc pastCall) bool {
-	return slices.ContainsFunc(w.blocks[pc.n.place.Outermost()], func(later *node) bool {
-		if later.index <= pc.n.index || !later.isGeneral() || later.cleansUpAfter(pc.n) {
+	return slices.ContainsFunc(w.blocks[pc.node.place.Outermost()], func(later *node) bool {
+		if later.index <= pc.node.index || !later.isGeneral() || later.cleansUpAfter(pc.node) {
 			return false
 		}
-		return slices.ContainsFunc(w.callsOf(later, pc.c.host, w.originalResults()), func(other pastCall) bool {
-			matters := other.t.Ending == progress.Failed || (later.causesWork() && !isRead(footprintOf(other.c.args)))
+		return slices.ContainsFunc(w.callsOf(later, pc.call.host, w.originalResults()), func(other pastCall) bool {
+			matters := other.recorded.Ending == progress.Failed || (later.causesWork() && !isRead(footprintOf(other.call.args)))
 			return matters && w.compareArguments(other) == identity.Different
 		})
 	})
@@ -63,7 +63,7 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 // isInFinishedBlock reports whether a command would run again without an earlier command of its block, although later work
 // of that block may have reverted the earlier one. The block's rescue shows that these tasks belong together.
 func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
-	n := pc.n
+	n := pc.node
 	if n.place.Rescuer() == nil || !w.mayAsk(n) || !pc.isFinishedCommand() || w.mayBeReverted(n, pc.host) {
 		return false
 	}
@@ -72,31 +72,31 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 			return false
 		}
 		return slices.ContainsFunc(w.callsOf(earlier, pc.host, w.originalResults()), func(other pastCall) bool {
-			return other.isFinishedCommand() && other.t.LastChange < pc.t.LastChange && !w.isDecidedByGuard(other)
+			return other.isFinishedCommand() && other.recorded.LastChange < pc.recorded.LastChange && !w.isDecidedByGuard(other)
 		})
 	}
 	mayHaveReverted := func(later *node) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, pc.host)
 	}
 	tasks := w.blocks[n.place.Outermost()]
-	return !w.startsOver(n, pc.host, pc.t.Latest()) && slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
+	return !w.startsOver(n, pc.host, pc.recorded.Latest()) && slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
 }
 
 // mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
 // runbook get other names when the call moves within its list.
 func (w *pastWork) mayBeRenamed(pc pastCall) bool {
-	if !w.edited || !pc.c.runs() || !pc.n.isUserTask() || !isUnguardedCommand(footprintOf(pc.c.args)) {
+	if !w.edited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
 		return false
 	}
-	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
-	if pc.t.Identities[pc.c.item] == own {
+	own := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	if pc.recorded.Identities[pc.call.item] == own {
 		return false
 	}
 	mayHaveCommand := func(other pastCall) bool {
-		return !other.c.runs() || w.b.identities.Compare(own, other.c.args) == identity.Same
+		return !other.call.runs() || w.b.identities.Compare(own, other.call.args) == identity.Same
 	}
 	for step := range w.hostsOf {
-		if step == pc.n.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[own]) == 0 {
+		if step == pc.node.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[own]) == 0 {
 			continue
 		}
 		if n := w.b.byPath(step); n == nil || !slices.ContainsFunc(w.callsOf(n, pc.host, nil), mayHaveCommand) {

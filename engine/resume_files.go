@@ -30,17 +30,17 @@ func (w *pastWork) decideOnFile(pc pastCall) resumption {
 }
 
 func (w *pastWork) fileOccasion(pc pastCall) string {
-	if !pc.c.runs() {
+	if !pc.call.runs() {
 		return changedFilePrefix
 	}
-	return changedFilePrefix + w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+	return changedFilePrefix + w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
 }
 
 // choiceToKeepFile finds the choice to keep the call's file, unless the file was written or given up since.
 func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		if c.Work == pc.work() && strings.HasPrefix(c.Occasion, changedFilePrefix) {
-			return c, c.Action == resume.Skip && c.Position > pc.t.MadeAt(pc.c.item)
+			return c, c.Action == resume.Skip && c.Position > pc.recorded.MadeAt(pc.call.item)
 		}
 	}
 	return progress.Choice{}, false
@@ -50,27 +50,27 @@ func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool)
 // is edited or starts over.
 func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
 	choice, found := w.choiceToKeepFile(pc)
-	if !found || pc.c.skip != "" {
+	if !found || pc.call.skip != "" {
 		return false
 	}
-	return w.coversArguments(choice, pc) && !w.startsOver(pc.n, pc.host, choice.Position) && !w.isFileRewritten(pc, fresh)
+	return w.coversArguments(choice, pc) && !w.startsOver(pc.node, pc.host, choice.Position) && !w.isFileRewritten(pc, fresh)
 }
 
 // coversArguments reports whether the task is unedited since a choice about its file. New results are not an edit.
 func (w *pastWork) coversArguments(choice progress.Choice, pc pastCall) bool {
 	match := identity.Unknown
-	if pc.c.runs() {
-		match = w.b.identities.Compare(strings.TrimPrefix(choice.Occasion, changedFilePrefix), pc.c.args)
+	if pc.call.runs() {
+		match = w.b.identities.Compare(strings.TrimPrefix(choice.Occasion, changedFilePrefix), pc.call.args)
 	}
 	if match == identity.Same || choice.Position == thisProcess {
 		return true
 	}
-	return !w.e.cfg.Edited && (match == identity.Unknown || w.b.argumentsUseResults(pc.n))
+	return !w.e.cfg.Edited && (match == identity.Unknown || w.b.argumentsUseResults(pc.node))
 }
 
 // isFileRewritten reports whether an earlier task writes the call's file in this process.
 func (w *pastWork) isFileRewritten(pc pastCall, fresh *freshChanges) bool {
-	return slices.ContainsFunc(w.b.nodes[:pc.n.index], func(earlier *node) bool {
-		return fresh.has(earlier, pc.host) && w.writeSameFile(earlier, pc.n, pc.host)
+	return slices.ContainsFunc(w.b.nodes[:pc.node.index], func(earlier *node) bool {
+		return fresh.has(earlier, pc.host) && w.writeSameFile(earlier, pc.node, pc.host)
 	})
 }

@@ -36,14 +36,14 @@ func (n *node) managesFile() bool {
 
 // inspectFile checks the file of a call that the journal alone would let run again. The call may be unevaluated.
 func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) fileFinding {
-	if !pc.n.managesFile() || pc.host != pc.c.host || !w.repeatsFileTask(pc, r) {
+	if !pc.node.managesFile() || pc.host != pc.call.host || !w.repeatsFileTask(pc, r) {
 		return fileUnknown
 	}
-	if w.startsOver(pc.n, pc.host, pc.t.Latest()) || w.isFileRewritten(pc, fresh) {
+	if w.startsOver(pc.node, pc.host, pc.recorded.Latest()) || w.isFileRewritten(pc, fresh) {
 		return fileUnknown
 	}
 	finding := w.findChangeOfFile(ctx, pc, r.decision)
-	if finding == fileChanged && pc.c.runs() { // The file may already have the content that the call now wants.
+	if finding == fileChanged && pc.call.runs() { // The file may already have the content that the call now wants.
 		return w.compareFileWith(ctx, pc)
 	}
 	return finding
@@ -55,9 +55,9 @@ func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost:
 		return !r.superseded
 	case resume.Edited:
-		return !w.edited || w.b.argumentsUseResults(pc.n)
+		return !w.edited || w.b.argumentsUseResults(pc.node)
 	case resume.Failed: // A block that starts over also forgets the tasks that had nothing to do.
-		return pc.t.Latest() == 0 && w.stateAtStop(pc.n, pc.work()) != ""
+		return pc.recorded.Latest() == 0 && w.stateAtStop(pc.node, pc.work()) != ""
 	default:
 		return false
 	}
@@ -68,7 +68,7 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 		return fileChanged
 	}
 	// If a person can be asked, a difference in a file that the resume would simply restore needs no further evidence.
-	isRestored := decision.Reason == resume.Finished && pc.c.runs() && w.mayAsk(pc.n) && w.stateAtStop(pc.n, pc.work()) == ""
+	isRestored := decision.Reason == resume.Finished && pc.call.runs() && w.mayAsk(pc.node) && w.stateAtStop(pc.node, pc.work()) == ""
 	if original, found := w.originalCall(pc); found && (isRestored || w.shouldBeInEffect(original)) {
 		return w.compareFileWith(ctx, original)
 	}
@@ -77,39 +77,39 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 
 // originalCall returns the call with the arguments that it had before the resume.
 func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
-	if !pc.c.runs() || w.compareArguments(pc) == identity.Different {
-		pc.scope = w.e.scope(w.b, pc.n, w.b.host(pc.host), pc.scope.Item, w.originalResults())
-		pc.c = pc.n.evaluate(pc.scope, nil)
+	if !pc.call.runs() || w.compareArguments(pc) == identity.Different {
+		pc.scope = w.e.scope(w.b, pc.node, w.b.host(pc.host), pc.scope.Item, w.originalResults())
+		pc.call = pc.node.evaluate(pc.scope, nil)
 	}
-	if !pc.c.runs() || pc.t.Ending == progress.Skipped {
+	if !pc.call.runs() || pc.recorded.Ending == progress.Skipped {
 		return pc, false
 	}
 	match := w.compareArguments(pc)
 	if match == identity.Unknown { // A block that starts over has forgotten the identities of its tasks.
-		match = w.b.identities.Compare(w.Checks[pc.work()].File.Arguments, pc.c.args)
+		match = w.b.identities.Compare(w.Checks[pc.work()].File.Arguments, pc.call.args)
 	}
 	if match != identity.Unknown {
 		return pc, match == identity.Same
 	}
-	hasSameResults := pc.t.Latest() > 0 && !w.usesLostOutput(pc.n)
-	return pc, !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.n))
+	hasSameResults := pc.recorded.Latest() > 0 && !w.usesLostOutput(pc.node)
+	return pc, !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.node))
 }
 
 // shouldBeInEffect reports whether the run has left the file as the call declares it.
 func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
-	if atStop := w.stateAtStop(pc.n, pc.work()); atStop != "" {
+	if atStop := w.stateAtStop(pc.node, pc.work()); atStop != "" {
 		return atStop == progress.Intact
 	}
-	hasRun := pc.t.HasMade(pc.c.item) || pc.t.Identities[pc.c.item] != ""
+	hasRun := pc.recorded.HasMade(pc.call.item) || pc.recorded.Identities[pc.call.item] != ""
 	return hasRun && !w.mayHaveAlteredFile(pc)
 }
 
 // mayHaveAlteredFile reports whether the run may have changed the file of a call after that call.
 func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
-	n := pc.n
+	n := pc.node
 	machine := n.actsOn(w.b, pc.host).Name
-	reader := n.readerOf(machine, footprintOf(pc.c.args))
-	finishedAt := cmp.Or(pc.t.MadeAt(pc.c.item), pc.t.End)
+	reader := n.readerOf(machine, footprintOf(pc.call.args))
+	finishedAt := cmp.Or(pc.recorded.MadeAt(pc.call.item), pc.recorded.End)
 	isLater := func(change *certainty.Change) bool {
 		if change.Task == n.index {
 			return change.Subject != pc.host
@@ -120,14 +120,14 @@ func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 		return true
 	}
 	return slices.ContainsFunc(w.callsOf(n, pc.host, pc.scope.Results), func(other pastCall) bool {
-		isOtherItem := other.c.item != pc.c.item && pc.t.BegunItems[other.c.item] && other.c.runs()
-		return isOtherItem && w.b.changeOf(n, pc.host, machine, footprintOf(other.c.args)).Affects(reader)
+		isOtherItem := other.call.item != pc.call.item && pc.recorded.BegunItems[other.call.item] && other.call.runs()
+		return isOtherItem && w.b.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(reader)
 	})
 }
 
 // compareFileWith plans a call, to see whether its file has the declared state.
 func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
-	switch now := w.e.checkCall(ctx, w.b, pc.n, pc.c); {
+	switch now := w.e.checkCall(ctx, w.b, pc.node, pc.call); {
 	case now.state == "":
 		return fileUnknown
 	case now.state == progress.Intact:
@@ -144,11 +144,11 @@ func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFind
 	if atStop.State == "" || !w.e.cfg.Past.Ended {
 		return fileUnknown
 	}
-	args, _ := pc.n.argumentsOf(pc.scope) // Arguments that are not known yet have their zero values.
+	args, _ := pc.node.argumentsOf(pc.scope) // Arguments that are not known yet have their zero values.
 	if args == nil || w.e.checksumOfPath(args) != atStop.Path {
 		return fileUnknown
 	}
-	state, ok := w.e.readFileState(ctx, w.b, pc.n, &call{host: pc.host, args: args})
+	state, ok := w.e.readFileState(ctx, w.b, pc.node, &call{host: pc.host, args: args})
 	switch match := w.b.identities.Compare(atStop.State, state); {
 	case !ok || match == identity.Unknown:
 		return fileUnknown

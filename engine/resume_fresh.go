@@ -100,11 +100,11 @@ func (f *freshChanges) has(n *node, host string) bool {
 // reopensHost reports whether a command runs again on a host that its rolling block has already finished. A corrected
 // or restored file before the block causes that. Merely repeating a preparation, such as a temporary change, does not.
 func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
-	n := pc.n
-	if decision.Action != resume.StartOver || n.block == nil || !n.isUserTask() || !n.isImperative(pc.c.args) {
+	n := pc.node
+	if decision.Action != resume.StartOver || n.block == nil || !n.isUserTask() || !n.isImperative(pc.call.args) {
 		return false
 	}
-	if decision.Reason != resume.FollowsChange || w.startsOver(n, pc.host, pc.t.Latest()) {
+	if decision.Reason != resume.FollowsChange || w.startsOver(n, pc.host, pc.recorded.Latest()) {
 		return decision.Reason != resume.OutputLost
 	}
 	return slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
@@ -115,7 +115,7 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 		if w.edited && slices.Contains(w.b.usersOf(earlier), n) && fresh.has(earlier, "") {
 			return true
 		}
-		changesHost := fresh.has(earlier, pc.host) || w.progressOf(earlier, pc.host).LastChange > pc.t.End
+		changesHost := fresh.has(earlier, pc.host) || w.progressOf(earlier, pc.host).LastChange > pc.recorded.End
 		return changesHost && (w.edited || !earlier.isImperative(nil))
 	})
 }
@@ -174,8 +174,8 @@ func (w *pastWork) outlastsRetry(earlier, n *node, host string) bool {
 
 // hasNewArguments reports whether a retry gives a task that has written a file other arguments than it had, or may have.
 func (w *pastWork) hasNewArguments(pc pastCall) bool {
-	n := pc.n
-	if !w.retried[n.task.Path] || !n.writesFiles() || !pc.t.IsDone() || !pc.c.runs() {
+	n := pc.node
+	if !w.retried[n.task.Path] || !n.writesFiles() || !pc.recorded.IsDone() || !pc.call.runs() {
 		return false
 	}
 	if match := w.compareArguments(pc); match != identity.Unknown {

@@ -19,10 +19,10 @@ type callHistory struct {
 // historyOf collects the facts about a call. fresh has the tasks that make changes in this process.
 func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 	h := callHistory{occasions: occasions{}}
-	h.Finished = pc.t.IsDone() || (pc.n.task.Items != nil && pc.t.HasMade(pc.c.item))
+	h.Finished = pc.recorded.IsDone() || (pc.node.task.Items != nil && pc.recorded.HasMade(pc.call.item))
 	h.FollowsChange = w.followsNewChange(pc, fresh)
 	h.Edited = w.hasNewArguments(pc) || (w.hasNewList(pc) && w.compareArguments(pc) != identity.Same)
-	if pc.c.runs() && (w.edited || w.hasEditedSource(pc)) {
+	if pc.call.runs() && (w.edited || w.hasEditedSource(pc)) {
 		w.addEditOfCall(&h, pc)
 		w.addEditOfBlock(&h, pc, fresh)
 	}
@@ -36,21 +36,21 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 
 // followsNewChange reports whether a task before the call has changed the host since the call ran, or is about to.
 func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
-	n := pc.n
-	isOutdated := pc.t.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.t.End)
-	return isOutdated || w.startsOver(n, pc.host, pc.t.Latest()) || fresh.requiresRerun(w.b, n, pc.host, pc.scope)
+	n := pc.node
+	isOutdated := pc.recorded.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.recorded.End)
+	return isOutdated || w.startsOver(n, pc.host, pc.recorded.Latest()) || fresh.requiresRerun(w.b, n, pc.host, pc.scope)
 }
 
 // wasCleanedUp reports whether the call's block has failed and cleaned up, and the call has not run again since.
 func (w *pastWork) wasCleanedUp(pc pastCall) bool {
-	return w.cleanedUp[progress.Key{Step: pc.n.task.Path, Host: pc.host}] && pc.t.Latest() == 0
+	return w.cleanedUp[progress.Key{Step: pc.node.task.Path, Host: pc.host}] && pc.recorded.Latest() == 0
 }
 
 // addEditOfCall records whether an edit has changed the arguments of the call.
 func (w *pastWork) addEditOfCall(h *callHistory, pc pastCall) {
-	hasActed := pc.n.isImperative(pc.c.args) && pc.t.HasMade(pc.c.item)
+	hasActed := pc.node.isImperative(pc.call.args) && pc.recorded.HasMade(pc.call.item)
 	match := w.compareArguments(pc)
-	if match == identity.Different && w.usesLostOutput(pc.n) {
+	if match == identity.Different && w.usesLostOutput(pc.node) {
 		match = identity.Unknown // The new output may be the only difference.
 	}
 	if match == identity.Same && hasActed && w.lacksUnneededOutput(pc) {
@@ -61,12 +61,12 @@ func (w *pastWork) addEditOfCall(h *callHistory, pc pastCall) {
 		h.Edited = h.Edited || match == identity.Different
 	case !hasActed: // Planning the call again repeats no command.
 		h.Edited = true
-	case pc.n.isUserTask():
+	case pc.node.isUserTask():
 		h.EditUnknown = true
 	default:
 		h.Edited = w.e.cfg.Edited
 	}
-	arguments := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+	arguments := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
 	h.occasions[resume.EditUnknown] = arguments
 	h.occasions[resume.EditOfFinishedHost] = arguments
 	h.occasions[resume.EditOfFinishedBlock] = arguments
@@ -74,12 +74,12 @@ func (w *pastWork) addEditOfCall(h *callHistory, pc pastCall) {
 
 // addEditOfBlock records what an edit means for a call whose block or rolling block has already ended on the host.
 func (w *pastWork) addEditOfBlock(h *callHistory, pc pastCall, fresh *freshChanges) {
-	n := pc.n
+	n := pc.node
 	h.CleanedUp = w.mayBeReverted(n, pc.host) && w.isBlockEdited(pc)
-	if w.hasFinishedHost(n, pc.c.host) {
-		isNewTask := pc.t.Latest() == 0
+	if w.hasFinishedHost(n, pc.call.host) {
+		isNewTask := pc.recorded.Latest() == 0
 		h.Finished = h.Finished || isNewTask
-		h.HostFinished = n.isImperative(pc.c.args) && !h.FollowsChange && !w.isReopened(n.block, pc.c.host)
+		h.HostFinished = n.isImperative(pc.call.args) && !h.FollowsChange && !w.isReopened(n.block, pc.call.host)
 	}
 	if h.HostFinished && h.CleanedUp { // The question about the edit covers the whole block.
 		h.CleanedUp = false
@@ -95,10 +95,10 @@ func (w *pastWork) hasFinishedHost(n *node, host string) bool {
 
 // addPreparation records whether a finished command may have prepared work that the resume repeats.
 func (w *pastWork) addPreparation(h *callHistory, pc pastCall) {
-	if !w.mayAsk(pc.n) || !pc.isFinishedCommand() {
+	if !w.mayAsk(pc.node) || !pc.isFinishedCommand() {
 		return
 	}
-	if w.isDecidedByGuard(pc) || w.mayBeReverted(pc.n, pc.host) { // The command's guard or its own block decides.
+	if w.isDecidedByGuard(pc) || w.mayBeReverted(pc.node, pc.host) { // The command's guard or its own block decides.
 		return
 	}
 	h.occasions[resume.MayHavePrepared] = w.failedBlockAfter(pc) + w.editedBlockAfter(pc)

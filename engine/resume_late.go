@@ -45,7 +45,7 @@ func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Re
 
 func lateDoubtError(pc pastCall, saw string) error {
 	return safeguardError{&module.Refusal{
-		Host: pc.c.host, Gate: "resume task " + pc.n.task.Name,
+		Host: pc.call.host, Gate: "resume task " + pc.node.task.Name,
 		Saw:  saw,
 		Want: "a choice between continuing and starting over",
 		Fix:  "resume the run again, and answer the question",

@@ -16,12 +16,12 @@ import (
 // checkSameLoopItem refuses to count one item's finished task for another item. The journal names the tasks of a runbook
 // that is called in a loop by position, so the other item would run only the later tasks: a removal without its backup.
 func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) error {
-	n := pc.n
+	n := pc.node
 	staysFinished := w.e.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver
-	if n.task.LoopItem == nil || !staysFinished || !pc.t.HasMade(pc.c.item) {
+	if n.task.LoopItem == nil || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
 		return nil
 	}
-	if n.block != nil && w.e.finishedBefore(w.b, n.block, pc.c.host) {
+	if n.block != nil && w.e.finishedBefore(w.b, n.block, pc.call.host) {
 		return nil
 	}
 	original := pc.scope
@@ -30,11 +30,11 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 	if !now.IsWhollyKnown() || now.IsNull() || now.RawEquals(before) {
 		return nil
 	}
-	if !before.IsWhollyKnown() && (!pc.c.known() || w.compareArguments(pc) != identity.Different) {
+	if !before.IsWhollyKnown() && (!pc.call.known() || w.compareArguments(pc) != identity.Different) {
 		return nil
 	}
 	return &module.Refusal{
-		Host: pc.c.host, Gate: "resume task " + n.task.Name,
+		Host: pc.call.host, Gate: "resume task " + n.task.Name,
 		Saw:  "the task has run for another item than the one that now has its position in the loop",
 		Want: "the same items in the same order",
 		Fix:  "resume with --on-doubt=start-over, or start a new run",
@@ -43,7 +43,7 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 
 // hasNewList reports whether a task loops over a list from a read that has got a new answer. An index may then mean another item.
 func (w *pastWork) hasNewList(pc pastCall) bool {
-	if pc.n.task.Items == nil || !pc.c.runs() {
+	if pc.node.task.Items == nil || !pc.call.runs() {
 		return false
 	}
 	withoutAnswers := maps.Clone(pc.scope.Results)
@@ -55,10 +55,10 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 	if len(withoutAnswers) == len(pc.scope.Results) {
 		return false
 	}
-	if _, unknown, _ := w.e.itemsOf(w.b, pc.n, pc.c.host, withoutAnswers); unknown == nil {
+	if _, unknown, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, withoutAnswers); unknown == nil {
 		return false
 	}
-	items, _, _ := w.e.itemsOf(w.b, pc.n, pc.c.host, pc.scope.Results)
+	items, _, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, pc.scope.Results)
 	for i, item := range items {
 		if item.Key != strconv.Itoa(i) {
 			return false
@@ -69,29 +69,29 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 
 // resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
 func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
-	if pc.n.task.Items == nil || !pc.c.runs() || !pc.n.isImperative(pc.c.args) {
+	if pc.node.task.Items == nil || !pc.call.runs() || !pc.node.isImperative(pc.call.args) {
 		return HostResult{}, false
 	}
-	own := w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
-	oldKeys := slices.Clone(pc.t.MadeWith[own])
-	if len(oldKeys) == 0 || !w.isStillValid(pc.n, pc.host, pc.t.LastChange) {
+	own := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	oldKeys := slices.Clone(pc.recorded.MadeWith[own])
+	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
 		return HostResult{}, false
 	}
 	var newKeys []string
-	for _, other := range w.callsOf(pc.n, pc.c.host, pc.scope.Results) {
-		if !other.c.runs() || w.b.identities.Compare(own, other.c.args) != identity.Same {
+	for _, other := range w.callsOf(pc.node, pc.call.host, pc.scope.Results) {
+		if !other.call.runs() || w.b.identities.Compare(own, other.call.args) != identity.Same {
 			continue
 		}
-		if i := slices.Index(oldKeys, other.c.item); i >= 0 {
+		if i := slices.Index(oldKeys, other.call.item); i >= 0 {
 			oldKeys = slices.Delete(oldKeys, i, i+1)
 		} else {
-			newKeys = append(newKeys, other.c.item)
+			newKeys = append(newKeys, other.call.item)
 		}
 	}
-	count := slices.Index(newKeys, pc.c.item)
+	count := slices.Index(newKeys, pc.call.item)
 	if count < 0 || count >= len(oldKeys) {
 		return HostResult{}, false
 	}
-	result := w.itemResult(pc.n, pc.host, &call{item: oldKeys[count], args: pc.c.args}, pc.t)
-	return result, !pc.n.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[count]))
+	result := w.itemResult(pc.node, pc.host, &call{item: oldKeys[count], args: pc.call.args}, pc.recorded)
+	return result, !pc.node.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[count]))
 }

@@ -37,7 +37,7 @@ func (w *pastWork) needsOutput(n *node, host string) bool {
 
 // lacksUnneededOutput reports whether the output of a finished call is lost, and only finished tasks use it.
 func (w *pastWork) lacksUnneededOutput(pc pastCall) bool {
-	return pc.n.outputsUsed() && w.itemResult(pc.n, pc.host, pc.c, pc.t).Outputs == cty.NilVal && !w.needsOutput(pc.n, pc.host)
+	return pc.node.outputsUsed() && w.itemResult(pc.node, pc.host, pc.call, pc.recorded).Outputs == cty.NilVal && !w.needsOutput(pc.node, pc.host)
 }
 
 // usesLostOutput reports whether a task uses an output that had to be made again.
@@ -135,29 +135,29 @@ func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
 // hasOverwrittenAnswer reports whether repeating a read would return a value that the run itself has written, while
 // only a digest of the original output is stored. Neither continuing nor starting over would be correct.
 func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decision resume.Decision) bool {
-	if f := footprintOf(pc.c.args); !isRead(f) || f.Volatile || pc.host != pc.c.host {
+	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile || pc.host != pc.call.host {
 		return false
 	}
 	isNeeded := false
 	switch decision.Reason {
 	case resume.OutputLost:
-		isNeeded = w.needsOutput(pc.n, pc.host) || w.e.cfg.OnDoubt == resume.ChoiceStartOver
+		isNeeded = w.needsOutput(pc.node, pc.host) || w.e.cfg.OnDoubt == resume.ChoiceStartOver
 	case resume.FollowsChange:
 		isNeeded = w.isUnchangedRead(pc)
 	case resume.Failed: // an earlier resume may have gone on after this refusal
-		isNeeded = pc.t.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
+		isNeeded = pc.recorded.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
 	default:
 	}
-	first := w.e.loadStored(pc.n, approvedKey{pc.n.task.Path, pc.host, pc.c.item}).Answer
+	first := w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
 	mayBeAltered := w.hasChangeAfter(pc, (*node).causesWork) || w.mayHaveOverwritten(pc)
 	if !isNeeded || first == "" || !mayBeAltered {
 		return false
 	}
-	now := w.e.checkCall(ctx, w.b, pc.n, pc.c)
+	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
 	if now.state != progress.Intact {
 		return false
 	}
-	present := w.b.answerDigest(pc.n, now.outputs)
+	present := w.b.answerDigest(pc.node, now.outputs)
 	atStop := w.answerAtStop(pc).Digest
 	changedByPerson := atStop != "" && atStop != present
 	return present != first && !changedByPerson && w.isStableAnswer(ctx, pc, present)
@@ -165,10 +165,10 @@ func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decisi
 
 // isStableAnswer reports false for a read whose answer differs every time, such as a new token. present is a digest.
 func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present string) bool {
-	machine := pc.n.actsOn(w.b, pc.host).Name
+	machine := pc.node.actsOn(w.b, pc.host).Name
 	w.e.links.forgetReads(func(host string) bool { return host == machine })
-	again := w.e.checkCall(ctx, w.b, pc.n, pc.c)
-	return again.state != progress.Intact || w.b.answerDigest(pc.n, again.outputs) == present
+	again := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	return again.state != progress.Intact || w.b.answerDigest(pc.node, again.outputs) == present
 }
 
 // checkOverwritten refuses a read whose answer was found to be overwritten.

@@ -16,21 +16,21 @@ import (
 // isDecidedByGuard reports whether a command's creates or unless condition showed that its work was still in effect
 // when the run stopped.
 func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
-	return footprintOf(pc.c.args).Reads != traits.Nothing && w.stateAtStop(pc.n, pc.work()) == progress.Intact
+	return footprintOf(pc.call.args).Reads != traits.Nothing && w.stateAtStop(pc.node, pc.work()) == progress.Intact
 }
 
 // failedBlockAfter identifies the failure of a later block that has cleaned up and is yet to start over, or returns "".
 func (w *pastWork) failedBlockAfter(pc pastCall) string {
 	latest := 0
 	for key, stop := range w.awaitsRetry {
-		if key.Host != pc.host && !pc.n.once() {
+		if key.Host != pc.host && !pc.node.once() {
 			continue
 		}
-		if later := w.b.byPath(key.Step); later.index > pc.n.index && later.place.Outermost() != pc.n.enclosing.Outermost() {
+		if later := w.b.byPath(key.Step); later.index > pc.node.index && later.place.Outermost() != pc.node.enclosing.Outermost() {
 			latest = max(latest, stop)
 		}
 	}
-	if latest <= w.StopsBefore(pc.t.LastChange) {
+	if latest <= w.StopsBefore(pc.recorded.LastChange) {
 		return ""
 	}
 	return strconv.Itoa(latest)
@@ -42,16 +42,16 @@ func (w *pastWork) editedBlockAfter(pc pastCall) string {
 	if !w.edited {
 		return ""
 	}
-	for _, later := range w.b.nodes[pc.n.index+1:] {
-		if !later.isGeneral() || w.progressOf(later, pc.host).LastChange < pc.t.LastChange {
+	for _, later := range w.b.nodes[pc.node.index+1:] {
+		if !later.isGeneral() || w.progressOf(later, pc.host).LastChange < pc.recorded.LastChange {
 			continue
 		}
 		if !w.mayLackPreparation(later, pc) {
 			continue
 		}
 		for _, other := range w.callsOf(later, pc.host, w.originalResults()) {
-			if other.t.IsDone() && w.compareArguments(other) == identity.Different {
-				return w.b.identities.Of(other.c.args, later.task.Sensitive)
+			if other.recorded.IsDone() && w.compareArguments(other) == identity.Different {
+				return w.b.identities.Of(other.call.args, later.task.Sensitive)
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
 		return true
 	}
 	block := n.place.Outermost()
-	return block == earlier.n.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
+	return block == earlier.node.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
 	})
 }
@@ -82,13 +82,13 @@ func (w *pastWork) changesAfterFailure(pc pastCall) string {
 	if !w.failed[pc.host] {
 		return ""
 	}
-	for _, later := range w.b.nodes[pc.n.index+1:] {
+	for _, later := range w.b.nodes[pc.node.index+1:] {
 		hasFailed := w.progressOf(later, pc.host).Ending == progress.Failed
 		isRetried := (hasFailed && !w.shouldReplayFailure(later, pc.host)) || (!hasFailed && w.failedCheckUses(later, pc.host))
 		if !isRetried || !later.isUserTask() {
 			continue
 		}
-		if position := w.lastReactionTo(later, pc.host); position > pc.t.LastChange {
+		if position := w.lastReactionTo(later, pc.host); position > pc.recorded.LastChange {
 			return strconv.Itoa(w.StopsBefore(position))
 		}
 	}

@@ -44,8 +44,8 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 
 // isRepeatInDoubt reports whether a finished command would run again only because it stands after added or restored work.
 func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
-	n := pc.n
-	if !pc.c.runs() || !isUnguardedCommand(footprintOf(pc.c.args)) || !w.isStillValid(n, pc.host, pc.t.MadeAt(pc.c.item)) {
+	n := pc.node
+	if !pc.call.runs() || !isUnguardedCommand(footprintOf(pc.call.args)) || !w.isStillValid(n, pc.host, pc.recorded.MadeAt(pc.call.item)) {
 		return false
 	}
 	if w.failedCheckUses(n, pc.host) { // it is retried in any case
@@ -80,14 +80,14 @@ func (w *pastWork) staysFinished(n *node, host string, position int) bool {
 // decideOnRepetition decides on a command that has run under another name, or that somebody has chosen not to repeat.
 func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
 	switch {
-	case h.CleanedUp || w.startsOver(pc.n, pc.host, pc.t.Latest()):
+	case h.CleanedUp || w.startsOver(pc.node, pc.host, pc.recorded.Latest()):
 	case w.mayBeRenamed(pc):
 		occasion := strconv.Itoa(w.StopsBefore(thisProcess))
 		if !h.FollowsChange { // the choice holds in later resumes
-			occasion = w.b.identities.Of(pc.c.args, pc.n.task.Sensitive)
+			occasion = w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
 		}
 		return w.decide(pc, resume.History{Finished: true, EditUnknown: true}, occasions{resume.EditUnknown: occasion}), true
-	case !h.Edited && pc.t.HasMade(pc.c.item) && w.staysFinished(pc.n, pc.host, thisProcess):
+	case !h.Edited && pc.recorded.HasMade(pc.call.item) && w.staysFinished(pc.node, pc.host, thisProcess):
 		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
 	}
 	return resume.Decision{}, false

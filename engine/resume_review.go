@@ -17,8 +17,8 @@ import (
 type externalChange struct {
 	resume.History
 	oldValue, newValue string
-	// readsAgain says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
-	readsAgain, keepsOld bool
+	// repeatsRead says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
+	repeatsRead, keepsOld bool
 	// overwritten says that neither choice is safe, because the run would pass on its own value for a lost one.
 	overwritten bool
 }
@@ -64,11 +64,11 @@ func (p *planner) reviewAfterStop(ctx context.Context, pc pastCall, r resumption
 		if r.decision = w.decideOnFollowing(pc); r.decision.Action != resume.StartOver {
 			return w.skipCall(pc, r.decision)
 		}
-	case pc.host != pc.c.host || !pc.n.isCheckable(pc.c):
+	case pc.host != pc.call.host || !pc.node.isCheckable(pc.call):
 	case r.decision.Reason == resume.OutputLost:
 		return p.decideOnExternalChange(pc, r, w.compareLostAnswer(ctx, pc))
 	case staysFinished:
-		return p.decideOnExternalChange(pc, r, w.findInterference(ctx, pc, r))
+		return p.decideOnExternalChange(pc, r, w.findExternalChange(ctx, pc, r))
 	}
 	return r
 }
@@ -78,19 +78,19 @@ func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found extern
 	w := p.b.past
 	found.Finished = true
 	occasion := strconv.Itoa(w.CheckCount[pc.work()])
-	if found.readsAgain {
-		occasion = currentAnswerPrefix + strconv.Itoa(pc.t.End)
+	if found.repeatsRead {
+		occasion = currentAnswerPrefix + strconv.Itoa(pc.recorded.End)
 	}
 	decision := w.decide(pc, found.History, occasions{resume.Decide(found.History, "").Reason: occasion})
 	if decision.Reason == resume.Finished {
-		if !found.readsAgain || w.e.cfg.OnDoubt == "" {
+		if !found.repeatsRead || w.e.cfg.OnDoubt == "" {
 			return r
 		}
 		// The new answer is harmless alone, but may matter together with one that is in doubt.
 		decision.Reason = resume.AnswerChanged
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
 	}
-	r = w.decideResumption(pc.n, pc.c, pc.scope, &p.fresh)
+	r = w.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
 	r.decision = decision
 	r.oldValue = found.oldValue
 	r.newValue = found.newValue

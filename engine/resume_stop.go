@@ -229,7 +229,7 @@ func (w *pastWork) checkCount(work progress.Work) int {
 
 // answerAtStop returns the zero value if no answer was stored at the last stop.
 func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
-	if w.stateAtStop(pc.n, pc.work()) != progress.Intact {
+	if w.stateAtStop(pc.node, pc.work()) != progress.Intact {
 		return storedAnswer{}
 	}
 	return w.loadAnswer(pc)
@@ -240,7 +240,7 @@ func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
 	if w.e.cfg.Outputs == nil {
 		return answer
 	}
-	data, _ := w.e.cfg.Outputs.LoadOutputs(pc.n.storedKey("answer", pc.work()))
+	data, _ := w.e.cfg.Outputs.LoadOutputs(pc.node.storedKey("answer", pc.work()))
 	if json.Unmarshal(data, &answer) != nil || answer.Stop != w.checkCount(pc.work()) {
 		return storedAnswer{}
 	}

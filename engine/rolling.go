@@ -340,8 +340,8 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 			continue
 		}
 		g.count++
-		g.startCanaryTest(ctx, host, v.trialLimit)
-		takes += cmp.Or(v.trialLimit, canaryTestBefore(g.trials, host).Wait)
+		g.startCanaryTest(ctx, host, v.canaryLimit)
+		takes += cmp.Or(v.canaryLimit, canaryTestBefore(g.trials, host).Wait)
 		g.record(ctx, host, event.NodeStarted{
 			Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first, Limit: limitOf(g.r.courses, g.b.Name),
 			Remaining: g.remaining, Phases: g.phases(),

@@ -27,9 +27,9 @@ type rollingSnapshot struct {
 	notStarted, idle, inProgress []string
 	// host is the candidate to start next, and takes is its estimated duration. If host is "", decide returns what must
 	// happen before a candidate is chosen.
-	host  string
-	takes time.Duration
-	trial module.Trial // the canary test that the candidate must wait for
+	host       string
+	estimate   time.Duration
+	canaryTest module.Trial // the canary test that the candidate must wait for
 	// incident says that an incident has ended the soaks. Only hosts that have the update are candidates then.
 	incident bool
 }
@@ -57,8 +57,8 @@ type rollingDecision struct {
 	ask    event.Paused // of askApproval
 	// first means that the other hosts need an approval after this host.
 	first bool
-	// trialLimit shortens the canary test that the host waits for; 0 means no limit.
-	trialLimit time.Duration
+	// canaryLimit shortens the canary test that the host waits for; 0 means no limit.
+	canaryLimit time.Duration
 }
 
 // decide is the one function that says what may happen next: for the first process of a run, a takeover, a resume, and the
@@ -159,8 +159,8 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	late := func(format string, args ...any) rollingDecision {
 		return rollingDecision{action: postponeRest, reason: p.host + " was not started: " + fmt.Sprintf(format, args...)}
 	}
-	b, done := p.block, p.now.Add(p.takes)
-	if !p.beginBy.IsZero() && !b.earliestStart(p.now).Add(p.takes).Before(p.beginBy) {
+	b, done := p.block, p.now.Add(p.estimate)
+	if !p.beginBy.IsZero() && !b.earliestStart(p.now).Add(p.estimate).Before(p.beginBy) {
 		return late("the work would not finish before the schedule's window ends, %s", formatDayAndTime(p.beginBy))
 	}
 	began, working := p.began, false
@@ -178,11 +178,11 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 		case !open:
 			return late("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(change))
 		case done.After(change):
-			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.takes), formatDayAndTime(change))
+			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.estimate), formatDayAndTime(change))
 		}
 	}
 	if end := began.Add(b.StopAfter); b.StopAfter > 0 && done.After(end) {
-		return late("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.takes), formatDayAndTime(end))
+		return late("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.estimate), formatDayAndTime(end))
 	}
 	return rollingDecision{}
 }

@@ -81,7 +81,7 @@ func (l *undoLog) recordFailure(host string) {
 }
 
 // hostBaseline is what the log has about a host before a change.
-type hostBaseline struct{ settled, worked int }
+type hostBaseline struct{ lastIrreversible, lastBlockWork int }
 
 func (l *undoLog) baseline(host string) hostBaseline {
 	l.mu.Lock()
@@ -93,7 +93,7 @@ func (l *undoLog) baseline(host string) hostBaseline {
 func (l *undoLog) restoreBaseline(host string, before hostBaseline) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lastIrreversible[host], l.lastBlockWork[host] = before.settled, before.worked
+	l.lastIrreversible[host], l.lastBlockWork[host] = before.lastIrreversible, before.lastBlockWork
 }
 
 // endRenewal stops renewing a temporary change that expires by itself, and waits until the renewal has ended.

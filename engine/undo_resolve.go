@@ -84,7 +84,7 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 // isBlockedByOtherUndo reports whether another temporary change must be reverted before the undo p may run. If p
 // belongs to the whole run (ofRun), the run's temporary changes on all hosts count.
 func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
-	at := slices.IndexFunc(all, p.is)
+	at := slices.IndexFunc(all, p.isSameUndo)
 	for i, q := range all {
 		sameHost, sameRun, later := q.Subject() == p.Subject(), q.Run == p.Run, i > at
 		if o := q.Undo.Origin; o != nil {
@@ -101,7 +101,7 @@ func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 	return false
 }
 
-func (p pendingUndo) is(q pendingUndo) bool { return p.Run == q.Run && p.ID == q.ID }
+func (p pendingUndo) isSameUndo(q pendingUndo) bool { return p.Run == q.Run && p.ID == q.ID }
 
 // mayRevert is false once the run has lost its lease, is handed over, or was interrupted twice.
 func (u *undos) mayRevert() bool {
@@ -151,7 +151,7 @@ func (u *undos) dropObsolete(ctx context.Context, ended func(undo.Origin, *node)
 		_ = u.r.e.cfg.Bus.Emit(ctx, "", "", obsolete)
 	}
 	for _, p := range dropped {
-		_ = u.dropWhere(ctx, p.is)
+		_ = u.dropWhere(ctx, p.isSameUndo)
 	}
 }
 
@@ -164,8 +164,8 @@ func (u *undos) runUndo(ctx context.Context, p pendingUndo) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err == nil {
-		u.pending = slices.DeleteFunc(u.pending, p.is)
-	} else if i := slices.IndexFunc(u.pending, p.is); i >= 0 {
+		u.pending = slices.DeleteFunc(u.pending, p.isSameUndo)
+	} else if i := slices.IndexFunc(u.pending, p.isSameUndo); i >= 0 {
 		u.pending[i].failed = true
 	}
 }
