@@ -17,9 +17,9 @@ type Call struct {
 	probe   bool
 	visit   *visit // nil outside a dry run
 	key     string
-	first   bool
-	// write is the zero value unless the call writes a file.
-	write address
+	isFirst bool
+	// fileWrite is the zero value unless the call writes a file.
+	fileWrite address
 
 	// The other fields are guarded by the log's mutex.
 
@@ -28,8 +28,8 @@ type Call struct {
 	// outcomeOf converts the argument of Report to an Outcome. reported means that this outcome is in the journal.
 	outcomeOf func(result any) Outcome
 	reported  bool
-	// held are the reads that are written only if the call succeeds.
-	held []pendingEntry
+	// heldReads are the reads that are written only if the call succeeds.
+	heldReads []pendingEntry
 }
 
 type callKey struct{}
@@ -48,7 +48,7 @@ func (s *Scope) Start(texts []string) *Call {
 	c := &Call{scope: s, Digest: s.digest(texts)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.key, c.first = s.nextKey(s.name, c.Digest)
+	c.key, c.isFirst = s.nextKey(s.name, c.Digest)
 	return c
 }
 
@@ -67,7 +67,7 @@ func (c *Call) Inner(name string) *Scope {
 // IsSecret reports whether a text contains a known secret.
 func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 
-func (c *Call) past() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
+func (c *Call) recordedCall() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
 
 // ErrLost refuses a resume that needs the first answer to a read, and does not have it.
 var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
@@ -75,23 +75,23 @@ var ErrLost = errors.New("the run cannot be resumed: the run's own changes may h
 	"Resume on the controller that started the run, or check the hosts and run pxrun resume to see the choices")
 
 // IsRecorded reports whether an earlier process has made the call.
-func (c *Call) IsRecorded() bool { return c.past() != nil }
+func (c *Call) IsRecorded() bool { return c.recordedCall() != nil }
 
 // Replay returns the results that an earlier process has recorded, or "" if the call must be executed. line returns
 // the script's position for a warning. The only possible error is ErrLost.
 func (c *Call) Replay(line func() string) (string, error) {
 	s := c.scope
-	was := c.past()
+	was := c.recordedCall()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if kept := s.past.keptFiles[c.write]; kept != nil && kept.keepsFile {
+	if kept := s.past.keptFiles[c.fileWrite]; kept != nil && kept.keepsFile {
 		return c.replayKeptFile(kept)
 	}
 	if was == nil || was.Kind == Begun {
 		return "", nil
 	}
-	startsAgain := (was.mustRepeat || s.detached) && was.Kind != Selection && s.rerun == nil
-	if surveys := s.dryRun != nil && s.dryRun.survey; startsAgain && !surveys && !s.past.keepsAnswer(was) {
+	startsAgain := (was.mustRepeat || s.resultsOutdated) && was.Kind != Selection && s.rerun == nil
+	if surveys := s.dryRun != nil && s.dryRun.replaysAll; startsAgain && !surveys && !s.past.keepsAnswer(was) {
 		return "", nil
 	}
 	value := s.valueOf(was.Entry)
@@ -108,10 +108,10 @@ func (c *Call) Replay(line func() string) (string, error) {
 		s.rerun.revised = true
 	}
 	if was.Kind == Change {
-		s.advance()
+		s.markAdvanced()
 	}
 	if was.Kind == Failure {
-		s.fail()
+		s.markFailed()
 		s.failures = append(s.failures, line())
 	}
 	s.skipTasks(was)
@@ -135,14 +135,14 @@ func (s *Scope) handleLostResult(was *pastCall, line func() string) error {
 	if isRead && s.dryRun == nil && s.past.isAltered(was) {
 		return ErrLost
 	}
-	s.detached = s.detached || was.Kind == Change
+	s.resultsOutdated = s.resultsOutdated || was.Kind == Change
 	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
 	return nil
 }
 
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {
-	was := c.past()
+	was := c.recordedCall()
 	return was != nil && (was.Kind == Begun || was.Kind == Change || was.Kind == Failure)
 }
 
@@ -175,12 +175,12 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 	}
 	if raw {
 		isGuard := func(e pendingEntry) bool {
-			return e.guards && e.Scope == s.name && !c.Changes.alters(e.On)
+			return e.mayBeCondition && e.Scope == s.name && !c.Changes.alters(e.On)
 		}
-		c.held = slices.DeleteFunc(slices.Clone(s.waiting), func(e pendingEntry) bool { return !isGuard(e) })
-		s.waiting = slices.DeleteFunc(s.waiting, isGuard)
+		c.heldReads = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isGuard(e) })
+		s.pending = slices.DeleteFunc(s.pending, isGuard)
 	}
-	entries := s.takeWaiting()
+	entries := s.takePending()
 	for in := s; in != nil; in = in.outer {
 		if in.caller != nil && !in.caller.begun {
 			in.caller.begun = true
@@ -198,7 +198,7 @@ func (c *Call) Fail() {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	c.failed = true
-	c.scope.fail()
+	c.scope.markFailed()
 }
 
 // Outcome is how a call has ended.
@@ -248,24 +248,24 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	switch {
 	case c.reported || !s.Records():
 	case c.failed && o.Failed:
-		for _, e := range c.held {
-			s.add(e)
+		for _, e := range c.heldReads {
+			s.addPending(e)
 		}
-		s.add(pendingEntry{Entry: c.entry(Failure, o.Value)})
+		s.addPending(pendingEntry{Entry: c.entry(Failure, o.Value)})
 	case c.failed: // a nested script has caught the failure
 	case changed && !o.Failed:
-		return s.write(ctx, append(c.held, pendingEntry{Entry: c.entry(Change, o.Value), private: o.Confidential}))
-	case o.Selects && c.first && !o.Failed:
-		s.add(pendingEntry{Entry: c.readEntry(Selection, o)})
+		return s.write(ctx, append(c.heldReads, pendingEntry{Entry: c.entry(Change, o.Value), private: o.Confidential}))
+	case o.Selects && c.isFirst && !o.Failed:
+		s.addPending(pendingEntry{Entry: c.readEntry(Selection, o)})
 	default:
-		for _, e := range c.held {
-			s.add(e)
+		for _, e := range c.heldReads {
+			s.addPending(e)
 		}
-		read := pendingEntry{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, guards: !o.Harmless}
+		read := pendingEntry{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, mayBeCondition: !o.Harmless}
 		if o.Withheld != "" {
 			read.privateChecksum = s.checksumOf(o.Withheld)
 		}
-		s.add(read)
+		s.addPending(read)
 	}
 	return nil
 }

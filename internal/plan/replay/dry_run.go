@@ -40,8 +40,8 @@ type Description struct {
 	Machine, Reads Subject
 	// Arguments are the texts from which the digest of the call is made.
 	Arguments []string
-	// write is set by Visit; see Call.SetFile.
-	write address
+	// fileWrite is set by Visit; see Call.SetFile.
+	fileWrite address
 	// First is the recorded result.
 	First Answer
 	// Command is true for a command, and Unchecked if its exit status raises no error.
@@ -64,10 +64,10 @@ type findings struct {
 	present map[string]Answer
 	// sources has the present values for entries of the kind Sources, by the same digests.
 	sources map[string]string
-	// own has the answers that hold for one call only.
-	own map[address]Answer
-	// checked has the recorded calls whose present answers are needed.
-	checked map[address]bool
+	// derived has the answers that hold for one call only.
+	derived map[address]Answer
+	// needsAnswer has the recorded calls whose present answers are needed.
+	needsAnswer map[address]bool
 }
 
 // visit is one call in a dry run.
@@ -79,8 +79,8 @@ type visit struct {
 // dryRun holds the settings and the results of one dry run.
 type dryRun struct {
 	*findings
-	// survey replays every recorded call, including failures. atStop also ends the script after the last recorded call.
-	survey, atStop bool
+	// replaysAll replays every recorded call, including failures. atStop also ends the script after the last recorded call.
+	replaysAll, atStop bool
 
 	visits  []*visit
 	reached map[address]*visit
@@ -104,7 +104,7 @@ func (l *Log) IsTrial() bool { return l.dryRun != nil }
 
 // Recorded gives the call's recorded result, or "", and reports whether the call made a change.
 func (c *Call) Recorded() (value string, changed bool) {
-	was := c.past()
+	was := c.recordedCall()
 	if was == nil {
 		return "", false
 	}
@@ -118,7 +118,7 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	t, at := c.scope.dryRun, address{c.scope.name, c.key}
 	if _, known := t.described[at]; !known { // only the thread that holds the interpreter uses this map
 		d := describe()
-		d.write = c.write
+		d.fileWrite = c.fileWrite
 		t.described[at] = d
 	}
 	c.scope.mu.Lock()
@@ -127,8 +127,8 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	t.visits = append(t.visits, c.visit)
 	t.reached[at] = c.visit
 	_, answered := t.present[c.Digest]
-	_, hasOwn := t.own[at]
-	return t.checked[at] && !answered && !hasOwn
+	_, hasOwn := t.derived[at]
+	return t.needsAnswer[at] && !answered && !hasOwn
 }
 
 // Probe returns a call that fetches the present answer. Unlike other calls in a dry run, its tasks are really planned.
@@ -164,7 +164,7 @@ func (c *Call) SetSources(identity string) {
 func (c *Call) SetOwnAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.own[c.visit.address] = a
+	c.scope.dryRun.derived[c.visit.address] = a
 }
 
 // KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
@@ -174,8 +174,8 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	defer c.scope.mu.Unlock()
 	t := c.scope.dryRun
 	t.repeats[c.Digest]++
-	beyondRecord := t.atStop && c.past() == nil && !inParallel
-	if beyondRecord || t.repeats[c.Digest] > maxDryRunRepeats || len(t.repeats) > maxWaiting {
+	beyondRecord := t.atStop && c.recordedCall() == nil && !inParallel
+	if beyondRecord || t.repeats[c.Digest] > maxDryRunRepeats || len(t.repeats) > maxPending {
 		return "", ErrTrialEnded
 	}
 	if value := t.present[c.Digest].Value; !isEffect(value) {

@@ -57,10 +57,10 @@ type Log struct {
 	// file is the key in Files to which this pass appends: one JSON object on each line.
 	file string
 
-	mu     sync.Mutex
-	counts map[address]int
-	files  map[string]map[string]string
-	warned map[string]bool
+	mu         sync.Mutex
+	callCounts map[address]int
+	files      map[string]map[string]string
+	warned     map[string]bool
 	// seeded says that the journal has the seed.
 	seeded bool
 	// begun says that this pass has begun a change or registered an undo.
@@ -81,7 +81,7 @@ func New(cfg Config) *Scope {
 	l := &Log{
 		cfg: cfg, past: readPast(slices.Concat(cfg.Past, entriesIn(cfg.Review.entries))),
 		planned: map[address]string{}, file: "script/" + rand.Text(),
-		counts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
+		callCounts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
 		loops: map[address]clockLoop{}, redone: map[string]bool{},
 	}
 	for _, e := range cfg.Planned {
@@ -143,8 +143,8 @@ func (l *Log) digest(texts []string) string {
 // nextKey counts a call and returns its Entry.Key. Call it with mu held.
 func (l *Log) nextKey(scope, digest string) (key string, first bool) {
 	at := address{scope, digest}
-	l.counts[at]++
-	return digest + "#" + strconv.Itoa(l.counts[at]), l.counts[at] == 1
+	l.callCounts[at]++
+	return digest + "#" + strconv.Itoa(l.callCounts[at]), l.callCounts[at] == 1
 }
 
 // Warn tells the user something about the replay, once.
@@ -185,8 +185,8 @@ type pendingEntry struct {
 	private bool
 	// privateChecksum is the checksum of a secret answer. It stays on the controller.
 	privateChecksum string
-	// guards says that the entry is a read of text, which may decide whether a command runs.
-	guards bool
+	// mayBeCondition says that the entry is a read of text, which may decide whether a command runs.
+	mayBeCondition bool
 }
 
 // maxInline is the largest value in the journal, in bytes.

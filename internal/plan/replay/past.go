@@ -55,13 +55,13 @@ type past struct {
 	reopened map[string]bool
 	seed     string
 	// lastChange, completed and ended are positions in entries. completed lacks the steps of versions without a record.
-	lastChange map[Subject]int
-	completed  map[string]int
-	ended      int
-	// settled is the position up to which a resume has handled the failures. raised holds the positions of the script's
+	lastChange  map[Subject]int
+	completedAt map[string]int
+	endedAt     int
+	// settledAt is the position up to which a resume has handled the failures. raised holds the positions of the script's
 	// later errors.
-	settled int
-	raised  []int
+	settledAt      int
+	errorPositions []int
 	// clocks has the readings of each scope, in order.
 	clocks map[string][]string
 	// changes counts the changes in the last attempt of each step.
@@ -74,7 +74,7 @@ func readPast(entries []Entry) *past {
 	p := &past{
 		entries: entries, calls: map[address]*pastCall{}, order: make([]*pastCall, len(entries)),
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
-		lastChange: map[Subject]int{}, completed: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
+		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
 	undos := map[string]int{} // the positions of the pending undos
 	for i, e := range entries {
@@ -84,10 +84,10 @@ func readPast(entries []Entry) *past {
 		case Ended:
 			p.retryFailures(i)
 		case Restart, Recheck:
-			p.raised = append(p.raised, i)
+			p.errorPositions = append(p.errorPositions, i)
 		case Settled:
-			p.settled = i
-			p.raised = nil
+			p.settledAt = i
+			p.errorPositions = nil
 		case Retry, Redo, Revised, Reopened, AtStop, Sources, Kept:
 			p.applyDecision(i, e)
 		case Seed:
@@ -133,10 +133,10 @@ func (p *past) index(position int, e Entry) {
 		delete(p.changes, e.Scope)
 	case Completed:
 		if p.seed != "" {
-			p.completed[e.Scope] = position
+			p.completedAt[e.Scope] = position
 		}
 	case Ended:
-		p.ended = position
+		p.endedAt = position
 	case Turns:
 		for id := range strings.FieldsSeq(e.Value) {
 			p.turns[id] = len(p.turns)
@@ -157,19 +157,19 @@ func (p *past) retryFailures(end int) {
 // applyLegacyResume reproduces the effect of a resume by an older release, which recorded no decisions and repeated
 // every scope with a Restart.
 func (p *past) applyLegacyResume() {
-	if p.ended <= p.settled {
+	if p.endedAt <= p.settledAt {
 		return
 	}
-	for _, position := range p.raised {
+	for _, position := range p.errorPositions {
 		e := p.entries[position]
-		for _, c := range p.order[:p.ended] {
-			if c != nil && e.Kind == Restart && position < p.ended && p.restartsWith(c.Scope, e.Scope) {
+		for _, c := range p.order[:p.endedAt] {
+			if c != nil && e.Kind == Restart && position < p.endedAt && p.restartsWith(c.Scope, e.Scope) {
 				c.mustRepeat = true
 			}
 		}
 	}
-	p.settled = p.ended
-	p.raised = slices.DeleteFunc(p.raised, func(position int) bool { return position < p.ended })
+	p.settledAt = p.endedAt
+	p.errorPositions = slices.DeleteFunc(p.errorPositions, func(position int) bool { return position < p.endedAt })
 }
 
 func (p *past) applyDecision(position int, e Entry) {

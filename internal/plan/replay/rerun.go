@@ -29,12 +29,12 @@ func (s *Scope) Rerun(name string) *Scope {
 	step.rerun = &rerun{step: name}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.advance()
+	s.markAdvanced()
 	return step
 }
 
-// advance sets rerun.advanced. Call it with mu held.
-func (s *Scope) advance() {
+// markAdvanced sets rerun.advanced. Call it with mu held.
+func (s *Scope) markAdvanced() {
 	if s.rerun != nil {
 		s.rerun.advanced = true
 	}
@@ -74,8 +74,8 @@ func (s *Scope) HasDiverged() bool { return s.Divergence() != 0 }
 // FollowsRetry reports whether a completed step has the same code as before, but perhaps other values: the run has
 // failed since, and its resume has tried the failures again.
 func (s *Scope) FollowsRetry() bool {
-	completed, recorded := s.past.completed[s.name]
-	return recorded && completed < s.past.ended && !s.cfg.Edited && !s.HasNewAnswer()
+	completed, recorded := s.past.completedAt[s.name]
+	return recorded && completed < s.past.endedAt && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
 // Reopen allows a completed step that has diverged with OtherCalls to run again. It returns false if that would repeat
@@ -86,7 +86,7 @@ func (s *Scope) Reopen() bool {
 	if s.rerun.advanced || s.outer.rerun != nil || s.past.changes[s.name] > 1 {
 		return false
 	}
-	maps.DeleteFunc(s.counts, func(at address, _ int) bool { return at.scope == s.name })
+	maps.DeleteFunc(s.callCounts, func(at address, _ int) bool { return at.scope == s.name })
 	s.redone[s.name] = true
 	return true
 }

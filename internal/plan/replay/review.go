@@ -48,7 +48,7 @@ func newReviewer(cfg Config, run RunTrial) *reviewer {
 	r.remarks = map[*pastCall]string{}
 	r.findings = &findings{
 		described: map[address]Description{}, outputUsed: map[address]bool{}, sources: map[string]string{},
-		present: map[string]Answer{}, own: map[address]Answer{}, checked: map[address]bool{},
+		present: map[string]Answer{}, derived: map[address]Answer{}, needsAnswer: map[address]bool{},
 	}
 	for _, c := range r.past.order {
 		isCall := c != nil && slices.Contains([]Kind{Read, Selection, Begun, Change, Failure}, c.Kind)
@@ -68,12 +68,12 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	r.choice = choice
 	r.afterCrash = afterCrash && !cfg.Edited
 	r.selectCallsToRecheck()
-	r.executeDryRun(&dryRun{survey: true}, nil)
+	r.executeDryRun(&dryRun{replaysAll: true}, nil)
 	r.releaseEditedFiles()
 	r.current = r.dryRunWith()
 	r.reopenEditedSteps()
 	beforeRetry := r.current
-	if r.past.ended > r.past.settled {
+	if r.past.endedAt > r.past.settledAt {
 		r.reviewFailures()
 	}
 	r.reviewAlwaysUndos()
@@ -83,7 +83,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 	r.reviewAnswers()
 	r.reviewFiles()
 	r.startOver()
-	if r.past.ended > r.past.settled {
+	if r.past.endedAt > r.past.settledAt {
 		r.addDecisions(Entry{Kind: Settled})
 	}
 	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided}

@@ -15,10 +15,10 @@ import (
 func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
 	r := newReviewer(cfg, run)
 	r.selectCallsToRecheck()
-	if len(r.checked) == 0 {
+	if len(r.needsAnswer) == 0 {
 		return nil
 	}
-	r.executeDryRun(&dryRun{survey: true, atStop: true}, nil)
+	r.executeDryRun(&dryRun{replaysAll: true, atStop: true}, nil)
 	r.repeatCachedReads(ctx)
 	for _, c := range r.calls {
 		if sources := r.sources[c.address().digest()]; sources != "" {
@@ -53,16 +53,16 @@ func (r *reviewer) selectCallsToRecheck() {
 			needed = needed || c.mustRepeat || followsLost
 		}
 		if c.Kind != Begun && c.Kind != Failure && !earlierPoll && (needed || !r.afterCrash) {
-			r.checked[at] = true
+			r.needsAnswer[at] = true
 		}
 	}
 }
 
 func (r *reviewer) presentAnswer(c *pastCall) Answer {
-	if !r.checked[c.address()] {
+	if !r.needsAnswer[c.address()] {
 		return Answer{}
 	}
-	if own, has := r.own[c.address()]; has {
+	if own, has := r.derived[c.address()]; has {
 		return own
 	}
 	return r.present[c.address().digest()]
@@ -110,7 +110,7 @@ func (r *reviewer) reviewAnswers() {
 		case v != nil && !v.replayed:
 		case isEffect(now):
 			r.reviewEffect(c)
-		case r.own[c.address()].Value != "": // guests are never looked up afresh, which would skip their identity check
+		case r.derived[c.address()].Value != "": // guests are never looked up afresh, which would skip their identity check
 			if now != r.firstAnswer(c) && !r.afterCrash {
 				changed = append(changed, c)
 			}

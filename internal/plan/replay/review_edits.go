@@ -17,7 +17,7 @@ func (r *reviewer) reopenEditedSteps() {
 	for r.cfg.Edited {
 		before := len(reopened)
 		for _, step := range r.current.diverged {
-			if _, recorded := r.past.completed[step]; recorded && !reopened[step] {
+			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
 				reopened[step] = true
 				r.addDecisions(Entry{Kind: Reopened, Scope: step})
 			}
@@ -42,7 +42,7 @@ func (r *reviewer) reviewEdits(t *dryRun) {
 	if len(edits) == 0 {
 		return
 	}
-	stoppedAt := lists.Filter(r.calls, func(c *pastCall) bool { return c.position > r.past.settled && !r.factsOf(c).Finished })
+	stoppedAt := lists.Filter(r.calls, func(c *pastCall) bool { return c.position > r.past.settledAt && !r.factsOf(c).Finished })
 	if len(stoppedAt) == 0 {
 		stoppedAt = r.calls[len(r.calls)-1:]
 	}
@@ -78,7 +78,7 @@ func (r *reviewer) hasEditedSources(c *pastCall) bool {
 // wasRemoved reports whether the edited script no longer makes a change that the run has begun.
 func (r *reviewer) wasRemoved(c *pastCall) bool {
 	_, stillMade := r.described[c.address()]
-	failed := (c.Kind == Begun || c.Kind == Failure) && c.position > r.past.settled
+	failed := (c.Kind == Begun || c.Kind == Failure) && c.position > r.past.settledAt
 	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
 }
 

@@ -11,9 +11,9 @@ import (
 // script raised an error itself, dry runs with substituted results show which results caused the error.
 
 func (r *reviewer) reviewFailures() {
-	failed := lists.Filter(r.calls, func(c *pastCall) bool { return c.Kind == Failure && c.position > r.past.settled })
+	failed := lists.Filter(r.calls, func(c *pastCall) bool { return c.Kind == Failure && c.position > r.past.settledAt })
 	var passing []Entry
-	if len(r.past.raised) > 0 && r.current.failed() {
+	if len(r.past.errorPositions) > 0 && r.current.failed() {
 		if passing = r.findCauses(); len(passing) == 0 {
 			passing = r.findBadOutputs()
 		}
@@ -21,7 +21,7 @@ func (r *reviewer) reviewFailures() {
 	for _, e := range passing {
 		failed = append(failed, r.past.calls[address{e.Scope, e.Key}])
 	}
-	for _, position := range r.past.raised {
+	for _, position := range r.past.errorPositions {
 		failed = append(failed, r.findLastCheck(position, failed)...)
 	}
 	succeeding := r.dryRunWithResults(passing)
@@ -140,8 +140,8 @@ func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 	if late := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position }); len(late) > 0 {
 		return late
 	}
-	unfinished := func(c *pastCall) bool { return c.Kind == Begun && c.position > r.past.settled }
-	innerError := slices.ContainsFunc(r.past.raised, func(other int) bool {
+	unfinished := func(c *pastCall) bool { return c.Kind == Begun && c.position > r.past.settledAt }
+	innerError := slices.ContainsFunc(r.past.errorPositions, func(other int) bool {
 		return other < position && r.past.isInside(r.past.entries[other].Scope, raised.Scope)
 	})
 	explained := innerError || slices.ContainsFunc(known, isInside) || slices.ContainsFunc(calls, unfinished)

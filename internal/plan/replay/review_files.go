@@ -18,8 +18,8 @@ func (c *Call) SetFile(texts []string) {
 	digest := s.digest(append([]string{"file"}, texts...))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.write.scope = s.name
-	c.write.key, _ = s.nextKey(s.name, digest)
+	c.fileWrite.scope = s.name
+	c.fileWrite.key, _ = s.nextKey(s.name, digest)
 }
 
 // replayKeptFile returns the results of the earlier write instead of writing the file. Call it with mu held.
@@ -31,7 +31,7 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	if c.visit != nil {
 		c.visit.replayed = true
 	}
-	c.scope.advance()
+	c.scope.markAdvanced()
 	c.scope.skipTasks(kept)
 	return value, nil
 }
@@ -53,14 +53,14 @@ func (r *reviewer) reviewFiles() {
 		c.fileChanged = true
 		*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true}
 		if r.choice == resume.ChoiceContinue {
-			r.keepFile(r.described[c.address()].write.digest())
+			r.keepFile(r.described[c.address()].fileWrite.digest())
 		}
 	}
 }
 
 // isFileInDoubt reports whether somebody else has changed the file of a finished, unedited call.
 func (r *reviewer) isFileInDoubt(c *pastCall) bool {
-	if r.described[c.address()].write.key == "" || r.presentAnswer(c).Value != NotInEffect {
+	if r.described[c.address()].fileWrite.key == "" || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
 	facts := r.factsOf(c)
@@ -81,8 +81,8 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 	subject := cmp.Or(c.On, r.machineOf(c))
 	lastSeen := max(c.position, c.stopPosition)
 	return !slices.ContainsFunc(r.past.entries[lastSeen+1:], func(e Entry) bool {
-		if write := r.described[address{e.Scope, e.Key}].write; e.Kind == Begun && write.key != "" {
-			return write.digest() == r.described[c.address()].write.digest() || (e.On == c.On && e.On != Anything)
+		if write := r.described[address{e.Scope, e.Key}].fileWrite; e.Kind == Begun && write.key != "" {
+			return write.digest() == r.described[c.address()].fileWrite.digest() || (e.On == c.On && e.On != Anything)
 		}
 		return e.Kind == Reverted || (e.Kind == Begun && e.On.alters(subject))
 	})
@@ -91,7 +91,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 // keepFile keeps all finished writes of the file with this digest from running again.
 func (r *reviewer) keepFile(digest string) {
 	for _, c := range r.calls {
-		if write := r.described[c.address()].write; write.digest() == digest && r.factsOf(c).Finished {
+		if write := r.described[c.address()].fileWrite; write.digest() == digest && r.factsOf(c).Finished {
 			c.keepsFile = true
 			r.decided = append(r.decided, pendingEntry{Entry: c.decision(Kept, write.key)})
 		}

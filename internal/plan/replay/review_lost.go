@@ -145,7 +145,7 @@ func (r *reviewer) isStableAnswer(c *pastCall) bool {
 	digest := c.address().digest()
 	before := r.present[digest]
 	delete(r.present, digest)
-	r.executeDryRun(&dryRun{survey: true}, nil)
+	r.executeDryRun(&dryRun{replaysAll: true}, nil)
 	again, answered := r.present[digest]
 	r.present[digest] = before
 	return !answered || again.Value == before.Value

@@ -43,7 +43,7 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 	digests := lists.Map(known, address.digest)
 	if !slices.ContainsFunc(t.remainingWork(), func(at address) bool { return !slices.Contains(digests, at.digest()) }) {
 		now.Value = value
-		r.own[c.address()] = now
+		r.derived[c.address()] = now
 	}
 }
 
@@ -83,14 +83,14 @@ func (r *reviewer) repeatCachedReads(ctx context.Context) {
 	for _, c := range cached {
 		delete(r.present, c.address().digest())
 	}
-	r.executeDryRun(&dryRun{survey: true, atStop: true}, nil)
+	r.executeDryRun(&dryRun{replaysAll: true, atStop: true}, nil)
 }
 
 // mayBeSavedValue reports whether the run may still need a first answer that cannot be read again. The run may have
 // overwritten the value, or used it in a command, like a date in a name. t is the dry run with the present answer, and
 // must not have failed.
 func (r *reviewer) mayBeSavedValue(c *pastCall, t *dryRun) bool {
-	if t.failed() || r.own[c.address()].Value != "" {
+	if t.failed() || r.derived[c.address()].Value != "" {
 		return false
 	}
 	if r.answerAtStop(c) == "" {

@@ -18,16 +18,16 @@ type Scope struct {
 
 	// The other fields are guarded by the log's mutex.
 
-	waiting []pendingEntry
-	size    int // of the values in waiting
-	// lag is how far the scope's clock is behind, in seconds, after a reading was replayed.
-	lag float64
+	pending     []pendingEntry
+	pendingSize int // of the values in waiting
+	// clockLag is how far the scope's clock is behind, in seconds, after a reading was replayed.
+	clockLag float64
 	// failed says that a task has failed in the scope or in one inside it.
 	failed bool
 	// clockReads counts the readings of the clock.
 	clockReads int
-	// detached says that a change was made again, so that the later results of the scope no longer hold.
-	detached bool
+	// resultsOutdated says that a change was made again, so that the later results of the scope no longer hold.
+	resultsOutdated bool
 	// rerun is set inside a completed step whose function runs again.
 	rerun *rerun
 }
@@ -55,9 +55,9 @@ func (s *Scope) Item(n int) *Scope {
 	item := s.inner(s.name + "/#" + strconv.Itoa(n))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.advance()
-	item.lag = s.lag
-	item.detached = s.detached
+	s.markAdvanced()
+	item.clockLag = s.clockLag
+	item.resultsOutdated = s.resultsOutdated
 	return item
 }
 
@@ -65,14 +65,14 @@ func (s *Scope) Item(n int) *Scope {
 func (s *Scope) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.moveWaitingToOuter()
+	s.movePendingToOuter()
 }
 
-func (s *Scope) moveWaitingToOuter() {
-	for _, e := range s.waiting {
-		s.outer.add(e)
+func (s *Scope) movePendingToOuter() {
+	for _, e := range s.pending {
+		s.outer.addPending(e)
 	}
-	s.waiting = nil
+	s.pending = nil
 }
 
 // BeginStep makes the scope of a step that runs.
@@ -80,9 +80,9 @@ func (s *Scope) BeginStep(name string) *Scope {
 	step := s.inner(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lag = 0
-	step.detached = s.redone[name]
-	step.add(pendingEntry{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
+	s.clockLag = 0
+	step.resultsOutdated = s.redone[name]
+	step.addPending(pendingEntry{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
 	return step
 }
 
@@ -92,11 +92,11 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed || !s.Records() { // the step's reads are written when a change follows
-		s.moveWaitingToOuter()
+		s.movePendingToOuter()
 		return !s.failed, nil
 	}
-	waiting := s.waiting
-	s.waiting = nil
+	waiting := s.pending
+	s.pending = nil
 	if _, had := s.past.calls[address{s.name, ""}]; had || result != "" {
 		waiting = append(waiting, pendingEntry{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
 	}
@@ -111,13 +111,13 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	onLastRead := slices.ContainsFunc(s.waiting, func(e pendingEntry) bool {
-		return e.Kind == Read && (e.guards || e.On != "" || e.Value == TimedOut)
+	onLastRead := slices.ContainsFunc(s.pending, func(e pendingEntry) bool {
+		return e.Kind == Read && (e.mayBeCondition || e.On != "" || e.Value == TimedOut)
 	})
 	failedBefore := s.failed
-	s.fail()
+	s.markFailed()
 	if s.outer != nil {
-		s.moveWaitingToOuter()
+		s.movePendingToOuter()
 	}
 	if s.dryRun != nil && raisedHere {
 		s.dryRun.crashed = !onPurpose
@@ -135,7 +135,7 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	return s.write(ctx, []pendingEntry{{Entry: e}})
 }
 
-func (s *Scope) fail() {
+func (s *Scope) markFailed() {
 	for in := s; in != nil; in = in.outer {
 		in.failed = true
 		if in.caller != nil {
@@ -154,25 +154,25 @@ func (s *Scope) Result() string {
 
 // Limits of what one scope keeps between two changes.
 const (
-	maxWaiting     = 10_000
-	maxWaitingSize = 32 << 20
+	maxPending     = 10_000
+	maxPendingSize = 32 << 20
 )
 
-// add buffers an entry until the next change. Entries beyond the limits are dropped, so a resume repeats those reads.
-func (s *Scope) add(e pendingEntry) {
-	if len(s.waiting) == 0 {
-		s.size = 0
+// addPending buffers an entry until the next change. Entries beyond the limits are dropped, so a resume repeats those reads.
+func (s *Scope) addPending(e pendingEntry) {
+	if len(s.pending) == 0 {
+		s.pendingSize = 0
 	}
-	if s.size += len(e.Value); len(s.waiting) < maxWaiting && s.size <= maxWaitingSize {
-		s.waiting = append(s.waiting, e)
+	if s.pendingSize += len(e.Value); len(s.pending) < maxPending && s.pendingSize <= maxPendingSize {
+		s.pending = append(s.pending, e)
 	}
 }
 
-// takeWaiting removes the waiting entries of the scope and of those around it, the oldest first.
-func (s *Scope) takeWaiting() (all []pendingEntry) {
+// takePending removes the waiting entries of the scope and of those around it, the oldest first.
+func (s *Scope) takePending() (all []pendingEntry) {
 	for in := s; in != nil; in = in.outer {
-		all = append(in.waiting, all...)
-		in.waiting = nil
+		all = append(in.pending, all...)
+		in.pending = nil
 	}
 	return all
 }
@@ -203,12 +203,12 @@ func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (second
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		s.lag = actual - seconds
+		s.clockLag = actual - seconds
 	} else {
-		seconds = float64(int64((actual-s.lag)*1000+0.5)) / 1000
+		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000
 	}
 	if !journaled && (s.Records() || !s.awaitsDeadline(address{s.name, digest}, incomplete)) {
-		s.add(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
+		s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
 	}
 	return seconds, true
 }
@@ -226,7 +226,7 @@ const maxIdleReadings = 500
 // awaitsDeadline reports whether a plan reads the clock in a loop that only repeats its calls. The clock of a plan stands
 // still, so its readings would make the deadline of such a loop longer or shorter. Call it with mu held.
 func (s *Scope) awaitsDeadline(place address, incomplete bool) bool {
-	loop := clockLoop{calls: len(s.counts)}
+	loop := clockLoop{calls: len(s.callCounts)}
 	if last := s.loops[place]; last.calls == loop.calls {
 		loop.idle = last.idle + 1
 	}
@@ -238,20 +238,20 @@ func (s *Scope) awaitsDeadline(place address, incomplete bool) bool {
 func (s *Scope) NoteUndo(ctx context.Context, id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.write(ctx, append(s.takeWaiting(), pendingEntry{Entry: Entry{Kind: Undo, Scope: s.name, Key: id}}))
+	return s.write(ctx, append(s.takePending(), pendingEntry{Entry: Entry{Kind: Undo, Scope: s.name, Key: id}}))
 }
 
 // Poll is one attempt of a wait.
 type Poll struct {
-	scope   *Scope
-	waiting int
+	scope         *Scope
+	pendingBefore int
 }
 
 // BeginPoll marks the place to which Discard returns.
 func (s *Scope) BeginPoll() Poll {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Poll{s, len(s.waiting)}
+	return Poll{s, len(s.pending)}
 }
 
 // Discard forgets the reads of an attempt that has failed, so that a resume replays only the last attempt.
@@ -259,13 +259,13 @@ func (p Poll) Discard() {
 	s := p.scope
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p.waiting >= len(s.waiting) {
+	if p.pendingBefore >= len(s.pending) {
 		return
 	}
-	for _, e := range s.waiting[p.waiting:] {
+	for _, e := range s.pending[p.pendingBefore:] {
 		digest, _, _ := strings.Cut(e.Key, "#")
-		s.counts[address{e.Scope, digest}]--
-		s.size -= len(e.Value)
+		s.callCounts[address{e.Scope, digest}]--
+		s.pendingSize -= len(e.Value)
 	}
-	s.waiting = s.waiting[:p.waiting]
+	s.pending = s.pending[:p.pendingBefore]
 }

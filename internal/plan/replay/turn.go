@@ -31,7 +31,7 @@ func (t Turn) Take() {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t.Position == Unordered && l.Records() && len(l.turns) < maxWaiting {
+	if t.Position == Unordered && l.Records() && len(l.turns) < maxPending {
 		l.turns = append(l.turns, t.id)
 	}
 }
