@@ -2,8 +2,12 @@ package replay
 
 import "strings"
 
-// This file decides which recorded reads saw a state that the run itself has changed since. A resume must replay such
-// a read: repeating it would give the script its own temporary value instead of the original one.
+// A resume executes a Lua script again from its first line. This file decides which recorded reads must then return
+// their recorded result ("answer"), because the run itself has changed the data since. For example, a script reads a
+// setting, overwrites it, and restores it at the end. Repeating the read would give the script its own temporary value
+// instead of the original one.
+//
+// The type past holds the journal entries of the run's earlier processes, and a pastCall is one call among them.
 
 // Subject is what a call reads or changes: "host/NAME", "host/NAME/FILE", "guest/ID", or one of the constants.
 type Subject string
@@ -66,7 +70,7 @@ func (p *past) isRepeatedLater(read *pastCall) bool {
 			return direct || paused
 		}
 		direct = false
-		paused = paused || e.On == ""
+		paused = paused || e.isPause()
 	}
 	return false
 }
@@ -80,10 +84,13 @@ func (p *past) repeatsEarlierPoll(read *pastCall) bool {
 		if paused && e.Scope == read.Scope && strings.HasPrefix(e.Key, digest+"#") {
 			return true
 		}
-		paused = paused || (e.Kind == Read && e.On == "")
+		paused = paused || e.isPause()
 	}
 	return false
 }
+
+// isPause reports whether the entry is a read without a Subject, which is how a sleep is recorded.
+func (e Entry) isPause() bool { return e.Kind == Read && e.On == "" }
 
 // followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {

@@ -2,9 +2,16 @@ package replay
 
 import (
 	"context"
-	"errors"
 	"slices"
 )
+
+// The Lua interpreter takes each call of a script through these methods:
+//  1. Scope.Start identifies the call, so that a later execution of the script finds its record.
+//  2. Replay returns the recorded result if the run is resumed and the call need not run again. That ends the call.
+//  3. Begin writes to the journal that a change is about to be made. A call that only reads omits this step.
+//  4. End records the result.
+//
+// Reads are not written at once. They stay pending in their Scope until a change follows, which may depend on them.
 
 // Call is one call of a function that reads or changes something outside the script. A script that is not recorded has
 // a nil *Call, which the methods that it reaches accept.
@@ -14,10 +21,10 @@ type Call struct {
 	Digest string
 	// Changes is what the call may change.
 	Changes Subject
-	probe   bool
+	probe   bool   // see Probe
 	visit   *visit // nil outside a dry run
-	key     string
-	isFirst bool
+	key     string // becomes Entry.Key
+	isFirst bool   // no earlier call of the scope has the same Digest
 	// fileWrite is the zero value unless the call writes a file.
 	fileWrite address
 
@@ -67,85 +74,6 @@ func (c *Call) Inner(name string) *Scope {
 // IsSecret reports whether a text contains a known secret.
 func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 
-func (c *Call) recordedCall() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }
-
-// ErrLost refuses a resume that needs the first answer to a read, and does not have it.
-var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
-	"The data that was read originally is not available, because it contained a secret or is stored on another controller. " +
-	"Resume on the controller that started the run, or check the hosts and run pxrun resume to see the choices")
-
-// IsRecorded reports whether an earlier process has made the call.
-func (c *Call) IsRecorded() bool { return c.recordedCall() != nil }
-
-// Replay returns the results that an earlier process has recorded, or "" if the call must be executed. line returns
-// the script's position for a warning. The only possible error is ErrLost.
-func (c *Call) Replay(line func() string) (string, error) {
-	s := c.scope
-	was := c.recordedCall()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if kept := s.past.keptFiles[c.fileWrite]; kept != nil && kept.keepsFile {
-		return c.replayKeptFile(kept)
-	}
-	if was == nil || was.Kind == Begun {
-		return "", nil
-	}
-	startsAgain := (was.mustRepeat || s.resultsOutdated) && was.Kind != Selection && s.rerun == nil
-	if surveys := s.dryRun != nil && s.dryRun.replaysAll; startsAgain && !surveys && !s.past.keepsAnswer(was) {
-		return "", nil
-	}
-	value := s.valueOf(was.Entry)
-	if value == "" {
-		return "", s.handleLostResult(was, line)
-	}
-	if startsAgain && !was.revised {
-		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
-	}
-	if c.visit != nil {
-		c.visit.replayed = true
-	}
-	if was.revised && s.rerun != nil {
-		s.rerun.revised = true
-	}
-	if was.Kind == Change {
-		s.markAdvanced()
-	}
-	if was.Kind == Failure {
-		s.markFailed()
-		s.failures = append(s.failures, line())
-	}
-	s.skipTasks(was)
-	return value, nil
-}
-
-func (s *Scope) skipTasks(was *pastCall) {
-	if s.cfg.Skip != nil {
-		for _, task := range was.Tasks {
-			s.cfg.Skip(task)
-		}
-	}
-}
-
-// handleLostResult decides whether a call may run again when this controller lacks its recorded results.
-func (s *Scope) handleLostResult(was *pastCall, line func() string) error {
-	if s.rerun != nil {
-		return nil
-	}
-	isRead := was.Kind == Read || was.Kind == Selection
-	if isRead && s.dryRun == nil && s.past.isAltered(was) {
-		return ErrLost
-	}
-	s.resultsOutdated = s.resultsOutdated || was.Kind == Change
-	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
-	return nil
-}
-
-// ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
-func (c *Call) ChangedBefore() bool {
-	was := c.recordedCall()
-	return was != nil && (was.Kind == Begun || was.Kind == Change || was.Kind == Failure)
-}
-
 // AddTask notes the path of a task of the call, without its number.
 func (c *Call) AddTask(stem string) {
 	if c == nil {
@@ -174,17 +102,17 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 		c.visit.changes = true
 	}
 	if raw {
-		isGuard := func(e pendingEntry) bool {
+		isCondition := func(e pendingEntry) bool {
 			return e.mayBeCondition && e.Scope == s.name && !c.Changes.alters(e.On)
 		}
-		c.heldReads = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isGuard(e) })
-		s.pending = slices.DeleteFunc(s.pending, isGuard)
+		c.heldReads = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
+		s.pending = slices.DeleteFunc(s.pending, isCondition)
 	}
 	entries := s.takePending()
-	for in := s; in != nil; in = in.outer {
-		if in.caller != nil && !in.caller.begun {
-			in.caller.begun = true
-			entries = append(entries, pendingEntry{Entry: in.caller.entry(Begun, "")})
+	for scope := s; scope != nil; scope = scope.outer {
+		if scope.caller != nil && !scope.caller.begun {
+			scope.caller.begun = true
+			entries = append(entries, pendingEntry{Entry: scope.caller.entry(Begun, "")})
 		}
 	}
 	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(Begun, "")}))
@@ -246,7 +174,7 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	defer s.mu.Unlock()
 	changed := c.begun || c.ChangedBefore()
 	switch {
-	case c.reported || !s.Records():
+	case c.reported || !s.Records(): // there is nothing to write
 	case c.failed && o.Failed:
 		for _, e := range c.heldReads {
 			s.addPending(e)

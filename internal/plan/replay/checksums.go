@@ -8,13 +8,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A resume may lack the first answer to a read. Checksums then show whether the present answer is the same, and whether
-// the answer had already changed when the run stopped. The checksum of a secret never enters the journal.
+// When a Lua runbook is resumed, the result ("answer") that a read first returned may be missing: it was secret, or is
+// stored on another controller. Checksums then show whether the host still gives the same answer, and whether the
+// answer had already changed when the run stopped. The checksum of a secret never enters the journal. It is kept in a
+// private file on the controller.
 
 // checksumSuffix follows the key of a call in the controller's file, for a pendingEntry.privateChecksum.
 const checksumSuffix = " checksum"
 
-// checksumOf gives Entry.Checksum.
+// checksumOf returns the checksum of an answer, salted with the run's seed.
 func (l *Log) checksumOf(answer string) string {
 	return resume.Checksum(strconv.FormatUint(l.Seed(), 10), answer)
 }
@@ -24,7 +26,8 @@ func (l *Log) recordedChecksum(e Entry) string {
 	return cmp.Or(e.Checksum, l.valueOf(Entry{Scope: e.Scope, Key: e.Key + checksumSuffix, File: e.File}))
 }
 
-// entryAtStop returns the entry for the answer that a call gives when the run has stopped.
+// entryAtStop returns the journal entry for a call that was checked again when the run stopped, and gave the answer
+// now.
 func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 	e := pendingEntry{Entry: c.decision(AtStop, now.Value), private: !isEffect(now.Value)}
 	if now.Secret {
@@ -34,7 +37,8 @@ func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 		return e
 	}
 	checksum := r.log.checksumOf(now.Comparable)
-	if c.Checksum != "" && !now.Secret && !secret.InText(now.Text) {
+	mayBePublic := c.Checksum != "" && !now.Secret && !secret.InText(now.Text)
+	if mayBePublic {
 		e.Checksum = checksum
 	} else {
 		e.privateChecksum = checksum

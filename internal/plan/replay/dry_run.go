@@ -1,13 +1,15 @@
 package replay
 
 import (
-	"errors"
 	"slices"
 	"strings"
 )
 
-// This file implements dry runs, which exported names also call trials. A dry run executes a script with recorded or
-// substituted results and changes nothing. It shows which calls a resume would make.
+// Before a Lua runbook is resumed, a review (see ReviewPast) must know what the script would do, for example if one
+// read returned another value. It finds out with dry runs, which exported names also call trials. A dry run executes
+// the script with recorded or substituted results, changes nothing, and lists the calls that the script makes.
+//
+// This file has the data of dry runs, and compares their outcomes. An address identifies a call in all of them.
 
 // RunTrial runs the script in the scope of a dry run, and returns the error that ended the script.
 type RunTrial func(*Scope) error
@@ -19,7 +21,8 @@ type Answer struct {
 	Failed, Secret bool
 	// Unavailable says that the answer is not kept at a stop, for example because the host could not be reached.
 	Unavailable bool
-	// Blank is Value with each string replaced, and Extended is Value with each string made longer.
+	// Blank is Value with each string replaced, and Extended is Value with each string made longer. A dry run with
+	// these variants shows which later calls depend on the text.
 	Blank, Extended string
 	// Whole is the answer if it is a single string, and otherwise "".
 	Whole string
@@ -58,7 +61,9 @@ type Description struct {
 // findings is shared by all dry runs of one review. Only one dry run is active at a time, and the mutex of its log
 // guards the fields.
 type findings struct {
-	described  map[address]Description
+	// described has each call that any dry run has reached.
+	described map[address]Description
+	// outputUsed has the replayed commands whose output the script has read.
 	outputUsed map[address]bool
 	// present has the answers of the hosts, by the digest of the call. Each host is asked once.
 	present map[string]Answer
@@ -73,7 +78,9 @@ type findings struct {
 // visit is one call in a dry run.
 type visit struct {
 	address
-	replayed, changes, inFinishedStep bool
+	replayed       bool // the call returned its recorded result
+	changes        bool // the call would make a change
+	inFinishedStep bool // the call is inside a step that an earlier process has completed
 }
 
 // dryRun holds the settings and the results of one dry run.
@@ -82,115 +89,18 @@ type dryRun struct {
 	// replaysAll replays every recorded call, including failures. atStop also ends the script after the last recorded call.
 	replaysAll, atStop bool
 
+	// visits has the calls in their order, and reached has the same calls by address.
 	visits  []*visit
 	reached map[address]*visit
 	// diverged has the completed steps that now make other calls.
 	diverged []string
-	repeats  map[string]int
+	repeats  map[string]int // counts the reads that were not replayed, by digest
 	err      error
 	// crashed says that the script has ended with a Lua runtime error.
 	crashed bool
 }
 
-// ErrTrialEnded ends a dry run that cannot show anything more.
-var ErrTrialEnded = errors.New("the trial has ended")
-
-// maxDryRunRepeats limits how often a dry run makes the same unrecorded call. More repetitions indicate a waiting
-// loop.
-const maxDryRunRepeats = 500
-
-// IsTrial reports whether the pass is a dry run.
-func (l *Log) IsTrial() bool { return l.dryRun != nil }
-
-// Recorded gives the call's recorded result, or "", and reports whether the call made a change.
-func (c *Call) Recorded() (value string, changed bool) {
-	was := c.recordedCall()
-	if was == nil {
-		return "", false
-	}
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	return c.scope.valueOf(was.Entry), was.Kind == Change
-}
-
-// Visit adds the call to its dry run, and reports whether the review needs the call's present answer.
-func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
-	t, at := c.scope.dryRun, address{c.scope.name, c.key}
-	if _, known := t.described[at]; !known { // only the thread that holds the interpreter uses this map
-		d := describe()
-		d.fileWrite = c.fileWrite
-		t.described[at] = d
-	}
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	c.visit = &visit{address: at, inFinishedStep: c.scope.rerun != nil}
-	t.visits = append(t.visits, c.visit)
-	t.reached[at] = c.visit
-	_, answered := t.present[c.Digest]
-	_, hasOwn := t.derived[at]
-	return t.needsAnswer[at] && !answered && !hasOwn
-}
-
-// Probe returns a call that fetches the present answer. Unlike other calls in a dry run, its tasks are really planned.
-func (c *Call) Probe() *Call {
-	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, probe: true}
-}
-
-// IsProbe reports whether Probe has made the call.
-func (c *Call) IsProbe() bool { return c != nil && c.probe }
-
-// HasBegun reports whether the call has made or planned a change.
-func (c *Call) HasBegun() bool {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	return c.begun
-}
-
-// SetAnswer stores the call's present answer for all dry runs.
-func (c *Call) SetAnswer(a Answer) {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	c.scope.dryRun.present[c.Digest] = a
-}
-
-// SetSources gives the review the identity of the task that a probe is for.
-func (c *Call) SetSources(identity string) {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	c.scope.dryRun.sources[c.Digest] = identity
-}
-
-// SetOwnAnswer keeps an answer that was derived from the call's recorded result.
-func (c *Call) SetOwnAnswer(a Answer) {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	c.scope.dryRun.derived[c.visit.address] = a
-}
-
-// KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
-// ErrTrialEnded.
-func (c *Call) KnownAnswer(inParallel bool) (string, error) {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	t := c.scope.dryRun
-	t.repeats[c.Digest]++
-	beyondRecord := t.atStop && c.recordedCall() == nil && !inParallel
-	if beyondRecord || t.repeats[c.Digest] > maxDryRunRepeats || len(t.repeats) > maxPending {
-		return "", ErrTrialEnded
-	}
-	if value := t.present[c.Digest].Value; !isEffect(value) {
-		return value, nil
-	}
-	return "", nil
-}
-
-// NoteOutputUsed records that the script has read the output of a replayed command.
-func (c *Call) NoteOutputUsed() {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	c.scope.dryRun.outputUsed[c.visit.address] = true
-}
-
+// isEffect reports whether an answer only says whether a declared state is in effect, and so has no data from a host.
 func isEffect(value string) bool { return value == InEffect || value == NotInEffect }
 
 func (a address) digest() string {
@@ -200,9 +110,9 @@ func (a address) digest() string {
 
 // remainingWork lists the changes that the dry run would make, in an order that does not depend on the timing of
 // parallel items.
-func (t *dryRun) remainingWork() (changes []address) {
-	for _, v := range t.visits {
-		if v.changes && t.described[v.address].Machine != People {
+func (dry *dryRun) remainingWork() (changes []address) {
+	for _, v := range dry.visits {
+		if v.changes && dry.described[v.address].Machine != People {
 			changes = append(changes, v.address)
 		}
 	}
@@ -210,25 +120,25 @@ func (t *dryRun) remainingWork() (changes []address) {
 	return changes
 }
 
-func (t *dryRun) visitsByScope() []*visit {
-	return slices.SortedStableFunc(slices.Values(t.visits), func(a, b *visit) int { return strings.Compare(a.scope, b.scope) })
+func (dry *dryRun) visitsByScope() []*visit {
+	return slices.SortedStableFunc(slices.Values(dry.visits), func(a, b *visit) int { return strings.Compare(a.scope, b.scope) })
 }
 
-func (t *dryRun) replays(c *pastCall) bool {
-	v := t.reached[c.address()]
+func (dry *dryRun) replays(c *pastCall) bool {
+	v := dry.reached[c.address()]
 	return v != nil && v.replayed
 }
 
-func (t *dryRun) failed() bool { return t.err != nil }
+func (dry *dryRun) failed() bool { return dry.err != nil }
 
 // getsFurther reports whether this dry run passes the point at which the other one failed.
-func (t *dryRun) getsFurther(other *dryRun) bool {
-	if !other.failed() || !t.failed() {
+func (dry *dryRun) getsFurther(other *dryRun) bool {
+	if !other.failed() || !dry.failed() {
 		return other.failed()
 	}
-	if len(t.visits) <= len(other.visits) || len(t.remainingWork()) <= len(other.remainingWork()) {
+	if len(dry.visits) <= len(other.visits) || len(dry.remainingWork()) <= len(other.remainingWork()) {
 		return false
 	}
-	last := t.visits[len(t.visits)-1] // a detour that ends at the same check is no progress
+	last := dry.visits[len(dry.visits)-1] // a detour that ends at the same check is no progress
 	return other.reached[last.address] == nil
 }

@@ -1,6 +1,12 @@
 // Package replay records what the calls of a Lua runbook have returned, and gives the same results to a later pass of
-
 // the script: to the run after its plan, and to a resume. It knows neither Lua nor the journal. See ADR 125.
+//
+// A script cannot continue in the middle, so a resume executes it again from its first line. A call that is already
+// recorded is then replayed: it returns its recorded result and does nothing. The package uses these terms:
+//   - A pass is one execution of the script, and a Log is the record of a pass.
+//   - A call is one use of a Lua function of pxrun. It is either a read or a change. An answer is the result of a read.
+//   - A Scope is a part of the script whose calls come one after another, such as a Lua step.
+//   - A review decides, before a resume, which recorded calls must run again. See ReviewPast.
 package replay
 
 // Kind says what an Entry records.

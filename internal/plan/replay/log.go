@@ -48,7 +48,9 @@ type Config struct {
 	Skip func(task string)
 }
 
-// Log is the record of one pass through a script. It is safe for concurrent use.
+// Log records the results of a Lua script's calls during one execution ("pass") of the script, and holds what earlier
+// processes of the run have recorded. A resume uses those results instead of repeating the calls. Entries go to the
+// journal, except for confidential or large values, which stay in Files. A Log is safe for concurrent use.
 type Log struct {
 	cfg     Config
 	past    *past
@@ -57,10 +59,12 @@ type Log struct {
 	// file is the key in Files to which this pass appends: one JSON object on each line.
 	file string
 
-	mu         sync.Mutex
+	mu sync.Mutex
+	// callCounts counts the calls so far, by scope and digest.
 	callCounts map[address]int
-	files      map[string]map[string]string
-	warned     map[string]bool
+	// files caches the values that were loaded from Files.
+	files  map[string]map[string]string
+	warned map[string]bool
 	// seeded says that the journal has the seed.
 	seeded bool
 	// begun says that this pass has begun a change or registered an undo.
@@ -193,30 +197,21 @@ type pendingEntry struct {
 const maxInline = 64 << 10
 
 // write adds entries to the journal. Call it with mu held.
-func (l *Log) write(ctx context.Context, waiting []pendingEntry) error {
-	if len(waiting) == 0 {
+func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
+	if len(entries) == 0 {
 		return nil
 	}
-	if !l.Records() {
-		for _, e := range waiting {
+	if !l.Records() { // a plan keeps only its clock readings
+		for _, e := range entries {
 			if e.Kind == Clock {
 				l.readings = append(l.readings, e.Entry)
 			}
 		}
 		return nil
 	}
-	var batch Batch
-	if !l.seeded {
-		l.seeded = true
-		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
-		batch.Entries = append(batch.Entries, l.cfg.Planned...) // so that a resume has the approved times too
-	}
-	if len(l.turns) > 0 {
-		batch.Entries = append(batch.Entries, Entry{Kind: Turns, Value: strings.Join(l.turns, " ")})
-		l.turns = nil
-	}
+	batch := l.beginBatch()
 	private := map[string]string{}
-	for _, e := range waiting {
+	for _, e := range entries {
 		if e.Value != "" && (e.private || len(e.Value) > maxInline) && e.Kind != Result {
 			private[e.Scope+"\n"+e.Key] = e.Value
 			e.Value = ""
@@ -239,4 +234,19 @@ func (l *Log) write(ctx context.Context, waiting []pendingEntry) error {
 		}
 	}
 	return l.cfg.Write(ctx, batch)
+}
+
+// beginBatch returns a batch with the facts about the whole pass that the journal still lacks: the seed, the clock
+// readings of the plan, and the order in which parallel items ran. Call it with mu held.
+func (l *Log) beginBatch() (batch Batch) {
+	if !l.seeded {
+		l.seeded = true
+		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
+		batch.Entries = append(batch.Entries, l.cfg.Planned...) // so that a resume has the approved times too
+	}
+	if len(l.turns) > 0 {
+		batch.Entries = append(batch.Entries, Entry{Kind: Turns, Value: strings.Join(l.turns, " ")})
+		l.turns = nil
+	}
+	return batch
 }

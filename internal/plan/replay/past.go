@@ -5,8 +5,11 @@ import (
 	"strings"
 )
 
-// This file reads the journal entries of a run's earlier processes, and decides which recorded results are still
-// valid.
+// When a Lua runbook is resumed, its calls return their recorded results instead of running again. This file reads
+// those results from the journal entries of the run's earlier processes. A later entry can invalidate a result: the run
+// has failed, an undo has reverted the call's work, or an earlier resume has decided to repeat the call.
+//
+// A position is an index into the entries. A review is the set of decisions that one resume makes; see ReviewPast.
 
 // address identifies a call across passes through a script, by Entry.Scope and Entry.Key.
 type address struct{ scope, key string }
@@ -25,6 +28,7 @@ type pastCall struct {
 	surelyUndone bool
 	// revised says that a resume has replaced the answer, and redone that the present review has added a Redo.
 	revised, redone bool
+	// atStop and sources are the call's latest entries of the kinds AtStop and Sources. stopPosition is where atStop is.
 	atStop, sources Entry
 	stopPosition    int
 	// keepsOld is resume.Item.KeepsOld in the present review.
@@ -54,11 +58,12 @@ type past struct {
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
 	reopened map[string]bool
 	seed     string
-	// lastChange, completed and ended are positions in entries. completed lacks the steps of versions without a record.
+	// lastChange, completedAt and endedAt are the positions of the last change of each subject, of the completion of each
+	// step, and of the run's last failure. completedAt lacks the steps that a release without replay has completed.
 	lastChange  map[Subject]int
 	completedAt map[string]int
 	endedAt     int
-	// settledAt is the position up to which a resume has handled the failures. raised holds the positions of the script's
+	// settledAt is the position up to which a resume has handled the failures. errorPositions has the script's
 	// later errors.
 	settledAt      int
 	errorPositions []int
@@ -172,6 +177,7 @@ func (p *past) applyLegacyResume() {
 	p.errorPositions = slices.DeleteFunc(p.errorPositions, func(position int) bool { return position < p.endedAt })
 }
 
+// applyDecision updates a call with an entry that was written about it when the run stopped or was resumed.
 func (p *past) applyDecision(position int, e Entry) {
 	c := p.calls[address{e.Scope, e.Key}]
 	switch {
@@ -192,7 +198,7 @@ func (p *past) applyDecision(position int, e Entry) {
 		c.revised = true
 		c.atStop = e
 		c.stopPosition = position
-	default:
+	default: // Retry or Redo
 		c.mustRepeat = true
 		c.keepsFile = c.keepsFile && e.Kind != Retry
 		c.afresh = c.afresh || e.Kind == Retry
@@ -207,132 +213,4 @@ func (p *past) reopenSteps(scope string) {
 	for _, step := range p.stepsAround(scope) {
 		p.reopened[step] = true
 	}
-}
-
-// restartsWith reports whether scope starts over when the scope restarted does. This holds for that scope itself, its
-// parallel items and the runbooks that it has called, but not for a nested step, which has its own record.
-func (p *past) restartsWith(scope, restarted string) bool {
-	for _, outer := range p.outerScopes(scope) {
-		if outer == restarted || p.steps[outer].Kind == Step {
-			return outer == restarted
-		}
-	}
-	return false
-}
-
-func (p *past) markCallsUndone(from, to int) {
-	always := p.entries[from].Kind == Undo && p.entries[to].Value == Always
-	first := true
-	for _, c := range p.order[from:to] {
-		if c != nil {
-			c.mustRepeat = true
-			c.undone = true
-			c.surelyUndone = c.surelyUndone || !always || first
-			first = first && (c.Kind != Change || c.On == People)
-		}
-	}
-}
-
-// applyUndo invalidates the calls that an undo has reverted. registered and now are the positions at which the undo
-// was registered and run.
-func (p *past) applyUndo(registered, now int) {
-	if p.entries[registered].Kind == Undo {
-		p.markCallsUndone(registered, now)
-		p.reopenLaterSteps(registered, now)
-		return
-	}
-	if begun := p.callOfTask(registered); begun >= 0 {
-		p.markCallsUndone(begun, now)
-		for _, step := range p.stepsAround(p.entries[begun].Scope) {
-			p.reopened[step] = true
-		}
-	}
-}
-
-// recheckTemporaryChange repeats the call that made a temporary change, so that the call checks whether the change is
-// still in place.
-func (p *past) recheckTemporaryChange(registered int) {
-	if p.entries[registered].Kind != Registered {
-		return
-	}
-	if begun := p.callOfTask(registered); begun >= 0 {
-		p.calls[address{p.entries[begun].Scope, p.entries[begun].Key}].mustRepeat = true
-	}
-}
-
-// callOfTask is the position of the call whose task has made a temporary change; -1 if none is known.
-func (p *past) callOfTask(registered int) int {
-	task := p.entries[registered].Value
-	for i, e := range slices.Backward(p.entries[:registered]) {
-		if e.Kind == Begun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(task, stem) }) {
-			return i
-		}
-	}
-	return -1
-}
-
-// reopenLaterSteps reopens the steps that made changes after an undo was registered outside them, because the undo may
-// have reverted any of them. There is one exception: if the first change after an `always` undo is outside those
-// steps, the undo belongs to that change alone.
-func (p *past) reopenLaterSteps(registered, now int) {
-	scope := p.entries[registered].Scope
-	around := p.stepsAround(scope)
-	first := p.entries[now].Value == Always
-	for _, e := range p.entries[registered:now] {
-		if e.Kind != Begun || e.On == People || !p.isInside(e.Scope, scope) {
-			continue
-		}
-		inner := slices.DeleteFunc(p.stepsAround(e.Scope), func(step string) bool { return slices.Contains(around, step) })
-		if first && len(inner) == 0 {
-			return
-		}
-		first = false
-		for _, step := range inner {
-			p.reopened[step] = true
-		}
-	}
-}
-
-// outerScopes lists a scope and those around it, the innermost first.
-func (p *past) outerScopes(scope string) []string {
-	all := []string{scope}
-	for scope != "" && len(all) <= maxDepth {
-		if step, isStep := p.steps[scope]; isStep {
-			scope = step.Value
-		} else {
-			scope = scope[:max(strings.LastIndex(scope, "/"), 0)]
-		}
-		all = append(all, scope)
-	}
-	return all
-}
-
-// maxDepth ends the search in a journal whose steps contain each other.
-const maxDepth = 500
-
-func (p *past) isInside(scope, outer string) bool {
-	return slices.Contains(p.outerScopes(scope), outer)
-}
-
-// stepsAround lists the steps that a scope is in, the innermost first.
-func (p *past) stepsAround(scope string) []string {
-	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != Step })
-}
-
-// stepAround is the innermost step that a scope is in, or "".
-func (p *past) stepAround(scope string) string {
-	if steps := p.stepsAround(scope); len(steps) > 0 {
-		return steps[0]
-	}
-	return ""
-}
-
-// itemAround is the item of a parallel that a scope is in, or "".
-func (p *past) itemAround(scope string) string {
-	for _, outer := range p.outerScopes(scope) {
-		if p.steps[outer].Kind != Step && strings.HasPrefix(outer[strings.LastIndex(outer, "/")+1:], "#") {
-			return outer
-		}
-	}
-	return ""
 }

@@ -2,6 +2,11 @@ package replay
 
 import "maps"
 
+// A resume cannot simply skip a completed Lua step, because the step's function may set variables that later code uses.
+// The function therefore runs again (a "rerun"), and each of its calls is replayed: it only returns its recorded
+// result. If a call has no such result, the rerun has diverged. The Lua interpreter then uses the methods below to
+// decide whether the step may really be executed again.
+
 // Divergence is why the function of a completed step cannot be replayed.
 type Divergence int
 
@@ -83,7 +88,8 @@ func (s *Scope) FollowsRetry() bool {
 func (s *Scope) Reopen() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.rerun.advanced || s.outer.rerun != nil || s.past.changes[s.name] > 1 {
+	insideCompletedStep := s.outer.rerun != nil
+	if s.rerun.advanced || insideCompletedStep || s.past.changes[s.name] > 1 {
 		return false
 	}
 	maps.DeleteFunc(s.callCounts, func(at address, _ int) bool { return at.scope == s.name })

@@ -8,8 +8,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Before a Lua runbook is resumed, a review decides what happens to each recorded call. It collects facts about the
-// calls with dry runs of the script (see dryRun), passes them to resume.Decide, and stores the decisions as entries.
+// A resume executes a Lua runbook again from its first line. Before that, a review decides for each recorded call
+// whether it is skipped, is retried, starts over, or needs a choice by the user.
+//
+// The review learns how the script behaves from dry runs, which execute it with recorded or substituted results and
+// change nothing. Each review_*.go file collects one kind of facts about the calls, and resume.Decide turns the facts
+// into an action. The decisions are journal entries, which the resumed script then follows.
 
 // Review is what a resume has decided before its first change.
 type Review struct {
@@ -17,6 +21,37 @@ type Review struct {
 	// Refusal is an *OverwrittenError if no choice makes the resume safe.
 	Refusal error
 	entries []pendingEntry
+}
+
+// ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
+func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial) Review {
+	r := newReviewer(cfg, run)
+	if len(r.calls) == 0 {
+		return Review{}
+	}
+	r.choice = choice
+	r.afterCrash = afterCrash && !cfg.Edited
+	r.selectCallsToRecheck()
+	r.executeDryRun(&dryRun{replaysAll: true}, nil) // describes the recorded calls, and fetches their present results
+	r.releaseEditedFiles()
+	r.current = r.dryRunWith()
+	r.reopenEditedSteps()
+	beforeRetry := r.current
+	hasNewFailure := r.past.endedAt > r.past.settledAt
+	if hasNewFailure {
+		r.reviewFailures()
+	}
+	r.reviewAlwaysUndos()
+	r.reviewAdditions(beforeRetry)
+	r.reviewEdits(beforeRetry)
+	r.startOver()
+	r.reviewAnswers()
+	r.reviewFiles()
+	r.startOver() // the answers and files may have added work that starts over
+	if hasNewFailure {
+		r.addDecisions(Entry{Kind: Settled})
+	}
+	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided}
 }
 
 // reviewer is the state of ReviewPast.
@@ -59,36 +94,6 @@ func newReviewer(cfg Config, run RunTrial) *reviewer {
 	return r
 }
 
-// ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
-func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial) Review {
-	r := newReviewer(cfg, run)
-	if len(r.calls) == 0 {
-		return Review{}
-	}
-	r.choice = choice
-	r.afterCrash = afterCrash && !cfg.Edited
-	r.selectCallsToRecheck()
-	r.executeDryRun(&dryRun{replaysAll: true}, nil)
-	r.releaseEditedFiles()
-	r.current = r.dryRunWith()
-	r.reopenEditedSteps()
-	beforeRetry := r.current
-	if r.past.endedAt > r.past.settledAt {
-		r.reviewFailures()
-	}
-	r.reviewAlwaysUndos()
-	r.reviewAdditions(beforeRetry)
-	r.reviewEdits(beforeRetry)
-	r.startOver()
-	r.reviewAnswers()
-	r.reviewFiles()
-	r.startOver()
-	if r.past.endedAt > r.past.settledAt {
-		r.addDecisions(Entry{Kind: Settled})
-	}
-	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided}
-}
-
 // RecordReview writes the decisions of Config.Review to the journal, so that they hold for later resumes.
 func (l *Log) RecordReview(ctx context.Context) error {
 	l.mu.Lock()
@@ -101,18 +106,18 @@ func (l *Log) RecordReview(ctx context.Context) error {
 // dryRunWith performs a dry run with the decisions so far and the additional entries.
 func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
 
-func (r *reviewer) executeDryRun(t *dryRun, more []Entry) *dryRun {
-	t.findings = r.findings
-	t.reached = map[address]*visit{}
-	t.repeats = map[string]int{}
+func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
+	dry.findings = r.findings
+	dry.reached = map[address]*visit{}
+	dry.repeats = map[string]int{}
 	cfg := r.cfg
 	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
 	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decided), more)
 	root := New(cfg)
-	root.dryRun = t
+	root.dryRun = dry
 	root.files = r.log.files
-	t.err = r.run(root)
-	return t
+	dry.err = r.run(root)
+	return dry
 }
 
 func entriesIn(all []pendingEntry) []Entry {
@@ -206,47 +211,4 @@ func (r *reviewer) markFollowers(c *pastCall) {
 			r.factsOf(later).FollowsChange = true
 		}
 	}
-}
-
-// items lists the decisions for all changes, and for the reads that failed or are in doubt.
-func (r *reviewer) items() (items []resume.Item) {
-	for _, c := range r.calls {
-		d, known := r.described[c.address()]
-		facts := *r.factsOf(c)
-		differs := facts.AnswerChanged || facts.WorkReverted
-		isRead := c.Kind == Read || c.Kind == Selection
-		if isRead && facts.Finished && !differs {
-			continue
-		}
-		if c.Kind == Change && c.mustRepeat && !r.current.replays(c) {
-			facts.Undone = c.undone
-			facts.FollowsChange = true
-		}
-		if v := r.current.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
-			facts.OutputLost = true
-		}
-		item := resume.Item{Decision: resume.Decide(facts, r.choice), Work: d.Work, Host: d.Host}
-		if c.keepsFile {
-			item.Decision = resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
-		}
-		if c.fileChanged {
-			item.Decision = resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
-		}
-		if !known && item.Action != resume.Ask {
-			continue
-		}
-		if !known {
-			item.Work = "a call that the script no longer makes"
-		}
-		if step := r.past.stepAround(c.Scope); step != "" {
-			item.Work = step + ": " + item.Work
-		}
-		if differs && item.Action == resume.Ask { // a plan is stored, so it must not have text from the hosts
-			item.Old, item.New = r.differenceOf(c)
-			item.Work += r.remarks[c]
-			item.KeepsOld = c.keepsOld
-		}
-		items = append(items, item)
-	}
-	return items
 }

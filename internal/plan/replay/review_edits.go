@@ -9,7 +9,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file handles a resume after the script was edited. It finds the finished changes that the edit affects.
+// This file handles the resume of a Lua runbook whose script was edited. It finds the finished changes that the edit
+// affects, and notes facts about them from which resume.Decide chooses to repeat them or to ask.
+//
+// A call is identified by its arguments, so an edited call looks like one call removed and another added. To pair them,
+// the recorded calls (r.calls) are compared with the calls ("visits") of a dry run, which executes the edited script
+// without making changes. r.described has every call that the edited script makes.
 
 // reopenEditedSteps lets the completed steps run that now make other calls. Their finished calls are still replayed.
 func (r *reviewer) reopenEditedSteps() {
@@ -31,9 +36,9 @@ func (r *reviewer) reopenEditedSteps() {
 
 // reviewEdits records which finished changes were edited. An edit inside a loop also affects the machines and items
 // that are already done.
-func (r *reviewer) reviewEdits(t *dryRun) {
+func (r *reviewer) reviewEdits(dry *dryRun) {
 	removed := lists.Filter(r.calls, r.wasRemoved)
-	edits := r.findEdits(t)
+	edits := r.findEdits(dry)
 	for _, c := range lists.Filter(r.calls, r.hasOtherSources) {
 		removed = append(removed, c)
 		edits[c] = c.address()
@@ -98,18 +103,18 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 }
 
 // findEdits maps each recorded change that the script no longer makes to the new change at the same position.
-func (r *reviewer) findEdits(t *dryRun) map[*pastCall]address {
+func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
-	passed := map[string]int{} // by scope, the position of the last recorded change
-	for _, v := range t.visits {
+	lastRecorded := map[string]int{} // by scope, the position of the last recorded change
+	for _, v := range dry.visits {
 		if c := r.past.calls[v.address]; c != nil {
 			if c.Kind != Read {
-				passed[v.scope] = c.position
+				lastRecorded[v.scope] = c.position
 			}
 			continue
 		}
 		next := slices.IndexFunc(r.calls, func(c *pastCall) bool {
-			return c.Scope == v.scope && c.position > passed[v.scope] && (r.isFinishedChange(c) || r.wasRemoved(c))
+			return c.Scope == v.scope && c.position > lastRecorded[v.scope] && (r.isFinishedChange(c) || r.wasRemoved(c))
 		})
 		if !v.changes || next < 0 {
 			continue
@@ -118,7 +123,7 @@ func (r *reviewer) findEdits(t *dryRun) map[*pastCall]address {
 		if !r.wasRemoved(old) || !d.Machine.alters(old.On.machine()) {
 			continue
 		}
-		passed[v.scope] = old.position
+		lastRecorded[v.scope] = old.position
 		edits[old] = v.address
 	}
 	return edits
@@ -126,13 +131,13 @@ func (r *reviewer) findEdits(t *dryRun) map[*pastCall]address {
 
 // reviewAdditions puts finished work in doubt if an edit has inserted a change before it on the same machine. The new
 // change may need that work, as a new file needs a restart.
-func (r *reviewer) reviewAdditions(t *dryRun) {
+func (r *reviewer) reviewAdditions(dry *dryRun) {
 	if !r.cfg.Edited {
 		return
 	}
-	replacements := slices.Collect(maps.Values(r.findEdits(t)))
+	replacements := slices.Collect(maps.Values(r.findEdits(dry)))
 	retried := map[string]bool{} // by parallel item: from the first retry on, calls are new without an edit
-	for i, v := range t.visits {
+	for i, v := range dry.visits {
 		item := r.past.itemAround(v.scope)
 		switch {
 		case r.past.calls[v.address] != nil:
@@ -140,11 +145,13 @@ func (r *reviewer) reviewAdditions(t *dryRun) {
 		case slices.Contains(replacements, v.address):
 			retried[item] = true
 		case v.changes && !retried[item]:
-			r.markWorkAround(v, t.visits[:i], t.visits[i+1:])
+			r.markWorkAround(v, dry.visits[:i], dry.visits[i+1:])
 		}
 	}
 }
 
+// markWorkAround puts the finished changes on the machine of an added call in doubt. Later changes may have to follow
+// the added call again. If so, earlier commands may have prepared something that an added command needs.
 func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 	isRelated := func(v *visit) bool {
 		c := r.past.calls[v.address]

@@ -8,44 +8,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A person may have repaired a file that the script has written. This file asks before a resume writes such a file again,
-// for example because its step starts over, and applies the choice to keep the file.
-
-// SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
-// key in every pass, even if the content differs.
-func (c *Call) SetFile(texts []string) {
-	s := c.scope
-	digest := s.digest(append([]string{"file"}, texts...))
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.fileWrite.scope = s.name
-	c.fileWrite.key, _ = s.nextKey(s.name, digest)
-}
-
-// replayKeptFile returns the results of the earlier write instead of writing the file. Call it with mu held.
-func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
-	value := c.scope.valueOf(kept.Entry)
-	if value == "" {
-		return "", ErrLost
-	}
-	if c.visit != nil {
-		c.visit.replayed = true
-	}
-	c.scope.markAdvanced()
-	c.scope.skipTasks(kept)
-	return value, nil
-}
-
-// releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
-func (r *reviewer) releaseEditedFiles() {
-	for _, c := range r.calls {
-		_, stillMade := r.described[c.address()]
-		if c.keepsFile && (r.hasEditedSources(c) || (r.cfg.Edited && !stillMade)) {
-			c.keepsFile = false
-			r.addDecisions(c.decision(Retry, ""))
-		}
-	}
-}
+// After a Lua runbook has failed, a person may repair a file that the script has written. A resume could write that
+// file again, for example because the step starts over. This file makes the resume ask first.
+//
+// reviewFiles finds the recorded writes whose content is no longer on the host (NotInEffect). If the user chooses to
+// continue, they get a Kept entry in the journal, and the resumed script skips them in replayKeptFile.
 
 // reviewFiles puts the changed files in doubt.
 func (r *reviewer) reviewFiles() {
@@ -96,4 +63,40 @@ func (r *reviewer) keepFile(digest string) {
 			r.decided = append(r.decided, pendingEntry{Entry: c.decision(Kept, write.key)})
 		}
 	}
+}
+
+// releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
+func (r *reviewer) releaseEditedFiles() {
+	for _, c := range r.calls {
+		_, stillMade := r.described[c.address()]
+		if c.keepsFile && (r.hasEditedSources(c) || (r.cfg.Edited && !stillMade)) {
+			c.keepsFile = false
+			r.addDecisions(c.decision(Retry, ""))
+		}
+	}
+}
+
+// SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
+// key in every pass, even if the content differs.
+func (c *Call) SetFile(texts []string) {
+	s := c.scope
+	digest := s.digest(append([]string{"file"}, texts...))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.fileWrite.scope = s.name
+	c.fileWrite.key, _ = s.nextKey(s.name, digest)
+}
+
+// replayKeptFile returns the results of the earlier write instead of writing the file. Call it with mu held.
+func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
+	value := c.scope.valueOf(kept.Entry)
+	if value == "" {
+		return "", ErrLost
+	}
+	if c.visit != nil {
+		c.visit.replayed = true
+	}
+	c.scope.markAdvanced()
+	c.scope.skipTasks(kept)
+	return value, nil
 }

@@ -8,13 +8,19 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file handles reads whose first answer is missing, because it was secret or is stored on another controller.
+// A resumed Lua runbook normally reuses the result ("answer") that each read first returned. This file handles a lost
+// answer: one that was secret, or is stored on another controller. Reading again is not always safe. If the script has
+// read a password, set a temporary one and then failed, it would later "restore" the temporary password.
+//
+// The present answer is therefore compared with a recorded checksum, or tested in dry runs. A dry run executes the
+// script without making changes. If a variant of the answer (Blank or Extended) leads to other calls than in the dry
+// run r.current, those calls use the answer.
 
 // reviewLostAnswer handles a lost answer that the run may have altered. The present answer replaces it only if the record
 // confirms that answer, or if a person chooses so. No choice lets the script pass on a value that the run has overwritten.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
-	v, now := r.current.reached[c.address()], r.presentAnswer(c)
-	if v == nil || v.inFinishedStep || !r.past.isAltered(c) {
+	visited, now := r.current.reached[c.address()], r.presentAnswer(c)
+	if visited == nil || visited.inFinishedStep || !r.past.isAltered(c) {
 		return
 	}
 	if isReadAfresh := c.mustRepeat && c.Kind == Read && !r.past.keepsAnswer(c); isReadAfresh && r.afterCrash {
@@ -93,9 +99,11 @@ func (r *reviewer) isQuotedByRecordedCall(c *pastCall) bool {
 	})
 }
 
-// callsMissedBy lists the recorded calls that the script makes in the current dry run, but not in t.
-func (r *reviewer) callsMissedBy(t *dryRun) []*pastCall {
-	return lists.Filter(r.calls, func(c *pastCall) bool { return r.current.reached[c.address()] != nil && t.reached[c.address()] == nil })
+// callsMissedBy lists the recorded calls that the script makes in the current dry run, but not in dry.
+func (r *reviewer) callsMissedBy(dry *dryRun) []*pastCall {
+	return lists.Filter(r.calls, func(c *pastCall) bool {
+		return r.current.reached[c.address()] != nil && dry.reached[c.address()] == nil
+	})
 }
 
 // OverwrittenError refuses a resume that would use the run's own value in place of a lost answer.

@@ -6,8 +6,12 @@ import (
 	"unicode"
 )
 
-// This file handles volatile reads, whose answers contain the time or random numbers. A resume keeps their first
-// answers. A new answer matters only if it changes the outcome of a condition or a check in the script.
+// A volatile read of a Lua runbook, such as the command date, gives another result ("answer") every time. A resume
+// keeps the first answer without asking, unless the new answer changes the outcome of a condition or a check.
+//
+// To find that out, a dry run executes the script with the new answer and makes no change. Its calls ("visits") are
+// compared with those of r.current, the dry run with the first answer. A call that merely has the new date in a file
+// name counts as the same call.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
@@ -15,8 +19,8 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 	if !read.Volatile || now.Failed {
 		return false
 	}
-	t := r.dryRunWith(c.decision(Revised, now.Value))
-	before, after := r.current.visitsByScope(), t.visitsByScope()
+	dry := r.dryRunWith(c.decision(Revised, now.Value))
+	before, after := r.current.visitsByScope(), dry.visitsByScope()
 	for i := range min(len(before), len(after)) {
 		old := before[i]
 		if old.address == after[i].address {
@@ -29,7 +33,7 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 			return true
 		}
 	}
-	return len(before) == len(after) && t.failed() == r.current.failed()
+	return len(before) == len(after) && dry.failed() == r.current.failed()
 }
 
 // steersDryRun reports whether the script may depend on the call's result. With different arguments the call has no

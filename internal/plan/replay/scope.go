@@ -9,6 +9,10 @@ import (
 
 // Scope is a part of a script whose calls come one after another: the code outside steps, a step, an item of a parallel,
 // or a runbook that the script has called.
+//
+// A resume finds the recorded result of a call by its scope, so the timing of parallel items does not matter. A scope
+// also buffers the journal entries of its reads. These pending entries are written when a change follows or the step
+// completes, because only then does a resume depend on them.
 type Scope struct {
 	*Log
 	name  string
@@ -19,7 +23,7 @@ type Scope struct {
 	// The other fields are guarded by the log's mutex.
 
 	pending     []pendingEntry
-	pendingSize int // of the values in waiting
+	pendingSize int // of the values in pending
 	// clockLag is how far the scope's clock is behind, in seconds, after a reading was replayed.
 	clockLag float64
 	// failed says that a task has failed in the scope or in one inside it.
@@ -95,23 +99,26 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 		s.movePendingToOuter()
 		return !s.failed, nil
 	}
-	waiting := s.pending
+	entries := s.pending
 	s.pending = nil
-	if _, had := s.past.calls[address{s.name, ""}]; had || result != "" {
-		waiting = append(waiting, pendingEntry{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
+	if _, hadResult := s.past.calls[address{s.name, ""}]; hadResult || result != "" {
+		entries = append(entries, pendingEntry{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
 	}
-	if len(waiting) == 1 && waiting[0].Kind == Step && len(s.turns) == 0 {
+	isEmptyStep := len(entries) == 1 && entries[0].Kind == Step
+	if isEmptyStep && len(s.turns) == 0 {
 		return true, nil
 	}
-	return true, s.write(ctx, waiting)
+	return true, s.write(ctx, entries)
 }
 
 // Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it, and onPurpose
 // that it did so with error, assert or fail.
+//
+// It records the error for a resume: as Recheck if a preceding read or failure explains it, and otherwise as Restart.
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	onLastRead := slices.ContainsFunc(s.pending, func(e pendingEntry) bool {
+	followsRead := slices.ContainsFunc(s.pending, func(e pendingEntry) bool {
 		return e.Kind == Read && (e.mayBeCondition || e.On != "" || e.Value == TimedOut)
 	})
 	failedBefore := s.failed
@@ -122,12 +129,12 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	if s.dryRun != nil && raisedHere {
 		s.dryRun.crashed = !onPurpose
 	}
-	failedRead := onLastRead && !failedBefore && s.outer != nil
-	if s.rerun != nil || (!raisedHere && !failedRead) {
+	readHasFailed := followsRead && !failedBefore && s.outer != nil
+	if s.rerun != nil || (!raisedHere && !readHasFailed) {
 		return nil
 	}
 	e := Entry{Kind: Restart, Scope: s.name}
-	if onLastRead || failedBefore {
+	if followsRead || failedBefore {
 		e.Kind = Recheck
 	} else if !onPurpose {
 		e.Value = runtimeError
@@ -136,10 +143,10 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 }
 
 func (s *Scope) markFailed() {
-	for in := s; in != nil; in = in.outer {
-		in.failed = true
-		if in.caller != nil {
-			in.caller.failed = true
+	for scope := s; scope != nil; scope = scope.outer {
+		scope.failed = true
+		if scope.caller != nil {
+			scope.caller.failed = true
 		}
 	}
 }
@@ -168,70 +175,13 @@ func (s *Scope) addPending(e pendingEntry) {
 	}
 }
 
-// takePending removes the waiting entries of the scope and of those around it, the oldest first.
+// takePending removes the pending entries of the scope and of those around it, the oldest first.
 func (s *Scope) takePending() (all []pendingEntry) {
-	for in := s; in != nil; in = in.outer {
-		all = append(in.pending, all...)
-		in.pending = nil
+	for scope := s; scope != nil; scope = scope.outer {
+		all = append(scope.pending, all...)
+		scope.pending = nil
 	}
 	return all
-}
-
-// ReadClock returns the time in seconds for a place in the script: the time that an earlier pass read there, or else
-// actual. After a replayed reading, the clock continues from that reading until a step begins or ends, so that
-// timeouts keep their length. incomplete means that this pass is a plan that has used a value that it cannot know.
-func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (seconds float64, ok bool) {
-	digest := s.digest([]string{"clock", place})
-	s.mu.Lock()
-	key, _ := s.nextKey(s.name, digest)
-	nth := s.clockReads
-	s.clockReads++
-	s.mu.Unlock()
-	at := address{s.name, key}
-	text, journaled := s.planned[at], false
-	if c := s.past.calls[at]; c != nil {
-		text = c.Value
-		journaled = true
-	} else if earlier := s.past.clocks[s.name]; nth < len(earlier) && (s.cfg.Edited || s.rerun != nil) {
-		text = earlier[nth] // the line was edited
-		journaled = s.rerun != nil
-	}
-	seconds, err := strconv.ParseFloat(text, 64)
-	if !journaled && s.rerun != nil {
-		return 0, false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil {
-		s.clockLag = actual - seconds
-	} else {
-		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000
-	}
-	if !journaled && (s.Records() || !s.awaitsDeadline(address{s.name, digest}, incomplete)) {
-		s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
-	}
-	return seconds, true
-}
-
-// clockLoop follows one place at which a plan reads the clock.
-type clockLoop struct {
-	// calls is how many different calls the script had made at the last reading. idle counts the readings since it grew.
-	calls, idle int
-}
-
-// maxIdleReadings is how often a complete plan may read the clock at one place without making a new call. Beyond that,
-// the loop counts as waiting for a deadline.
-const maxIdleReadings = 500
-
-// awaitsDeadline reports whether a plan reads the clock in a loop that only repeats its calls. The clock of a plan stands
-// still, so its readings would make the deadline of such a loop longer or shorter. Call it with mu held.
-func (s *Scope) awaitsDeadline(place address, incomplete bool) bool {
-	loop := clockLoop{calls: len(s.callCounts)}
-	if last := s.loops[place]; last.calls == loop.calls {
-		loop.idle = last.idle + 1
-	}
-	s.loops[place] = loop
-	return loop.idle > maxIdleReadings || (incomplete && loop.idle > 0)
 }
 
 // NoteUndo records that the script is about to register an undo.

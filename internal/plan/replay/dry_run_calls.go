@@ -1,0 +1,108 @@
+package replay
+
+import "errors"
+
+// The Lua interpreter uses these methods during a dry run: an execution of a script that changes nothing, and shows the
+// review of a resume which calls the script would make.
+//
+// The interpreter announces each call with Visit. If the review needs the call's present answer, which is the result
+// that the host would give now, the interpreter fetches it with a Probe and stores it with SetAnswer.
+
+// IsTrial reports whether the pass is a dry run.
+func (l *Log) IsTrial() bool { return l.dryRun != nil }
+
+// Visit adds the call to its dry run, and reports whether the review needs the call's present answer.
+func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
+	dry, at := c.scope.dryRun, address{c.scope.name, c.key}
+	if _, known := dry.described[at]; !known { // only the thread that holds the interpreter uses this map
+		d := describe()
+		d.fileWrite = c.fileWrite
+		dry.described[at] = d
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.visit = &visit{address: at, inFinishedStep: c.scope.rerun != nil}
+	dry.visits = append(dry.visits, c.visit)
+	dry.reached[at] = c.visit
+	_, answered := dry.present[c.Digest]
+	_, hasOwn := dry.derived[at]
+	return dry.needsAnswer[at] && !answered && !hasOwn
+}
+
+// Recorded gives the call's recorded result, or "", and reports whether the call made a change.
+func (c *Call) Recorded() (value string, changed bool) {
+	was := c.recordedCall()
+	if was == nil {
+		return "", false
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	return c.scope.valueOf(was.Entry), was.Kind == Change
+}
+
+// Probe returns a call that fetches the present answer. Unlike other calls in a dry run, its tasks are really planned.
+func (c *Call) Probe() *Call {
+	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, probe: true}
+}
+
+// IsProbe reports whether Probe has made the call.
+func (c *Call) IsProbe() bool { return c != nil && c.probe }
+
+// HasBegun reports whether the call has made or planned a change.
+func (c *Call) HasBegun() bool {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	return c.begun
+}
+
+// SetAnswer stores the call's present answer for all dry runs.
+func (c *Call) SetAnswer(a Answer) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.dryRun.present[c.Digest] = a
+}
+
+// SetSources gives the review the identity of the task that a probe is for.
+func (c *Call) SetSources(identity string) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.dryRun.sources[c.Digest] = identity
+}
+
+// SetOwnAnswer keeps an answer that was derived from the call's recorded result.
+func (c *Call) SetOwnAnswer(a Answer) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.dryRun.derived[c.visit.address] = a
+}
+
+// ErrTrialEnded ends a dry run that cannot show anything more.
+var ErrTrialEnded = errors.New("the trial has ended")
+
+// maxDryRunRepeats limits how often a dry run makes the same unrecorded call. More repetitions indicate a waiting
+// loop.
+const maxDryRunRepeats = 500
+
+// KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
+// ErrTrialEnded.
+func (c *Call) KnownAnswer(inParallel bool) (string, error) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	dry := c.scope.dryRun
+	dry.repeats[c.Digest]++
+	beyondRecord := dry.atStop && c.recordedCall() == nil && !inParallel
+	if beyondRecord || dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending {
+		return "", ErrTrialEnded
+	}
+	if value := dry.present[c.Digest].Value; !isEffect(value) {
+		return value, nil
+	}
+	return "", nil
+}
+
+// NoteOutputUsed records that the script has read the output of a replayed command.
+func (c *Call) NoteOutputUsed() {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.dryRun.outputUsed[c.visit.address] = true
+}

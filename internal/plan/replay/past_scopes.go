@@ -1,0 +1,65 @@
+package replay
+
+import (
+	"slices"
+	"strings"
+)
+
+// Each recorded call of a Lua runbook names its scope: the step, parallel item or called runbook in which it was made.
+// This file works out how those scopes are nested. The entry of a step has the enclosing scope as its Value. Any other
+// scope is named like a path: "deploy/#2" is the second parallel item in "deploy". The outermost scope is "".
+
+// outerScopes lists a scope and those around it, the innermost first.
+func (p *past) outerScopes(scope string) []string {
+	all := []string{scope}
+	for scope != "" && len(all) <= maxDepth {
+		if step, isStep := p.steps[scope]; isStep {
+			scope = step.Value
+		} else {
+			scope = scope[:max(strings.LastIndex(scope, "/"), 0)]
+		}
+		all = append(all, scope)
+	}
+	return all
+}
+
+// maxDepth ends the search in a journal whose steps contain each other.
+const maxDepth = 500
+
+func (p *past) isInside(scope, outer string) bool {
+	return slices.Contains(p.outerScopes(scope), outer)
+}
+
+// stepsAround lists the steps that a scope is in, the innermost first.
+func (p *past) stepsAround(scope string) []string {
+	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != Step })
+}
+
+// stepAround is the innermost step that a scope is in, or "".
+func (p *past) stepAround(scope string) string {
+	if steps := p.stepsAround(scope); len(steps) > 0 {
+		return steps[0]
+	}
+	return ""
+}
+
+// itemAround is the item of a parallel that a scope is in, or "".
+func (p *past) itemAround(scope string) string {
+	for _, outer := range p.outerScopes(scope) {
+		if p.steps[outer].Kind != Step && strings.HasPrefix(outer[strings.LastIndex(outer, "/")+1:], "#") {
+			return outer
+		}
+	}
+	return ""
+}
+
+// restartsWith reports whether scope starts over when the scope restarted does. This holds for that scope itself, its
+// parallel items and the runbooks that it has called, but not for a nested step, which has its own record.
+func (p *past) restartsWith(scope, restarted string) bool {
+	for _, outer := range p.outerScopes(scope) {
+		if outer == restarted || p.steps[outer].Kind == Step {
+			return outer == restarted
+		}
+	}
+	return false
+}
