@@ -15,7 +15,7 @@ func simulation() shape {
 
 // AptSimulation judges the output of an apt-get -s that has not run in a frame. A quiet apt prints no counts.
 func AptSimulation(text string) error {
-	known := all(some(`^(Inst|Remv|Purg|Conf) |^0 upgraded, 0 newly installed`), where(`^Inst `, `^Inst \S+ .*\(\S`))
+	known := all(some(`^(Inst|Remv|Purg|Conf) |^0 upgraded, 0 newly installed| is already the newest `), where(`^Inst `, `^Inst \S+ .*\(\S`))
 	if !strings.Contains("\n"+text, "\nRemv ") && !strings.Contains("\n"+text, "\nPurg ") {
 		known = all(known, where(`^\d+ upgraded, `, ` 0 to remove`)) // no removal may go unnoticed
 	}

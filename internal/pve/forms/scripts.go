@@ -29,7 +29,7 @@ func identityForms() []form {
 func nodeScriptForms() []form {
 	return []form{
 		{reads: "here+id", program: "ls /etc/corosync", weight: Essential, shape: rows(`^/`), hides: membership + "read:here"},
-		{reads: "certs+id", program: "ls /etc/pve/nodes", weight: Essential, shape: rows(`^/`), hides: membership + "read:certs certificate:"},
+		{reads: "certs+pmxcfs", program: "ls /etc/pve/nodes", weight: Essential, shape: rows(`^/`), hides: membership + "read:certs certificate:"},
 		{reads: "joining+id", program: "pgrep -af pvecm", weight: Essential, shape: some(`^\d+( |$)`), hides: membership + "read:joining"},
 		{reads: "version+ceph_dirs", program: "ls /usr/bin/pveversion", weight: Essential, shape: value(`^pve$`)},
 		{reads: "h_jobs", program: "/run/pxrun", shape: some(detachedJob), hides: "jobs:"},

@@ -137,9 +137,11 @@ func TestFindings(t *testing.T) {
 		change func(pve1, pve2 map[string]string)
 		want   string
 	}{
-		"full root":        {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 96 4 96% /\n" }, "critical disk pve1: / is 96 % full, 4 B free"},
-		"filling root":     {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 100 86 14 86% /\n" }, "warning disk pve1: / is 86 % full"},
-		"small boot":       {func(a, _ map[string]string) { a["h_df"] = "x\n/dev/a 500000000 400000000 100000000 80% /boot\n" }, "warning disk pve1: /boot is 80 % full"},
+		"full root":    {func(a, _ map[string]string) { a["h_df"] = "Filesystem 1-blocks\n/dev/a 100 96 4 96% /\n" }, "critical disk pve1: / is 96 % full, 4 B free"},
+		"filling root": {func(a, _ map[string]string) { a["h_df"] = "Filesystem 1-blocks\n/dev/a 100 86 14 86% /\n" }, "warning disk pve1: / is 86 % full"},
+		"small boot": {func(a, _ map[string]string) {
+			a["h_df"] = "Filesystem 1-blocks\n/dev/a 500000000 400000000 100000000 80% /boot\n"
+		}, "warning disk pve1: /boot is 80 % full"},
 		"another kernel":   {func(_, b map[string]string) { b["boot_files"] = "/boot/vmlinuz-6.17.4-1-pve\n" }, "info kernel pve2: runs kernel 6.17.2-1-pve, but the next boot uses 6.17.4-1-pve"},
 		"failed unit":      {func(_, b map[string]string) { b["h_failed"] = "● backup.service loaded failed failed x\n" }, "warning units pve2: failed: backup.service"},
 		"old certificate":  {func(_, b map[string]string) { b["h_cert"] = "notAfter=Nov 25 12:00:00 2026 GMT\n" }, "warning certificate pve2: the API certificate expires on 2026-11-25"},
@@ -205,7 +207,7 @@ func TestFindings(t *testing.T) {
 
 func TestEveryFindingSaysHowToLookAndWhatToDo(t *testing.T) {
 	r := judge(t, func(a, b map[string]string) {
-		a["h_df"], a["h_ceph"], a["ha_manager"], b["h_failed"] = "x\n/dev/a 100 96 4 96% /\n", "rc1|Error", "{", "x.service loaded failed failed\n"
+		a["h_df"], a["h_ceph"], a["ha_manager"], b["h_failed"] = "Filesystem 1-blocks\n/dev/a 100 96 4 96% /\n", "rc1|Error", "{", "x.service loaded failed failed\n"
 	})
 	for _, f := range r.Findings {
 		require.NotEmpty(t, f.Look, f.Saw)
