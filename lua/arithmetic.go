@@ -2,13 +2,18 @@ package lua
 
 import (
 	"math"
+	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file replaces the arithmetic of the interpreter, gopher-lua, where it differs from Lua 5.1: the operators % and
+// ^, and strings that are used as numbers. Before a script is compiled, rewrite.go turns % and ^ into calls of
+// operator.call. Arithmetic on strings gets there through metamethods.
+
 // operator is an arithmetic operator.
 type operator struct {
-	metamethod string // its metamethod
+	metamethod string // the name under which a table can overload the operator
 	compute    func(a, b float64) float64
 }
 
@@ -56,7 +61,7 @@ func (o operator) call(l *lua.LState) int {
 			return 1
 		}
 	}
-	l.RaiseError("cannot perform %s operation between %s and %s", o.metamethod[2:], left.Type(), right.Type())
+	l.RaiseError("cannot perform %s operation between %s and %s", strings.TrimPrefix(o.metamethod, "__"), left.Type(), right.Type())
 	return 0
 }
 
@@ -69,7 +74,8 @@ func negate(l *lua.LState) int {
 	return 1
 }
 
-// loopBound converts a string that is the start, limit or step of a loop. The loop itself refuses what is no number.
+// loopBound converts the start, limit or step of a numeric for loop from a string to a number. It returns any other
+// value unchanged, and the interpreter reports the error.
 func loopBound(l *lua.LState) int {
 	if l.Get(1).Type() != lua.LTString {
 		return 1

@@ -10,6 +10,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file adds a suggestion to the error of a script that calls a missing function. For text.strim(s), it suggests a
+// similar function of the table text. For string.trim(s), it points to text.trim.
+
 // callHint returns a "Did you mean" hint for a call of a function that does not exist.
 func (s *session) callHint(l *lua.LState, name string) string {
 	globals := l.G.Global
@@ -44,17 +47,19 @@ func (s *session) suggestQualifiedName(name string) string {
 	return " Did you mean " + strings.Join(found, " or ") + "?"
 }
 
-// globalTableLacking is the global table of which the running line reads a field that is nil; "" if there is none.
+// globalTableLacking returns the name of the global table in which the current line has looked for a missing field:
+// "text" for text.strim(s). The interpreter's error does not name the table, so the line's bytecode is searched. The
+// result is "" if there is no such table.
 func (s *session) globalTableLacking(l *lua.LState, field string) string {
-	p, line := s.runningLine(l)
-	if p == nil {
+	proto, line := s.runningLine(l)
+	if proto == nil {
 		return ""
 	}
-	for i, instruction := range p.Code {
-		if p.DbgSourcePositions[i] != line || !mayRead(p, instruction, lua.LString(field)) {
+	for i, instruction := range proto.Code {
+		if proto.DbgSourcePositions[i] != line || !mayRead(proto, instruction, lua.LString(field)) {
 			continue
 		}
-		name := globalBefore(p, i)
+		name := globalBefore(proto, i)
 		if t, ok := l.G.Global.RawGetString(name).(*lua.LTable); ok && t.RawGetString(field) == lua.LNil {
 			return name
 		}

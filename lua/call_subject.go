@@ -12,10 +12,17 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
+// When a script is resumed, package replay must know whether a recorded read may have been affected by a change of the
+// same run. This file tells it what each call of the script API reads or changes. That is the call's subject, such as
+// "guest/100", "host/pve1" or "host/pve1/motd".
+//
+// In all functions, name is the API function, such as "host:write". args[0] is the receiver of a method, or the module
+// name of a call of task.
+
 // changedSubject returns the host, file, guest or other thing that a call of the script API may change. Package replay
 // uses these subjects to relate a script's reads to its changes when a run is resumed.
 func changedSubject(name string, args []Value) replay.Subject {
-	about, found := subjectOf(args)
+	receiver, found := subjectOf(args)
 	switch {
 	case name == "notify" || name == "report.save":
 		return replay.People
@@ -23,12 +30,12 @@ func changedSubject(name string, args []Value) replay.Subject {
 		return replay.Server
 	case !found:
 		return replay.Anything
-	case about.Guest != 0:
-		return replay.Subject(fmt.Sprint("guest/", about.Guest))
+	case receiver.Guest != 0:
+		return replay.Subject(fmt.Sprint("guest/", receiver.Guest))
 	case name == "host:read" || name == "host:write": // only the last name, since folders are often links
-		return replay.Subject("host/" + about.Host + "/" + path.Base(fmt.Sprint(args[1])))
+		return replay.Subject("host/" + receiver.Host + "/" + path.Base(fmt.Sprint(args[1])))
 	}
-	return replay.Subject("host/" + about.Host)
+	return replay.Subject("host/" + receiver.Host)
 }
 
 // readSubject returns the thing that a call has read, assuming that the call changed nothing. It returns "" for a

@@ -8,13 +8,16 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// This file handles table constructors, such as {1, x = 2}, in two phases: the rewriter edits a script's syntax tree
+// before it is compiled, and the type constructor builds the table when the script runs.
+//
 // gopher-lua miscompiles some table constructors, and others have a size that is known only at run time. The rewriter
 // turns both kinds into calls of session.fill, whose hidden Lua name is ({}). For example, {a, [k] = v, f()} becomes
 // ({})("ik*", a, k, v, f()). Each letter of the first argument describes one field:
 const (
 	listItem  = 'i'
 	keyFirst  = 'k' // a key and its value
-	keyLast   = 'v' // a value and its key; see inRegister
+	keyLast   = 'v' // a value and its key, which is a local variable that Lua reads after the value
 	restItems = '*' // all further arguments are items
 	continued = '+' // the result is a function that takes further fields in the same way
 )
@@ -22,7 +25,7 @@ const (
 // maxFields is how many fields one call of ({}) takes: each needs registers.
 const maxFields = 16
 
-// maxBatches is how many batches of items the compiler can number.
+// maxBatches is the compiler's limit for one constructor. It stores list items in batches of lua.FieldsPerFlush.
 const maxBatches = 511
 
 // table rewrites a table constructor. Its fixed size is added to the memory cost of the enclosing block f. Computed
@@ -32,7 +35,7 @@ func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
 	for i, field := range e.Fields {
 		field.Key, field.Value = r.expr(field.Key, f), r.expr(field.Value, f)
 		if field.Key != nil || i < len(e.Fields)-1 {
-			single(field.Value)
+			single(field.Value) // only a last item may expand to several values
 		}
 		if field.Key == nil {
 			items++
@@ -52,6 +55,7 @@ func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
 	return e
 }
 
+// tableByCalls turns a constructor into a chain of calls, ({})(…)(…), with up to maxFields fields in each.
 func (r *rewriter) tableByCalls(e *ast.TableExpr) ast.Expr {
 	made := variable(fillName, e)
 	left := len(e.Fields)
@@ -97,6 +101,7 @@ func (s *session) fill(l *lua.LState) int {
 	return constructor{session: s, table: l.CreateTable(l.GetTop()-1-2*keys, keys)}.add(l)
 }
 
+// add handles one call of the chain. Argument 1 has the letters that describe the other arguments.
 func (c constructor) add(l *lua.LState) int {
 	arg := 2
 	for _, letter := range l.CheckString(1) {

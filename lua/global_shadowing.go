@@ -6,6 +6,10 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// pxrun's API has globals with everyday names, such as text and list. A script that uses such a name for a variable of
+// its own must still work. So the bytecode is searched for assignments to these names, and the API's value is removed
+// before the script runs. session.yielded lists the removed names.
+
 // commonNames are globals of the API that scripts also use for their own variables. For a script that assigns one, it starts as nil,
 // as `text = (text or "") .. line` expects.
 var commonNames = []string{"host", "list", "notify", "os", "report", "text", "undo", "var"}
@@ -14,10 +18,10 @@ var commonNames = []string{"host", "list", "notify", "os", "report", "text", "un
 func assignedGlobals(proto *lua.FunctionProto) []string {
 	var names []string
 	for _, instruction := range proto.Code {
-		if int(instruction>>26) != lua.OP_SETGLOBAL {
+		if int(instruction>>opcodeShift) != lua.OP_SETGLOBAL {
 			continue
 		}
-		if name := proto.Constants[instruction&0x3ffff].String(); slices.Contains(commonNames, name) {
+		if name := proto.Constants[instruction&wideOperand].String(); slices.Contains(commonNames, name) {
 			names = append(names, name)
 		}
 	}

@@ -2,7 +2,6 @@ package lua
 
 import (
 	"cmp"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -10,22 +9,104 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// This file finds out, without running a Lua file, which globals the file reads and defines. Script.UnsetGlobals uses
+// the result to warn of misspelled names. There are two passes: scanTree reads the syntax tree, and then scanCode reads
+// the bytecode.
+
 // globalUses is what one file does with global variables.
 type globalUses struct {
-	firstReads []globalAtLine // the first read of each, in the order of the lines
 	reads      map[globalAtLine]bool
-	defined    []string
-	updates    map[globalAtLine]int // assignments that fail while their variable is nil, as x = x + 1; it may be a local
-	updated    []string             // the globals among them
-	locals     []string
-	literals   []string // strings and field names
-	required   map[string]bool
-	dynamic    bool // it may set globals, or require files, whose names are computed
+	firstReads []globalAtLine // the first read of each global, sorted by line
+	defined    []string       // the globals that the file gives a value
+	// updates counts the assignments that need an earlier value, such as x = x + 1, to both locals and globals.
+	updates  map[globalAtLine]int
+	updated  []string // the globals that have such an assignment
+	locals   []string
+	literals []string        // strings and field names
+	required map[string]bool // the modules that are passed to require by a literal name
+	dynamic  bool            // the file may set globals, or require files, whose names are computed
 }
 
 type globalAtLine struct {
 	name string
 	line int
+}
+
+// scanTree finds updates, literals, and the uses of _G and require.
+func (u *globalUses) scanTree(chunk []ast.Stmt) {
+	u.required = map[string]bool{}
+	u.updates = map[globalAtLine]int{}
+	scanner := treeScanner{uses: u, understood: map[ast.Expr]bool{}}
+	walk(chunk, scanner.visit)
+}
+
+type treeScanner struct {
+	uses *globalUses
+	// understood has the mentions of _G and require whose effect is known, as in _G.x = 1 or require("lib").
+	// Any other mention makes the file dynamic.
+	understood map[ast.Expr]bool
+}
+
+func (s treeScanner) visit(node any) {
+	switch n := node.(type) {
+	case *ast.AssignStmt:
+		s.visitTargets(n.Lhs...)
+		for i, target := range n.Lhs[:min(len(n.Lhs), len(n.Rhs))] {
+			if v, ok := target.(*ast.IdentExpr); ok && failsOnNil(n.Rhs[i], v.Value) {
+				s.uses.updates[globalAtLine{v.Value, v.Line()}]++
+			}
+		}
+	case *ast.FuncDefStmt:
+		s.visitTargets(n.Name.Func)
+	case *ast.AttrGetExpr:
+		s.understood[n.Object] = true
+	case *ast.StringExpr:
+		s.uses.literals = append(s.uses.literals, n.Value)
+	case *ast.IdentExpr:
+		if (n.Value == "_G" || n.Value == "require") && !s.understood[n] {
+			s.uses.dynamic = true
+		}
+	case *ast.FuncCallExpr:
+		s.visitCall(n.Func, n.Args)
+	}
+}
+
+func (s treeScanner) visitTargets(targets ...ast.Expr) {
+	for _, target := range targets {
+		if field, ok := target.(*ast.AttrGetExpr); ok {
+			s.visitFieldAssignment(field.Object, field.Key)
+		}
+	}
+}
+
+func (s treeScanner) visitFieldAssignment(table, key ast.Expr) {
+	if !isName(table, "_G") {
+		return
+	}
+	if name, ok := key.(*ast.StringExpr); ok {
+		s.uses.defined = append(s.uses.defined, name.Value)
+		s.understood[table] = true
+	} else {
+		s.uses.dynamic = true
+	}
+}
+
+func (s treeScanner) visitCall(callee ast.Expr, args []ast.Expr) {
+	if isName(callee, "pcall") && len(args) > 0 {
+		callee, args = args[0], args[1:]
+	}
+	if len(args) == 0 {
+		return
+	}
+	switch name, isLiteral := args[0].(*ast.StringExpr); {
+	case isName(callee, "require") && isLiteral:
+		s.uses.required[name.Value] = true
+		s.understood[callee] = true
+	case isName(callee, "rawset") && len(args) > 1:
+		s.visitFieldAssignment(args[0], args[1])
+	case isName(callee, "rawget"), isName(callee, "pairs"):
+		s.understood[args[0]] = true
+	}
 }
 
 // scanCode finds the reads and assignments of globals in the bytecode, where the compiler has already resolved which
@@ -37,18 +118,18 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 		p := queue[0]
 		queue = append(queue, p.FunctionPrototypes...)
 		for _, local := range p.DbgLocals {
-			if !strings.HasPrefix(local.Name, "(") {
+			if !strings.HasPrefix(local.Name, "(") { // generated variables have names in parentheses
 				u.locals = append(u.locals, local.Name)
 			}
 		}
 		for i := 0; i < len(p.Code); i++ {
-			switch instruction := p.Code[i]; int(instruction >> 26) {
+			switch instruction := p.Code[i]; int(instruction >> opcodeShift) {
 			case lua.OP_GETGLOBAL:
-				name, line := p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]
+				name, line := p.Constants[instruction&wideOperand].String(), p.DbgSourcePositions[i]
 				first[name] = min(line, cmp.Or(first[name], line))
 				u.reads[globalAtLine{name, line}] = true
 			case lua.OP_SETGLOBAL:
-				u.assign(globalAtLine{p.Constants[instruction&0x3ffff].String(), p.DbgSourcePositions[i]})
+				u.assign(globalAtLine{p.Constants[instruction&wideOperand].String(), p.DbgSourcePositions[i]})
 			case lua.OP_SETLIST:
 				if instruction>>9&0x1ff == 0 {
 					i++ // the next word is an operand
@@ -98,96 +179,4 @@ func failsOnNil(expr ast.Expr, name string) bool {
 		stack = append(stack, operands...)
 	}
 	return false
-}
-
-// scanTree finds updates, and the uses of _G and require.
-func (u *globalUses) scanTree(chunk []ast.Stmt) {
-	u.required, u.updates = map[string]bool{}, map[globalAtLine]int{}
-	understood := map[ast.Expr]bool{}
-	setsField := func(table, key ast.Expr) {
-		if !isName(table, "_G") {
-			return
-		}
-		if name, ok := key.(*ast.StringExpr); ok {
-			u.defined, understood[table] = append(u.defined, name.Value), true
-		} else {
-			u.dynamic = true
-		}
-	}
-	assigns := func(targets ...ast.Expr) {
-		for _, target := range targets {
-			if field, ok := target.(*ast.AttrGetExpr); ok {
-				setsField(field.Object, field.Key)
-			}
-		}
-	}
-	walk(chunk, func(node any) {
-		switch n := node.(type) {
-		case *ast.AssignStmt:
-			assigns(n.Lhs...)
-			for i, target := range n.Lhs[:min(len(n.Lhs), len(n.Rhs))] {
-				if v, ok := target.(*ast.IdentExpr); ok && failsOnNil(n.Rhs[i], v.Value) {
-					u.updates[globalAtLine{v.Value, v.Line()}]++
-				}
-			}
-		case *ast.FuncDefStmt:
-			assigns(n.Name.Func)
-		case *ast.AttrGetExpr:
-			understood[n.Object] = true
-		case *ast.StringExpr:
-			u.literals = append(u.literals, n.Value)
-		case *ast.IdentExpr:
-			u.dynamic = u.dynamic || (n.Value == "_G" || n.Value == "require") && !understood[n]
-		case *ast.FuncCallExpr:
-			callee, args := n.Func, n.Args
-			if isName(callee, "pcall") && len(args) > 0 {
-				callee, args = args[0], args[1:]
-			}
-			if len(args) == 0 {
-				return
-			}
-			switch name, literal := args[0].(*ast.StringExpr); {
-			case isName(callee, "require") && literal:
-				u.required[name.Value], understood[callee] = true, true
-			case isName(callee, "rawset") && len(args) > 1:
-				setsField(args[0], args[1])
-			case isName(callee, "rawget"), isName(callee, "pairs"):
-				understood[args[0]] = true
-			}
-		}
-	})
-}
-
-func isName(expr ast.Expr, name string) bool {
-	ident, ok := expr.(*ast.IdentExpr)
-	return ok && ident.Value == name
-}
-
-// walk visits each node of a syntax tree before its children. It does not recurse: the depth has not been checked yet.
-func walk(chunk []ast.Stmt, visit func(node any)) {
-	for stack := []reflect.Value{reflect.ValueOf(chunk)}; len(stack) > 0; {
-		v := stack[len(stack)-1]
-		stack = stack[:len(stack)-1]
-		if !v.IsValid() || !v.CanInterface() {
-			continue
-		}
-		switch v.Kind() {
-		case reflect.Pointer:
-			if !v.IsNil() {
-				visit(v.Interface())
-			}
-			stack = append(stack, v.Elem())
-		case reflect.Interface:
-			stack = append(stack, v.Elem())
-		case reflect.Slice:
-			for i := range v.Len() {
-				stack = append(stack, v.Index(i))
-			}
-		case reflect.Struct:
-			for i := range v.NumField() {
-				stack = append(stack, v.Field(i))
-			}
-		default:
-		}
-	}
 }

@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// This file declares the methods that scripts call on a guest, such as g:start(). Each Func has the method's
+// documentation, its parameters, and a Call that delegates to the interface Guest. Call gets the guest as args[0],
+// followed by arguments that have already been checked against Params, so its type assertions cannot fail.
+
 const guestUnreadable = "the guest no longer exists, or its node cannot be read"
 
 var errGuestMethod = errors.New("this guest method is not supported here")
@@ -96,6 +100,7 @@ func guestCanSnapshot() Func {
 	}
 }
 
+// guestChanges returns the methods that change a guest. They share their result and their errors.
 func guestChanges() []Func {
 	name := Param{Name: "name", Type: typeText, Doc: "the snapshot's name"}
 	all := []Func{

@@ -12,7 +12,13 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file compares the guests that a resume takes from the record with the guests that the cluster has now.
+// When a script is resumed, calls such as cluster():guests() are replayed: they return the result that the journal has
+// recorded, in the JSON of stored.go. This file keeps the script from acting on guests that somebody has replaced or
+// changed since then.
+//
+// When a script fails, recordGuestsAtFailure saves the state of its guests. In the resume, checkReplayedCall collects
+// the replayed guests, and verifyGuests compares them with the cluster by the rules in guest_identity.go. session.root
+// is the record of the script's calls.
 
 // guestReadTimeout bounds each read of the cluster's guests.
 const guestReadTimeout = time.Minute
@@ -25,7 +31,7 @@ type replayedGuest struct{ fields, filter map[string]Value }
 
 // guestChecks is the state of the comparison in one session.
 type guestChecks struct {
-	unverified []replayedGuest
+	unverified []replayedGuest // replayed, but not yet compared with the cluster
 	// now and atFailure are loaded once, so that the changes of this process do not count as differences.
 	now, atFailure        guestsByID
 	unchangedSinceFailure bool
@@ -57,6 +63,7 @@ func (s *session) checkStoredGuests(l *lua.LState, text string, filter map[strin
 	s.verifyGuests(l, false)
 }
 
+// storedGuests returns the fields of all guests that are nested in a stored value.
 func storedGuests(stored any) (guests []map[string]Value) {
 	switch stored := stored.(type) {
 	case []any:
@@ -110,10 +117,10 @@ func (s *session) loadGuestStates() (err error) {
 	if checks.now != nil {
 		return nil
 	}
-	text, final := s.root.GuestsAtFailure()
+	text, unchanged := s.root.GuestsAtFailure()
 	var stored map[int]map[string]any
 	_ = json.Unmarshal([]byte(text), &stored) // a killed run has no such record
-	checks.unchangedSinceFailure = final
+	checks.unchangedSinceFailure = unchanged
 	checks.atFailure = guestsByID{}
 	for id, fields := range stored {
 		checks.atFailure[id] = decodeGuestFields(fields)
@@ -192,15 +199,20 @@ func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer 
 	return answer
 }
 
-// updateFields changes the fields that a script sees in a stored guest. The identity check keeps the selected fields.
+// updateFields writes the selectingFields that somebody else has changed into table, a stored guest. It edits only
+// table["pairs"], the alternating keys and values that the script sees. table["guest"] stays as selected, for
+// verifyGuests.
 func (c *guestChecks) updateFields(table map[string]any, selected map[string]Value, root *replay.Scope) {
 	id := selected["id"].(int)
 	before, now := c.atFailure[id], c.now[id]
 	if before == nil && !root.ChangesOfGuest(id).Direct {
 		before = selected
 	}
+	if before == nil || now == nil {
+		return
+	}
 	pairs, _ := table["pairs"].([]any)
-	for i := 1; i < len(pairs) && before != nil && now != nil; i += 2 {
+	for i := 1; i < len(pairs); i += 2 {
 		key := fmt.Sprint(pairs[i-1])
 		if !slices.Contains(selectingFields, key) || now[key] == nil || fmt.Sprint(before[key]) == fmt.Sprint(now[key]) {
 			continue

@@ -14,7 +14,7 @@ import (
 // send. Its status is 200, so that the script continues and its work on hosts is rehearsed. If the script reads any
 // other field, the script ends without failing.
 type skippedResponse struct {
-	door outside.Door
+	door outside.Door // collects the skipped work for the report
 	// request identifies the request, to count repetitions. It is never shown.
 	request string
 }
@@ -23,7 +23,7 @@ type skippedResponse struct {
 type skippedRequests struct {
 	door    outside.Door // collects the skipped work for the report; nil until a request is skipped
 	repeats map[string]int
-	// statusWasRead says that the script has read a status.
+	// statusWasRead means that the script has seen the invented status 200.
 	statusWasRead bool
 }
 
@@ -32,6 +32,8 @@ const maxRepeats = 10
 
 var errNeedsAnswer = errors.New("the script needs the response to a request that was skipped")
 
+// skippedResponseTable builds the Lua table that the script gets as the response. meter.end stops the script with an
+// error that pcall cannot catch, and tolerateSkippedRequests then handles that error.
 func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LValue, error) {
 	if s.omitted.door == nil {
 		s.omitted = skippedRequests{door: r.door, repeats: map[string]int{}}
@@ -61,10 +63,12 @@ func (s *session) tolerateSkippedRequests(result Result, err error) (Result, err
 		return result, err
 	}
 	failed, _ := errors.AsType[*Error](err)
-	raisedItself := failed != nil && failed.Cause == nil
-	waits := result.Verdict != nil && result.Verdict.Outcome == Retry
-	decided := result.Verdict != nil || len(result.Values) > 0 || raisedItself
-	if !errors.Is(err, errNeedsAnswer) && !waits && !(decided && s.omitted.statusWasRead) {
+	raisedByScript := failed != nil && failed.Cause == nil
+	wantsRetry := result.Verdict != nil && result.Verdict.Outcome == Retry
+	decided := result.Verdict != nil || len(result.Values) > 0 || raisedByScript
+	decidedByStatus := decided && s.omitted.statusWasRead
+	needsResponse := errors.Is(err, errNeedsAnswer) || wantsRetry || decidedByStatus
+	if !needsResponse {
 		return result, err
 	}
 	what := "the result of " + filepath.Base(s.script.Name)
@@ -72,7 +76,7 @@ func (s *session) tolerateSkippedRequests(result Result, err error) (Result, err
 		what = fmt.Sprintf("%s from line %d", filepath.Base(failed.File), failed.Line)
 	}
 	what += ", which needs the server's response"
-	if raisedItself {
+	if raisedByScript {
 		what += "; with an assumed status 200, the script reports: " + failed.Message
 	}
 	s.omitted.door.LeaveOut(what)

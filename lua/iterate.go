@@ -6,6 +6,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file replaces gopher-lua's next, pairs and select with versions that behave as in Lua 5.1. Each function takes
+// its arguments from the Lua stack, and returns how many values at the top of the stack are its results.
+
 // nextField is Lua's next.
 func nextField(l *lua.LState) int {
 	t, key := l.CheckTable(1), l.Get(2)

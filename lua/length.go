@@ -2,6 +2,9 @@ package lua
 
 import lua "github.com/yuin/gopher-lua"
 
+// Scripts often use guest IDs as table keys, as in seen[9000100] = true. This file limits the memory that gopher-lua
+// spends on such keys, and reimplements # and ipairs, which that limit would break for long lists.
+
 // denseKeys is the first integer key that the interpreter keeps in a table's map. Smaller keys are in a slice that is filled up
 // to the largest one, which for a guest ID would take up to 1 GiB.
 //
@@ -17,6 +20,7 @@ func lengthOf(t *lua.LTable) int {
 	if present < denseKeys-1 {
 		return present
 	}
+	// The list may continue in the map. Double the index until an item is absent, then bisect.
 	absent := present + 1
 	for itemAt(t, absent) != lua.LNil && absent < 1<<52 {
 		present, absent = absent, absent*2
@@ -46,7 +50,7 @@ func lengthOperator(l *lua.LState) int {
 	case isTable:
 		l.Push(lua.LNumber(lengthOf(t)))
 	default:
-		l.RaiseError("__len undefined") // as the interpreter says it; see plainer
+		l.RaiseError("__len undefined") // the interpreter's own message, which is reworded for the user later
 	}
 	return 1
 }

@@ -7,6 +7,10 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file implements the Lua table `list`: list.filter, list.map and so on. Its functions are raw: they read the Lua
+// stack instead of converted Go values. session.work and session.alloc charge their cost to the script's limits on
+// steps and memory.
+
 // listFuncs are helpers for lists. They work on the script's own values, so that items keep their identity and methods.
 func listFuncs() []Func {
 	items := Param{Name: "items", Type: typeList, Doc: "the list; it is not changed"}

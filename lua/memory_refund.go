@@ -7,6 +7,10 @@ import (
 	"weak"
 )
 
+// The meter enforces a script's memory limit by adding up allocations. A loop such as `s = s .. line` would soon reach
+// the limit, although only its last string is alive. So the meter watches large strings with weak pointers, and
+// subtracts those that have been freed.
+
 const (
 	// minRefunded is the length from which a string is worth a weak pointer.
 	minRefunded = 1024
@@ -32,7 +36,7 @@ func (m *meter) track(text string) string {
 
 // refundGarbage subtracts the tracked strings that Go's collector has freed.
 func (m *meter) refundGarbage() {
-	if len(m.strings) == 0 || m.over != nil {
+	if len(m.strings) == 0 || m.over != nil { // over is the error that has ended the script
 		return
 	}
 	runtime.GC()

@@ -9,6 +9,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file converts between numbers and strings by the rules of Lua 5.1, where gopher-lua uses those of Go. The check
+// and opt functions read a required or an optional argument of a library function from the Lua stack.
+
 // formatNumber formats as Lua 5.1 does, with %.14g, except that integers keep all their digits: sizes in bytes can have more than 14.
 func formatNumber(n float64) string {
 	switch {
@@ -78,7 +81,7 @@ func parseNumber(text string) (float64, bool) {
 		return 0, false
 	}
 	if strings.ContainsAny(text, "xX") && !strings.ContainsAny(text, "pP") {
-		text += "p0"
+		text += "p0" // Go requires an exponent in a hexadecimal number
 	}
 	n, err := strconv.ParseFloat(text, 64)
 	return n, err == nil || errors.Is(err, strconv.ErrRange)

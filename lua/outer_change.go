@@ -8,6 +8,10 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// A script can group work with step(name, fn), and a resume does not repeat the work of a completed step. But fn may
+// also have set a variable that later code needs, as in step("count", function() total = 3 end). If fn cannot be
+// replayed from the journal, repeatStep uses this file to search its source for such assignments.
+
 // findOuterChange returns a line at which a step's function, or a function that it can call, modifies a variable or
 // table declared outside that function. It returns 0 if the source shows none. A resume cannot simply skip such a step,
 // because the modification would be lost.
@@ -15,25 +19,20 @@ func (s *session) findOuterChange(f *lua.LFunction) (line int) {
 	if s.functionTexts == nil {
 		s.functionTexts = map[int][]*ast.FunctionExpr{}
 		walk(s.script.statements(), func(node any) {
-			if text, is := node.(*ast.FunctionExpr); is {
-				s.functionTexts[text.Line()] = append(s.functionTexts[text.Line()], text)
+			if definition, is := node.(*ast.FunctionExpr); is {
+				s.functionTexts[definition.Line()] = append(s.functionTexts[definition.Line()], definition)
 			}
 		})
 	}
-	for _, reached := range s.reachableFunctions(f) {
-		for _, text := range s.functionTexts[reached.Proto.LineDefined] {
-			if line := firstOuterChange(text); line > 0 && reached.Proto.SourceName == s.script.Name {
+	functions, _ := s.reachableFrom(f)
+	for _, reached := range functions {
+		for _, definition := range s.functionTexts[reached.Proto.LineDefined] {
+			if line := firstOuterChange(definition); line > 0 && reached.Proto.SourceName == s.script.Name {
 				return line
 			}
 		}
 	}
 	return 0
-}
-
-// reachableFunctions lists a function and those that its variables lead to.
-func (s *session) reachableFunctions(f *lua.LFunction) []*lua.LFunction {
-	all, _ := s.reachableFrom(f)
-	return all
 }
 
 // reachableFrom returns the Lua functions that f can reach through upvalues and globals, and the set of all tables and
@@ -51,7 +50,7 @@ func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen ma
 			v.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
 		case *lua.LFunction:
 			seen[v] = true
-			if v.IsG {
+			if v.IsG { // implemented in Go
 				continue
 			}
 			all = append(all, v)
@@ -84,8 +83,8 @@ func firstOuterChange(f *ast.FunctionExpr) (line int) {
 	own := ownVariables(f)
 	note := func(target ast.Expr, changesTable bool) {
 		name := rootName(target)
-		isNew, isOwn := own[name]
-		if outer := !isOwn || (changesTable && !isNew); outer && name != "" {
+		createdInside, isLocal := own[name]
+		if outer := !isLocal || (changesTable && !createdInside); outer && name != "" {
 			line = min(cmp.Or(line, target.Line()), target.Line())
 		}
 	}

@@ -7,6 +7,11 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// Lua's parallel() calls a function for each item of a list, in threads that switch whenever one waits for a host. If
+// the threads append to a shared list, its order depends on which host answered first. A resume replays the answers
+// from the journal without waiting, and must build the same list. So the order in which the threads continued is
+// recorded, and this file enforces it.
+
 // itemOrder makes the threads of Lua's parallel(), one per item, continue in the recorded order when a run is resumed.
 // Only one thread runs Lua code at a time, under the lock session.turn, which also guards this struct.
 type itemOrder struct {
@@ -33,6 +38,7 @@ func (o *itemOrder) isNext(position int) bool {
 // blocks until this thread is next in the order. The thread with the lowest position never blocks here, so the script's
 // time limit bounds the wait.
 func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
+	// No order is kept outside parallel(), in a script that is not recorded, or inside wait().
 	if s.order == nil || s.root == nil || s.waits[l] > 0 {
 		return func() {}
 	}

@@ -6,7 +6,8 @@ import "math"
 // Scripts would notice: math.floor(math.log10(1000)) would be 2. This file computes them in double-double arithmetic,
 // and rounds once.
 
-// doubleDouble is the sum of a number and its rounding error.
+// doubleDouble represents the number high + low, where low is the rounding error of high. It has about twice the
+// precision of a float64.
 type doubleDouble struct{ high, low float64 }
 
 var (
@@ -17,52 +18,7 @@ var (
 // maxExponent is the largest x for which neither e^x nor e^-x leaves the normal numbers.
 const maxExponent = 708
 
-func exactSum(a, b float64) doubleDouble {
-	sum := a + b
-	fromB := sum - a
-	return doubleDouble{sum, (a - (sum - fromB)) + (b - fromB)}
-}
-
-func (a doubleDouble) plus(b doubleDouble) doubleDouble {
-	sum := exactSum(a.high, b.high)
-	return exactSum(sum.high, sum.low+a.low+b.low)
-}
-
-func (a doubleDouble) times(b doubleDouble) doubleDouble {
-	product := float64(a.high * b.high) // the conversion forbids fusing
-	return exactSum(product, math.FMA(a.high, b.high, -product)+a.high*b.low+a.low*b.high)
-}
-
-func reciprocal(x float64) doubleDouble { return doubleDouble{1 / x, math.FMA(-1/x, x, 1) / x} }
-
-// expMinusOne sums the series of e^a - 1, for a between -ln(2)/2 and ln(2)/2.
-func (a doubleDouble) expMinusOne() doubleDouble {
-	var sum doubleDouble
-	for n := 17.0; n >= 1; n-- {
-		sum = sum.plus(doubleDouble{high: 1}).times(a.times(reciprocal(n)))
-	}
-	return sum
-}
-
-func (a doubleDouble) exp() float64 {
-	doublings := math.Round(a.high / math.Ln2)
-	rest := a.plus(ln2.times(doubleDouble{high: -doublings}))
-	return math.Ldexp(rest.expMinusOne().plus(doubleDouble{high: 1}).high, int(doublings))
-}
-
-// preciseLog improves math.Log of a positive, finite number by one step of Newton's method.
-func preciseLog(x float64) doubleDouble {
-	fraction, doublings := math.Frexp(x)
-	if fraction < math.Sqrt2/2 {
-		fraction, doublings = 2*fraction, doublings-1
-	}
-	guess := math.Log(fraction)
-	excess := doubleDouble{high: guess}.expMinusOne().plus(doubleDouble{high: 1 - fraction})
-	return exactSum(guess, -excess.high/fraction).plus(ln2.times(doubleDouble{high: float64(doublings)}))
-}
-
-func positiveAndFinite(x float64) bool { return x > 0 && x <= math.MaxFloat64 }
-
+// power computes x^y as e^(y ln x), except where math.Pow is already right.
 func power(x, y float64) float64 {
 	if y == 2 {
 		return x * x
@@ -95,4 +51,52 @@ func decimalLogarithm(x float64) float64 {
 		return math.Log(x)
 	}
 	return preciseLog(x).times(log10OfE).high
+}
+
+func positiveAndFinite(x float64) bool { return x > 0 && x <= math.MaxFloat64 }
+
+// exactSum adds two numbers and keeps the rounding error (Knuth's TwoSum).
+func exactSum(a, b float64) doubleDouble {
+	sum := a + b
+	fromB := sum - a
+	return doubleDouble{sum, (a - (sum - fromB)) + (b - fromB)}
+}
+
+func (a doubleDouble) plus(b doubleDouble) doubleDouble {
+	sum := exactSum(a.high, b.high)
+	return exactSum(sum.high, sum.low+a.low+b.low)
+}
+
+func (a doubleDouble) times(b doubleDouble) doubleDouble {
+	product := float64(a.high * b.high) // the conversion forbids fusing
+	return exactSum(product, math.FMA(a.high, b.high, -product)+a.high*b.low+a.low*b.high)
+}
+
+func reciprocal(x float64) doubleDouble { return doubleDouble{1 / x, math.FMA(-1/x, x, 1) / x} }
+
+// expMinusOne sums the series of e^a - 1, for a between -ln(2)/2 and ln(2)/2.
+func (a doubleDouble) expMinusOne() doubleDouble {
+	var sum doubleDouble
+	for n := 17.0; n >= 1; n-- {
+		sum = sum.plus(doubleDouble{high: 1}).times(a.times(reciprocal(n)))
+	}
+	return sum
+}
+
+// exp computes e^a as 2^doublings * e^rest, where rest is small enough for expMinusOne.
+func (a doubleDouble) exp() float64 {
+	doublings := math.Round(a.high / math.Ln2)
+	rest := a.plus(ln2.times(doubleDouble{high: -doublings}))
+	return math.Ldexp(rest.expMinusOne().plus(doubleDouble{high: 1}).high, int(doublings))
+}
+
+// preciseLog improves math.Log of a positive, finite number by one step of Newton's method.
+func preciseLog(x float64) doubleDouble {
+	fraction, doublings := math.Frexp(x)
+	if fraction < math.Sqrt2/2 {
+		fraction, doublings = 2*fraction, doublings-1
+	}
+	guess := math.Log(fraction)
+	excess := doubleDouble{high: guess}.expMinusOne().plus(doubleDouble{high: 1 - fraction})
+	return exactSum(guess, -excess.high/fraction).plus(ln2.times(doubleDouble{high: float64(doublings)}))
 }

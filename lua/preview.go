@@ -9,43 +9,16 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// sourceOf returns the kind of thing that an API function reads, or 0 if the function reads nothing.
-func sourceOf(function string) preview.Source {
-	switch function {
-	case "host:run", "host:query", "host:read", "host:facts":
-		return preview.Host
-	case "guest:run", "guest:query", "cluster:guest":
-		return preview.Guest
-	}
-	switch {
-	case strings.HasPrefix(function, "guest:"): // those that change a guest read it first
-		return preview.GuestConfig
-	case strings.HasPrefix(function, "cluster:"):
-		return preview.Cluster
-	case strings.HasPrefix(function, "http."):
-		return preview.Server
-	}
-	return 0
-}
+// The plan of a script comes from a preview: the script runs, its reads are performed, and its changes are only listed.
+// A script that installs a package and then reads the package's version therefore sees another value than it will in
+// the real run. This file reports such lines, called gaps, to session.preview, and the plan shows that it is incomplete
+// from there on.
 
-// subjectOf finds the host or guest that a list of values begins with.
-func subjectOf(values []Value) (about preview.Subject, found bool) {
-	if len(values) == 0 {
-		return about, false
-	}
-	switch v := values[0].(type) {
-	case hostObject:
-		return preview.Subject{Host: v.Name()}, true
-	case guestObject:
-		about.Guest, found = v.Fields()["id"].(int)
-	}
-	return about, found
-}
-
-// callInPreview calls an API function during a preview, which runs the script with its changes skipped in order to make
-// the plan. If the real run may get a different result, it records a gap: a line from which the plan is incomplete.
+// callInPreview calls an API function through perform, and records a gap if the real run may get a different result.
+// name is the qualified name, such as "host:run". perform finds the preview.Call in its context, and notes there
+// whether it skipped a change.
 func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value, perform func(context.Context) ([]Value, error)) ([]Value, error) {
-	if s.wide {
+	if s.wide { // inside parallel()
 		s.preview.NoteBranch()
 	}
 	call := &preview.Call{Literal: f.Name == "run" || f.Name == "write"}
@@ -93,10 +66,43 @@ func (s *session) noteGap(l *lua.LState, why string) {
 	}
 }
 
+// sourceOf returns the kind of thing that an API function reads, or 0 if the function reads nothing.
+func sourceOf(function string) preview.Source {
+	switch function {
+	case "host:run", "host:query", "host:read", "host:facts":
+		return preview.Host
+	case "guest:run", "guest:query", "cluster:guest":
+		return preview.Guest
+	}
+	switch {
+	case strings.HasPrefix(function, "guest:"): // those that change a guest read it first
+		return preview.GuestConfig
+	case strings.HasPrefix(function, "cluster:"):
+		return preview.Cluster
+	case strings.HasPrefix(function, "http."):
+		return preview.Server
+	}
+	return 0
+}
+
+// subjectOf finds the host or guest that a list of values begins with.
+func subjectOf(values []Value) (about preview.Subject, found bool) {
+	if len(values) == 0 {
+		return about, false
+	}
+	switch v := values[0].(type) {
+	case hostObject:
+		return preview.Subject{Host: v.Name()}, true
+	case guestObject:
+		about.Guest, found = v.Fields()["id"].(int)
+	}
+	return about, found
+}
+
 // watchGlobals wraps the Lua functions, such as pairs and pcall, through which a script can depend on the outcome of a
 // skipped call without indexing its result. The wrappers record a gap.
 func (s *session) watchGlobals() {
-	around := func(name string, wrapper func(l *lua.LState, original lua.LGFunction) int) {
+	wrapGlobal := func(name string, wrapper func(l *lua.LState, original lua.LGFunction) int) {
 		if f, ok := s.state.GetGlobal(name).(*lua.LFunction); ok && f.IsG {
 			watched := *f
 			watched.GFunction = func(l *lua.LState) int { return wrapper(l, f.GFunction) }
@@ -104,7 +110,7 @@ func (s *session) watchGlobals() {
 		}
 	}
 	for _, name := range []string{"pairs", "next", "rawget", "setmetatable"} {
-		around(name, func(l *lua.LState, original lua.LGFunction) int {
+		wrapGlobal(name, func(l *lua.LState, original lua.LGFunction) int {
 			if t, ok := l.Get(1).(*lua.LTable); ok {
 				s.resolvePlaceholder(l, t, "")
 			}
@@ -112,7 +118,7 @@ func (s *session) watchGlobals() {
 		})
 	}
 	for _, name := range []string{"pcall", "xpcall"} {
-		around(name, func(l *lua.LState, original lua.LGFunction) int {
+		wrapGlobal(name, func(l *lua.LState, original lua.LGFunction) int {
 			s.preview.NoteBranch()
 			before := s.preview.Skipped()
 			results := original(l)

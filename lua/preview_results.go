@@ -7,12 +7,16 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// While a script is only being planned, `local r = h:run("make")` runs nothing, so r.stdout is unknown. That matters
+// only if the script reads it. This file builds result tables that detect such a read through their metatable.
+// session.unread has the tables that have not been read yet.
+
 // placeholder is the result of a call that was skipped because the script is only being planned (a preview). Its Lua
 // table starts with the known fields. If the script reads another field, the guessed fields are filled in, and the plan
 // is marked as incomplete from that line on (a gap).
 type placeholder struct {
-	function string
-	call     string // see session.lastCall
+	function string // such as "host:run"
+	call     string // the function with its arguments, by which a polling loop is recognized
 	known    map[string]Value
 	guessed  map[string]Value
 	// onUse, if set, is called instead of recording a gap. See watchResult.

@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// This file declares three read-only parts of the script API: host(name), the method query of hosts and guests, and
+// cluster:api. The arguments of each Call have been checked against Params. A method gets its receiver as args[0].
+
 func hostByName(env Environment) Func {
 	return Func{
 		Name: "host", Doc: "One host of the site.",

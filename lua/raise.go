@@ -7,6 +7,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file implements Lua's error and assert. Both put the script's file and line before the message. They also set
+// session.onPurpose, so that the journal can distinguish a deliberate failure from a bug in the script.
+
 // raiseValue is Lua's error.
 func (s *session) raiseValue(l *lua.LState) int {
 	value, level := l.Get(1), optInt(l, 2, 1)

@@ -7,6 +7,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file provides the generators behind math.random. They derive from the run's seed, so that a resumed script draws
+// the same numbers as in its first attempt.
+
 // randomOf returns the random number generator of a Lua thread. In a runbook, each step and each item of parallel() has
 // its own generator, so the numbers depend neither on which steps a resume skips nor on the order of the items.
 func (s *session) randomOf(l *lua.LState) *rand.Rand {
@@ -16,6 +19,7 @@ func (s *session) randomOf(l *lua.LState) *rand.Rand {
 	return s.random[s.randomScope(l)]
 }
 
+// randomScope names the step or item of parallel() that a thread is in. It is "" outside a runbook.
 func (s *session) randomScope(l *lua.LState) string {
 	if s.root == nil {
 		return ""
@@ -23,8 +27,8 @@ func (s *session) randomScope(l *lua.LState) string {
 	return s.scopeOf(l).Name()
 }
 
-// seedRandom starts the thread's source anew, from the run's seed and the script's.
-func (s *session) seedRandom(l *lua.LState, own uint64) {
+// seedRandom restarts the thread's generator. scriptSeed is the argument of math.randomseed, or 0.
+func (s *session) seedRandom(l *lua.LState, scriptSeed uint64) {
 	scope, seed := s.randomScope(l), s.call.Seed
 	if scope != "" {
 		sum := fnv.New64a()
@@ -34,5 +38,5 @@ func (s *session) seedRandom(l *lua.LState, own uint64) {
 	if s.random == nil {
 		s.random = map[string]*rand.Rand{}
 	}
-	s.random[scope] = rand.New(rand.NewPCG(seed, own)) //nolint:gosec // math.random must repeat for a seed
+	s.random[scope] = rand.New(rand.NewPCG(seed, scriptSeed)) //nolint:gosec // math.random must repeat for a seed
 }

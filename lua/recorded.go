@@ -10,81 +10,19 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file records the calls of a runbook's script, and replays those that an earlier process of the run has made.
+// `pxrun resume` runs a script again from its first line. To keep it from repeating its work, each call that reaches
+// outside the script, such as host:run, is recorded with its result. In the resume, the call is replayed: it returns
+// the recorded result. Package replay keeps the record and decides what is replayed; this file connects it to the
+// interpreter.
+//
+// A rerun is the replay of a completed step, which must make no new calls. A trial is a dry run that precedes a resume
+// (replay_trial.go). Errors are raised in Lua, so s.raise, and s.must with an error, do not return.
 
-// scopeOf returns the part of the call record to which a thread's calls belong: that of the script, a step or an item
-// of parallel(). It returns nil if the script is not recorded.
-func (s *session) scopeOf(l *lua.LState) *replay.Scope { return s.scopes[l] }
-
-// isRerun reports whether a thread is in a completed step, whose function runs again only for its variables.
-func (s *session) isRerun(l *lua.LState) bool { return s.root != nil && s.scopeOf(l).IsRerun() }
-
-// currentLine is the line that the script is at.
-func (s *session) currentLine(l *lua.LState) (file string, line int) {
-	for level := 0; ; level++ {
-		frame, ok := l.GetStack(level)
-		if !ok {
-			return s.script.Name, 0
-		}
-		if _, err := l.GetInfo("Sl", frame, lua.LNil); err == nil && frame.CurrentLine > 0 {
-			return frame.Source, frame.CurrentLine
-		}
-	}
-}
-
-// currentLineKey identifies the current line by its text, so that edits of other lines do not change the key.
-func (s *session) currentLineKey(l *lua.LState) string {
-	file, line := s.currentLine(l)
-	if s.lines == nil {
-		s.lines = bytes.Split(s.script.text, []byte("\n"))
-	}
-	if file != s.script.Name || line < 1 || line > len(s.lines) {
-		return fmt.Sprintf("%s:%d", filepath.Base(file), line)
-	}
-	return string(bytes.TrimSpace(s.lines[line-1]))
-}
-
-// readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
-func (s *session) readClock(l *lua.LState) float64 {
-	if s.preview != nil {
-		s.preview.NoteRead()
-	}
-	seconds := float64(s.environment().Now().UnixMilli()) / 1000
-	scope := s.scopeOf(l)
-	if scope == nil {
-		return s.trackClockReading(seconds)
-	}
-	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, s.preview != nil && len(s.preview.Gaps()) > 0)
-	if !ok {
-		s.raiseDiverged(l)
-	}
-	return s.trackClockReading(seconds)
-}
-
-// timeNow is time.now.
-func timeNow(s *session, l *lua.LState, _ []Value) int {
-	l.Push(lua.LNumber(s.readClock(l)))
-	return 1
-}
-
-var errDiverged = errors.New("the step made different calls when it was completed")
-
-// raiseDiverged aborts the replay of a completed step whose calls differ from the record. pcall cannot catch the error.
-func (s *session) raiseDiverged(l *lua.LState) {
-	why := replay.OtherCalls
-	if s.waits[l] > 0 { // inside a wait, only the last attempt is recorded
-		why = replay.Lost
-	}
-	s.scopeOf(l).Diverge(why)
-	l.RaiseError("%s", errDiverged)
-}
-
-// callRecorded replays a call, or makes and records it.
+// callRecorded replays a call, or makes and records it. It returns the number of results on the Lua stack.
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
 	scope := s.scopeOf(l)
 	call := scope.Start(callTexts(name, args))
@@ -95,7 +33,8 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		file, line := s.currentLine(l)
 		return fmt.Sprintf("%s:%d: %s", file, line, name)
 	}
-	defer s.keepOrder(l, call.Digest)()
+	awaitTurn := s.keepOrder(l, call.Digest)
+	defer awaitTurn()
 	if scope.IsTrial() {
 		s.visitCall(l, f, name, args, call)
 	}
@@ -170,81 +109,6 @@ func markChanged(f *Func, values []Value) {
 	}
 }
 
-// harmlessCalls return nothing confidential, so the journal may have their results although they changed nothing.
-var harmlessCalls = []string{
-	"cluster:guests", "cluster:guest", "cluster:votes", "cluster:ceph", "cluster:ha", "time.sleep", "host:write",
-	"guest:start", "guest:shutdown", "guest:set", "guest:snapshot", "guest:delete_snapshot", "guest:migrate",
-	"guest:can_snapshot",
-}
-
-func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
-	o := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
-	o.Harmless = failure == nil && slices.Contains(harmlessCalls, name)
-	var stored storedResults
-	if len(args) > 0 {
-		if g, isGuest := args[0].(guestObject); isGuest {
-			stored.Guest = g.Fields()
-		}
-	}
-	if failure != nil {
-		stored.Error = failure.Error()
-	}
-	mayBeSecret := optionsOf(args)["sensitive"] == true || secret.InText(stored.Error)
-	isSecret := func(text string) bool {
-		mayBeSecret = mayBeSecret || (!o.Harmless && secret.InText(text))
-		return scope.IsSecret(text)
-	}
-	values, err := (&encoder{s: s, isSecret: isSecret}).encodeAll(results)
-	stored.Values = values
-	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
-		o.Value = text
-	}
-	if o.Value == "" {
-		if values, err := (&encoder{s: s}).encodeAll(results); err == nil {
-			o.Withheld = storedResults{Values: values, Error: stored.Error}.text()
-		}
-	}
-	if o.Value == "" || mayBeSecret {
-		return o
-	}
-	o.Comparable = o.Value
-	if stored.Guest != nil {
-		stored.Guest = nil
-		o.Comparable = stored.text()
-	}
-	return o
-}
-
-// expectResult lets a command or a request record its result as soon as it has one. result makes the table of strings and
-// numbers that the script gets. It runs on another goroutine, so the interpreter is not involved.
-func expectResult(ctx context.Context, confidential bool, result func(any) Value) {
-	call := replay.CallOf(ctx)
-	call.Expect(func(given any) replay.Outcome {
-		o := replay.Outcome{Confidential: confidential}
-		tables, secrets := 0, false
-		var store func(v Value) any
-		store = func(v Value) any {
-			switch v := v.(type) {
-			case string:
-				secrets = secrets || call.IsSecret(v)
-				return storedString(v)
-			case map[string]Value:
-				tables++
-				t := &storedTable{ID: tables}
-				for _, name := range keysOf(v) {
-					t.Pairs = append(t.Pairs, name, store(v[name]))
-				}
-				return t
-			}
-			return v
-		}
-		if text := (storedResults{Values: []any{store(result(given))}}).text(); !secrets && !call.IsSecret(text) {
-			o.Value = text
-		}
-		return o
-	})
-}
-
 // replayResults gives the script what a call has returned or raised before.
 func (s *session) replayResults(l *lua.LState, name, text string) int {
 	var stored storedResults
@@ -265,6 +129,73 @@ func (s *session) replayResults(l *lua.LState, name, text string) int {
 		l.Push(v)
 	}
 	return len(values)
+}
+
+// scopeOf returns the part of the call record to which a thread's calls belong: that of the script, a step or an item
+// of parallel(). It returns nil if the script is not recorded.
+func (s *session) scopeOf(l *lua.LState) *replay.Scope { return s.scopes[l] }
+
+// isRerun reports whether a thread is in a completed step, whose function runs again only for its variables.
+func (s *session) isRerun(l *lua.LState) bool { return s.root != nil && s.scopeOf(l).IsRerun() }
+
+// currentLine is the line that the script is at.
+func (s *session) currentLine(l *lua.LState) (file string, line int) {
+	for level := 0; ; level++ {
+		frame, ok := l.GetStack(level)
+		if !ok {
+			return s.script.Name, 0
+		}
+		if _, err := l.GetInfo("Sl", frame, lua.LNil); err == nil && frame.CurrentLine > 0 {
+			return frame.Source, frame.CurrentLine
+		}
+	}
+}
+
+// currentLineKey identifies the current line by its text, so that edits of other lines do not change the key.
+func (s *session) currentLineKey(l *lua.LState) string {
+	file, line := s.currentLine(l)
+	if s.lines == nil {
+		s.lines = bytes.Split(s.script.text, []byte("\n"))
+	}
+	if file != s.script.Name || line < 1 || line > len(s.lines) {
+		return fmt.Sprintf("%s:%d", filepath.Base(file), line)
+	}
+	return string(bytes.TrimSpace(s.lines[line-1]))
+}
+
+// readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
+func (s *session) readClock(l *lua.LState) float64 {
+	if s.preview != nil {
+		s.preview.NoteRead()
+	}
+	seconds := float64(s.environment().Now().UnixMilli()) / 1000
+	scope := s.scopeOf(l)
+	if scope == nil {
+		return s.trackClockReading(seconds)
+	}
+	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, s.preview != nil && len(s.preview.Gaps()) > 0)
+	if !ok {
+		s.raiseDiverged(l)
+	}
+	return s.trackClockReading(seconds)
+}
+
+// timeNow is time.now.
+func timeNow(s *session, l *lua.LState, _ []Value) int {
+	l.Push(lua.LNumber(s.readClock(l)))
+	return 1
+}
+
+var errDiverged = errors.New("the step made different calls when it was completed")
+
+// raiseDiverged aborts the replay of a completed step whose calls differ from the record. pcall cannot catch the error.
+func (s *session) raiseDiverged(l *lua.LState) {
+	why := replay.OtherCalls
+	if s.waits[l] > 0 { // inside a wait, only the last attempt is recorded
+		why = replay.Lost
+	}
+	s.scopeOf(l).Diverge(why)
+	l.RaiseError("%s", errDiverged)
 }
 
 // abortScope records that an error ends a step or the script.

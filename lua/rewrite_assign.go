@@ -7,6 +7,14 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count memory and to avoid
+// bugs of that compiler. This file handles assignments. For example, `a, b = b, a` becomes `do local v0, v1 = b, a; b =
+// v1; a = v0 end`.
+//
+// r.inRegister reports whether an expression is a local variable of the current function. In `t[n] = g()`, Lua reads
+// such a t or n late: after it has called g. The parameter f is the enclosing block, which sums up the memory cost of
+// its statements. Generated variables have names in parentheses, which no script can use.
+
 // assign rewrites an assignment in the syntax tree, so that it is evaluated in Lua 5.1's order and new table fields
 // count against the memory limit. Where gopher-lua would miscompile the assignment, it uses temporary variables.
 func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
@@ -45,12 +53,12 @@ func (r *rewriter) assignInSteps(s *ast.AssignStmt) ast.Stmt {
 		return s
 	}
 	var steps []ast.Stmt
-	evaluate := func(e *ast.Expr) {
+	moveToTemporary := func(e *ast.Expr) {
 		name := "(place " + strconv.Itoa(len(steps)) + ")"
 		steps = append(steps, declaration(*e, []string{name}, *e))
 		*e = variable(name, *e)
 	}
-	var late []*ast.Expr
+	var late []*ast.Expr // tables and keys that are local variables
 	var values []string
 	for i, target := range s.Lhs {
 		values = append(values, "(value "+strconv.Itoa(i)+")")
@@ -61,13 +69,13 @@ func (r *rewriter) assignInSteps(s *ast.AssignStmt) ast.Stmt {
 				if r.inRegister(*part) {
 					late = append(late, part)
 				} else if !constant {
-					evaluate(part)
+					moveToTemporary(part)
 				}
 			}
 		case *ast.IdentExpr:
 			for _, part := range late {
 				if isName(*part, target.Value) {
-					evaluate(part) // `t[i], i = …` uses the old i
+					moveToTemporary(part) // `t[i], i = …` uses the old i
 				}
 			}
 		}

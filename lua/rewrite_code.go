@@ -7,6 +7,9 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count memory and to avoid
+// bugs of that compiler. This file has the last step, which patches the compiled bytecode.
+
 // The rewriter needs two VM instructions that Lua syntax cannot express. It inserts reads of these globals as markers,
 // and patchBytecode replaces them after compilation.
 const (
@@ -20,7 +23,8 @@ func markerStatement(name string, like ast.PositionHolder) ast.Stmt {
 	return doBlock(like, declaration(like, []string{name}, variable(name, like)))
 }
 
-// The parts of an instruction.
+// An instruction has its opcode in the top 6 bits. The low 18 bits are the index of a constant, or the distance of a
+// jump plus jumpBias.
 const (
 	opcodeShift = 26
 	wideOperand = 1<<18 - 1

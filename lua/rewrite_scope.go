@@ -6,6 +6,11 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count memory and to avoid
+// bugs of that compiler. This file tracks local variables and handles their declarations. The parameter f is the
+// enclosing block, which sums up the memory cost of its statements. Generated variables have names in parentheses,
+// which no script can use.
+
 // scope tracks the visible local variables while the rewriter (rewrite.go) walks a script's syntax tree.
 type scope struct {
 	locals []string // the outermost first
@@ -56,13 +61,15 @@ func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 	if !is[*ast.FunctionExpr](s.Exprs[0]) {
 		return []ast.Stmt{s}
 	}
-	if f.names[itself] {
+	if f.names[itself] { // the function calls itself through the generated name; see callee
 		return []ast.Stmt{declaration(s, []string{itself}, s.Exprs...), declaration(s, s.Names, variable(itself, s))}
 	}
+	// With a second value, the compiler no longer treats the statement as `local function`.
 	s.Exprs = append(s.Exprs, at(&ast.NilExpr{}, s))
 	return []ast.Stmt{s}
 }
 
+// selfName is the generated variable through which the function in `local name = function…` can call itself.
 func selfName(name string) string { return "(function " + name + ")" }
 
 // callee rewrites the name in a call so that `local f = function() f() end` calls itself if no other f exists. Standard

@@ -10,6 +10,11 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// A resume runs a script again from its first line. This file handles a step(name, fn) that an earlier attempt has
+// completed. The step's replay.Scope has its recorded calls. The step diverges if fn now makes other calls, or needs a
+// result that is lost. It follows a retry if the resume has repeated an earlier operation, whose new result may explain
+// the difference.
+
 // repeatStep returns the results of a step that was completed before a resume. The step's function runs again, with its
 // calls answered from the record, to repeat its assignments to outer variables. If the function has such assignments
 // and cannot be replayed, the script fails.
@@ -29,6 +34,8 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 		s.checkStoredGuests(l, recorded.exact, nil)
 		return s.restoreResults(l, name, recorded)
 	}
+
+	// The replay has failed. The step can only be skipped or run anew.
 	if line := s.findOuterChange(f); line > 0 {
 		s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope))))
 	}
@@ -36,6 +43,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
 	switch {
 	case scope.Divergence() == replay.Lost:
+	// Nothing suggests that the step has changed, so it is skipped without a warning.
 	case !scope.FollowsRetry():
 		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
 	case scope.Reopen():
@@ -57,9 +65,10 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 		return 0
 	}))
 	err := catch(l, 0, 0)
-	s.explained = false
-	s.must(l, s.meter.over)
-	s.keepOrder(l, "end")()
+	s.explained = false     // the error, if any, has been caught
+	s.must(l, s.meter.over) // an exceeded limit still ends the script
+	awaitTurn := s.keepOrder(l, "end")
+	awaitTurn()
 	if raised, ok := errors.AsType[*lua.ApiError](err); ok && scope.HasNewAnswer() && !scope.HasDiverged() {
 		l.Error(raised.Object, 0) // a check of the step no longer passes
 	}
@@ -84,7 +93,7 @@ func whyNotReplayed(scope *replay.Scope) string {
 		"Resume with the original arguments, variables and files, or start a new run"
 }
 
-// guestFinder is stepResults.guest for a function that was not replayed. It finds the only guest in the function's
+// guestFinder is stepResults.findGuest for a function that was not replayed. It finds the only guest in the function's
 // variables that has the stored fields.
 func (s *session) guestFinder(f *lua.LFunction) func(int, any) *lua.LTable {
 	var reached map[lua.LValue]bool

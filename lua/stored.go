@@ -16,7 +16,8 @@ import (
 // This file encodes Lua values as JSON without loss, for the journal. nil, booleans, finite numbers and UTF-8 strings
 // become plain JSON values. Everything else becomes an object; see docs/internals/compatibility.md.
 
-// storedTable is a table. One that occurs again is {"ref": ID}.
+// storedTable is the JSON of a table: {"a", n = 1} becomes {"id": 1, "items": ["a"], "pairs": ["n", 1]}. A second
+// occurrence of the same table becomes {"ref": 1}, which preserves sharing and cycles.
 type storedTable struct {
 	ID int `json:"id"`
 	// Items has the values of the keys 1 to n. Pairs alternates the other keys and their values, in iteration order.

@@ -13,8 +13,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file decodes the JSON that stored.go writes back into Lua values. The JSON may come from a run record on a node,
-// so it is not trusted.
+// This file decodes the JSON that stored.go writes back into Lua values, for a resume or an undo. Scalars are plain
+// JSON. A table is {"id": 1, "items": [list items], "pairs": [key, value, …]}, a repeated table is {"ref": 1}, and
+// other values are tagged, as in {"host": "pve1"}. The JSON may come from a run record on a node, so it is not trusted.
+//
+// The parameter old is the value that the decoded one replaces. It is passed down for the hooks, with which an undo
+// keeps the functions and secrets that the JSON cannot hold.
 
 var errDamaged = errors.New("the record is damaged")
 
@@ -98,21 +102,21 @@ func (d *decoder) table(id float64) *lua.LTable {
 }
 
 func (d *decoder) decodeTable(t *lua.LTable, stored map[string]any, old lua.LValue) (_ lua.LValue, err error) {
-	was, _ := old.(*lua.LTable)
-	if was == nil {
-		was = d.l.CreateTable(0, 0)
+	oldTable, _ := old.(*lua.LTable)
+	if oldTable == nil {
+		oldTable = d.l.CreateTable(0, 0)
 	}
 	items, _ := stored["items"].([]any)
 	pairs, _ := stored["pairs"].([]any)
 	for i, item := range items {
-		if err := d.decodeField(t, was, lua.LNumber(i+1), item); err != nil {
+		if err := d.decodeField(t, oldTable, lua.LNumber(i+1), item); err != nil {
 			return nil, err
 		}
 	}
 	for i := 0; i+1 < len(pairs); i += 2 {
-		key, err := d.decodeKey(pairs[i], was)
+		key, err := d.decodeKey(pairs[i], oldTable)
 		if err == nil {
-			err = d.decodeField(t, was, key, pairs[i+1])
+			err = d.decodeField(t, oldTable, key, pairs[i+1])
 		}
 		if err != nil {
 			return nil, err
@@ -124,14 +128,14 @@ func (d *decoder) decodeTable(t *lua.LTable, stored map[string]any, old lua.LVal
 	if fields, isGuest := stored["guest"].(map[string]any); isGuest {
 		err = d.s.attachGuest(t, fields)
 	} else if stored["meta"] != nil {
-		t.Metatable, err = d.decode(stored["meta"], was.Metatable)
+		t.Metatable, err = d.decode(stored["meta"], oldTable.Metatable)
 	}
 	return t, errors.Join(err, d.s.meter.alloc(tableCost))
 }
 
-func (d *decoder) decodeKey(stored any, was *lua.LTable) (lua.LValue, error) {
+func (d *decoder) decodeKey(stored any, oldTable *lua.LTable) (lua.LValue, error) {
 	old := lua.LValue(lua.LNil)
-	if name, isName := stored.(string); isName && was.RawGetString(name) != lua.LNil {
+	if name, isName := stored.(string); isName && oldTable.RawGetString(name) != lua.LNil {
 		old = lua.LString(name)
 	}
 	key, err := d.decode(stored, old)
@@ -141,8 +145,8 @@ func (d *decoder) decodeKey(stored any, was *lua.LTable) (lua.LValue, error) {
 	return key, err
 }
 
-func (d *decoder) decodeField(t, was *lua.LTable, key lua.LValue, stored any) error {
-	value, err := d.decode(stored, was.RawGet(key))
+func (d *decoder) decodeField(t, oldTable *lua.LTable, key lua.LValue, stored any) error {
+	value, err := d.decode(stored, oldTable.RawGet(key))
 	if err == nil {
 		d.s.store(d.l, t, key, value)
 	}

@@ -17,6 +17,8 @@ var toGoLayout = strings.NewReplacer(
 	"%b", "Jan", "%B", "January", "%a", "Mon", "%A", "Monday", "%z", "-0700", "%Z", "MST", "%F", time.DateOnly, "%T", time.TimeOnly, "%R", "15:04",
 )
 
+// checkLayout rejects a time layout of a script that is not in Go's notation, such as "%Y-%m-%d", and suggests the
+// equivalent.
 func checkLayout(layout string) error {
 	if !foreignLayout.MatchString(layout) {
 		return nil

@@ -12,6 +12,11 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// This file implements the Lua table `undo`, with which a script says how to revert a change before it makes the
+// change. undo.run registers a command. undo.define names a Lua function, and undo.call registers a call of it. The
+// function may run later in another process, so its variables are captured with the registration (undo_capture.go),
+// kept up to date (undo_tracking.go), and restored before it runs (undo_run.go).
+
 // Undos stores the undos that a script registers to revert its changes.
 type Undos interface {
 	// Register returns after the undo has been recorded.
@@ -137,7 +142,7 @@ func undoRegistrationBuiltin(env Environment, name string, read func(*session, [
 			c.id = u.ID
 			s.startTracking(c)
 		}
-		if !s.isRerun(l) {
+		if !s.isRerun(l) { // a completed step that a resume replays has registered its undos already
 			err = s.registerUndo(l, u, callTexts(name, args))
 		}
 		if err != nil {

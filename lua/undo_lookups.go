@@ -7,8 +7,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file records the results of var() and hosts() and the fields of hosts, so that an undo function sees the values
-// of its original run even after the site was edited.
+// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
+// another process, after the site was edited, and must still see the values of its original run. So the lookups in the
+// site are recorded with it: the results of var() and hosts(), and the fields of hosts.
+//
+// In the original run, noteLookup collects the calls and captureLookups stores their results. When the undo runs,
+// replayLookup and replayField return them. Secrets are not stored, and come from the current site.
 
 // lookup is a call of var() or hosts().
 type lookup struct {
@@ -22,11 +26,11 @@ func lookupKey(name string, args []Value) string { return strings.Join(callTexts
 
 // noteLookup remembers a call that the script makes.
 func (s *session) noteLookup(f *Func, args []Value) {
-	const most = 100
+	const maxLookups = 100
 	if s.undos.lookups == nil {
 		s.undos.lookups = map[string]lookup{}
 	}
-	if len(s.undos.lookups) < most {
+	if len(s.undos.lookups) < maxLookups {
 		s.undos.lookups[lookupKey(f.Name, args)] = lookup{f, args}
 	}
 }
@@ -116,8 +120,8 @@ func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LVal
 
 // replayLookup gives the function of an undo, or its preamble, the recorded result of a call. It reports false without one.
 func (s *session) replayLookup(l *lua.LState, f *Func, args []Value) bool {
-	due := s.undos.invocation
-	stored, known := due.record.Lookups[lookupKey(f.Name, args)]
+	invocation := s.undos.invocation
+	stored, known := invocation.record.Lookups[lookupKey(f.Name, args)]
 	if !known {
 		return false
 	}

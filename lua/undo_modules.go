@@ -7,8 +7,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function may run later in another process. This file records the state of the Lua modules that the script has
-// loaded, and restores it, so that require returns the same values as in the original run.
+// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
+// another process, where require must return the same values as in the original run. This file records and restores the
+// state of the loaded Lua modules. record.Modules alternates their names and their encoded values.
+//
+// session.undos.invocation is set only while an undo runs. undos.preambles has, for each undo function, the values that
+// the other process can recreate itself, by paths such as require("lib").stop.
 
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
@@ -25,7 +29,7 @@ func (c *undoCapture) encodeModule(name string) error {
 // noteModule is called after require has loaded a module. While an undo runs, it restores the module's state. Otherwise
 // it marks the module's functions as values that need no recording, because an undo can load the module again.
 func (s *session) noteModule(l *lua.LState, name string) error {
-	if due := s.undos.invocation; due != nil && due.restorer != nil {
+	if invocation := s.undos.invocation; invocation != nil && invocation.restorer != nil {
 		return s.restoreModule(name)
 	}
 	s.undos.modules = append(s.undos.modules, name)
@@ -41,10 +45,10 @@ func (s *session) noteModule(l *lua.LState, name string) error {
 
 // restoreModules also decodes the modules that are not loaded yet, since variables may share their tables.
 func (s *session) restoreModules(d *decoder) error {
-	due := s.undos.invocation
-	due.restorer = d
-	for i := 0; i < len(due.record.Modules); i += 2 {
-		name, _ := due.record.Modules[i].(string)
+	invocation := s.undos.invocation
+	invocation.restorer = d
+	for i := 0; i < len(invocation.record.Modules); i += 2 {
+		name, _ := invocation.record.Modules[i].(string)
 		if err := s.restoreModule(name); err != nil {
 			return err
 		}
@@ -53,16 +57,16 @@ func (s *session) restoreModules(d *decoder) error {
 }
 
 func (s *session) restoreModule(name string) error {
-	due := s.undos.invocation
+	invocation := s.undos.invocation
 	old, isLoaded := s.loaded[name]
 	if !isLoaded {
 		old = lua.LNil
 	}
-	for i := 0; i+1 < len(due.record.Modules); i += 2 {
-		if due.record.Modules[i] != name {
+	for i := 0; i+1 < len(invocation.record.Modules); i += 2 {
+		if invocation.record.Modules[i] != name {
 			continue
 		}
-		value, err := due.restorer.decode(due.record.Modules[i+1], old)
+		value, err := invocation.restorer.decode(invocation.record.Modules[i+1], old)
 		if err != nil {
 			return fmt.Errorf("%s: %w", modulePath(name), err)
 		}

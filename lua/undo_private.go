@@ -17,7 +17,8 @@ import (
 // The variables of an undo function are recorded in the journal, which is copied to nodes. This file detects strings
 // that may be undeclared secrets, such as the content of a protected file, and stores them only on the controller.
 
-// textSource is a text that may come from files: the result of read, or of a command that names paths.
+// textSource is output that may contain the content of files: the result of host:read, or of a command that names
+// paths.
 type textSource struct {
 	text  string
 	words []string
@@ -27,6 +28,7 @@ type textSource struct {
 	checked, protected bool
 }
 
+// privateText is a string that is stored in a file on the controller. The journal has only the file's name.
 type privateText struct{ text, file string }
 
 var (
@@ -79,10 +81,11 @@ func (s *session) isConfidential(text string) bool {
 	})
 }
 
+// isProtected reports whether one of the source's files has restricted access. It asks the host at most once.
 func (s *session) isProtected(source *textSource) bool {
-	if keeper, ok := s.environment().Undos.(undoRecorder); ok && !source.checked && s.preview == nil {
+	if recorder, ok := s.environment().Undos.(undoRecorder); ok && !source.checked && s.preview == nil {
 		source.checked = true
-		source.protected = source.host == nil || keeper.HasProtectedFile(s.meter.ctx, source.host.Name(), source.paths)
+		source.protected = source.host == nil || recorder.HasProtectedFile(s.meter.ctx, source.host.Name(), source.paths)
 	}
 	return source.protected
 }
@@ -93,12 +96,12 @@ func (c *undoCapture) encodePrivate(path, text string) (any, error) {
 	index := slices.IndexFunc(state.private, func(p privateText) bool { return p.text == text })
 	if index < 0 {
 		file := rand.Text()
-		if keeper, ok := c.s.environment().Undos.(undoRecorder); ok && c.s.preview == nil {
-			if err := keeper.SaveText(file, strconv.Quote(text)); err != nil { // the quotes show that a file is complete
+		if recorder, ok := c.s.environment().Undos.(undoRecorder); ok && c.s.preview == nil {
+			if err := recorder.SaveText(file, strconv.Quote(text)); err != nil { // the quotes show that a file is complete
 				return nil, atPath(path, err)
 			}
 			if len(state.private) == 0 {
-				keeper.Warn(fmt.Sprintf("the undo %q uses a string that may be secret, so only this machine can run the undo", c.name))
+				recorder.Warn(fmt.Sprintf("the undo %q uses a string that may be secret, so only this machine can run the undo", c.name))
 			}
 		}
 		index = len(state.private)
@@ -110,12 +113,13 @@ func (c *undoCapture) encodePrivate(path, text string) (any, error) {
 
 var errPrivate = errors.New("the value may be secret, so it was stored only on the machine that registered the undo: run pxrun release there")
 
+// decodePrivate loads a string that encodePrivate has stored, when the undo runs.
 func decodePrivate(d *decoder, index int, old lua.LValue) (lua.LValue, error) {
-	due := d.s.undos.invocation
-	if due.inputs.LoadText == nil {
+	invocation := d.s.undos.invocation
+	if invocation.inputs.LoadText == nil {
 		return nil, errPrivate
 	}
-	text, err := strconv.Unquote(due.inputs.LoadText(due.record.Private[index]))
+	text, err := strconv.Unquote(invocation.inputs.LoadText(invocation.record.Private[index]))
 	if err != nil {
 		return nil, errPrivate
 	}

@@ -6,19 +6,62 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	lua "github.com/yuin/gopher-lua"
 )
 
-// undoState is a session's state for the functions of undo.define. Script.Undo explains how they run, and what the
-// preamble is.
+// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
+// another process, which has only the script's file and a record of the function's variables. Script.Undo therefore
+// starts the script again, so that undo.define is executed. At the first call that may reach a host or a server,
+// beforeCall restores the variables, calls the undo function instead, and ends the script.
+
+// Undo calls a function that the script has given to undo.define. For that it runs the script's preamble: all that
+// comes before the first call that may reach a host or a server.
+//
+// The values may come from a node, and must not be able to redirect an HTTP request. If there are any values, the
+// function can only contact servers that appear in the script's files or in one of the strings in named.
+func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
+	if err := checkUndoValues(values); err != nil {
+		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
+	}
+	invocation := &undoInvocation{
+		function: function, values: values, trustedTexts: slices.Clone(named),
+		hasUntrustedWords: len(values) > 0, inputs: undo.InputsOf(ctx),
+	}
+	if invocation.inputs.Record != "" {
+		if err := json.Unmarshal([]byte(invocation.inputs.Record), &invocation.record); err != nil {
+			return fmt.Errorf("cannot use the recorded variables of %q: %w", function, errDamaged)
+		}
+		call.Seed, _ = strconv.ParseUint(invocation.record.Seed, 10, 64) // any other text is as good as 0
+	}
+	invocation.restored = map[slotKey]bool{}
+	files, _ := s.withRequired()
+	for _, f := range files {
+		invocation.trustedTexts = append(invocation.trustedTexts, string(f.text))
+	}
+	call.Limits = call.Limits.withDefaults()
+	ctx, cancel := context.WithTimeoutCause(ctx, call.Limits.Time, call.Limits.timeError())
+	defer cancel()
+	run := newSession(ctx, s, call)
+	defer run.meter.cancel(context.Canceled)
+	run.undos.invocation = invocation
+	run.turn.Lock()
+	defer run.turn.Unlock()
+	_, err := run.run(func(run *session) error {
+		run.endPreamble(run.state, function)
+		return nil
+	})
+	if invocation.called {
+		_, err = run.tolerateSkippedRequests(Result{}, invocation.err)
+	}
+	return err
+}
+
+// undoState is a session's state for the functions of undo.define. A session is one execution of a script.
 type undoState struct {
 	defined map[string]*Function
 	// preambleEndedBy names the call that has ended the script's preamble; "" until then.
@@ -53,7 +96,7 @@ type undoInvocation struct {
 	inputs       undo.Inputs
 	record       undoRecord
 	// hasUntrustedWords means that the function gets single words (see plainWord) from a record that a node could have forged.
-	// unverified means that it gets arbitrary strings from such a record.
+	// hasUntrustedText means that it gets arbitrary strings from such a record.
 	hasUntrustedWords, hasUntrustedText bool
 	firstReading                        float64
 
@@ -66,45 +109,6 @@ type undoInvocation struct {
 
 // errUndone ends a script after the function of its undo, in a way that pcall cannot catch.
 var errUndone = errors.New("the undo has finished")
-
-// Undo calls a function that the script has given to undo.define. For that it runs the script's preamble: all that
-// comes before the first call that may reach a host or a server.
-//
-// The values may come from a node, and must not be able to redirect an HTTP request. If there are any values, the
-// function can only contact servers that appear in the script's files or in one of the strings in named.
-func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
-	if err := checkUndoValues(values); err != nil {
-		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
-	}
-	due := &undoInvocation{function: function, values: values, trustedTexts: slices.Clone(named), hasUntrustedWords: len(values) > 0, inputs: undo.InputsOf(ctx)}
-	if due.inputs.Record != "" {
-		if err := json.Unmarshal([]byte(due.inputs.Record), &due.record); err != nil {
-			return fmt.Errorf("cannot use the recorded variables of %q: %w", function, errDamaged)
-		}
-		call.Seed, _ = strconv.ParseUint(due.record.Seed, 10, 64) // any other text is as good as 0
-	}
-	due.restored = map[slotKey]bool{}
-	files, _ := s.withRequired()
-	for _, f := range files {
-		due.trustedTexts = append(due.trustedTexts, string(f.text))
-	}
-	call.Limits = call.Limits.withDefaults()
-	ctx, cancel := context.WithTimeoutCause(ctx, call.Limits.Time, call.Limits.timeError())
-	defer cancel()
-	run := newSession(ctx, s, call)
-	defer run.meter.cancel(context.Canceled)
-	run.undos.invocation = due
-	run.turn.Lock()
-	defer run.turn.Unlock()
-	_, err := run.run(func(run *session) error {
-		run.endPreamble(run.state, function)
-		return nil
-	})
-	if due.called {
-		_, err = run.tolerateSkippedRequests(Result{}, due.err)
-	}
-	return err
-}
 
 // inPreamble lists the functions, and tables of functions, that a preamble may call beside those that only compute.
 var inPreamble = []string{
@@ -120,8 +124,8 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 			s.must(l, s.meter.over)
 		}
 	}
-	if due := s.undos.invocation; due != nil {
-		if err := due.checkAccess(name, args); err != nil {
+	if invocation := s.undos.invocation; invocation != nil {
+		if err := invocation.checkAccess(name, args); err != nil {
 			s.raise(l, name, err)
 		}
 	} else if isLookup(name) && s.environment().Undos != nil {
@@ -135,27 +139,27 @@ func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) 
 
 // endPreamble marks the end of the preamble. In a session of Script.Undo, it calls the undo function and ends the
 // script.
-func (s *session) endPreamble(l *lua.LState, by string) {
-	s.undos.preambleEndedBy = by
+func (s *session) endPreamble(l *lua.LState, callName string) {
+	s.undos.preambleEndedBy = callName
 	if s.undos.invocation == nil && len(s.undos.defined) > 0 {
 		s.notePreamble(l)
 	}
-	if due := s.undos.invocation; due != nil && !due.called {
-		due.called = true
-		due.err = s.callUndo(l, due)
-		_ = s.meter.end(errUndone) // an earlier end is in due.err
+	if invocation := s.undos.invocation; invocation != nil && !invocation.called {
+		invocation.called = true
+		invocation.err = s.callUndo(l, invocation)
+		_ = s.meter.end(errUndone) // an earlier end is in invocation.err
 	}
 }
 
-func (s *session) callUndo(l *lua.LState, due *undoInvocation) error {
-	f := s.undos.defined[due.function]
+func (s *session) callUndo(l *lua.LState, invocation *undoInvocation) error {
+	f := s.undos.defined[invocation.function]
 	if f == nil {
-		return &Error{File: s.script.Name, Message: fmt.Sprintf("the script does not define the undo %q", due.function)}
+		return &Error{File: s.script.Name, Message: fmt.Sprintf("the script does not define the undo %q", invocation.function)}
 	}
-	if err := s.restoreVariables(l, f.f, due.record); err != nil {
-		return &Error{File: s.script.Name, Message: fmt.Sprintf("the recorded variables of %q cannot be used: %s", due.function, err)}
+	if err := s.restoreVariables(l, f.f, invocation.record); err != nil {
+		return &Error{File: s.script.Name, Message: fmt.Sprintf("the recorded variables of %q cannot be used: %s", invocation.function, err)}
 	}
-	values, err := s.lua(l, due.values)
+	values, err := s.lua(l, invocation.values)
 	if err == nil {
 		l.Push(f.f)
 		l.Push(values)
@@ -175,59 +179,4 @@ func (s *session) callUndo(l *lua.LState, due *undoInvocation) error {
 		return &Error{File: s.script.Name, Message: verdict.Reading}
 	}
 	return nil
-}
-
-// plainWord means nothing to a shell, and is neither an option nor an absolute path.
-var plainWord = lazy.Compile(`^(\w[\w.:@/+=,-]{0,199})?$`)
-
-func isPlainWord(text string) bool {
-	return plainWord.MatchString(text) && !strings.Contains(text, "..") && !strings.Contains(text, "//")
-}
-
-// checkUndoValues refuses values that cannot be recorded, or that could do harm if a record were forged.
-func checkUndoValues(values map[string]Value) error {
-	for _, name := range keysOf(values) {
-		if !plainWord.MatchString(name) {
-			return fmt.Errorf("the name %q is not a single word", name)
-		}
-		switch v := values[name].(type) {
-		case bool:
-		case float64:
-			if math.IsNaN(v) || math.IsInf(v, 0) {
-				return fmt.Errorf("%s must be a finite number", name)
-			}
-		case string:
-			if !isPlainWord(v) {
-				return fmt.Errorf("%s must be a single word such as a name or an ID: "+
-					"read URLs, paths and other strings from args or from the script's variables instead", name)
-			}
-		default:
-			return fmt.Errorf("%s must be a string, a number or a boolean, got %s: "+
-				"the undo function can call host(…) and secret(…) itself", name, kindOf(v))
-		}
-	}
-	return nil
-}
-
-var writtenURL = lazy.Compile(`https?://(?:[^\s/@"']+@)?(\[[\w:.]+\]|[\w.-]+)`)
-
-// checkServer refuses a URL unless a string in named equals the URL's host, or contains a URL with that host.
-func checkServer(address string, named []string) error {
-	parsed, err := url.Parse(address)
-	if err != nil || parsed.Host == "" {
-		return errors.New("argument 1 (url) must start with http:// or https://")
-	}
-	server := parsed.Hostname()
-	for _, text := range named {
-		if text == server || text == parsed.Host {
-			return nil
-		}
-		for _, found := range writtenURL.FindAllStringSubmatch(text, -1) {
-			if strings.Trim(found[1], "[]") == server {
-				return nil
-			}
-		}
-	}
-	return fmt.Errorf("an undo function that receives values may only send requests to servers that are named in the site: "+
-		"write the URL of %s in the script or its args", server)
 }

@@ -10,9 +10,15 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file updates the recorded variables of an undo function (see undo_capture.go) after undo.call has registered it.
-// A variable or field (a slot) that is empty at the registration is assumed to track the script's progress, as in
-// `stopped = {}`, so later assignments are recorded. Other slots keep the value from the registration.
+// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
+// another process, so its variables are recorded at the registration (undo_capture.go). This file decides which later
+// assignments are recorded too.
+//
+// A variable or table field is called a slot. A slot that is empty at the registration is assumed to hold the script's
+// progress, and is tracked: after `stopped = {}`, the undo sees each guest that the script adds. Any other slot, such
+// as `old_value = 5`, keeps its value. If the intention is unclear, the script fails or gets a warning.
+//
+// noteAssignments and saveUndoRecords run before each call that leaves the script, and finishTracking at its end.
 
 // undoRecorder has the additional methods of pxrun's own implementation of Undos.
 type undoRecorder = undo.Recorder
@@ -31,6 +37,99 @@ type trackingState struct {
 	outdated, unsaved bool
 	// lookupCount counts the lookups of the script that the record has.
 	lookupCount int
+}
+
+// startTracking begins to track the variables of a new registration. Assignments that prepared this registration are
+// not copied to earlier registrations of the same function.
+func (s *session) startTracking(c *undoCapture) {
+	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(old *undoCapture) bool { return old.id == c.id })
+	for _, old := range s.undos.tracked {
+		if old.name != c.name {
+			continue
+		}
+		old.superseded = true
+		old.ended = old.ended || (old.call == c.call && old.changeMade)
+		for _, place := range old.usedSlots {
+			if !isEmpty(place.value) || (place.isVariable && old.differs(place)) {
+				place.tracked = false
+			}
+		}
+	}
+	s.undos.tracked = append(s.undos.tracked, c)
+}
+
+// noteAssignments updates all tracked undos before each call that accesses the outside world. It also runs before
+// replayed calls, so that a resume produces the same records.
+func (s *session) noteAssignments(l *lua.LState, changes bool) error {
+	recorder, ok := s.environment().Undos.(undoRecorder)
+	for _, c := range s.undos.tracked {
+		if !ok || c.ended || !c.registered {
+			continue
+		}
+		ignored, err := c.applyAssignments(l, !changes)
+		if err != nil {
+			return err
+		}
+		if !changes {
+			continue
+		}
+		if err := c.refuseAmbiguity(ignored); err != nil {
+			return err
+		}
+		c.warnOfIgnoredAssignments(recorder, ignored)
+		if !c.changeMade {
+			c.markFirstChange()
+		}
+	}
+	return nil
+}
+
+// saveUndoRecords writes the records that noteAssignments has changed to the journal.
+func (s *session) saveUndoRecords(*lua.LState) error {
+	recorder, ok := s.environment().Undos.(undoRecorder)
+	if !ok || s.preview != nil {
+		return nil
+	}
+	for _, c := range s.undos.tracked {
+		if !c.unsaved || c.outdated {
+			continue
+		}
+		record, err := c.recordJSON()
+		if err == nil {
+			err = recorder.Update(context.WithoutCancel(s.meter.ctx), c.id, record)
+		}
+		if err != nil {
+			return err
+		}
+		c.unsaved = false
+	}
+	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.ended })
+	return nil
+}
+
+// finishTracking completes the records when the script has ended. After a failure it warns of values that they do not have.
+func (s *session) finishTracking(failed bool) {
+	recorder, ok := s.environment().Undos.(undoRecorder)
+	if !ok || s.preview != nil || len(s.undos.tracked) == 0 {
+		return
+	}
+	over := s.meter.over
+	s.meter.over = nil // also an interrupted script must record what it has done
+	s.meter.next = s.meter.steps + maxUndoRecord
+	defer func() { s.meter.over = over }()
+	for _, c := range s.undos.tracked {
+		if c.ended {
+			continue
+		}
+		if ignored, err := c.applyAssignments(s.state, false); err != nil {
+			recorder.Warn(err.Error())
+		} else if failed {
+			c.warnOfIgnoredAssignments(recorder, ignored)
+		}
+	}
+	if err := s.saveUndoRecords(s.state); err != nil {
+		recorder.Warn(err.Error())
+	}
 }
 
 // isEmpty reports whether a value is nil, false, 0, "" or a table without fields.
@@ -52,35 +151,16 @@ func (s *session) undoID(identity string) string {
 	}
 }
 
-// startTracking begins to track the variables of a new registration. Assignments that prepared this registration are
-// not copied to earlier registrations of the same function.
-func (s *session) startTracking(c *undoCapture) {
-	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(old *undoCapture) bool { return old.id == c.id })
-	for _, old := range s.undos.tracked {
-		if old.name != c.name {
-			continue
-		}
-		old.superseded = true
-		old.ended = old.ended || (old.call == c.call && old.changeMade)
-		for _, at := range old.usedSlots {
-			if !isEmpty(at.value) || (at.isVariable && old.differs(at)) {
-				at.tracked = false
-			}
-		}
-	}
-	s.undos.tracked = append(s.undos.tracked, c)
-}
-
 // differs reports whether the script has assigned another value than the undo gets.
-func (c *undoCapture) differs(at *slot) bool {
-	now := at.read()
-	if now == at.value {
+func (c *undoCapture) differs(place *slot) bool {
+	now := place.read()
+	if now == place.value {
 		return false
 	}
-	if t := c.tables[at.table]; t != nil && t.guest[at.key.String()] != nil { // a guest's methods update its fields
+	if t := c.tables[place.table]; t != nil && t.guest[place.key.String()] != nil { // a guest's methods update its fields
 		return false
 	}
-	return now.Type() != lua.LTNumber || at.value.Type() != lua.LTNumber || now.String() != at.value.String() // NaN
+	return now.Type() != lua.LTNumber || place.value.Type() != lua.LTNumber || now.String() != place.value.String() // NaN is unequal to itself
 }
 
 // addNewFields makes an empty slot for each field that a table has gained.
@@ -88,10 +168,10 @@ func (c *undoCapture) addNewFields() {
 	for _, t := range c.usedTables {
 		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
 			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
-				at := c.slotAt(key)
-				at.value = lua.LNil
-				t.fields = append(t.fields, at)
-				c.usedSlots = append(c.usedSlots, at)
+				place := c.slotAt(key)
+				place.value = lua.LNil
+				t.fields = append(t.fields, place)
+				c.usedSlots = append(c.usedSlots, place)
 			}
 		}
 	}
@@ -99,32 +179,41 @@ func (c *undoCapture) addNewFields() {
 
 // applyAssignments copies the script's assignments to the record, and returns the changed slots that keep their old
 // value. Before a read-only call, no slot is emptied, because the script may be preparing its next registration.
-func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*slot, err error) {
+func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
 	c.l = l
 	c.addNewFields()
 	// If the script has overwritten an untracked variable, its other assignments may not be meant for this undo either.
-	reused := slices.ContainsFunc(c.usedSlots, func(at *slot) bool { return !at.tracked && c.differs(at) })
-	for _, at := range c.usedSlots {
-		isAddition := !at.isVariable && isEmpty(at.value)
+	reused := slices.ContainsFunc(c.usedSlots, func(place *slot) bool { return !place.tracked && c.differs(place) })
+	for _, place := range c.usedSlots {
+		isAddition := !place.isVariable && isEmpty(place.value)
+		isAmbiguous := reused && !isAddition && (c.changeMade || place.updated)
 		switch {
-		case !c.differs(at):
-		case !at.tracked, reused && !isAddition && (c.changeMade || at.updated):
-			kept = append(kept, at)
-		case !beforeRead || isEmpty(at.value) || !isEmpty(at.read()):
-			at.value = at.read()
-			at.updated = true
-			at.tracked = !c.superseded || !c.changeMade
+		case !c.differs(place):
+		case !place.tracked || isAmbiguous:
+			ignored = append(ignored, place)
+		case !beforeRead || isEmpty(place.value) || !isEmpty(place.read()):
+			place.value = place.read()
+			place.updated = true
+			place.tracked = !c.superseded || !c.changeMade
 			c.outdated = true
 			c.s.undos.updated[c.id] = true
 		}
 	}
 	if c.s.preview != nil { // a preview stores no record, and must not read results that are not known yet
-		return kept, nil
+		return ignored, nil
 	}
+	if err := c.refreshRecord(); err != nil {
+		return nil, err
+	}
+	return ignored, nil
+}
+
+// refreshRecord encodes the variables and the lookups again if they have changed.
+func (c *undoCapture) refreshRecord() error {
 	if c.outdated || c.hasUnrecordedModule() {
 		c.outdated = true
 		if err := c.encodeVariables(); err != nil {
-			return nil, err
+			return err
 		}
 		c.outdated, c.unsaved = false, true
 	}
@@ -132,130 +221,56 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (kept []*
 		c.captureLookups()
 		c.unsaved = true
 	}
-	return kept, nil
+	return nil
 }
 
 // markFirstChange is called at the first change after the registration. It stops tracking the variables that the script
 // set to false, 0 or "" before the registration and has not assigned since: they hold a value to restore.
 func (c *undoCapture) markFirstChange() {
 	c.changeMade = true
-	for _, at := range c.usedSlots {
-		declared := c.s.undos.declared[c.name][at.slotKey]
-		wasSet := at.upvalue != nil && declared != nil && declared.value != at.value
-		if wasSet && !at.updated {
-			at.tracked = false
+	for _, place := range c.usedSlots {
+		declared := c.s.undos.declared[c.name][place.slotKey]
+		wasSet := place.upvalue != nil && declared != nil && declared.value != place.value
+		if wasSet && !place.updated {
+			place.tracked = false
 		}
 	}
 }
 
 // refuseAmbiguity fails if a value that the record has left out may be meant for the undo.
-func (c *undoCapture) refuseAmbiguity(kept []*slot) error {
-	for _, at := range kept {
-		if !c.superseded && (!c.changeMade || at.tracked) {
+func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
+	for _, place := range ignored {
+		if !c.superseded && (!c.changeMade || place.tracked) {
 			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
-				"call undo.call after the assignment, or use another variable", at.path, c.name)
+				"call undo.call after the assignment, or use another variable", place.path, c.name)
 		}
 	}
 	return nil
 }
 
 // warnOfIgnoredAssignments reports the first slot that is not reported yet.
-func (c *undoCapture) warnOfIgnoredAssignments(keeper undoRecorder, kept []*slot) {
-	i := slices.IndexFunc(kept, func(at *slot) bool { return !at.warned })
+func (c *undoCapture) warnOfIgnoredAssignments(recorder undoRecorder, ignored []*slot) {
+	i := slices.IndexFunc(ignored, func(place *slot) bool { return !place.warned })
 	if i < 0 || c.superseded || c.s.preview != nil {
 		return
 	}
-	for _, at := range kept {
-		at.warned = true
+	for _, place := range ignored {
+		place.warned = true
 	}
-	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value", kept[i].path, c.name)
+	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value", ignored[i].path, c.name)
 	if file, line := c.s.currentLine(c.l); line > 0 {
 		text = fmt.Sprintf("%s:%d: %s. If the undo needs the new value, call undo.call again", file, line, text)
 	}
-	keeper.Warn(text)
-}
-
-// noteAssignments updates all tracked undos before each call that accesses the outside world. It also runs before
-// replayed calls, so that a resume produces the same records.
-func (s *session) noteAssignments(l *lua.LState, changes bool) error {
-	keeper, ok := s.environment().Undos.(undoRecorder)
-	for _, c := range s.undos.tracked {
-		if !ok || c.ended || !c.registered {
-			continue
-		}
-		kept, err := c.applyAssignments(l, !changes)
-		if err != nil {
-			return err
-		}
-		if !changes {
-			continue
-		}
-		if err := c.refuseAmbiguity(kept); err != nil {
-			return err
-		}
-		c.warnOfIgnoredAssignments(keeper, kept)
-		if !c.changeMade {
-			c.markFirstChange()
-		}
-	}
-	return nil
-}
-
-// saveUndoRecords writes the records that noteAssignments has changed to the journal.
-func (s *session) saveUndoRecords(*lua.LState) error {
-	keeper, ok := s.environment().Undos.(undoRecorder)
-	if !ok || s.preview != nil {
-		return nil
-	}
-	for _, c := range s.undos.tracked {
-		if !c.unsaved || c.outdated {
-			continue
-		}
-		record, err := c.recordJSON()
-		if err == nil {
-			err = keeper.Update(context.WithoutCancel(s.meter.ctx), c.id, record)
-		}
-		if err != nil {
-			return err
-		}
-		c.unsaved = false
-	}
-	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.ended })
-	return nil
-}
-
-// finishTracking completes the records when the script has ended. After a failure it warns of values that they do not have.
-func (s *session) finishTracking(failed bool) {
-	keeper, ok := s.environment().Undos.(undoRecorder)
-	if !ok || s.preview != nil || len(s.undos.tracked) == 0 {
-		return
-	}
-	over := s.meter.over
-	s.meter.over = nil // also an interrupted script must record what it has done
-	s.meter.next = s.meter.steps + maxUndoRecord
-	defer func() { s.meter.over = over }()
-	for _, c := range s.undos.tracked {
-		if c.ended {
-			continue
-		}
-		if kept, err := c.applyAssignments(s.state, false); err != nil {
-			keeper.Warn(err.Error())
-		} else if failed {
-			c.warnOfIgnoredAssignments(keeper, kept)
-		}
-	}
-	if err := s.saveUndoRecords(s.state); err != nil {
-		keeper.Warn(err.Error())
-	}
+	recorder.Warn(text)
 }
 
 // trackClockReading remembers a time for the records of undos, or replaces it while an undo runs.
 func (s *session) trackClockReading(seconds float64) float64 {
-	const most = 100
+	const maxReadings = 100
 	if s.undos.invocation != nil {
 		return s.undos.invocation.replayClock(seconds)
 	}
-	if s.undos.preambleEndedBy == "" && len(s.undos.clockReadings) < most {
+	if s.undos.preambleEndedBy == "" && len(s.undos.clockReadings) < maxReadings {
 		s.undos.clockReadings = append(s.undos.clockReadings, seconds)
 	}
 	s.undos.lastReading = seconds

@@ -25,6 +25,7 @@ var providedTo = map[string]string{
 // UnsetGlobals warns of each global that the script, or a file that it requires, reads and none of them sets. Api and given are the
 // globals that a run provides. Nothing is executed.
 func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
+	// A session that runs nothing supplies the names of the built-in globals.
 	empty := newSession(context.Background(), s, Call{API: api, Limits: DefaultLimits()})
 	defer empty.meter.cancel(context.Canceled)
 	known := slices.DeleteFunc(empty.globalNames(), func(name string) bool { return slices.Contains(s.assigns, name) })
@@ -48,13 +49,7 @@ func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 			if incomplete && (similar == "" || slices.Contains(literals, read.name)) {
 				continue
 			}
-			if slices.Contains(f.globals.locals, read.name) {
-				similar = " The local variable with this name is not visible here: declare it earlier, or outside its block."
-			}
-			if similar == "" && slices.Contains(f.globals.updated, read.name) {
-				similar = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", read.name)
-			}
-			hint := cmp.Or(elsewhere[read.name], providedTo[read.name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", read.name))
+			hint := f.unsetGlobalHint(read.name, similar)
 			warnings = append(warnings, diag.Warning("Undefined global",
 				fmt.Sprintf("The global %q is never assigned, so it is nil.%s", read.name, hint), f.wordAt(read.line, read.name))...)
 			if len(warnings) == maxUnsetGlobals {
@@ -63,6 +58,17 @@ func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 		}
 	}
 	return warnings
+}
+
+// unsetGlobalHint returns the most specific advice for an undefined global. similar suggests another spelling, or is "".
+func (s *Script) unsetGlobalHint(name, similar string) string {
+	if slices.Contains(s.globals.locals, name) {
+		similar = " The local variable with this name is not visible here: declare it earlier, or outside its block."
+	}
+	if similar == "" && slices.Contains(s.globals.updated, name) {
+		similar = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", name)
+	}
+	return cmp.Or(elsewhere[name], providedTo[name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", name))
 }
 
 // maxUnsetGlobals is how many globals are reported for one script.

@@ -11,6 +11,10 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
+// This file lists the API functions that a script mentions, so that callers can inspect a script without running it.
+// Each top-level statement is scanned as a section. A function of a required library counts only if reachable code
+// mentions its name, and names that the files define themselves are left out.
+
 // Use is a place in a script's text that names something which the script does not define.
 type Use struct {
 	// Name is a global, "task", a field of one, "http.get", or a method, ":write".
@@ -29,24 +33,24 @@ type Use struct {
 // requires. Nothing is executed.
 func (s *Script) Uses() []Use {
 	files, _ := s.withRequired()
-	own := map[string]bool{}
+	defined := map[string]bool{}
 	var waiting []*section
 	for _, f := range files {
 		for _, name := range f.globals.defined {
-			own[name] = true
+			defined[name] = true
 		}
 		for _, statement := range f.statements() {
 			part := &section{file: f}
 			if f != s {
 				part.defines = definedFunction(statement)
 			}
-			part.scan(statement, own)
+			part.scan(statement, defined)
 			waiting = append(waiting, part)
 		}
 	}
 	uses := slices.DeleteFunc(reachableUses(waiting), func(u Use) bool {
 		root, _, _ := strings.Cut(u.Name, ".")
-		return own[root] || own[u.Name]
+		return defined[root] || defined[u.Name]
 	})
 	slices.SortFunc(uses, func(a, b Use) int {
 		return cmp.Or(cmp.Compare(a.At.Filename, b.At.Filename), a.At.Start.Byte-b.At.Start.Byte)
@@ -126,31 +130,31 @@ func lastName(expr ast.Expr) string {
 	return ""
 }
 
-// scan finds the uses and the mentions of a statement, and adds the fields and methods that it defines to own.
-func (part *section) scan(statement ast.Stmt, own map[string]bool) {
-	noted := map[ast.Expr]bool{}
+// scan finds the uses and the mentions of a statement, and adds the fields and methods that it defines to defined.
+func (part *section) scan(statement ast.Stmt, defined map[string]bool) {
+	isCallee := map[ast.Expr]bool{}
 	walk([]ast.Stmt{statement}, func(node any) {
 		switch n := node.(type) {
 		case *ast.FuncDefStmt:
-			own[":"+definedFunction(n)] = true
-			own[part.globalName(n.Name.Func)] = true
+			defined[":"+definedFunction(n)] = true
+			defined[part.globalName(n.Name.Func)] = true
 		case *ast.AssignStmt:
-			own[":"+definedFunction(n)] = true
+			defined[":"+definedFunction(n)] = true
 			for _, target := range n.Lhs {
-				own[part.globalName(target)] = true
+				defined[part.globalName(target)] = true
 			}
 		case *ast.Field:
 			name, _ := literal(n.Key).(string)
 			if _, isFunction := n.Value.(*ast.FunctionExpr); isFunction {
-				own[":"+name] = true
+				defined[":"+name] = true
 			}
 		case *ast.FuncCallExpr:
-			noted[n.Func] = true
+			isCallee[n.Func] = true
 			part.addCall(n)
 		case *ast.IdentExpr, *ast.AttrGetExpr:
 			expr := n.(ast.Expr)
 			part.mentions = append(part.mentions, lastName(expr))
-			if name := part.globalName(expr); name != "" && !noted[expr] {
+			if name := part.globalName(expr); name != "" && !isCallee[expr] {
 				part.uses = append(part.uses, Use{Name: name, At: part.file.wordAt(expr.Line(), name)})
 			}
 		}
@@ -190,6 +194,7 @@ func (part *section) globalName(expr ast.Expr) string {
 	return ident.Value + suffix
 }
 
+// literal returns the value of an expression as described at Use.Args.
 func literal(expr ast.Expr) Value {
 	switch e := expr.(type) {
 	case *ast.StringExpr:

@@ -1,0 +1,91 @@
+package lua
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file turns the result of a script's call into a replay.Outcome, from which a resume can return the same result
+// without making the call again. The journal is copied to nodes, so results with secrets must stay out of it.
+
+// outcomeOf encodes the results or the error of a call for the record. The JSON is in Value if it has no known secret,
+// and otherwise in Withheld. Comparable is set only if nothing in it even looks like a secret.
+func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
+	outcome := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
+	outcome.Harmless = failure == nil && slices.Contains(harmlessCalls, name)
+	var stored storedResults
+	if len(args) > 0 {
+		if g, isGuest := args[0].(guestObject); isGuest {
+			stored.Guest = g.Fields()
+		}
+	}
+	if failure != nil {
+		stored.Error = failure.Error()
+	}
+	mayBeSecret := optionsOf(args)["sensitive"] == true || secret.InText(stored.Error)
+	isSecret := func(text string) bool {
+		mayBeSecret = mayBeSecret || (!outcome.Harmless && secret.InText(text))
+		return scope.IsSecret(text)
+	}
+	values, err := (&encoder{s: s, isSecret: isSecret}).encodeAll(results)
+	stored.Values = values
+	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
+		outcome.Value = text
+	}
+	if outcome.Value == "" {
+		if values, err := (&encoder{s: s}).encodeAll(results); err == nil {
+			outcome.Withheld = storedResults{Values: values, Error: stored.Error}.text()
+		}
+	}
+	if outcome.Value == "" || mayBeSecret {
+		return outcome
+	}
+	outcome.Comparable = outcome.Value
+	if stored.Guest != nil {
+		stored.Guest = nil
+		outcome.Comparable = stored.text()
+	}
+	return outcome
+}
+
+// harmlessCalls return nothing confidential, so the journal may have their results although they changed nothing.
+var harmlessCalls = []string{
+	"cluster:guests", "cluster:guest", "cluster:votes", "cluster:ceph", "cluster:ha", "time.sleep", "host:write",
+	"guest:start", "guest:shutdown", "guest:set", "guest:snapshot", "guest:delete_snapshot", "guest:migrate",
+	"guest:can_snapshot",
+}
+
+// expectResult lets a command or a request record its result as soon as it has one. result makes the table of strings and
+// numbers that the script gets. It runs on another goroutine, so the interpreter is not involved.
+func expectResult(ctx context.Context, confidential bool, result func(any) Value) {
+	call := replay.CallOf(ctx)
+	call.Expect(func(given any) replay.Outcome {
+		outcome := replay.Outcome{Confidential: confidential}
+		tables, secrets := 0, false
+		var store func(v Value) any
+		store = func(v Value) any {
+			switch v := v.(type) {
+			case string:
+				secrets = secrets || call.IsSecret(v)
+				return storedString(v)
+			case map[string]Value:
+				tables++
+				t := &storedTable{ID: tables}
+				for _, name := range keysOf(v) {
+					t.Pairs = append(t.Pairs, name, store(v[name]))
+				}
+				return t
+			}
+			return v
+		}
+		if text := (storedResults{Values: []any{store(result(given))}}).text(); !secrets && !call.IsSecret(text) {
+			outcome.Value = text
+		}
+		return outcome
+	})
+}

@@ -1,0 +1,124 @@
+package lua
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// Before a resume, package replay compares what a script's reads returned in the first attempt with what they return
+// now, and tries the script on those results in dry runs (trials). This file converts a result to the replay.Answer
+// that it needs. Results are in the JSON of stored.go, where a table has "items" (its list) and "pairs" (alternating
+// keys and values).
+
+// encodeAnswer builds an answer from the values or the failure of a call that was just made.
+func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value, failure error) replay.Answer {
+	var stored storedResults
+	if failure != nil {
+		stored.Error = failure.Error()
+		values = nil
+	}
+	defer l.SetTop(l.GetTop())
+	var err error
+	if stored.Values, err = (&encoder{s: s}).encodeAll(s.pushAll(l, name, values)); err != nil {
+		return replay.Answer{}
+	}
+	text := stored.text()
+	answer := s.answerFromStored(l, args, text)
+	answer.Comparable = text
+	_, exited := errors.AsType[*exitError](failure)
+	answer.Unavailable = failure != nil && !exited
+	return answer
+}
+
+// exitError is the failure of a command that has run to its end.
+type exitError struct{ error }
+
+// Unwrap gives the failure.
+func (e *exitError) Unwrap() error { return e.error }
+
+// answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants with altered
+// strings, with which a trial can test whether the script depends on the result.
+func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
+	var stored storedResults
+	if json.Unmarshal([]byte(text), &stored) != nil {
+		return a
+	}
+	variant := func(change func(string) string) string {
+		values, _ := changeStrings(stored.Values, change).([]any)
+		return storedResults{Values: values, Error: stored.Error}.text()
+	}
+	isSecret := s.scopeOf(l).IsSecret
+	a.Value = variant(func(text string) string {
+		a.Secret = a.Secret || isSecret(text)
+		return text
+	})
+	a.Blank = variant(func(string) string { return "0" })
+	a.Extended = variant(func(text string) string { return text + "1" })
+	if len(stored.Values) == 1 {
+		a.Whole, _ = stored.Values[0].(string)
+	}
+	a.Failed = stored.Error != ""
+	a.Secret = a.Secret || isSecret(stored.Error) || isSecret(a.Value)
+	a.Text = cmp.Or(stored.Error, showStored(stored.Values))
+	if optionsOf(args)["sensitive"] == true {
+		a.Text = bullets
+	}
+	return a
+}
+
+// changeStrings copies a stored value, and changes the strings in it except for the keys of tables.
+func changeStrings(stored any, change func(string) string) any {
+	switch v := stored.(type) {
+	case string:
+		return change(v)
+	case []any:
+		return lists.Map(v, func(item any) any { return changeStrings(item, change) })
+	case map[string]any:
+		v = maps.Clone(v)
+		if v["items"] != nil {
+			v["items"] = changeStrings(v["items"], change)
+		}
+		if encoded, isBinary := v["bytes"].(string); isBinary {
+			data, _ := base64.StdEncoding.DecodeString(encoded) // the decoder reports a damaged value
+			return storedString(change(string(data)))
+		}
+		if pairs, has := v["pairs"].([]any); has {
+			pairs = slices.Clone(pairs)
+			for i := 1; i < len(pairs); i += 2 {
+				pairs[i] = changeStrings(pairs[i], change)
+			}
+			v["pairs"] = pairs
+		}
+		return v
+	}
+	return stored
+}
+
+// showStored writes a stored value for people. Strings are not quoted, so that secrets in them can be masked.
+func showStored(stored any) string {
+	switch v := stored.(type) {
+	case nil:
+		return "nil"
+	case []any:
+		return strings.Join(lists.Map(v, showStored), ", ")
+	case map[string]any:
+		items, _ := v["items"].([]any)
+		parts := lists.Map(items, showStored)
+		pairs, _ := v["pairs"].([]any)
+		for i := 1; i < len(pairs); i += 2 {
+			parts = append(parts, showStored(pairs[i-1])+" = "+showStored(pairs[i]))
+		}
+		return "{" + strings.Join(parts, ", ") + "}"
+	}
+	return fmt.Sprint(stored)
+}

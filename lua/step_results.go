@@ -1,0 +1,101 @@
+package lua
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// The values that the function of step(name, fn) returns are stored in the journal, so that a resume can return them
+// without repeating the step. This file encodes and decodes them.
+
+// stepResults are the two forms in which the results of a step are stored.
+type stepResults struct {
+	// plain is the first result as ordinary JSON, for the readers of events. exact has all results in the lossless encoding
+	// of stored.go, or is "" if plain loses nothing.
+	plain Value
+	exact string
+	// findGuest finds the script's own table for a stored guest, or nil. Guests are not copied, so that they work as keys.
+	findGuest func(id int, fields any) *lua.LTable
+}
+
+// storeResults encodes the results of a step. scope is the step's part of the call record, or nil if calls are not
+// recorded.
+func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (encoded stepResults, err error) {
+	for _, v := range results {
+		s.resolvePlaceholdersIn(l, v)
+	}
+	e := &encoder{s: s}
+	if scope != nil {
+		e.isSecret = scope.IsSecret
+	}
+	encoded.exact, encoded.plain, err = s.encodeResults(e, scope, results)
+	tables := make([]*lua.LTable, len(e.ids))
+	for t, id := range e.ids {
+		tables[id-1] = t
+	}
+	encoded.findGuest = func(id int, _ any) *lua.LTable { return tables[id-1] }
+	return encoded, err
+}
+
+// encodeResults returns the two forms of stepResults. With a scope, the exact form is recorded, so the plain form may
+// be left out. Without one, a result that has no plain form is an error.
+func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.LValue) (exact string, plain Value, err error) {
+	values, err := e.encodeAll(results)
+	if err != nil {
+		return "", nil, err
+	}
+	if len(values) == 1 && isPlainJSON(values[0]) {
+		if plain, err = s.exactValue(results[0]); err == nil && writable(plain) == nil {
+			return "", plain, nil
+		}
+	}
+	if exact = (storedResults{Values: values}).text(); len(exact) > maxText {
+		return "", nil, fmt.Errorf("the result is larger than %s", size(maxText))
+	}
+	if scope != nil && scope.IsSecret(exact) { // the journal would mask a part of it, such as a number
+		return "", nil, errStoredSecret
+	}
+	if e.hasSharedTable && scope != nil { // plain JSON would repeat such a table, perhaps without an end
+		return exact, nil, nil
+	}
+	if plain, err = s.exactValue(results[0]); err == nil {
+		err = writable(plain)
+	}
+	if err != nil && scope != nil {
+		return exact, nil, s.meter.over
+	}
+	return exact, plain, err
+}
+
+// restoreResults decodes the results of the named step into new Lua values.
+func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults) []lua.LValue {
+	if encoded.exact == "" {
+		v, err := s.lua(l, encoded.plain)
+		s.must(l, err)
+		return []lua.LValue{v}
+	}
+	var stored storedResults
+	if json.Unmarshal([]byte(encoded.exact), &stored) != nil {
+		s.raise(l, "step", errDamaged)
+	}
+	d := &decoder{s: s, l: l}
+	d.decodeHook = func(object map[string]any, old lua.LValue) (lua.LValue, bool, error) {
+		id, _ := object["id"].(float64)
+		if object["guest"] == nil {
+			return nil, false, nil
+		}
+		copied := d.table(id)
+		d.tables[id] = cmp.Or(encoded.findGuest(int(id), object["guest"]), copied)
+		_, err := d.decodeTable(copied, object, old) // other results may refer to the tables in it
+		return d.tables[id], true, err
+	}
+	values, err := d.decodeAll(stored.Values)
+	if err != nil {
+		s.raise(l, "step", fmt.Errorf("the recorded result of %q cannot be used: %w", name, err))
+	}
+	return values
+}
