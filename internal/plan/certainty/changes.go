@@ -13,8 +13,8 @@ type Changes struct {
 	all []*Change
 	// byHost and unforeseen are indexes that avoid a search of all changes. unforeseen holds the changes for which
 	// bypassesForecasts is true.
-	byHost     map[string][]*Change
-	unforeseen []*Change
+	byHost             map[string][]*Change
+	bypassingForecasts []*Change
 }
 
 // Add notes a change.
@@ -30,7 +30,7 @@ func (cs *Changes) Add(c Change) {
 	cs.all = append(cs.all, &c)
 	cs.byHost[c.Host] = append(cs.byHost[c.Host], &c)
 	if c.bypassesForecasts() {
-		cs.unforeseen = append(cs.unforeseen, &c)
+		cs.bypassingForecasts = append(cs.bypassingForecasts, &c)
 	}
 }
 
@@ -58,7 +58,7 @@ func (cs *Changes) candidates(r Reader) []*Change {
 	case r.Reach == traits.Nothing:
 		return nil
 	case r.Reach == traits.Objects:
-		return cs.unforeseen
+		return cs.bypassingForecasts
 	case r.SeesOtherHosts():
 		return cs.all
 	}

@@ -57,9 +57,9 @@ func TestDifferences(t *testing.T) {
 }
 
 func TestSecretsGetNoFastFingerprint(t *testing.T) {
-	require.Equal(t, short, methodFor(input{kind: Secret, content: "x"}, mask))
-	require.Equal(t, short, methodFor(input{kind: Public, content: "hunter2"}, mask))
-	require.Equal(t, slow, methodFor(input{kind: named, content: "hunter2"}, mask))
+	require.Equal(t, shortMethod, methodFor(input{kind: Secret, content: "x"}, mask))
+	require.Equal(t, shortMethod, methodFor(input{kind: Public, content: "hunter2"}, mask))
+	require.Equal(t, slowMethod, methodFor(input{kind: namedFile, content: "hunter2"}, mask))
 }
 
 func TestFilesOfTasksAreComparedUnlessTheyAreWritten(t *testing.T) {

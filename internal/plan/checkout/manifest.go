@@ -44,18 +44,18 @@ type Entry struct {
 
 // The methods of fingerprints. Their names and parameters are part of the stored format.
 const (
-	fast  = "sha256"
-	slow  = "argon2id"
-	short = "argon2id-16"
+	fastMethod  = "sha256"
+	slowMethod  = "argon2id"
+	shortMethod = "argon2id-16"
 )
 
 func (m *Manifest) sum(method, name, content string) string {
 	salt := m.Salt + "\x00" + name + "\x00"
-	if method == fast {
+	if method == fastMethod {
 		return fmt.Sprintf("%s:%x", method, sha256.Sum256([]byte(salt+content)))
 	}
 	sum := argon2.IDKey([]byte(content), []byte(salt), 2, 19<<10, 1, 32)
-	if method == short {
+	if method == shortMethod {
 		sum = sum[:2]
 	}
 	return fmt.Sprintf("%s:%x", method, sum)
@@ -104,13 +104,13 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 func methodFor(in input, redact func(string) string) string {
 	switch {
 	case in.kind == Private, in.kind == Secret:
-		return short
+		return shortMethod
 	case redact(in.content) == in.content:
-		return fast
+		return fastMethod
 	case in.kind.isFile():
-		return slow
+		return slowMethod
 	}
-	return short
+	return shortMethod
 }
 
 // nameOf returns the manifest's key for a file of another checkout. It tries the same path relative to the site, the

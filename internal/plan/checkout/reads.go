@@ -28,15 +28,15 @@ const (
 	// Secret values are Private, and are compared only if both checkouts have read them. Loading a site fails anyway if a
 	// required secret is missing.
 	Secret
-	// file was read by the load.
-	file
-	// named is a file that a task's arguments name. Such files are discovered at varying times, so they are compared only
+	// loadedFile was read by the load.
+	loadedFile
+	// namedFile is a file that a task's arguments name. Such files are discovered at varying times, so they are compared only
 	// if both checkouts know them.
-	named
+	namedFile
 )
 
-func (k Kind) isFile() bool   { return k == file || k == named }
-func (k Kind) optional() bool { return k == Secret || k == named }
+func (k Kind) isFile() bool   { return k == loadedFile || k == namedFile }
+func (k Kind) optional() bool { return k == Secret || k == namedFile }
 
 type input struct {
 	kind    Kind
@@ -100,12 +100,12 @@ func (r *Reads) Value(name string, kind Kind, value []byte) {
 
 // File notes a file that was read.
 func (r *Reads) File(path string, text []byte) {
-	r.add(path, file, func() string { return string(text) })
+	r.add(path, loadedFile, func() string { return string(text) })
 }
 
 // Named reads and records a file that the site refers to. A missing file is recorded as unreadable.
 func (r *Reads) Named(path string) bool {
-	return r.add(path, named, func() string { return contentOf(path) })
+	return r.add(path, namedFile, func() string { return contentOf(path) })
 }
 
 // Arguments notes the files that the arguments of a task name, and what its script can require. A field with the tag

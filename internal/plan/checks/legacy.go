@@ -35,7 +35,7 @@ func (p Policy) With(o Overrides) Policy {
 	each := func(argument string, words []string, matches func(word string, problem Problem) bool) {
 		for _, word := range words {
 			excuse := Excuse{Text: fmt.Sprintf("%s = [%q]", argument, word), Legacy: true}
-			p = p.with(excuse, func(problem Problem) bool { return word != "" && matches(word, problem) })
+			p = p.withRule(excuse, func(problem Problem) bool { return word != "" && matches(word, problem) })
 		}
 	}
 	each("tolerate", o.Tolerate, isAbsence)
@@ -45,12 +45,12 @@ func (p Policy) With(o Overrides) Policy {
 	each("ignore", o.Ignore, func(word string, problem Problem) bool { return problem.Legacy == word })
 	if o.InactiveStorages {
 		excuse := Excuse{Text: "allow_inactive_storages", Legacy: true}
-		p = p.with(excuse, func(problem Problem) bool { return problem.Check == "storage" && problem.BeforeDrain })
+		p = p.withRule(excuse, func(problem Problem) bool { return problem.Check == "storage" && problem.BeforeDrain })
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Decided)) {
 		if reason := strings.TrimSpace(o.Decided[name]); reason != "" && name != "" {
 			excuse := Excuse{Text: fmt.Sprintf("decided = { %q = %q }", name, reason), Legacy: true}
-			p = p.with(excuse, func(problem Problem) bool { return problem.Legacy == name })
+			p = p.withRule(excuse, func(problem Problem) bool { return problem.Legacy == name })
 		}
 	}
 	return p
@@ -104,7 +104,7 @@ func isFailedUnit(pattern string, p Problem) bool {
 func (p Policy) WithIncidents(names []string) Policy {
 	quoted := lists.Map(names, strconv.Quote)
 	excuse := Excuse{Text: "accept_incidents = [" + strings.Join(quoted, ", ") + "]", Legacy: true}
-	return p.with(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
+	return p.withRule(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
 }
 
 // isIncidentIn reports whether names contains the incident's name, or patterns that together match all its former

@@ -75,7 +75,7 @@ func (p Policy) Observed(matched func(Acceptance)) Policy {
 	return p
 }
 
-func (p Policy) with(excuse Excuse, matches func(Problem) bool) Policy {
+func (p Policy) withRule(excuse Excuse, matches func(Problem) bool) Policy {
 	p.rules = append(slices.Clip(p.rules), rule{excuse, matches})
 	return p
 }

@@ -12,7 +12,7 @@ func (p Policy) ForRepairOf(node string) Policy {
 		otherFault := problem.Check == "zfs" && strings.Contains(problem.Subject, ":") // such as a suspended or full pool
 		return problem.Node == node && entryOf(problem.Check).Redundancy && problem.Acceptable() && !otherFault
 	}
-	return p.with(Excuse{Text: "the maintenance of " + node + " may fix this problem"}, func(problem Problem) bool {
+	return p.withRule(Excuse{Text: "the maintenance of " + node + " may fix this problem"}, func(problem Problem) bool {
 		return own(problem) || slices.ContainsFunc(problem.Causes, own)
 	})
 }

@@ -2,5 +2,5 @@ package checks
 
 // ForRollback adds what a rollback tolerates: the problems that it may repair.
 func (p Policy) ForRollback() Policy {
-	return p.with(Excuse{Text: "the rollback may fix this problem"}, func(problem Problem) bool { return problem.Repairable })
+	return p.withRule(Excuse{Text: "the rollback may fix this problem"}, func(problem Problem) bool { return problem.Repairable })
 }

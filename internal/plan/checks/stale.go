@@ -6,9 +6,9 @@ import (
 )
 
 // IsMaintenanceCheck reports whether a check belongs to the routine maintenance of pxrun status.
-func IsMaintenanceCheck(check string) bool { return listed(maintenanceChecks, check) }
+func IsMaintenanceCheck(check string) bool { return hasCheck(maintenanceChecks, check) }
 
-func listed(table []Entry, check string) bool {
+func hasCheck(table []Entry, check string) bool {
 	return slices.ContainsFunc(table, func(e Entry) bool { return e.Name == check })
 }
 
@@ -22,7 +22,7 @@ func (a Acceptance) SeenByStatus() bool {
 	if given.at != "" || ofPreflight || ofPlan {
 		return false
 	}
-	return listed(healthChecks, check) || IsMaintenanceCheck(check)
+	return hasCheck(healthChecks, check) || IsMaintenanceCheck(check)
 }
 
 // Concerns reports whether the acceptance names the problem, a cause or a part of it, at whatever level.

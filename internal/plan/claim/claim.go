@@ -52,8 +52,8 @@ type Claim struct {
 	Object
 	Field, Value string
 	// Part, if set, names the part of the field that Value is for: a property, or a line of a file.
-	Part   string
-	broken func(by Claim) bool
+	Part           string
+	isContradicted func(by Claim) bool
 }
 
 // Of returns an object of the task's cluster, on which the task can make claims.
@@ -73,7 +73,7 @@ func Guest(t module.Target, id any) Object {
 	return Of(t, fmt.Sprint("/guests/", id), fmt.Sprint("guest ", id))
 }
 
-const existence, absent = "ensure", "absent"
+const existenceField, absent = "ensure", "absent"
 
 // Ensure claims that the object exists, unless the word is "absent". It reports whether it is to exist.
 func (o Object) Ensure(word string) bool {
@@ -81,12 +81,12 @@ func (o Object) Ensure(word string) bool {
 		word = "present"
 	}
 	o.Hidden = false
-	o.Set(existence, word)
+	o.Set(existenceField, word)
 	return word != absent
 }
 
 // Removes reports whether the claim is that its object does not exist.
-func (c Claim) Removes() bool { return c.Field == existence && c.Value == absent }
+func (c Claim) Removes() bool { return c.Field == existenceField && c.Value == absent }
 
 func (o Object) add(c Claim) {
 	if c.Object = o; o.sheet != nil {
@@ -109,7 +109,7 @@ func (o Object) SetAll(values map[string]string, unset ...string) {
 
 // Part claims a part of a field. broken reports whether another claim of the field, or of a part of it, contradicts it.
 func (o Object) Part(field, part, value string, broken func(by Claim) bool) {
-	o.add(Claim{Field: field, Part: part, Value: value, broken: broken})
+	o.add(Claim{Field: field, Part: part, Value: value, isContradicted: broken})
 }
 
 // Property claims one property of a field. parse takes the field's whole value apart.
@@ -129,16 +129,16 @@ func (o Object) Arguments(args any, names ...string) {
 	for _, f := range reflect.VisibleFields(all.Type()) {
 		name, _, _ := strings.Cut(f.Tag.Get("hcl"), ",")
 		if v := all.FieldByIndex(f.Index); slices.Contains(names, name) && !v.IsZero() {
-			o.argument(name, reflect.Indirect(v))
+			o.claimArgument(name, reflect.Indirect(v))
 		}
 	}
 }
 
-func (o Object) argument(field string, v reflect.Value) {
+func (o Object) claimArgument(field string, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Map:
 		for key, value := range v.Seq2() {
-			o.argument(field+"."+key.String(), value)
+			o.claimArgument(field+"."+key.String(), value)
 		}
 	case reflect.Slice:
 		var elements []string
@@ -162,10 +162,10 @@ func (c Claim) Contradicts(other Claim) bool {
 	switch {
 	case c.Field != other.Field:
 		return false
-	case c.broken == nil && other.broken == nil:
+	case c.isContradicted == nil && other.isContradicted == nil:
 		return !c.same(other, c.Value)
 	}
-	return c.broken != nil && c.broken(other) || other.broken != nil && other.broken(c)
+	return c.isContradicted != nil && c.isContradicted(other) || other.isContradicted != nil && other.isContradicted(c)
 }
 
 // longestShown is the length of the longest value that a message shows.
@@ -189,6 +189,6 @@ func (c Claim) String() string {
 
 // Compare orders claims by object and field. Existence comes first.
 func Compare(a, b Claim) int {
-	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existence) }
+	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existenceField) }
 	return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Part, b.Part))
 }

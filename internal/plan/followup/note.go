@@ -83,12 +83,12 @@ func (change Note) Within(limit []string) bool {
 }
 
 const (
-	timeout = 20 * time.Second
-	folder  = "if [ -O /var ]; then d=/var/lib/pxrun/owed; else d=$HOME/.local/state/pxrun/owed; fi\n"
+	timeout         = 20 * time.Second
+	setFolderScript = "if [ -O /var ]; then d=/var/lib/pxrun/owed; else d=$HOME/.local/state/pxrun/owed; fi\n"
 )
 
 // Read is the command whose output Parse takes.
-var Read = transport.Command{Timeout: timeout, Script: "# read which follow-ups are due\n" + folder +
+var Read = transport.Command{Timeout: timeout, Script: "# read which follow-ups are due\n" + setFolderScript +
 	`for f in "$d"/*; do if [ -e "$f" ]; then cat "$f" && echo || exit; fi; done`}
 
 // Parse returns the notes in the output of Read. It skips a line that a power cut has truncated, because that line's
@@ -108,7 +108,7 @@ func isToken(text string) bool { return text != "" && !strings.ContainsAny(text,
 
 // Write is the command that appends notes to their files. They are on the disk when it ends.
 func Write(notes ...Note) transport.Command {
-	c := transport.Command{Mutates: true, Timeout: timeout, Script: "# record the state of follow-ups\n" + folder +
+	c := transport.Command{Mutates: true, Timeout: timeout, Script: "# record the state of follow-ups\n" + setFolderScript +
 		`set -e; [ -d "$d" ] || mkdir -p "$d"; umask 077
 while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2; done`}
 	for _, n := range notes {
@@ -132,6 +132,6 @@ const (
 // Remove is the command that removes one file of each token.
 func Remove(ending string, tokens []string) transport.Command {
 	return transport.Command{Mutates: true, Timeout: timeout, Argv: append([]string{ending}, tokens...),
-		Script: "# remove the notes of completed follow-ups\n" + folder +
+		Script: "# remove the notes of completed follow-ups\n" + setFolderScript +
 			`e=$1; shift; for t in "$@"; do rm -f "$d/$t$e" || exit; done; rmdir "$d" 2>/dev/null; true`}
 }

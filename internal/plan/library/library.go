@@ -51,14 +51,14 @@ func (l *Library) CheckPath(path string) error {
 	}
 	_, granted := l.granted.Load(filepath.Clean(path))
 	climbs := filepath.IsAbs(path) && strings.Contains(path, "/../") // after a link, .. is not the folder that it seems to be
-	if granted || (l.holds(absolute(path)) && !climbs) {
+	if granted || (l.contains(absolute(path)) && !climbs) {
 		return nil
 	}
 	return fmt.Errorf("%q is outside the library %q. A library uses only its own files, and absolute paths that the site passes as arguments",
 		path, l.Name)
 }
 
-func (l *Library) holds(path string) bool {
+func (l *Library) contains(path string) bool {
 	return inside(l.Root, path) && !l.Excludes(path)
 }
 
@@ -78,7 +78,7 @@ func (s Set) Holding(path string) (found *Library) {
 	}
 	path = absolute(path)
 	for _, l := range s {
-		if l.holds(path) && (found == nil || len(l.Root) > len(found.Root)) {
+		if l.contains(path) && (found == nil || len(l.Root) > len(found.Root)) {
 			found = l
 		}
 	}

@@ -42,7 +42,7 @@ func Open(s Source) (*Library, error) {
 	}
 	digest := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if files[name].link && !l.holdsTarget(name) {
+		if files[name].link && !l.containsLinkTarget(name) {
 			return nil, fmt.Errorf("the link %s does not lead to a file inside the library. Replace the link with a copy of its target", filepath.Join(s.Dir(), name))
 		}
 		fmt.Fprintf(digest, "%s %t %s\x00", files[name].id, files[name].link, name)
@@ -133,11 +133,11 @@ func hashFile(root *os.Root, name, commit string) (file, error) {
 	return file{id: hex.EncodeToString(h.Sum(nil))}, err
 }
 
-// holdsTarget reports whether a link leads to a part of the library.
-func (l *Library) holdsTarget(link string) bool {
+// containsLinkTarget reports whether a link leads to a part of the library.
+func (l *Library) containsLinkTarget(link string) bool {
 	root, rootErr := filepath.EvalSymlinks(l.Root)
 	target, err := filepath.EvalSymlinks(filepath.Join(l.Root, link))
-	return rootErr == nil && err == nil && inside(root, target) && l.holds(l.Root+target[len(root):])
+	return rootErr == nil && err == nil && inside(root, target) && l.contains(l.Root+target[len(root):])
 }
 
 // differences names the files that are not as pinned. It ignores modes, which /etc/pve does not store.

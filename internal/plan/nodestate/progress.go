@@ -16,11 +16,11 @@ func DrainID(node string) string { return node + "/ledger" }
 // Progress derives the states of drained nodes from the events of one run. It is used when a node cannot be read. The
 // zero value is ready to use.
 type Progress struct {
-	nodes   map[string]progress
+	nodes   map[string]nodeProgress
 	modules map[string]string // by step
 }
 
-type progress struct {
+type nodeProgress struct {
 	run string // "" once the drain record is gone
 	// phase is the state of unfinished work, and result what the last complete installation has left.
 	phase, result State
@@ -42,7 +42,7 @@ func (p *Progress) StartStep(step, moduleName string) {
 	}
 	if p.modules == nil {
 		p.modules = map[string]string{}
-		p.nodes = map[string]progress{}
+		p.nodes = map[string]nodeProgress{}
 	}
 	p.modules[step] = moduleName
 }
@@ -54,7 +54,7 @@ func (p *Progress) StartChange(run, step string, c module.Change, inPlace bool) 
 	n.before = n.phase
 	switch {
 	case n.run == "" && c.ID == DrainID(c.Host) && p.modules[step] != "":
-		n = progress{run: run, result: n.result, inPlace: inPlace}
+		n = nodeProgress{run: run, result: n.result, inPlace: inPlace}
 		if !inPlace {
 			n.phase = Draining
 		}
@@ -80,7 +80,7 @@ func (p *Progress) EndChange(step, host, id string, e Ending) {
 	case n.run == "":
 		return
 	case id == host+"/forget" && !e.Failed:
-		n = progress{result: n.result}
+		n = nodeProgress{result: n.result}
 	case id != n.change:
 		return
 	case e.Untouched:
@@ -109,7 +109,7 @@ func (p *Progress) CompleteStep(step, host string) {
 // CompleteUndo notes that a temporary change is reverted.
 func (p *Progress) CompleteUndo(host, id string) {
 	if n, drained := p.nodes[host]; drained && id == DrainID(host) {
-		p.nodes[host] = progress{result: n.result}
+		p.nodes[host] = nodeProgress{result: n.result}
 	}
 }
 

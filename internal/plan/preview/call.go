@@ -47,7 +47,7 @@ func Skip(ctx context.Context, e Effect) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.calls++
+	t.skippedCalls++
 	t.pauses = 0
-	t.pending.add(call.Subject, e)
+	t.skipped.add(call.Subject, e)
 }

@@ -27,8 +27,8 @@ var ErrEndless = errors.New("the preview ends here, in a loop that waits for som
 
 const (
 	// maxRepeats is how often a line may meet the same gap after the same call. maxRounds bounds the different calls.
-	maxRepeats = 100
-	maxRounds  = 20_000
+	maxRepeats        = 100
+	maxDifferentCalls = 20_000
 	// maxPauses is how many pauses are skipped without a change between them.
 	maxPauses = 20
 )
@@ -42,13 +42,13 @@ type Tracker struct {
 	// depend only on its own machine, as in the saved plans of earlier releases.
 	Binding bool
 
-	mu      sync.Mutex
-	pending skippedEffects
-	tasks   []namedTask // the planned tasks that have changes
-	calls   int         // the number of calls that were planned but not executed
-	pauses  int         // the number of sleeps skipped since the last such call
-	gaps    []Gap
-	repeats map[repeat]int
+	mu           sync.Mutex
+	skipped      skippedEffects
+	tasks        []namedTask // the planned tasks that have changes
+	skippedCalls int         // the number of calls that were planned but not executed
+	pauses       int         // the number of sleeps skipped since the last such call
+	gaps         []Gap
+	repeats      map[repeat]int
 
 	hasRead, hasBranched bool
 }
@@ -91,7 +91,7 @@ func (t *Tracker) Note(g Gap, call string) error {
 	}
 	key := repeat{g, call}
 	t.repeats[key]++
-	if t.repeats[key] > maxRepeats || len(t.repeats) > maxRounds {
+	if t.repeats[key] > maxRepeats || len(t.repeats) > maxDifferentCalls {
 		return ErrEndless
 	}
 	return nil
@@ -101,7 +101,7 @@ func (t *Tracker) Note(g Gap, call string) error {
 func (t *Tracker) Skipped() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.calls
+	return t.skippedCalls
 }
 
 // Waits reports whether the script's pauses take place.
@@ -111,7 +111,7 @@ func (t *Tracker) Waits() bool { return t.Patient && t.Skipped() == 0 }
 func (t *Tracker) SkipPause() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pending.paused = true
+	t.skipped.paused = true
 	t.pauses++
 	if t.pauses > maxPauses {
 		return ErrEndless
@@ -128,5 +128,5 @@ func (t *Tracker) Doubt(r Read) string {
 	if t.Binding {
 		r = Read{Source: r.Source, Subject: r.Subject}
 	}
-	return t.pending.doubt(r)
+	return t.skipped.doubt(r)
 }

@@ -53,17 +53,17 @@ func Flags(flag string, values []string) string {
 
 // addOptions completes a remedy with the ways to accept some problems and to make some choices.
 func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choice) {
-	all := in.option(KindAccept, names, choices)
+	all := in.buildOption(KindAccept, names, choices)
 	r.Accept, r.Arguments = all.Accept, all.Arguments
 	r.Flags, r.Command = all.Flags, all.Command
 	r.Site = all.Site
 	others := slices.DeleteFunc(slices.Clone(choices), isPolicy)
 	if policies := lists.Filter(choices, isPolicy); len(policies) > 0 {
-		r.Options = append(r.Options, in.option(KindPolicy, nil, policies))
+		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, policies))
 		// The text of that option has the command's own overrides, and creates the block for arguments.
 		in.Accept, in.Arguments = nil, nil
 		in.HasDefaults = true
-		added := in.option(KindAccept, names, others)
+		added := in.buildOption(KindAccept, names, others)
 		all.Site, all.Risks = added.Site, added.Risks
 	}
 	if len(names)+len(others) > 0 {
@@ -71,8 +71,8 @@ func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choi
 	}
 }
 
-// option adds names and choices to the overrides that the command had.
-func (in Invocation) option(kind string, names []string, choices []module.Choice) Option {
+// buildOption adds names and choices to the overrides that the command had.
+func (in Invocation) buildOption(kind string, names []string, choices []module.Choice) Option {
 	r := Option{Kind: kind, Risks: in.risks(names, choices), Accept: lists.AppendNew(slices.Clone(in.Accept), names...)}
 	needed := mergeChoices(choices)
 	overrides := arguments{}

@@ -30,17 +30,17 @@ type Rollback struct {
 }
 
 // RollbacksIn returns the hosts and extent of a run's rollbacks, by the ID of the upgrade.
-func RollbacksIn(h History) map[string]Rollback { return h.restored }
+func RollbacksIn(h History) map[string]Rollback { return h.rollbacks }
 
 func (h History) withRestoring(host string, r Restoring) History {
 	all := map[string]Rollback{}
-	maps.Copy(all, h.restored)
+	maps.Copy(all, h.rollbacks)
 	for _, upgrade := range r.Upgrades {
 		hosts := lists.AppendNew(slices.Clone(all[upgrade].Hosts), host)
 		slices.Sort(hosts)
 		all[upgrade] = Rollback{Hosts: hosts, Partial: r.Partial}
 	}
-	h.restored = all
+	h.rollbacks = all
 	return h
 }
 

@@ -138,9 +138,9 @@ func (Report) Kind() string { return "rollback" }
 
 // History holds the installations and rollbacks found in the events of a run.
 type History struct {
-	Installs map[string]Installing // by host
-	Last     Report
-	restored map[string]Rollback
+	Installs  map[string]Installing // by host
+	Last      Report
+	rollbacks map[string]Rollback
 }
 
 // With is the history after an event.
