@@ -43,6 +43,18 @@ logs_in_at_boot() {
 	done
 	[ -e /etc/iscsi/iscsi.initramfs ] || has_line "target*$iqn " /etc/pve/storage.cfg
 }
+# connects_at_boot CONTROLLER tests whether the boot connects to any address of the controller's NVMe subsystem.
+# Only a discovery could tell what an entry with another address announces, so such an entry does not count.
+connects_at_boot() {
+	set -- "$1" /etc/systemd/system/*.wants/nvmf-autoconnect.service
+	[ -e "$2" ] && read -r subsystem <"$1/subsysnqn" || return 1
+	for controller in /sys/class/nvme/nvme*; do
+		has_line "$subsystem " "$controller/subsysnqn" && read -r remote <"$controller/address" || continue
+		remote=${remote#traddr=}
+		has_line "*[!0-9.:]${remote%%,*}[!0-9a-f.:]*" /etc/nvme/discovery.conf /etc/nvme/config.json && return 0
+	done
+	return 1
+}
 targets=
 add_disk() {
 	case "$targets " in *" $1 "*) ;; *) targets="$targets $1" ;; esac
@@ -63,9 +75,7 @@ for file in /sys/class/nvme/nvme*/address; do
 		disk=${disk##*/}
 		case $disk in *c*) disk=${disk%c*}n${disk##*n} ;; esac # nvme1c2n1 is one path of nvme1n1
 		add_disk "${portal%%,*}" "$disk"
-		# A discovery controller may announce other addresses than its own, so any entry counts.
-		has_line '-*' /etc/nvme/discovery.conf || has_line '*"traddr"*' /etc/nvme/config.json ||
-			describe_disk manual "/sys/class/block/$disk"
+		connects_at_boot "${file%/*}" || describe_disk manual "/sys/class/block/$disk"
 	done
 done
 for portal in $targets; do

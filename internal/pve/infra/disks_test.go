@@ -106,10 +106,22 @@ func TestARebootMustNotLoseTheLoginToAGuestsDisk(t *testing.T) {
 		{lun, "etc/pve/storage.cfg", "iscsi: san\n\ttarget iqn.ab", true},
 		{namespace, "etc/nvme/discovery.conf", "# --traddr=ADDRESS", true},
 		{namespace, "etc/nvme/discovery.conf", "-t tcp -a 192.0.2.11", false},
+		{namespace, "etc/nvme/discovery.conf", "-t tcp -a 192.0.2.110", true},
+		{namespace, "etc/nvme/discovery.conf", "--traddr=198.51.100.11", false}, // a second path
+		{namespace, "etc/nvme/discovery.conf", "--traddr=198.51.100.99", true},  // another subsystem
+		{namespace, "etc/nvme/config.json", `{"traddr":"192.0.2.11"}`, false},
 		{"/dev/nvme0n1", "etc/nvme/discovery.conf", "", false},
 	} {
 		files := maps.Clone(sessionFiles)
 		files["sys/class/iscsi_session/session3/targetname"] = "iqn.a"
+		maps.Copy(files, map[string]string{
+			"sys/class/nvme/nvme2/subsysnqn": "nqn.a",
+			"sys/class/nvme/nvme3/subsysnqn": "nqn.a",
+			"sys/class/nvme/nvme3/address":   "traddr=198.51.100.11,trsvcid=4420",
+			"sys/class/nvme/nvme4/subsysnqn": "nqn.b",
+			"sys/class/nvme/nvme4/address":   "traddr=198.51.100.99,trsvcid=4420",
+		})
+		files["etc/systemd/system/default.target.wants/nvmf-autoconnect.service"] = ""
 		files[c.file] = c.text
 		site := siteOf("scsi0: " + c.disk)
 		s := New(site, nil)

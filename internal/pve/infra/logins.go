@@ -44,11 +44,11 @@ func (s Servers) WithLostLogins(o Outage, node string, runsOn func(guest.Guest) 
 	}
 	problem := checks.Problem{Check: Check, Node: node, Subject: "login"}
 	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Problem: problem, Diagnosis: checks.Diagnosis{
-		Saw: fmt.Sprintf("the boot of %s does not log in to an iSCSI or NVMe target, so these guests could not start again: %s",
+		Saw: fmt.Sprintf("the boot of %s is not set up to log in to an iSCSI or NVMe target, so these guests could not start again: %s",
 			node, strings.Join(lists.Map(clients, guest.Guest.String), ", ")),
 		Want: "a login at boot", Look: "iscsiadm --mode session; nvme list-subsys",
 		Fix: "run iscsiadm --mode node --targetname TARGET --op update --name node.startup --value automatic. " +
-			"For NVMe, add the target to /etc/nvme/discovery.conf, and enable nvmf-autoconnect.service",
+			"For NVMe, add the target's IP address to /etc/nvme/discovery.conf, and enable nvmf-autoconnect.service",
 	}})
 	return o
 }
