@@ -24,6 +24,7 @@ func TestStatusAfterAnUpdateHasBrokenANode(t *testing.T) {
 		s.breakLab(lab.Fault{Kind: "fail", Package: "pve-manager", Match: "^(/usr/sbin/)?pct ", Every: true, Value: "Compilation failed"})
 		s.run(engine.ExitPartly, quickUpgrade).from(`^Failed`).withoutTimes().expect("end-broken-node")
 		s.run(engine.ExitLeft, "status").inAnyOrder().expect("status-incident")
+		require.Regexp(t, `"state": ?"blocked"`, s.run(engine.ExitLeft, "status --json").text)
 	})
 }
 

@@ -143,7 +143,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	book.Steps = assumed.rewrite(book.Steps)
 	s.startOnConnections(connect)
 	defer func() { _ = s.Close() }() // it has only read
-	plan, problems := s.engine.Plan(ctx, &book)
+	plan, problems := s.engine.Plan(readiness.WithCheck(ctx), &book)
 	if err := firstError(problems); err != nil {
 		return err
 	}

@@ -28,6 +28,14 @@ type Assumer interface {
 	HeldPackages() []string
 }
 
+type checkKey struct{}
+
+// WithCheck marks the context of a plan that only serves the readiness check.
+func WithCheck(ctx context.Context) context.Context { return context.WithValue(ctx, checkKey{}, true) }
+
+// IsCheck reports whether a plan serves the readiness check. Such a plan also refuses what would stop a run after its start.
+func IsCheck(ctx context.Context) bool { return ctx.Value(checkKey{}) != nil }
+
 // The states of a Readiness.
 const (
 	Ready   = "ready"

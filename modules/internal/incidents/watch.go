@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -97,6 +98,9 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 	if len(w.record.Open) > 0 && len(w.halfDone(t)) == 0 {
 		return w.refuse(t, open)
 	}
+	if readiness.IsCheck(ctx) {
+		return w.refuse(t, w.blockingNextNode(t))
+	}
 	for _, i := range w.record.Open {
 		t.Warn("", "no more nodes will be upgraded unless the incident "+i.Problem().Name()+" is accepted: "+i.Event())
 	}
@@ -104,6 +108,15 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 		t.Warn("", "no more nodes will be upgraded while this fault lasts: "+i.Event())
 	}
 	return nil
+}
+
+// blockingNextNode returns the incidents that would keep a run from starting another node. Finishing a node may clear
+// a doubt, and other checks report the nodes that cannot be read.
+func (w *Watch) blockingNextNode(t module.Target) []incident.Incident {
+	if len(w.halfDone(t)) > 0 {
+		return w.record.Open
+	}
+	return slices.Concat(w.record.Open, lists.Filter(w.doubts, func(i incident.Incident) bool { return i.Kind != incident.Unread }))
 }
 
 // BeforeTurn implements watch.Watch.
