@@ -124,6 +124,15 @@ func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
 	return override.Settings()
 }
 
+// fixSettings is overrideSettings for the fix.
+func (a advice) fixSettings(r *module.Refusal) []permit.Setting {
+	settings := permit.FixOf(r).Settings()
+	if len(settings) == 0 && a.runbook == "" {
+		return prose.ParseForeignAdvice(r.Fix).Settings()
+	}
+	return settings
+}
+
 func (a advice) rewriteFix(r *module.Refusal) string {
 	return a.translate(r.Fix, permit.FixOf(r).Settings())
 }
@@ -189,7 +198,7 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 	override, _ := permit.Of(r) // an override that is only text yields no preferred settings
 	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.Prefer(override.Settings(), settable)
-	fixes := a.choicesIn(r.Fix, permit.FixOf(r).Settings(), nil, false)
+	fixes := a.choicesIn(r.Fix, a.fixSettings(r), nil, false)
 	return append(fixes, a.choicesIn(r.Override, a.overrideSettings(r), preferred, true)...)
 }
 

@@ -67,7 +67,7 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 		{Text: "restart", Override: true, Arguments: "restart=never", Kind: "mode"},
 		{Text: "checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Kind: "ignore"},
 	}, a.choices(&module.Refusal{
-		Fix: "repair it, or a longer wait", Advice: permit.Attribute("wait"),
+		Fix:      "repair it, or a longer wait",
 		Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
 	}))
 	const byHand = "look at its console, or through its controller"

@@ -64,7 +64,7 @@ func (v *planView) writeRollout(b engine.BlockPlan, proof rolling.Proof) {
 	if headline != "" {
 		v.hanging("", strong, strings.TrimSpace(headline))
 	}
-	overview := proof.Overview()
+	overview := proof.ScreenOverview()
 	table := module.Table{Rows: overview.Rows, Marks: overview.Marks}
 	for _, c := range overview.Columns {
 		table.Columns = append(table.Columns, module.Column{Name: c.Name, Detail: !slices.Contains(columns, c.Name)})

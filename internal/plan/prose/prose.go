@@ -21,7 +21,7 @@ var adviceWord = lazy.Compile(adviceString +
 // firstWord matches a string, or the value of the first entry of a map.
 var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
 
-// ParseForeignAdvice finds the attributes in an override of a third-party module, which can only give text. A plain word
+// ParseForeignAdvice finds the attributes in the advice of a third-party module, which can only give text. A plain word
 // such as "wait" counts only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
 func ParseForeignAdvice(text string) (parsed permit.Permission) {
 	done := 0

@@ -123,7 +123,12 @@ func (p Proof) Steps() (all []Step) {
 }
 
 // Overview has a line for each node that goes, in their order.
-func (p Proof) Overview() Table {
+func (p Proof) Overview() Table { return p.overview(Step.migrations) }
+
+// ScreenOverview is Overview with the direction of all migrations. Overview is also JSON output, so it keeps its numbers.
+func (p Proof) ScreenOverview() Table { return p.overview(Step.migrationsWithDirection) }
+
+func (p Proof) overview(migrations func(Step) string) Table {
 	t := Table{Title: "Node order", Columns: []Column{
 		{"batch", true}, {"node", false}, {"work", false}, {"migrations", true}, {"longest migration", true}, {"stops", true},
 		{"lowest free memory", false}, {"votes left", true}, {"Ceph", false}, {"time", true}, {"reason for order", false},
@@ -151,7 +156,7 @@ func (p Proof) Overview() Table {
 			for _, g := range s.Guests {
 				longest = max(longest, g.Seconds)
 			}
-			t.add(mark, fmt.Sprint(k+1), s.Node, s.Work, s.migrations(), dash(longest), fmt.Sprint(s.Stops), r.Least.String(),
+			t.add(mark, fmt.Sprint(k+1), s.Node, s.Work, migrations(s), dash(longest), fmt.Sprint(s.Stops), r.Least.String(),
 				r.Votes.String(), cmp.Or(r.Ceph, "-"), about(s.Seconds), s.Why)
 		}
 	}
@@ -163,8 +168,12 @@ func (s Step) migrations() string {
 	if back := homecomers(s.Home); back > 0 {
 		return fmt.Sprintf("%d out, %d back", s.MoveOuts, back)
 	}
-	if s.MoveOuts == 0 {
-		return "0"
+	return fmt.Sprint(s.MoveOuts)
+}
+
+func (s Step) migrationsWithDirection() string {
+	if s.MoveOuts == 0 || homecomers(s.Home) > 0 {
+		return s.migrations()
 	}
 	return fmt.Sprintf("%d out", s.MoveOuts)
 }
