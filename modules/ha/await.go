@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // goal is the state that the HA manager is to bring a service into: a requested state, or removed.
@@ -58,6 +61,8 @@ func (w *world) awaitTogether(steps []step, timeout time.Duration) module.Refusa
 
 // await waits until all goals are reached. The timeout is meant for one guest, so it starts again if some goals were reached within it.
 func await(ctx context.Context, t module.Target, host string, goals []goal, timeout time.Duration) error {
+	starting := lists.Filter(goals, func(g goal) bool { return g.state == "started" })
+	defer moves.WatchHAServices(ctx, t, host, lists.Map(starting, func(g goal) string { return g.sid }))()
 	left := slices.Clone(goals)
 	check := func(ctx context.Context) error {
 		s, err := read(ctx, t, host)
@@ -67,6 +72,11 @@ func await(ctx context.Context, t module.Target, host string, goals []goal, time
 		var missing []error
 		left = slices.DeleteFunc(left, func(g goal) bool {
 			why := g.missing(s)
+			if g.state == "started" && errors.Is(why, errServiceFailed) {
+				if down, exists := s.Guest(g.sid); exists {
+					moves.RecordFailedStart(t, down.Node, guest.Named(down), why)
+				}
+			}
 			missing = append(missing, why)
 			return why == nil
 		})

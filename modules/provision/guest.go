@@ -59,6 +59,8 @@ type lifecycle struct {
 	kept      []keptImage
 	// restore is nil unless it comes from a backup.
 	restore *restoring
+	// onLocked, if set, is called before a start waits for a lock.
+	onLocked func()
 }
 
 // restoring is nil if the task names no backup.

@@ -149,7 +149,7 @@ func (l *lifecycle) callStart(ctx context.Context, t module.Target, g guest.Gues
 	if !guest.FailedOnLock(failure) {
 		return failure
 	}
-	return moves.Start{Guest: g, Command: g.StartCommand(powerWait)}.Run(ctx, t)
+	return moves.Start{Guest: g, Command: g.StartCommand(powerWait), OnLocked: l.onLocked}.Run(ctx, t)
 }
 
 // switchTo starts a guest or shuts it down, with its HA state if it has one, and waits until its node confirms it.
@@ -174,7 +174,7 @@ func (l *lifecycle) applyState(ctx context.Context, t module.Target, d guest.Det
 	case step.Script != "":
 		err = moves.ShutDown(ctx, t, d.Guest, l.shutdown(), step.HAState)
 	case step.HAState == "started":
-		err = moves.Start{Guest: d.Guest, Command: d.HAStartCommand(powerWait)}.Run(ctx, t)
+		err = moves.Start{Guest: d.Guest, Command: d.HAStartCommand(powerWait), OnLocked: l.onLocked}.Run(ctx, t)
 	case step.HAState != "":
 		_, err = members.Run(ctx, t, d.Node, strings.Join(step.Argv[:2], " "), transport.Command{Argv: step.Argv})
 	case state == stateRunning:

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // aPerson is the name of the gate that asks.
@@ -67,15 +68,19 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 	}
 	slices.SortFunc(waiting, guest.StartOrder)
 	passed, delay := -1, time.Duration(0)
+	queue := &moves.StartQueue{}
 	for _, g := range waiting {
 		if rank := g.Startup.Rank(); starts[g.ID] && rank > passed {
 			changes = append(changes, r.planWaits(passed, rank, delay)...)
+			if len(r.gatesBetween(passed, rank)) > 0 { // no guest may start early across a gate
+				queue = &moves.StartQueue{}
+			}
 			passed, delay = rank, 0
 		}
 		if starts[g.ID] {
 			delay = max(delay, g.Startup.Up)
 		}
-		changes = append(changes, r.releasing(g, starts[g.ID], withheld[g.ID]))
+		changes = append(changes, r.releasing(queue, g, starts[g.ID], withheld[g.ID]))
 	}
 	for i := range changes {
 		if forecast.Of(r.t).Will(forecast.Guests) {
@@ -83,6 +88,17 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 		}
 	}
 	return changes, r.knowsGates()
+}
+
+// gatesBetween returns the names of the gates between two startup orders, by the order that they follow.
+func (r *recovery) gatesBetween(from, to int) map[int]string {
+	gates := map[int]string{}
+	for text, name := range r.Gates {
+		if order, err := strconv.Atoi(text); err == nil && order >= from && order < to {
+			gates[order] = name
+		}
+	}
+	return gates
 }
 
 // planWaits are the delay and the gates between two orders. After a cut, the gates of all earlier orders are asked again.
@@ -95,12 +111,7 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 			func(ctx context.Context, t module.Target) error { return t.Sleep(ctx, delay) })
 		changes[0].Shown = fmt.Sprintf("wait for %s, the startup delay of order %d", humanize.Span(delay), from)
 	}
-	gates := map[int]string{}
-	for text, name := range r.Gates {
-		if order, err := strconv.Atoi(text); err == nil && order >= from && order < to {
-			gates[order] = name
-		}
-	}
+	gates := r.gatesBetween(from, to)
 	for _, order := range slices.Sorted(maps.Keys(gates)) {
 		name, summary := gates[order], "wait for the gate "+gates[order]
 		if name == aPerson {
@@ -121,7 +132,7 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 	return changes
 }
 
-func (r *recovery) releasing(g guest.Guest, starts bool, restrained restraint) module.Change {
+func (r *recovery) releasing(queue *moves.StartQueue, g guest.Guest, starts bool, restrained restraint) module.Change {
 	l, reused := r.of(g.ID).lifecycle, r.Reused
 	oldNodes := r.OldNodes
 	c := module.Change{
@@ -160,6 +171,13 @@ func (r *recovery) releasing(g guest.Guest, starts bool, restrained restraint) m
 	if starts {
 		c.ID, c.Summary = guestID(g.ID)+"/start", "start "+g.String()
 		c.Intent = forecast.Power{Guest: g.ID, Status: stateRunning}
+		apply := c.Apply
+		start := queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+			l.onLocked = onLocked
+			return apply(ctx, t)
+		})
+		start.Delay = g.Startup.Up
+		c.Apply = start.Run
 	}
 	r.alone(&c, g, "its start", permit.Permission{})
 	return c

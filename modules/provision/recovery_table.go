@@ -25,9 +25,11 @@ func (a *recoveryArgs) Close(ctx context.Context, t module.Target) *salvage.Repo
 		return nil
 	}
 	report, err := onCluster(ctx, t, *a, (*recovery).table)
+	if refusal, refused := errors.AsType[*module.Refusal](err); refused {
+		err = &module.Refusal{Host: refusal.Host, Gate: refusal.Gate, Saw: refusal.Saw} // the table has no room for the advice
+	}
 	if err != nil {
-		first, _, _ := strings.Cut(err.Error(), "\n  wanted:")
-		return &salvage.Report{Unread: strings.Join(strings.Fields(first), " ")}
+		return &salvage.Report{Unread: strings.Join(strings.Fields(err.Error()), " ")}
 	}
 	return report
 }

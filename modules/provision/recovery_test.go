@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
@@ -285,6 +286,10 @@ func TestARecoveryGuardsTheBackupsFirst(t *testing.T) {
 func TestARecoveryStartsOneOrderAfterTheOther(t *testing.T) {
 	const gated = `gates = { 1 = "dns" }`
 	closed := canned.Gate("dns", errors.New("closed"))
+	locked := canned.All(
+		canned.Fails(`300/status/start`, "VM is locked (backup)"),
+		canned.Exits(`start_guest`, gueststart.LockedExit, "", "locked"),
+	)
 	first := canned.All(
 		canned.Guest(300, "pve2", "#"+guest.Mark(300)+" It comes from b (recovery start).", "startup: order=1,up=20"),
 		canned.After(`300/status/start`, canned.Running(300)),
@@ -309,7 +314,9 @@ func TestARecoveryStartsOneOrderAfterTheOther(t *testing.T) {
 			Fails: "closed",
 			Never: canned.Anything,
 		},
-		"an unknown gate": {Args: gated, Refused: `no gate block "dns"`},
+		"a locked guest does not delay the next": {Given: locked, Fails: "locked", Does: "200/status/start"},
+		"a locked guest opens no gate":           {Args: gated, Given: canned.All(locked, closed), Fails: "locked", Never: "qemu/200"},
+		"an unknown gate":                        {Args: gated, Refused: `no gate block "dns"`},
 		"a person says no": {
 			Args:  `gates = { 1 = "ask" }`,
 			Fails: "Start the next guests",

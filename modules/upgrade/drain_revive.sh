@@ -31,9 +31,20 @@ within() {
 service_has() { read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep -q "\"$sid\":{[^}]*\"$1\":\"$2\""; }
 rests_at_home() { service_has node "$home" && service_has state stopped; }
 ha_failed() { read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep -q "\"$sid\":{[^}]*\"failed_nodes\""; }
+# start_has_failed tests whether the guest's last start task has failed within a minute. The HA status shows a failure
+# only after the last attempt on a node.
+start_has_failed() {
+	on "$at" "grep -aE ':(qm|vz)start:$id:' /var/log/pve/tasks/index | tail -n 1" 2>/dev/null | {
+		read -r _ end result || exit 1
+		case $result in '' | OK | WARNINGS*) exit 1 ;; esac
+		[ $(($(date +%s) - 0x$end)) -lt 60 ]
+	}
+}
 ha_done() {
 	locate
-	if [ "$status" = stopped ] && ha_failed; then report_guest "$sid" "$at" "the HA manager has failed to start the guest" >&7; fi
+	if [ "$status" = stopped ] && { ha_failed || start_has_failed; }; then
+		report_guest "$sid" "$at" "the HA manager has failed to start the guest" >&7
+	fi
 	[ "$status" = running ] || service_has state error || [ "$(ha_state "$sid")" != started ]
 }
 # Only "disabled" ends the state error. The note tells a later attempt that no person has asked for that.

@@ -2,6 +2,11 @@
 revive_all() {
 	failed= failure=1
 	here=$(running_guests) # this needs neither Perl nor /etc/pve
+	# The QEMU of a backup may not run its guest, so revive has to ask it.
+	in_backups=$(timeout -k 1 10 sh -c 'grep -ls "^lock: backup" /etc/pve/local/qemu-server/*.conf' </dev/null)
+	for config in $in_backups; do
+		here=$(printf '%s\n' "$here" | grep -vx "vm:$(basename "$config" .conf)")
+	done
 	for entry in $(tr '{' '\n' | sed -nE "s/^\"sid\":\"((vm|ct):[0-9]+)\".*\"fate\":\"($2)\"(,\"to\":\"([^\"]*)\")?.*/\1=\5/p"); do
 		if printf '%s\n' "$here" | grep -qx "${entry%=*}"; then
 			report_guest "${entry%=*}" '' >&7

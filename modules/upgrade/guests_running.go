@@ -132,7 +132,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 	}
 	c.guests, c.histories = w.Guests, guestHistories(t)
 	c.ran.include(c.guests, c.histories)
-	for _, d := range deadGuests(c.ran.ledger, w.Site) {
+	for _, d := range findDeadGuests(ctx, t, c.ran.ledger, w.Site) {
 		g, h := d.guest, c.histories[d.guest.ID]
 		if slices.Contains(a.MayStop, strconv.Itoa(g.ID)) {
 			continue
@@ -268,7 +268,7 @@ func readBaseline(ctx context.Context, t module.Target) baseline {
 // changes start the guests that are known to have stopped unintentionally, and warn of the others.
 func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.Change {
 	var out []module.Change
-	queue := &startQueue{}
+	queue := &moves.StartQueue{}
 	for _, l := range lost {
 		g := l.guest
 		if l.cause == "" || !l.startable() {
@@ -279,9 +279,9 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 			ID: "guests/" + g.SID(), Host: g.Node, Action: module.Update, Group: "guests", Slots: map[string]int{"start on " + g.Node: 2},
 			Summary: fmt.Sprintf("start %s on %s again: it ran before, and %s", g, g.Node, l.cause), Before: "stopped", After: "running",
 			Facts: []any{g.String()},
-			Apply: queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+			Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 				return startAgain(ctx, t, g, a.Start, onLocked)
-			}).run,
+			}).Run,
 		})
 	}
 	return out
@@ -301,6 +301,11 @@ func startAgain(ctx context.Context, t module.Target, g guest.Guest, within time
 			return failed
 		}
 		running, failed := guest.ReadRunning(ctx, g.Node, conn)
+		if err != nil && running[g.ID] == guest.VM {
+			if state, _ := moves.QEMUState(ctx, t, g.Node, g.ID); state == "prelaunch" {
+				delete(running, g.ID) // the QEMU of a backup does not run the guest
+			}
+		}
 		if failed == nil && (running[g.ID] != "" || wasChangedExternally(ctx, t, g, since)) {
 			moves.RecordRecovery(t, g.Node, g)
 			return nil

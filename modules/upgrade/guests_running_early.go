@@ -54,7 +54,8 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 			}
 		case !h.running:
 			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
-			if g.Lock != "backup" { // a backup starts its guest again
+			// A backup restarts a guest that it has shut down, but not a guest that has crashed.
+			if wasShutDown, _ := stoppedByHand(ctx, t, g, h.since, h.node); g.Lock != "backup" || !wasShutDown {
 				t.Record(g.Node, down)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 //go:embed power_restore.md
@@ -151,7 +152,7 @@ func (r clusterRestore) steps() (out []module.Change) {
 			return runOn(ctx, t, r.site.From, "unfreeze HA resources", transport.Command{Script: thawScript, Argv: r.args.Dead, Mutates: true, Timeout: time.Minute})
 		}, r.args.Dead)
 	}
-	queue := &startQueue{servers: r.servers}
+	queue := &moves.StartQueue{Servers: r.servers}
 	for _, stage := range power.Stages(r.guestsWhere(r.startable)) {
 		starts := r.queueStarts(queue, stage)
 		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error {

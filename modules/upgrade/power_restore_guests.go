@@ -33,29 +33,29 @@ var prepareHAStartScript = guest.StartFunc + `await_unlock "$1" "$2" || exit
 ` + removeBackupLockScript
 
 // queueStarts adds the guests of one startup order to the queue.
-func (r clusterRestore) queueStarts(queue *startQueue, stage []guest.Guest) []*queuedStart {
-	return lists.Map(stage, func(g guest.Guest) *queuedStart {
-		start := queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+func (r clusterRestore) queueStarts(queue *moves.StartQueue, stage []guest.Guest) []*moves.QueuedStart {
+	return lists.Map(stage, func(g guest.Guest) *moves.QueuedStart {
+		start := queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 			return moves.RecordStart(ctx, t, g, r.startOne(ctx, t, g, onLocked))
 		})
-		start.delay = g.Startup.Up
+		start.Delay = g.Startup.Up
 		return start
 	})
 }
 
 // start starts the guests of one startup order, and waits for their longest startup delay.
-func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*queuedStart) error {
+func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*moves.QueuedStart) error {
 	const atOnce = 4 // for each node
-	guests := lists.Map(stage, func(s *queuedStart) guest.Guest { return s.guest })
+	guests := lists.Map(stage, func(s *moves.QueuedStart) guest.Guest { return s.Guest })
 	defer moves.NewHAStarts(r.site.From, lists.Filter(guests, guest.Guest.ByHA)...).Watch(ctx, t)()
 	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
 	var delay time.Duration
 	for _, s := range stage {
-		delay = max(delay, s.delay)
-		starts.Go(func() error { return s.run(ctx, t) })
+		delay = max(delay, s.Delay)
+		starts.Go(func() error { return s.Run(ctx, t) })
 	}
 	failed := starts.Wait()
-	begun := lists.Filter(stage, func(s *queuedStart) bool { return s.err == nil })
+	begun := lists.Filter(stage, func(s *moves.QueuedStart) bool { return s.Err == nil })
 	if err := onlyWarn(ctx, t, errors.Join(failed, r.awaitRunning(ctx, t, begun))); err != nil {
 		return err
 	}
@@ -63,20 +63,20 @@ func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*que
 }
 
 // awaitRunning waits until the guests are running, and reports those that are not.
-func (r clusterRestore) awaitRunning(ctx context.Context, t module.Target, starts []*queuedStart) error {
-	var down []*queuedStart
+func (r clusterRestore) awaitRunning(ctx context.Context, t module.Target, starts []*moves.QueuedStart) error {
+	var down []*moves.QueuedStart
 	err := t.WaitFor(ctx, module.Condition{Name: "the guests are running", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
 		now := readPowerNodes(ctx, t, r.up, powerReadTimeout)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if down = lists.Filter(starts, func(s *queuedStart) bool { return !now.runs(s.guest) }); len(down) > 0 {
-			return fmt.Errorf("%s is not running", down[0].guest)
+		if down = lists.Filter(starts, func(s *moves.QueuedStart) bool { return !now.runs(s.Guest) }); len(down) > 0 {
+			return fmt.Errorf("%s is not running", down[0].Guest)
 		}
 		return nil
 	}})
 	for _, s := range down {
-		moves.RecordFailedStart(t, s.guest.Node, s.guest, err)
+		moves.RecordFailedStart(t, s.Guest.Node, s.Guest, err)
 	}
 	return err
 }

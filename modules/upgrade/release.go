@@ -276,16 +276,16 @@ func (f filling) leave() module.Change {
 // starts are the guests that were shut down for the node, or went down with it, and are still where they were; and those that were moved
 // off it and have died since.
 func (f filling) starts() (out []module.Change, away []string) {
-	queue := &startQueue{servers: f.w.servers}
+	queue := &moves.StartQueue{Servers: f.w.servers}
 	for _, d := range f.inStartOrder() {
 		if g, died := f.died(d); died {
 			out = append(out, module.Change{
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
 				Summary: fmt.Sprintf("start %s on %s: it stopped after its migration", g, g.Node), Before: "stopped", After: "running",
 				Facts: []any{g.String(), g.Node},
-				Apply: queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+				Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 					return f.startOrRescue(ctx, t, g, onLocked)
-				}).run,
+				}).Run,
 			})
 			continue
 		}
@@ -315,9 +315,9 @@ func (f filling) starts() (out []module.Change, away []string) {
 			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: startupGroup(f.node+"/start", g), Slots: map[string]int{"start on " + f.node: f.maxParallelStarts(g)},
 			Summary: "start " + g.String() + " again", Before: "stopped", After: "running", Undoes: []string{f.node + "/drain/" + d.SID, suspendHAChangeID(f.node, d.SID)},
 			Facts: []any{g.String()},
-			Apply: queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+			Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 				return f.start(ctx, t, g, d, onLocked)
-			}).run,
+			}).Run,
 		})
 	}
 	return out, away

@@ -83,14 +83,14 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 // startStoppedGuests starts the guests that went down with the node, although its test has failed. They can run
 // nowhere else, and a broken web interface is no reason to keep them off. HA continues to ignore them.
 func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
-	queue := &startQueue{servers: f.w.servers}
+	queue := &moves.StartQueue{Servers: f.w.servers}
 	for _, d := range f.inStartOrder() {
 		g, down := f.down(d)
 		wanted := d.DownWithNode() && !f.stopped[d.SID]
 		if !down || !wanted || g.Node != f.node {
 			continue
 		}
-		queue.add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
+		queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 			stopped := f.stoppedAt(ctx, t, d.SID)
 			err := f.runStartScript(ctx, t, g, d, onLocked)
 			if err == nil {
@@ -99,9 +99,9 @@ func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
 			return moves.RecordStart(ctx, t, g, err)
 		})
 	}
-	for _, start := range queue.starts {
-		if err := start.run(ctx, t); err != nil {
-			t.Warn(f.node, start.guest.String()+" stays stopped: "+moves.FirstLine(err))
+	for _, start := range queue.Starts {
+		if err := start.Run(ctx, t); err != nil {
+			t.Warn(f.node, start.Guest.String()+" stays stopped: "+moves.FirstLine(err))
 		}
 	}
 }

@@ -24,10 +24,23 @@ type deadGuest struct {
 	helped, lasting bool
 	// stopped says that its node has told so.
 	stopped bool
+	// inBackup says that a running backup has locked the guest. A backup restarts only a guest that it has shut down itself.
+	inBackup bool
 }
 
-// startable reports whether the guest is down, and neither the HA manager nor a lock has it.
-func (d deadGuest) startable() bool { return d.stopped && !d.guest.ByHA() && d.guest.Lock == "" }
+// startable reports whether the guest is down, and pxrun may start it. The start waits for a backup if it must.
+func (d deadGuest) startable() bool {
+	return d.stopped && !d.guest.ByHA() && (d.guest.Lock == "" || d.inBackup)
+}
+
+// findDeadGuests is deadGuests with inBackup set, for which it reads the running tasks of the nodes.
+func findDeadGuests(ctx context.Context, t module.Target, l ledger, site *guest.Site) []deadGuest {
+	dead := deadGuests(l, site)
+	for i, d := range dead {
+		dead[i].inBackup = d.stopped && d.guest.Lock == "backup" && isLockedByRunningTask(ctx, t, d.guest)
+	}
+	return dead
+}
 
 // deadGuests are the guests of a ledger that do not run, wherever they are. Guests that are gone, and those that somebody has told the HA
 // manager to stop, are as somebody wants them.
@@ -85,7 +98,8 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 			}
 		}
 		moves.AskNodes(ctx, t, site, nodes)
-		dead = slices.DeleteFunc(deadGuests(f.l, site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
+		(&world{Site: site}).askIdleMachines(ctx, t)
+		dead = slices.DeleteFunc(findDeadGuests(ctx, t, f.l, site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
 		if len(dead) == 0 {
 			return nil
 		}
@@ -129,19 +143,28 @@ func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bo
 	}
 	was, _ := f.l.Find(d.guest.SID())
 	byHand, _ := stoppedByHand(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
-	return byHand || mayStayDown(t, f.l, d.guest) || isLockedByRunningTask(ctx, t, d.guest)
+	if byHand || mayStayDown(t, f.l, d.guest) {
+		return true
+	}
+	return !d.startable() && isLockedByRunningTask(ctx, t, d.guest)
 }
 
 // restartDead starts the guests that have stopped since the release was planned. again reports whether any of them may
 // run now. The error names the guests that have migrated back and do not start on the node.
 func (f filling) restartDead(ctx context.Context, t module.Target, dead []deadGuest) (again bool, failedReturns error) {
+	queue := &moves.StartQueue{Servers: f.w.servers}
 	for _, d := range dead {
 		if !d.startable() || slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID)) {
 			continue
 		}
 		t.Warn(d.guest.Node, d.saw+": starting it again")
-		err := f.startOrRescue(ctx, t, d.guest, nil)
-		returned := f.returnedFrom(d.guest) != ""
+		queue.Add(d.guest, func(ctx context.Context, t module.Target, onLocked func()) error {
+			return f.startOrRescue(ctx, t, d.guest, onLocked)
+		})
+	}
+	for _, start := range queue.Starts {
+		err := start.Run(ctx, t)
+		returned := f.returnedFrom(start.Guest) != ""
 		if returned {
 			failedReturns = errors.Join(failedReturns, err)
 		}

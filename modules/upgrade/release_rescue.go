@@ -219,6 +219,9 @@ func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Gue
 	if last == "" {
 		return startAgain(ctx, t, g, f.args.Start, onLocked)
 	}
+	if g.Lock == "backup" {
+		g.Lock = "" // the lock stays in place, and the start waits for its backup
+	}
 	if g.Lock != "" {
 		if !isStoppedOn(f.w.Site, g, f.node, last) {
 			return fmt.Errorf("%s is locked (%s), and may still run on %s", g, g.Lock, last)

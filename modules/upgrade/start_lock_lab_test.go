@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -70,8 +71,8 @@ func revertWithEngine(tgt *labkit.Target, changes []module.Change) error {
 func startAsClusterStart(tgt *labkit.Target, _ []module.Change) (err error) {
 	ctx, nodes := tgt.TB.Context(), tgt.Cluster().Nodes
 	r := clusterRestore{powerRestoreArgs{StartWithin: startLimit}, nodes, readPowerView(ctx, tgt, nodes, powerReadTimeout)}
-	for _, start := range r.queueStarts(&startQueue{}, r.site.Guests) {
-		err = errors.Join(err, r.start(ctx, tgt, []*queuedStart{start}))
+	for _, start := range r.queueStarts(&moves.StartQueue{}, r.site.Guests) {
+		err = errors.Join(err, r.start(ctx, tgt, []*moves.QueuedStart{start}))
 	}
 	return err
 }

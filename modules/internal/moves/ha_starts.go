@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
@@ -29,6 +31,12 @@ type HAStarts struct {
 // NewHAStarts prepares to watch some guests. It reads the HA manager's status on the given node.
 func NewHAStarts(node string, guests ...guest.Guest) *HAStarts {
 	return &HAStarts{node: node, guests: guests, ticker: time.NewTicker(haStartsEvery)}
+}
+
+// WatchHAServices watches the starts of some HA services, such as "vm:100", until stop is called.
+func WatchHAServices(ctx context.Context, t Starter, node string, sids []string) (stop func()) {
+	guests := lists.Map(sids, func(sid string) guest.Guest { return guest.Named(ha.Guest{SID: sid}) })
+	return NewHAStarts(node, guests...).Watch(ctx, t)
 }
 
 // Watch checks the guests in the background until stop is called. All calls share one interval.
@@ -71,6 +79,8 @@ func (w *HAStarts) checkGuests(ctx context.Context, t Starter) (anyDown bool) {
 	}
 	for _, g := range w.guests {
 		service, _ := state.Service(g.SID())
+		listed, _ := state.Guest(g.SID())
+		g.Name = cmp.Or(g.Name, listed.Name)
 		g.Node = service.Node
 		g.Managed.Service = service
 		switch {

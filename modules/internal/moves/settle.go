@@ -50,6 +50,7 @@ func ReadHA(ctx context.Context, t module.Target, host string) (*ha.State, error
 }
 
 func (s *settling) await(ctx context.Context, t module.Target) error {
+	defer WatchHAServices(ctx, t, s.host, s.moves)()
 	s.tries = Attempts{}
 	check := func(ctx context.Context) error {
 		state, err := ReadHA(ctx, t, s.host)
