@@ -7,10 +7,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/prose"
@@ -18,9 +16,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// advice rewrites the fix and the override that a refusal suggests. A module suggests setting its own attributes, but
-// the user of a built-in runbook cannot edit the task. So "attribute = value" becomes the runbook's matching argument,
-// or "--arg name=value".
+// A module that refuses a task suggests a fix, which removes the cause, or an override, which accepts the risk. Both
+// are texts that may contain settings of the task's attributes, written "attribute = value". A permit.Setting has the
+// position of one such setting in the text.
+//
+// The user of a built-in runbook cannot edit its tasks, and can only pass arguments. So if the task has `attribute =
+// arg.name`, this file rewrites the setting to "--arg name=value" for the command line, and to "name = value"
+// elsewhere.
+
+// advice translates the suggestions in the refusals of one task.
 type advice struct {
 	// runbook is the built-in runbook, or "" for a task of the site.
 	runbook string
@@ -87,6 +91,8 @@ func (bu *builder) passedBy(task *hcl.Block) map[string]string {
 	return passed
 }
 
+// outermostArgument returns the argument of the runbook that the user started which supplies an argument of a called
+// runbook, or "" if none does.
 func outermostArgument(passed map[string]string, argument string) string {
 	if passed == nil {
 		return argument
@@ -106,13 +112,6 @@ func argumentIn(attr *hclsyntax.Attribute) string {
 	}
 	return ""
 }
-
-// Users paste suggested flags into a shell, so no punctuation may follow a flag. These patterns find separators, which
-// are removed, and remarks, which become shell comments.
-var (
-	flagSeparator = lazy.Compile(`[,;] ((?:or )?--arg )`)
-	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
-)
 
 // overrideSettings returns the settings that a refusal's override suggests. Built-in modules give them as values. Only a
 // task of the site can use a third-party module, whose override is text.
@@ -149,26 +148,27 @@ func (a advice) rewriteOverride(r *module.Refusal) string {
 	return a.translate(r.Override, a.overrideSettings(r))
 }
 
-// translate replaces the attributes in advice by arguments, and says which have none.
+// translate replaces each setting in the text advised with the argument that sets its attribute. If an attribute has no
+// argument, a note tells the user to copy the runbook.
 func (a advice) translate(advised string, settings []permit.Setting) string {
 	var missing []string
-	text, done := "", 0
+	text, copiedUpTo := "", 0
 	for _, s := range a.knownSettings(settings) {
 		argument := a.arguments[s.Attribute]
-		written := argument + advised[s.From+len(s.Attribute):s.To]
+		replacement := argument + advised[s.From+len(s.Attribute):s.To]
 		switch {
 		case argument == "":
-			written = advised[s.From:s.To]
+			replacement = advised[s.From:s.To]
 			if !slices.Contains(missing, s.Attribute) {
 				missing = append(missing, s.Attribute)
 			}
 		case a.flags:
-			written = "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
+			replacement = "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
 		}
-		text, done = text+advised[done:s.From]+written, s.To
+		text += advised[copiedUpTo:s.From] + replacement
+		copiedUpTo = s.To
 	}
-	text = flagRemark.ReplaceAllString(flagSeparator.ReplaceAllString(text+advised[done:], " $1"), "$1  # ")
-	text = moveFlagsOutOfComments(text)
+	text = makeFlagsPasteable(text + advised[copiedUpTo:])
 	if len(missing) > 0 {
 		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)",
 			strings.Join(missing, ", "), a.runbook)
@@ -176,23 +176,7 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 	return text
 }
 
-// moveFlagsOutOfComments starts a new line for each flag that follows a comment, at its "or" if it has one.
-func moveFlagsOutOfComments(text string) string {
-	flags, comment, _ := strings.Cut(text, "  #")
-	end := strings.Index(comment, " --arg ")
-	if end < 0 {
-		return text
-	}
-	if or := strings.LastIndex(comment[:end+1], " or "); or >= 0 {
-		end = or
-	}
-	if remark := strings.TrimRight(comment[:end], ",;"); remark != "" {
-		flags += "  #" + remark
-	}
-	return flags + "\n" + moveFlagsOutOfComments(comment[end+1:])
-}
-
-// choices offers each setting of a refusal that an argument of the outermost runbook can make.
+// choices returns the advice of a refusal as data, for callers that offer it to the user as a list of options.
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.flags = false
 	override, _ := permit.Of(r) // an override that is only text yields no preferred settings
@@ -202,6 +186,8 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 	return append(fixes, a.choicesIn(r.Override, a.overrideSettings(r), preferred, true)...)
 }
 
+// choicesIn returns one choice with the whole translated text, and then one for each setting that an argument of the
+// outermost runbook can make. overrides says whether advised is the override or the fix.
 func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, overrides bool) []module.Choice {
 	if advised == "" {
 		return nil
@@ -220,61 +206,4 @@ func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, 
 		}
 	}
 	return all
-}
-
-// withCurrentElements adds the elements that an argument has now to a list or map, because a second --arg replaces the first.
-func (a advice) withCurrentElements(argument, value string) string {
-	advised, ok := literalOf(value)
-	if !ok || !a.values.Type().IsObjectType() || !a.values.Type().HasAttribute(argument) {
-		return value
-	}
-	now := a.values.GetAttr(argument)
-	if now.ContainsMarked() || !now.IsWhollyKnown() || now.IsNull() || !now.CanIterateElements() {
-		return value
-	}
-	source := func(v cty.Value) string { return string(hclwrite.TokensForValue(v).Bytes()) }
-	var present strings.Builder
-	for key, element := range now.Elements() {
-		switch named := key.Type() == cty.String; {
-		case named && advised.Type().IsObjectType() && !advised.Type().HasAttribute(key.AsString()):
-			present.WriteString(", " + source(key) + " = " + source(element))
-		case !named && advised.Type().IsTupleType() && !slices.ContainsFunc(advised.AsValueSlice(), element.RawEquals):
-			present.WriteString(", " + source(element))
-		}
-	}
-	if present.Len() == 0 || advised.LengthInt() == 0 {
-		return value
-	}
-	head := strings.TrimRight(value[:len(value)-1], " ")
-	return head + present.String() + value[len(head):]
-}
-
-func literalOf(source string) (cty.Value, bool) {
-	expr, diags := hclsyntax.ParseExpression([]byte(source), "", hcl.InitialPos)
-	if diags.HasErrors() {
-		return cty.NilVal, false
-	}
-	v, diags := expr.Value(nil)
-	return v, !diags.HasErrors() && !v.IsNull()
-}
-
-var shellSafe = lazy.Compile(`^[\w./:%+-]+$`)
-
-// argumentValue is an HCL value as NAME=VALUE takes it.
-func argumentValue(value string) string {
-	if v, ok := literalOf(value); ok && v.Type() == cty.String {
-		return v.AsString()
-	}
-	return value
-}
-
-// flagValue is argumentValue, quoted for a shell.
-func flagValue(value string) string {
-	if value == "" {
-		return "VALUE"
-	}
-	if value = argumentValue(value); shellSafe.MatchString(value) {
-		return value
-	}
-	return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }

@@ -87,6 +87,28 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "it could not be planned")
 		return err
 	}
+	if err := s.showAndApprovePlan(ctx, plan); err != nil {
+		return err
+	}
+	if err := s.recordApprovedPlan(ctx, run, plan); err != nil {
+		return err
+	}
+	if s.req.Starting != nil {
+		if err := s.req.Starting(ctx, run.ID()); err != nil {
+			s.engine.Abandon(ctx, err.Error())
+			return err
+		}
+	}
+	s.inheritPendingUndos(ctx, run)
+	s.adoptRollback(ctx, plan)
+	if plan.Script {
+		return s.runScript(ctx, plan.Blocked())
+	}
+	return s.applyTasks(ctx, run, plan)
+}
+
+// showAndApprovePlan shows the plan and asks for approval. It abandons the run if the plan is stale or not approved.
+func (s *session) showAndApprovePlan(ctx context.Context, plan *engine.Plan) error {
 	stale := s.checkCheckout(true)
 	decidesAnew := plan.Script && s.req.approvesAnyPlan()
 	if stale == nil && s.req.Saved != nil && !decidesAnew {
@@ -109,6 +131,11 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "the plan was not approved")
 		return err
 	}
+	return nil
+}
+
+// recordApprovedPlan stores the plan and the run's arguments in the journal, or abandons the run.
+func (s *session) recordApprovedPlan(ctx context.Context, run *journal.Run, plan *engine.Plan) error {
 	if err := run.SavePlan(func(w io.Writer) error { return plan.Save(w, s.c.redaction()) }); err != nil {
 		s.engine.Abandon(ctx, "the plan could not be recorded")
 		return stateError(err)
@@ -124,17 +151,11 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")
 		return stateError(err)
 	}
-	if s.req.Starting != nil {
-		if err := s.req.Starting(ctx, run.ID()); err != nil {
-			s.engine.Abandon(ctx, err.Error())
-			return err
-		}
-	}
-	s.inheritPendingUndos(ctx, run)
-	s.adoptRollback(ctx, plan)
-	if plan.Script {
-		return s.runScript(ctx, plan.Blocked())
-	}
+	return nil
+}
+
+// applyTasks applies the plan of a runbook that is not a script. Its error carries the exit code.
+func (s *session) applyTasks(ctx context.Context, run *journal.Run, plan *engine.Plan) error {
 	if !plan.Empty() {
 		s.detachAtStart()
 	}

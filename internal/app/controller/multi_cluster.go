@@ -250,39 +250,58 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	defer incidents.close()
 	fan := signals.Fan()
 	defer fan.Close()
-	var failed atomic.Bool
-	for todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.shouldRun() }); len(todo) > 0; {
+	runner := &waveRunner{controller: c, incidents: incidents, fan: fan}
+	todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.shouldRun() })
+	for len(todo) > 0 {
 		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
 		todo = todo[len(wave):]
-		atOnce, controllerFor := min(max(wave[0].AtOnce, 1), len(wave)), c.For
-		if atOnce == 1 {
-			controllerFor = c.Alone
-		}
-		running := pool.New().WithMaxGoroutines(atOnce)
-		for _, p := range wave {
-			running.Go(func() {
-				if failed.Load() || fan.Interrupted() || ctx.Err() != nil {
-					return
-				}
-				if reason := incidents.checkCanStart(ctx, p.Request.Cluster); reason != "" {
-					p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
-					failed.Store(true)
-					return
-				}
-				p.Began, p.Err = true, fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
-					p.Run, err = controllerFor(p.Request.Cluster).Apply(ctx, p.Request, own)
-					return err
-				})
-				if p.Err != nil {
-					failed.Store(true)
-					return
-				}
-				incidents.recordUpdated(ctx, p)
-			})
-		}
-		running.Wait()
+		runner.applyWave(ctx, wave)
 	}
 	return c.Outcome(parts)
+}
+
+// waveRunner has the state that the runs of one ApplyMany share.
+type waveRunner struct {
+	controller *Controller
+	incidents  *incidentGate
+	fan        *Fan        // passes interrupts on to every run
+	failed     atomic.Bool // a cluster has failed or was held, so no further cluster begins
+}
+
+// applyWave applies the clusters of one wave, up to AtOnce at a time, and waits for all of them.
+func (w *waveRunner) applyWave(ctx context.Context, wave []*Part) {
+	atOnce := min(max(wave[0].AtOnce, 1), len(wave))
+	controllerFor := w.controller.For
+	if atOnce == 1 {
+		controllerFor = w.controller.Alone
+	}
+	running := pool.New().WithMaxGoroutines(atOnce)
+	for _, p := range wave {
+		running.Go(func() { w.applyCluster(ctx, p, controllerFor) })
+	}
+	running.Wait()
+}
+
+// applyCluster applies the plan of one cluster if it may still begin, and stores the outcome in p.
+func (w *waveRunner) applyCluster(ctx context.Context, p *Part, controllerFor func(cluster string) *Controller) {
+	if w.failed.Load() || w.fan.Interrupted() || ctx.Err() != nil {
+		return
+	}
+	if reason := w.incidents.checkCanStart(ctx, p.Request.Cluster); reason != "" {
+		p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
+		w.failed.Store(true)
+		return
+	}
+	p.Err = w.fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
+		p.Run, err = controllerFor(p.Request.Cluster).Apply(ctx, p.Request, own)
+		return err
+	})
+	p.Began = true
+	if p.Err != nil {
+		w.failed.Store(true)
+		return
+	}
+	w.incidents.recordUpdated(ctx, p)
 }
 
 // DriftMany compares the clusters at once, and leaves each report in its part.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
@@ -148,14 +149,8 @@ func (c *Controller) reportFinished(run journal.Info) bool {
 // takeOver continues a run from its newest journal.
 func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, signals *Interrupts) (err error) {
 	c, id := s.c, known.ID
-	if s.req.Lab && !c.LabRuns(ctx, s.doc) {
-		return Invalid("run %s was started in a lab that no longer runs; there is nothing to resume", id)
-	}
-	if err := s.connect(ctx); err != nil {
+	if err := s.connectForResume(ctx, known); err != nil {
 		return err
-	}
-	if isDifferentLab(known.LabID, labOf(s.net)) {
-		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes, so the run cannot continue there", id)
 	}
 	thisAndLater := func(other string) bool { return other >= id }
 	switch newest, err := s.syncJournal(ctx, store, id, thisAndLater); {
@@ -188,16 +183,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err != nil {
 		return err
 	}
-	if err := s.awaitNodes(ctx, []string{id}, interrupted, restartWithin); err != nil {
-		return err
-	}
-	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
-		return err
-	}
-	if err := s.awaitController(ctx, record.Meta, record.History); err != nil {
-		return err
-	}
-	if err := s.awaitCeph(ctx, record.History); err != nil {
+	if err := s.awaitRecovery(ctx, id, record, interrupted); err != nil {
 		return err
 	}
 	if err := s.startRecordedEngine(run, &record.History, engine.Config{Command: "resume"}, signals); err != nil {
@@ -217,6 +203,34 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		s.clearOwnJobs(ctx, run.ID())
 	}
 	return nil
+}
+
+// connectForResume connects to the hosts. It refuses a run that was started in a lab which no longer runs.
+func (s *session) connectForResume(ctx context.Context, known journal.Info) error {
+	if s.req.Lab && !s.c.LabRuns(ctx, s.doc) {
+		return Invalid("run %s was started in a lab that no longer runs; there is nothing to resume", known.ID)
+	}
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	if isDifferentLab(known.LabID, labOf(s.net)) {
+		return Invalid("run %s was started in a lab that no longer runs; the running lab has new nodes, so the run cannot continue there", known.ID)
+	}
+	return nil
+}
+
+// awaitRecovery waits for the nodes that were restarting, for the node on which the run's last process ran, and for Ceph.
+func (s *session) awaitRecovery(ctx context.Context, id string, record *journal.Record, interrupted []event.Unfinished) error {
+	if err := s.awaitNodes(ctx, []string{id}, interrupted, restartWithin); err != nil {
+		return err
+	}
+	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
+		return err
+	}
+	if err := s.awaitController(ctx, record.Meta, record.History); err != nil {
+		return err
+	}
+	return s.awaitCeph(ctx, record.History)
 }
 
 // recordResume records who resumes the run. For a record from the nodes, it also stores the local paths and options.

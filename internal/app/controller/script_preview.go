@@ -26,19 +26,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		return nil, err
 	}
 	stepwise := s.req.Script.Stepwise
-	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
-	pass.previews = true
-	pass.silent = s.recorded || s.req.beforeApply // the run prints it
-	s.plannedAt = module.WallTime(pass.series.Target())
-	if s.req.Saved != nil {
-		s.plannedAt = s.req.Saved.plan.Created
-	}
-	tracker := &preview.Tracker{Patient: stepwise}
-	if s.req.Saved != nil && !s.req.approvesAnyPlan() {
-		tracker.Binding = len(s.req.Saved.plan.Incomplete) == 0
-	}
-	pass.clock = preview.NewClock(tracker, s.plannedAt)
-
+	pass, tracker := s.beginPreview(ctx)
 	callLog := pass.newLog()
 	failure := pass.interpret(callLog.In(tracker.In(pass.series.Context())))
 	if errors.Is(failure, preview.ErrEndless) {
@@ -46,16 +34,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 		failure = nil
 	}
 
-	// Build the plan from the tasks that the script has called.
-	plan := pass.series.Planned()
-	plan.Created = s.plannedAt
-	plan.Resume = s.scriptReview.Items
-	plan.Incomplete = tracker.Gaps()
-	for i, gap := range plan.Incomplete {
-		if short, err := filepath.Rel(pass.folder(), gap.File); err == nil && filepath.IsAbs(gap.File) {
-			plan.Incomplete[i].File = short
-		}
-	}
+	plan := s.planOfPreview(pass, tracker)
 	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
 	applicable := !stepwise && runsDespite(failure, plan, pass.printed.Load())
 	failedBeforeAnyTask := stepwise && failure != nil && len(plan.Tasks) == 0
@@ -79,6 +58,38 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	s.approvedPlan = newShownChanges(plan, pass.stemOf, callLog.Readings())
 	s.approvedPlan.calls = pass.calls
 	return plan, nil
+}
+
+// beginPreview prepares a pass through the script that only plans, and the tracker that notes what this pass cannot
+// know. With a saved plan, the script sees the time at which that plan was created.
+func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracker) {
+	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
+	pass.previews = true
+	pass.silent = s.recorded || s.req.beforeApply // the run prints it
+	s.plannedAt = module.WallTime(pass.series.Target())
+	if s.req.Saved != nil {
+		s.plannedAt = s.req.Saved.plan.Created
+	}
+	tracker := &preview.Tracker{Patient: s.req.Script.Stepwise}
+	if s.req.Saved != nil && !s.req.approvesAnyPlan() {
+		tracker.Binding = len(s.req.Saved.plan.Incomplete) == 0
+	}
+	pass.clock = preview.NewClock(tracker, s.plannedAt)
+	return pass, tracker
+}
+
+// planOfPreview builds the plan from the tasks that the script has called.
+func (s *session) planOfPreview(pass *scriptRun, tracker *preview.Tracker) *engine.Plan {
+	plan := pass.series.Planned()
+	plan.Created = s.plannedAt
+	plan.Resume = s.scriptReview.Items
+	plan.Incomplete = tracker.Gaps()
+	for i, gap := range plan.Incomplete {
+		if short, err := filepath.Rel(pass.folder(), gap.File); err == nil && filepath.IsAbs(gap.File) {
+			plan.Incomplete[i].File = short
+		}
+	}
+	return plan
 }
 
 func hasError(t engine.TaskPlan) bool {

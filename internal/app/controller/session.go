@@ -227,8 +227,25 @@ func shareFiles(a, b []string) bool {
 
 // startEngine makes the engine. Sinks come from the caller since only recorded runs have a journal.
 func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
+	s.trackConnections(&cfg)
+	cfg.SiteTasks = s.siteTasks()
+	s.bus = bus
+	s.signals = signals
+	s.setEngineServices(&cfg)
+	s.setEngineOptions(&cfg)
+	s.engine = engine.New(cfg)
+	if cfg.Rehearsal { // it has no notifier
+		for _, n := range s.doc.Notifies {
+			s.engine.LeaveOut("", fmt.Sprintf("the run's messages to notify %q", n.Name))
+		}
+	}
+}
+
+// trackConnections wraps cfg.Dial so that each connection is stored in s.dialed and, unless s.uncached is set, caches
+// its package queries.
+func (s *session) trackConnections(cfg *engine.Config) {
 	dial, dialed := cfg.Dial, &sync.Map{}
-	s.dialed, cfg.SiteTasks = dialed, s.siteTasks()
+	s.dialed = dialed
 	cfg.Dial = func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 		conn, err := dial(ctx, h)
 		if err != nil {
@@ -240,9 +257,15 @@ func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interr
 		}
 		return packages.Memoize(h.Name, conn), nil
 	}
-	cfg.Rehearsal = s.req.Rehearsal
-	s.bus, s.signals = bus, signals
-	cfg.Bus, cfg.Interrupts, cfg.Shutdown, cfg.Source = bus, signals.C, signals.shutdown, s.source
+}
+
+// setEngineServices gives the engine the event bus, the signals, and the functions through which it uses the
+// controller.
+func (s *session) setEngineServices(cfg *engine.Config) {
+	cfg.Bus = s.bus
+	cfg.Interrupts = s.signals.C
+	cfg.Shutdown = s.signals.shutdown
+	cfg.Source = s.source
 	cfg.PlanKey = s.planKey
 	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates
@@ -250,33 +273,38 @@ func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interr
 	cfg.RecordedHere = s.c.recordedHere
 	cfg.OutputsOfRun = s.c.outputsOfRun
 	s.restarter = &restarter{s: s}
-	cfg.Secrets, cfg.Restarter = s.c.Secrets, s.restarter
+	cfg.Secrets = s.c.Secrets
+	cfg.Restarter = s.restarter
 	cfg.HostKeys, _ = s.net.(engine.HostKeys)
 	if net, ok := s.net.(interface{ LoggedInByKey(host string) bool }); ok {
 		cfg.LoggedInByKey = net.LoggedInByKey
 	}
+	cfg.FindOffline = presence.FindOffline
+	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
+	cfg.Clock = s.c.Clock
+	cfg.Detach = s.c.Jobs.Run
+	cfg.AtWork = s.c.Jobs.AtWork
+}
+
+// setEngineOptions passes the options of the request on to the engine.
+func (s *session) setEngineOptions(cfg *engine.Config) {
+	cfg.Rehearsal = s.req.Rehearsal
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Accepted = s.acceptances()
-	cfg.FindOffline = presence.FindOffline
 	cfg.Invocation = s.describeInvocation(cfg.Command)
 	cfg.Tested = s.req.Tested
 	if s.req.Saved != nil {
 		cfg.Saved = s.req.Saved.plan
 	}
 	cfg.FinishBegun = s.req.unattended()
-	cfg.Limit, cfg.Tags, cfg.SkipTags, cfg.Parallelism = s.req.Limit, s.req.Tags, s.req.SkipTags, s.req.Parallelism
-	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
-	cfg.Clock, cfg.Detach, cfg.AtWork = s.c.Clock, s.c.Jobs.Run, s.c.Jobs.AtWork
+	cfg.Limit = s.req.Limit
+	cfg.Tags = s.req.Tags
+	cfg.SkipTags = s.req.SkipTags
+	cfg.Parallelism = s.req.Parallelism
 	if s.blocksItsCaller() {
 		cfg.Approve = refusePrompt
 	}
 	cfg.Unreviewed = s.req.approvesAnyPlan()
-	s.engine = engine.New(cfg)
-	if cfg.Rehearsal { // it has no notifier
-		for _, n := range s.doc.Notifies {
-			s.engine.LeaveOut("", fmt.Sprintf("the run's messages to notify %q", n.Name))
-		}
-	}
 }
 
 // lastWarnings are what the network has to say about a whole run.
