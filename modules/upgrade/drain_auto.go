@@ -17,56 +17,64 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
+// This file implements drain = "auto". Many updates need no reboot and do not disturb guests. In this mode, a node with
+// such an update is upgraded "in place": its guests keep running on it.
+//
+// minimalWork makes the decision, and returns it in a rolling.Work. InPlace means that the node is not drained. MayStay
+// means that the decision must wait until the packages are known. Otherwise the node is drained. The other functions
+// apply the decision to the plan, and to the simulation of all drains (rolling.Prove).
+
 // drainAuto is the mode that drains a node only if the node's update requires a drain.
 const drainAuto = "auto"
 
-// minimalWork decides whether a node needs a drain in the mode drainAuto. open is the node's drain record, or nil.
-// kept means that the run has already committed to leaving the node's guests in place.
-func minimalWork(h module.RollHost, open *ledger, kept bool) rolling.Work {
-	w, changes := workOf(h), forecast.Work(h)
-	d := sumOfDemands(changes)
-	other := changes.Some(func(c forecast.Change) bool {
-		_, says := forecast.Value[packages.Demand](c)
-		return !says && !c.Does(forecast.Upgrades|forecast.Reboots|forecast.Downloads)
+// minimalWork decides from a node's planned changes whether the node needs a drain in the mode drainAuto. drainRecord
+// is nil for a node in service. kept means that the run has already committed to leaving the node's guests in place.
+func minimalWork(host module.RollHost, drainRecord *ledger, kept bool) rolling.Work {
+	work, changes := workOf(host), forecast.Work(host)
+	demand := sumOfDemands(changes)
+	hasUnknownEffect := changes.Some(func(c forecast.Change) bool {
+		_, declaresDemand := forecast.Value[packages.Demand](c)
+		return !declaresDemand && !c.Does(forecast.Upgrades|forecast.Reboots|forecast.Downloads)
 	})
 	switch {
-	case h.Idle != "":
-	case open != nil && !open.InPlace:
-		w.Drain = "the node is already drained"
+	case host.Idle != "": // the node has nothing to do
+	case drainRecord != nil && !drainRecord.InPlace:
+		work.Drain = "the node is already drained"
 	case kept:
-		w.InPlace, w.Reboot, w.Why = true, rolling.No, ""
-	case w.Reboot == rolling.Yes:
-	case len(d.Drain) > 0:
-		w.Drain = humanize.Few(d.Drain, 2)
-	case len(d.Foreign) > 0:
-		w.Drain, w.Why = "unknown origin of "+humanize.Few(d.Foreign, 2), ""
-	case other || !changes.Any() || h.Unknown != "":
-		w.Drain = "the effect of the tasks is unknown"
-	case d.Unsure:
-		w.MayStay = true
-	case w.Reboot == rolling.No:
-		w.InPlace = true
+		work.InPlace = true
+		work.Reboot, work.Why = rolling.No, ""
+	case work.Reboot == rolling.Yes: // a reboot always needs a drain
+	case len(demand.Drain) > 0:
+		work.Drain = humanize.Few(demand.Drain, 2)
+	case len(demand.Foreign) > 0:
+		work.Drain, work.Why = "unknown origin of "+humanize.Few(demand.Foreign, 2), ""
+	case hasUnknownEffect || !changes.Any() || host.Unknown != "":
+		work.Drain = "the effect of the tasks is unknown"
+	case demand.Unsure:
+		work.MayStay = true
+	case work.Reboot == rolling.No:
+		work.InPlace = true
 	}
-	return w
+	return work
 }
 
 // workFor returns the planned work on a node, taking the drain mode into account.
-func (a drainArgs) workFor(t module.Target, h module.RollHost, open *ledger) rolling.Work {
+func (a drainArgs) workFor(t module.Target, h module.RollHost, drainRecord *ledger) rolling.Work {
 	if a.Mode != drainAuto {
 		return workOf(h)
 	}
-	w := minimalWork(h, open, expect.KeptInPlace(t, h.Name))
+	w := minimalWork(h, drainRecord, expect.KeptInPlace(t, h.Name))
 	w.MayStay = w.MayStay && !module.Performing(t) // during the run, an undecided node is drained
 	return w
 }
 
 // workForTaskNode calls workFor for the task's node. Outside a rolling block, the work is unknown.
-func (a drainArgs) workForTaskNode(t module.Target, open *ledger) rolling.Work {
+func (a drainArgs) workForTaskNode(t module.Target, drainRecord *ledger) rolling.Work {
 	h, found := blockwatch.RollOf(t).Find(t.Host().Name)
 	if !found {
 		return rolling.Work{}
 	}
-	return a.workFor(t, h, open)
+	return a.workFor(t, h, drainRecord)
 }
 
 func inPlaceID(node string) string { return node + "/in-place" }
@@ -84,11 +92,11 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 	}
 	work := a.workForTaskNode(t, nil)
 	if work.InPlace {
-		open, err := readLedger(ctx, t, node)
+		drainRecord, err := readLedger(ctx, t, node)
 		if err != nil {
 			return nil, err
 		}
-		work = a.workForTaskNode(t, open)
+		work = a.workForTaskNode(t, drainRecord)
 	}
 	switch {
 	case work.InPlace:
@@ -105,7 +113,7 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 // writes the drain record and the baseline.
 func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
 	expect.KeepInPlace(t, e.node)
-	if e.old != nil && e.old.Run == t.Run() {
+	if e.old != nil && e.old.Run == t.Run() { // this run has already written the drain record
 		return nil, false, nil
 	}
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
@@ -118,21 +126,23 @@ func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []mo
 	if len(refusals) > 0 {
 		return nil, waited, refusals
 	}
-	l := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
+	record := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
 	if e.old != nil {
-		l = *e.old
-		l.TakeOver(t.Run())
+		record = *e.old
+		record.TakeOver(t.Run())
 	}
-	l.Elsewhere = e.elsewhere()
+	record.Elsewhere = e.elsewhere()
 	var staying []ledgerGuest
 	for _, g := range e.w.Guests {
 		if runs, known := e.w.Runs(g); g.Node == e.node && known && runs {
 			staying = append(staying, ledgerGuest{SID: g.SID(), Guest: g.String(), Fate: rolling.Stays, InPlace: true})
 		}
 	}
-	c := e.note(l.With(staying))
-	c.Summary, c.Impact.Routine = "leave the guests of "+e.node+" running: its update needs no drain", false
-	c.Undo.Summary, c.Undo.State = "delete the upgrade record of "+e.node, e.node+" has a record of an unfinished upgrade"
+	c := e.note(record.With(staying)) // the change that writes the drain record
+	c.Summary = "leave the guests of " + e.node + " running: its update needs no drain"
+	c.Impact.Routine = false
+	c.Undo.Summary = "delete the upgrade record of " + e.node
+	c.Undo.State = e.node + " has a record of an unfinished upgrade"
 	return []module.Change{c}, waited, nil
 }
 
@@ -150,21 +160,21 @@ func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
 
 // deferDrainObstacles turns obstacles into warnings if they only prevent a drain that may not be needed. The run
 // simulates all drains again when the packages are known, before it changes the first node.
-func deferDrainObstacles(p *rolling.Proof, nodes []rolling.Node) {
+func deferDrainObstacles(simulation *rolling.Proof, nodes []rolling.Node) {
 	var warnings []string
-	p.Blocks = slices.DeleteFunc(p.Blocks, func(b rolling.Block) bool {
-		if !maySkipDrain(nodes, b.Node) || b.Gate == rolling.AwayGate || b.Gate == rolling.UnknownGate {
+	simulation.Blocks = slices.DeleteFunc(simulation.Blocks, func(obstacle rolling.Block) bool {
+		if !maySkipDrain(nodes, obstacle.Node) || obstacle.Gate == rolling.AwayGate || obstacle.Gate == rolling.UnknownGate {
 			return false
 		}
-		what := "cannot be drained: " + b.Saw
-		if b.Guest != "" {
-			what = "cannot be drained because of " + b.Guest
+		what := "cannot be drained: " + obstacle.Saw
+		if obstacle.Guest != "" {
+			what = "cannot be drained because of " + obstacle.Guest
 		}
-		warnings = lists.AppendNew(warnings, b.Node+" "+what)
+		warnings = lists.AppendNew(warnings, obstacle.Node+" "+what)
 		return true
 	})
 	if len(warnings) > 0 {
-		p.Warnings = append(p.Warnings, "if the update needs a drain, the run stops before it changes any node: "+
+		simulation.Warnings = append(simulation.Warnings, "if the update needs a drain, the run stops before it changes any node: "+
 			humanize.Few(warnings, 3)+`. To see the fixes, create a plan with drain = "always"`)
 	}
 }
@@ -194,31 +204,31 @@ func (w *world) hasRunStartedNode(run string) bool {
 // describeAutoSavings returns a line that says what drainAuto would avoid in this run, or nil if it avoids nothing.
 func (w *world) describeAutoSavings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
 	s.Nodes = slices.Clone(s.Nodes)
-	spared, verb := 0, "would avoid"
+	avoidedDrains, verb := 0, "would avoid"
 	for i, n := range s.Nodes {
 		h, _ := r.Find(n.Name)
-		least := minimalWork(h, w.ledgers[n.Name], false)
-		if least.MayStay {
+		auto := minimalWork(h, w.ledgers[n.Name], false)
+		if auto.MayStay {
 			verb = "may avoid"
 		}
-		if least.InPlace || least.MayStay {
+		if auto.InPlace || auto.MayStay {
 			s.Nodes[i].Work.InPlace, s.Nodes[i].Work.Reboot = true, rolling.No
-			spared++
+			avoidedDrains++
 		}
 	}
-	if spared == 0 {
+	if avoidedDrains == 0 {
 		return nil
 	}
-	least := rolling.Prove(s)
-	parts := []string{humanize.Count(spared, "drain")}
+	auto := rolling.Prove(s)
+	parts := []string{humanize.Count(avoidedDrains, "drain")}
 	add := func(n int, what string) {
 		if n > 0 {
 			parts = append(parts, humanize.Count(n, what))
 		}
 	}
-	add(usual.Moves-least.Moves, "migration")
-	add(usual.Stops-least.Stops, "guest shutdown")
-	add(len(rolling.ByGuest(usual.Blocks))-len(rolling.ByGuest(least.Blocks)), "problem")
+	add(usual.Moves-auto.Moves, "migration")
+	add(usual.Stops-auto.Stops, "guest shutdown")
+	add(len(rolling.ByGuest(usual.Blocks))-len(rolling.ByGuest(auto.Blocks)), "problem")
 	if n := len(parts); n > 1 {
 		parts = append(parts[:n-2], parts[n-2]+" and "+parts[n-1])
 	}

@@ -17,6 +17,33 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
+// The canary is the node that is upgraded first. Guests must run on it for some time, the soak, before a second node is
+// upgraded, so that a bad update harms only one node.
+//
+// readSoak finds the canary and its guests, as input for the simulation of the drains in package rolling. The
+// simulation returns each required soak as a rolling.Trial, and canarySoaksOf turns that into a wait that the engine
+// performs.
+
+// readSoak returns the duration of the soak, the canary (First), and the guests that already run there (Ran).
+func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll, remaining []rolling.Node) (*rolling.Soak, error) {
+	soak := &rolling.Soak{Seconds: block.Soak.Seconds()}
+	soak.First, soak.Opening = w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
+	if soak.Opening && block.Soak == 0 {
+		soak.First = "" // a block without a soak, such as a maintenance, need not continue an earlier run
+	}
+	if soak.First == "" || len(block.Away) > 0 {
+		return soak, nil
+	}
+	if n := w.Nodes[soak.First]; n != nil && n.Err == nil && (block.Soak == 0 || len(n.Running) == 0) {
+		// The guests' uptimes do not matter here, which saves a round trip.
+		soak.Ran = canaryGuestsOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[soak.First])
+		return soak, nil
+	}
+	var err error
+	soak.Ran, err = w.readCanaryGuests(ctx, t, soak.First)
+	return soak, err
+}
+
 // drainHistory holds the latest drain record of each node. From these records, any run on any controller can determine
 // the canary: the node that was upgraded first.
 type drainHistory struct {
@@ -27,43 +54,50 @@ type drainHistory struct {
 
 // pendingCanary returns the node that was upgraded first, if no second node has followed it, and otherwise "". opening
 // is true if this run has not finished any node.
-func (t drainHistory) pendingCanary(run string) (node string, opening bool) {
-	ofRun := func(run string) func(*ledger) bool { return func(l *ledger) bool { return l.Run == run } }
-	switch own := lists.Filter(t.finished, ofRun(run)); {
-	case len(own) == 1:
-		return own[0].Node, false
-	case len(own) > 1:
+func (h drainHistory) pendingCanary(run string) (node string, opening bool) {
+	if byThisRun := recordsOfRun(h.finished, run); len(byThisRun) == 1 {
+		return byThisRun[0].Node, false
+	} else if len(byThisRun) > 1 {
 		return "", false
 	}
-	earlier := slices.Concat(t.finished, t.outside)
+	// An earlier run may have upgraded the canary and then ended, for example because of --limit.
+	earlier := slices.Concat(h.finished, h.outside)
 	if len(earlier) == 0 {
 		return "", true
 	}
 	latest := slices.MaxFunc(earlier, func(a, b *ledger) int { return cmp.Compare(a.Since, b.Since) })
-	ahead := lists.Filter(t.finished, func(l *ledger) bool {
-		return !slices.ContainsFunc(t.waiting, func(w *ledger) bool { return w.Since > l.Since || w.Run == l.Run })
-	})
-	if len(ahead) > 1 || len(lists.Filter(earlier, ofRun(latest.Run))) > 1 {
+	upgraded := lists.Filter(h.finished, h.isAheadOfWaitingNodes)
+	if len(upgraded) > 1 || len(recordsOfRun(earlier, latest.Run)) > 1 {
 		return "", true
 	}
 	return latest.Node, true
 }
 
+// isAheadOfWaitingNodes reports whether no waiting node was drained after the given drain, or by the same run. Such a
+// drain is taken to belong to the present update.
+func (h drainHistory) isAheadOfWaitingNodes(drain *ledger) bool {
+	return !slices.ContainsFunc(h.waiting, func(other *ledger) bool { return other.Since > drain.Since || other.Run == drain.Run })
+}
+
+func recordsOfRun(records []*ledger, run string) []*ledger {
+	return lists.Filter(records, func(record *ledger) bool { return record.Run == run })
+}
+
 // drainHistoryOf groups the latest drain records by the state of their nodes in the rolling block.
-func (w *world) drainHistoryOf(t module.Target, r module.Roll, left []rolling.Node) (all drainHistory) {
+func (w *world) drainHistoryOf(t module.Target, block module.Roll, remaining []rolling.Node) (history drainHistory) {
 	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
-		l := w.latest[node]
-		switch h, inBlock := r.Find(node); {
-		case l.InPlace: // a node that was not drained does not count as the canary
-		case slices.Contains(r.Done, node), r.Planning && h.Idle != "":
-			all.finished = append(all.finished, l)
+		record := w.latest[node]
+		switch h, inBlock := block.Find(node); {
+		case record.InPlace: // a node that was not drained does not count as the canary
+		case slices.Contains(block.Done, node), block.Planning && h.Idle != "":
+			history.finished = append(history.finished, record)
 		case inBlock:
-			all.waiting = append(all.waiting, l)
-		case !t.Selected(node) && w.ledgers[node] == nil && !w.lacksPlannedVersions(node, left):
-			all.outside = append(all.outside, l)
+			history.waiting = append(history.waiting, record)
+		case !t.Selected(node) && w.ledgers[node] == nil && !w.lacksPlannedVersions(node, remaining):
+			history.outside = append(history.outside, record)
 		}
 	}
-	return all
+	return history
 }
 
 // lacksPlannedVersions reports whether a node is known to lack versions that others are about to get.
@@ -72,27 +106,6 @@ func (w *world) lacksPlannedVersions(node string, others []rolling.Node) bool {
 	return has == nil || slices.ContainsFunc(others, func(n rolling.Node) bool {
 		return pve.CompareVersions(has.QEMU, n.Work.QEMU) < 0 || pve.CompareVersions(has.Manager, n.Work.Manager) < 0
 	})
-}
-
-// readSoak returns the simulation's input for the soak: its duration, the canary, and the guests that already run
-// there.
-func (w *world) readSoak(ctx context.Context, t module.Target, r module.Roll, left []rolling.Node) (*rolling.Soak, error) {
-	s := &rolling.Soak{Seconds: r.Soak.Seconds()}
-	s.First, s.Opening = w.drainHistoryOf(t, r, left).pendingCanary(t.Run())
-	if s.Opening && r.Soak == 0 {
-		s.First = "" // a block without a soak, such as a maintenance, need not continue an earlier run
-	}
-	if s.First == "" || len(r.Away) > 0 {
-		return s, nil
-	}
-	if n := w.Nodes[s.First]; n != nil && n.Err == nil && (r.Soak == 0 || len(n.Running) == 0) {
-		// The guests' uptimes do not matter here, which saves a round trip.
-		s.Ran = canaryGuestsOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[s.First])
-		return s, nil
-	}
-	var err error
-	s.Ran, err = w.readCanaryGuests(ctx, t, s.First)
-	return s, err
 }
 
 // readCanaryGuests reads the running guests that show that an upgraded node works.
@@ -110,15 +123,15 @@ func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node stri
 
 // canaryGuestsOf returns the guests that test the new versions. It omits paused guests, and guests that kept running
 // during the node's upgrade and so still use the old programs.
-func canaryGuestsOf(u guest.Uptimes, site *guest.Site, turn *ledger) (all []rolling.Witness) {
+func canaryGuestsOf(u guest.Uptimes, site *guest.Site, drainRecord *ledger) (all []rolling.Witness) {
 	for _, id := range slices.Sorted(maps.Keys(u.Running)) {
 		g, known := site.Guest(id)
 		if !known {
 			g = guest.Guest{ID: id, Kind: u.Running[id]}
 		}
-		d, _ := turn.Find(g.SID())
-		ranOn := d.MayRun() && u.Now.Add(-u.Ages[id]).Unix() <= turn.Since
-		if !ranOn && !g.Paused() {
+		entry, _ := drainRecord.Find(g.SID())
+		keptRunning := entry.MayRun() && u.Now.Add(-u.Ages[id]).Unix() <= drainRecord.Since
+		if !keptRunning && !g.Paused() {
 			all = append(all, rolling.Witness{Guest: g.String(), Kind: g.Kind, Seconds: u.Ages[id].Seconds()})
 		}
 	}
@@ -147,27 +160,27 @@ func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 func (w *world) awaitCanarySoak(
 	ctx context.Context, t module.Target, trial rolling.Trial, sleep func(string, time.Duration) error,
 ) error {
-	ran, err := w.readCanaryGuests(ctx, t, trial.First)
+	guests, err := w.readCanaryGuests(ctx, t, trial.First)
 	if err != nil {
 		return err
 	}
 	var names []string
-	left := 0.0
-	for _, g := range rolling.Oldest(ran) {
-		names, left = append(names, g.Guest), max(left, trial.Soak-g.Seconds)
+	secondsLeft := 0.0
+	for _, g := range rolling.Oldest(guests) {
+		names, secondsLeft = append(names, g.Guest), max(secondsLeft, trial.Soak-g.Seconds)
 	}
-	if left > 0 {
+	if secondsLeft > 0 {
 		soak := humanize.Span(rolling.Duration(trial.Soak))
 		until := fmt.Sprintf("the canary %s has run %s for %s", trial.First, strings.Join(names, " and "), soak)
-		if err := sleep(until, rolling.Duration(left)); err != nil {
+		if err := sleep(until, rolling.Duration(secondsLeft)); err != nil {
 			return err
 		}
-		if ran, err = w.readCanaryGuests(ctx, t, trial.First); err != nil {
+		if guests, err = w.readCanaryGuests(ctx, t, trial.First); err != nil {
 			return err
 		}
 	}
 	for _, kind := range trial.Kinds {
-		if !slices.ContainsFunc(ran, func(g rolling.Witness) bool { return g.Kind == kind }) {
+		if !slices.ContainsFunc(guests, func(g rolling.Witness) bool { return g.Kind == kind }) {
 			t.Warn(trial.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on that node", rolling.Noun(kind)))
 		}
 	}

@@ -11,31 +11,41 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
+// pxrun may run inside the cluster that it upgrades: on a node, in a VM or in a container. A reboot of that node, or a
+// migration of that container, then ends pxrun's own process. This file detects such a controller when a rolling block
+// is planned. The result, a rolling.Own, goes into the simulation of the drains and into a note in the plan.
+
 // locateController finds the node or guest on which pxrun itself runs, and checks whether the run could continue after
 // that machine restarts.
-func (d drainer) locateController(ctx context.Context, t module.Target, w *world, r module.Roll, args blockArgs) rolling.Own {
+func (d drainer) locateController(ctx context.Context, t module.Target, cluster *world, block module.Roll, args blockArgs) rolling.Own {
 	var own rolling.Own
 	if id := d.ownBootID(); id != "" {
-		for _, s := range w.states {
+		for _, s := range cluster.states {
 			if s.BootID == id {
 				own.Node = s.Host
 			}
 		}
 	}
 	ids := strings.Fields(strings.ToLower(d.ownMachine()))
-	for _, g := range w.Site.Guests {
-		if running, _ := w.Site.Runs(g); isControllerGuest(g, ids) && (own.Guest == 0 || running) { // a copy may have the same identity
-			if own.Guest, own.Container = g.ID, g.Kind == guest.CT; own.Container {
+	for _, g := range cluster.Site.Guests {
+		running, _ := cluster.Site.Runs(g)
+		// A copy of the guest may have the same identity, so a running guest replaces an earlier match.
+		if isControllerGuest(g, ids) && (own.Guest == 0 || running) {
+			own.Guest = g.ID
+			own.Container = g.Kind == guest.CT
+			if own.Container {
 				own.Node = g.Node
 			}
 		}
 	}
-	h, inBlock := r.Find(own.Node)
+	h, inBlock := block.Find(own.Node)
 	if !inBlock {
 		return own
 	}
 	own.Allow = args.of(own.Node).AllowOwn
-	if work := workOf(h); own.Container || work.Reboot != rolling.No && !work.Manual {
+	work := workOf(h)
+	mayBeRebooted := work.Reboot != rolling.No && !work.Manual
+	if own.Container || mayBeRebooted {
 		if err := module.CanRestart(ctx, t); err != nil {
 			own.Obstacle = err.Error()
 		}

@@ -13,7 +13,11 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// haMigration is a VM that the HA manager has migrated.
+// A live migration freezes a VM for a moment, and the run's report shows that downtime. When the HA manager migrates a
+// VM during a drain, pxrun does not see the migration's output, so it reads the downtime from the task log afterwards.
+
+// haMigration is a VM that the HA manager has migrated between two nodes. sid is the VM's HA ID, such as vm:100, and
+// guest is its name in messages.
 type haMigration struct{ sid, guest, from, to string }
 
 // migrationDowntimeScript prints, for each VM (vm:100), for how many milliseconds its last migration off this node froze it; 0 if no task log says.

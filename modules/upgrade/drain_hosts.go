@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// blockArgs are the arguments of drain on each host of a rolling block.
+// blockArgs holds the arguments of the task drain for each host of a rolling block. The arguments are expressions, so
+// they may differ between hosts. The drains of a block are simulated and checked together, which needs all of them.
 type blockArgs struct {
 	byHost map[string]drainArgs
 	// fallback stands in for a host whose arguments are not known yet.
@@ -33,8 +34,8 @@ func (b blockArgs) of(host string) drainArgs {
 	return b.fallback
 }
 
-// sharedOverrides lists the overrides that all of the hosts have. Only these can excuse a cluster-wide problem, which
-// would stop any host that lacks the override.
+// sharedOverrides returns the entries that all of the hosts have in one list argument, such as "ignore". list selects
+// that argument. Only shared entries can excuse a cluster-wide problem, which would stop any host that lacks the entry.
 func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string) []string {
 	if len(hosts) == 0 {
 		return list(b.fallback)
@@ -46,7 +47,8 @@ func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string
 
 // settings returns the drain settings of each host, or nil if all hosts have the same arguments.
 func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Settings {
-	if !slices.ContainsFunc(hosts, func(host string) bool { return !reflect.DeepEqual(b.of(host), b.fallback) }) {
+	differs := func(host string) bool { return !reflect.DeepEqual(b.of(host), b.fallback) }
+	if !slices.ContainsFunc(hosts, differs) {
 		return nil
 	}
 	out := make(map[string]rolling.Settings, len(hosts))

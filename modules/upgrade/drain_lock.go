@@ -21,34 +21,43 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
+// Proxmox VE locks a guest during a task such as a backup, and a locked guest can neither migrate nor shut down. A
+// drain therefore waits for the lock (awaitUnlocked). A task that was interrupted leaves its lock behind forever, so
+// the plan refuses a lock that has no task (refuseStaleLocks).
+
 // orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
 const orphanedLockChecks = 3
 
 // awaitUnlocked waits until the guest is no longer locked, for example by a backup or a snapshot. It never removes the
 // lock.
 func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which guest.Guest) error {
-	orphaned := 0
-	locked := func(ctx context.Context) error {
+	checksWithoutTask := 0
+	checkUnlocked := func(ctx context.Context) error {
 		ctx = transport.Afresh(ctx)
 		site, err := moves.Read(ctx, t, e.w.actor)
 		if err != nil {
 			return err
 		}
-		g, ok := site.Guest(which.ID)
-		if !ok || g.Lock == "" || g.Lock == "migrate" && (g.ByHA() || moves.UnderWay(ctx, t, []guest.Guest{g})[g.ID]) {
+		g, exists := site.Guest(which.ID)
+		if !exists || g.Lock == "" {
 			return nil
 		}
-		if orphaned++; g.Lock != "migrate" || mayHaveRunningTask(ctx, t, g) {
-			orphaned = 0
+		migrating := g.Lock == "migrate" && (g.ByHA() || moves.UnderWay(ctx, t, []guest.Guest{g})[g.ID])
+		if migrating { // the HA manager or pxrun is already moving the guest
+			return nil
 		}
-		if orphaned == orphanedLockChecks {
+		checksWithoutTask++
+		if g.Lock != "migrate" || mayHaveRunningTask(ctx, t, g) {
+			checksWithoutTask = 0
+		}
+		if checksWithoutTask == orphanedLockChecks {
 			return module.Fatal(orphanedLockError(ctx, t, g))
 		}
 		return fmt.Errorf("%s is locked (%s); check: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)
 	}
 	return members.WhileSeen(ctx, t, nil, e.node, func(ctx context.Context) error {
 		return t.WaitFor(ctx, module.Condition{
-			Name: fmt.Sprintf("%s is unlocked", which), Check: locked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second,
+			Name: fmt.Sprintf("%s is unlocked", which), Check: checkUnlocked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second,
 		})
 	})
 }
@@ -57,23 +66,24 @@ func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which gues
 // read.
 func mayHaveRunningTask(ctx context.Context, t module.Target, g guest.Guest) bool {
 	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true})
-	return f.WorkersErr != nil || slices.ContainsFunc(f.States, func(s pve.NodeState) bool { return s.Err != nil }) ||
-		slices.ContainsFunc(f.Workers, func(w gates.Worker) bool { return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" })
+	unreadable := func(s pve.NodeState) bool { return s.Err != nil }
+	worksOnGuest := func(task gates.Worker) bool { return task.ID == strconv.Itoa(g.ID) && task.Type != "vncproxy" }
+	return f.WorkersErr != nil || slices.ContainsFunc(f.States, unreadable) || slices.ContainsFunc(f.Workers, worksOnGuest)
 }
 
 // orphanedLockError explains the lock left by an interrupted migration. An interruption at the switch-over also leaves
 // the VM paused.
 func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) error {
-	saw, cure := "", fmt.Sprintf("%s unlock %d", g.Kind.Tool(), g.ID)
+	saw, fix := "", fmt.Sprintf("%s unlock %d", g.Kind.Tool(), g.ID)
 	if g.Kind == guest.VM {
 		if state, err := moves.QEMUState(ctx, t, g.Node, g.ID); err != nil {
 			saw = ", and it may be paused"
 		} else if state != "running" {
-			saw, cure = ", and QEMU reports the state "+state, fmt.Sprintf("%s; qm resume %d", cure, g.ID)
+			saw, fix = ", and QEMU reports the state "+state, fmt.Sprintf("%s; qm resume %d", fix, g.ID)
 		}
 	}
 	return fmt.Errorf("%s is locked (migrate), but no migration is running: the guest's last migration was interrupted%s\n"+
-		"  next: check that the guest is not running on another node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, cure)
+		"  next: check that the guest is not running on another node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, fix)
 }
 
 // lockedGuests returns the IDs of the guests whose locks the drains of the simulated run p would wait for.
@@ -89,7 +99,8 @@ func lockedGuests(p rolling.Proof) (ids []int) {
 	return ids
 }
 
-// refuseStaleLocks refuses the locks that no task will remove. A drain that has begun deals with its own guests.
+// refuseStaleLocks refuses the given guests if no task will remove their locks. It skips nodes that already have a
+// drain record, where the lock may come from that drain's own migration.
 func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int) (refusals module.Refusals) {
 	for _, id := range ids {
 		g, _ := w.Guest(id)

@@ -6,23 +6,28 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// usualMajorPackages is about how many packages the step from 8 to 9 upgrades or adds. It only serves the estimate of time.
+// usualMajorPackages is about how many packages the upgrade from Proxmox VE 8 to 9 installs. It is only used to
+// estimate the duration.
 const usualMajorPackages = 750
 
-// withMajorUpgrade adjusts the planned work of a node that is upgraded to Proxmox VE 9, which makes a possible reboot
-// certain. Before the download, the new versions are unknown and count as newer than those of any other node. The plan
-// therefore migrates no guest from this node to a Proxmox VE 8 node.
-func withMajorUpgrade(w rolling.Work, h module.RollHost) rolling.Work {
-	for c := range forecast.Work(h).All() {
-		if !c.Does(forecast.NextRelease) || c.ID != c.Host+"/"+Job {
+// withMajorUpgrade adjusts work, the summary of a node's planned changes from which the drains are simulated, if those
+// changes install Proxmox VE 9. A possible reboot then becomes certain.
+//
+// Before the download, the new versions are unknown. The simulation treats unknown versions as newer than those of any
+// other node, and so migrates no guest from the upgraded node to a Proxmox VE 8 node.
+func withMajorUpgrade(work rolling.Work, host module.RollHost) rolling.Work {
+	for change := range forecast.Work(host).All() {
+		installsNextRelease := change.Does(forecast.NextRelease) && change.ID == change.Host+"/"+Job
+		if !installsNextRelease {
 			continue
 		}
-		if w.Reboot != rolling.No {
-			w.Reboot, w.Why = rolling.Yes, "into Proxmox VE 9"
+		if work.Reboot != rolling.No {
+			work.Reboot, work.Why = rolling.Yes, "into Proxmox VE 9"
 		}
-		if w.Manager == "" {
-			w.Unsure, w.Packages = true, max(w.Packages, usualMajorPackages)
+		if work.Manager == "" { // the new version of pve-manager is unknown before the download
+			work.Unsure = true
+			work.Packages = max(work.Packages, usualMajorPackages)
 		}
 	}
-	return w
+	return work
 }

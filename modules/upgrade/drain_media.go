@@ -14,6 +14,9 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
+// A VM keeps running after the ISO image in its CD drive has been deleted, but it can no longer migrate. This file
+// finds such VMs while the drains are planned, so that the run does not fail halfway.
+
 const listImagesWithin = 20 * time.Second
 
 // migratingGuests returns the IDs of the guests that migrate in the simulated run p. It skips drains that ignore the

@@ -13,33 +13,42 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// A run may find nodes that are already drained, by itself or by an interrupted run. This file reads their drain
+// records (type ledger), so that the plan continues from that state. A record is "open" while its node is out of
+// service. After the node's return to service, the last record is kept as the "closed" one.
+
 // readClusterWithRecords reads the cluster state and each node's drain record. Callers that choose nodes and migration
 // targets need the records: without HA, nothing else shows that a drain has left a node out of service.
+//
+// The nodes in away are not contacted. Cluster-wide reads use another node than avoid, if there is one.
 func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
 	var mu sync.Mutex
-	ledgers, latest, errs := map[string]*ledger{}, map[string]*ledger{}, map[string]error{}
-	w, err := lookThrough(ctx, t, avoid, away, true, func(ctx context.Context, node string) (transport.Conn, error) {
-		got := func(open, closed *ledger, err error) {
+	openRecords := map[string]*ledger{}
+	latest := map[string]*ledger{} // the open record of each node, or else the closed one
+	errs := map[string]error{}
+	connect := func(ctx context.Context, node string) (transport.Conn, error) {
+		collect := func(open, closed *ledger, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			errs[node] = err
 			if open != nil {
-				ledgers[node], latest[node] = open, open
+				openRecords[node], latest[node] = open, open
 			} else if closed != nil {
 				latest[node] = closed
 			}
 		}
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
-			got(nil, nil, err)
+			collect(nil, nil, err)
 		}
-		return drainRecordConn{conn, node, got}, err
-	})
+		return drainRecordConn{Conn: conn, node: node, onRecords: collect}, err
+	}
+	w, err := lookThrough(ctx, t, avoid, away, true, connect)
 	if err != nil {
 		return nil, err
 	}
-	w.ledgers, w.latest = ledgers, latest
-	w.addRecordedServers(slices.Collect(maps.Values(ledgers))...)
+	w.ledgers, w.latest = openRecords, latest
+	w.addRecordedServers(slices.Collect(maps.Values(openRecords))...)
 	for node, err := range errs {
 		if n := w.Nodes[node]; n != nil && n.Err == nil {
 			n.Err = err // the node may be out of service, so it is neither drained nor used as a target
@@ -70,21 +79,25 @@ func (w drainRecordConn) Run(ctx context.Context, c transport.Command) (transpor
 	return results[1], nil
 }
 
-// addEarlierDrains adds to the simulation's input what earlier drains of these nodes have done to guests.
+// addEarlierDrains tells the simulation of the remaining drains what earlier drains of these nodes have done: the load
+// that each node had, the guests whose HA is suspended, and the original node of each migrated guest.
 func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
 	s.Displaced = map[int]string{}
 	s.Loads = map[string]guest.Load{}
 	for _, node := range nodes {
-		l := w.ledgers[node]
-		if l == nil {
+		record := w.ledgers[node]
+		if record == nil {
 			continue
 		}
-		if !l.InPlace {
-			s.Loads[node] = l.Load
+		if !record.InPlace {
+			s.Loads[node] = record.Load
 		}
-		s.Suspended = append(s.Suspended, l.SuspendedIDs(w.Site)...)
+		s.Suspended = append(s.Suspended, record.SuspendedIDs(w.Site)...)
 		for _, g := range w.Guests {
-			if d, ok := l.Find(g.SID()); ok && ((d.MovesWithoutHA() && d.To == g.Node) || g.Managed.Service.MaintenanceNode == node) {
+			entry, recorded := record.Find(g.SID())
+			movedByDrain := entry.MovesWithoutHA() && entry.To == g.Node
+			movedByHA := g.Managed.Service.MaintenanceNode == node
+			if recorded && (movedByDrain || movedByHA) {
 				s.Displaced[g.ID] = node
 			}
 		}

@@ -14,10 +14,15 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
+// A guest policy tells a drain what to do with one guest, by ID: for example, to shut down VM 105. Proxmox VE reuses
+// the IDs of deleted guests, so a policy for a test VM could later stop a database. This file disables the policy of
+// such a "successor" until the user confirms it.
+
 // reusedGuestIDs holds the guests that reuse the ID of an earlier guest with a guest policy. The user has not
 // confirmed that the policy also applies to the new guest.
 type reusedGuestIDs map[int]pve.Finding
 
+// findReusedGuestIDs stores the cluster's unconfirmed successors in w.successors.
 func (w *world) findReusedGuestIDs(t module.Target) {
 	state := guestpolicy.Of(w.Site)
 	w.successors = reusedGuestIDs{}
@@ -48,16 +53,20 @@ func (s reusedGuestIDs) warnOfUnconfirmedPolicies(t module.Target, args drainArg
 
 // refuse converts the obstacles to a drain into refusals. If a refusal recommends a policy for a reused ID, it adds a
 // refusal that asks for the confirmation of that policy.
-func (s reusedGuestIDs) refuse(blocks []rolling.Block) module.Refusals {
-	all := refusalsOf(blocks)
+func (s reusedGuestIDs) refuse(obstacles []rolling.Block) module.Refusals {
+	all := refusalsOf(obstacles)
 	var advised []permit.Setting
-	for _, b := range rolling.ByGuest(blocks) {
+	for _, b := range rolling.ByGuest(obstacles) {
 		advised = append(advised, b.Override.Settings()...)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s)) {
 		key := strconv.Quote(strconv.Itoa(id))
-		if slices.ContainsFunc(advised, func(a permit.Setting) bool { return a.Attribute == "guests" && strings.Contains(a.Value, key) }) {
-			refusal := &module.Refusal{Gate: "a guest policy was set for a different guest with the same ID", Saw: s[id].Saw, Want: "a confirmed policy", Look: s[id].Look}
+		setsPolicy := func(a permit.Setting) bool { return a.Attribute == "guests" && strings.Contains(a.Value, key) }
+		if slices.ContainsFunc(advised, setsPolicy) {
+			refusal := &module.Refusal{
+				Gate: "a guest policy was set for a different guest with the same ID",
+				Saw:  s[id].Saw, Want: "a confirmed policy", Look: s[id].Look,
+			}
 			all = append(all, accept.Named(refusal, s[id].Problem()))
 		}
 	}

@@ -13,39 +13,51 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// reviveScript defines the shell function revive, the last step of a drain's undos. It starts a guest that ran before
-// the drain, or fails with the guest's name. It is a shell script because undos are stored as data that any later run
-// can execute.
+// When a drain is reverted, the guests that ran before it must run again, also those that a failed migration has left
+// stopped. To start such a guest is to "revive" it.
 //
-// revive skips a guest that a person has stopped or removed. A guest that is down on its migration target first
-// returns to its original node: the guest is known to run there, and a stopped VM may migrate to an older version.
-var reviveScript = haStateScript + haManagerScript + olderScript + ordersScript +
-	"\nstart_function=" + shellescape.Quote(guest.StartFunc) + "\nlocked=" + strconv.Itoa(gueststart.LockedExit) + "\n" +
+// This file assembles the shell scripts that do so. They cannot be Go code, because an undo is a command that is stored
+// in the journal, so that any later run can execute it. The first two scripts only define shell functions. The last two
+// call them from the undos of a drain. ledgerFile is the path of the drain record, which lists the guests.
+
+// reviveScript defines the shell function "revive GUEST HOME TARGET". GUEST has the form vm:100, HOME is the node on
+// which it ran, and TARGET is the node to which it was to migrate. revive starts the guest, or fails with its name.
+//
+// revive skips a guest that a person has stopped or removed. A guest that is down on TARGET first returns to HOME: the
+// guest is known to run there, and a stopped VM may migrate to an older version.
+var reviveScript = haStateScript + haManagerScript + olderScript + ordersScript + // functions that revive calls
+	"\nstart_function=" + shellescape.Quote(guest.StartFunc) + // the code that starts a guest
+	"\nlocked=" + strconv.Itoa(gueststart.LockedExit) + "\n" + // its exit status for a locked guest
 	shellfile.Fill(reviveFile, "caveat", module.UndoCaveat, "stopped", stoppedNotes, "ledger", ledgerFile) + "\n"
 
 //go:embed drain_revive.sh
 var reviveFile string
 
-// reviveAllScript adds revive_all, which calls revive for the guests of a drain record, and prints the guests that
-// stay down.
+// reviveAllScript defines the shell function "revive_all HOME PATTERN", which reads a drain record from standard input.
+// The record says what the drain did with each guest. revive_all revives the guests for which that word matches
+// PATTERN, and prints those that stay down.
 var reviveAllScript = reviveScript + guest.RunningFunc + reviveAllFile
 
 //go:embed drain_revive_all.sh
 var reviveAllFile string
 
-// reviveAllTimeout bounds revive_all.
+// reviveAllTimeout is the timeout of a command that calls revive_all.
 const reviveAllTimeout = time.Hour
 
-// reviveHAScript starts the HA guests after a node ($1) has left maintenance mode. It only warns about guests that
-// stay down. The undo of the drain record fails for such guests, but does not run if an earlier undo has failed.
+// reviveHAScript is the end of leaveScript, the undo that takes the node $1 out of HA maintenance mode. If the node is
+// up, it reads the drain record there, and revives the guests that the HA manager was to migrate.
+//
+// It only warns about guests that stay down: a line that begins with module.UndoCaveat becomes a warning. A failure
+// here would keep revertDrainRecordScript from running, which comes later and does fail for such guests.
 const reviveHAScript = `
 if up; then
 	lost=$(on "$1" "cat ` + ledgerFile + `" 2>/dev/null | revive_all "$1" ` + drainrecord.StoredMovesByHA + `) ||
 		echo "` + module.UndoCaveat + `$lost"
 fi`
 
-// revertDrainRecordScript removes a claim ($1) on the drain record of a node ($2). The last claim is removed only when
-// all guests are running.
+// revertDrainRecordScript is the last undo of a drain of the node $2. Each run that still needs the drain record has a
+// "claim" on it, which is a file on the node. The script removes the claim $1. If no other claim exists, it first
+// revives all guests of the record. If a guest stays down, the script fails and keeps the claim.
 var revertDrainRecordScript = restorePinScript + reviveAllScript + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
 if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
 	lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `) || {

@@ -16,13 +16,23 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// A drain normally requires a healthy cluster. A rollback, however, runs because an update has broken something. This
+// file holds the exceptions that the drains of a rollback make for four kinds of damage: a node has dropped out of the
+// cluster, its HA agent has stopped, its Ceph daemons are down, or no node can read /etc/pve.
+//
+// world is the cluster state that the drain has read. takeback.Tolerates says which damage the current task may
+// tolerate.
+
 // assumeRejoined treats drained nodes that have dropped out of the cluster as online, because a rollback is about to
 // repair them. This only affects the simulation of the drains. The gates read the real state of the cluster.
 func (w *world) assumeRejoined(nodes []string) {
 	for i, member := range w.Members.Nodes {
 		n := w.answers[member.Name]
-		if n != nil && n.Err == nil && w.ledgers[member.Name] != nil && slices.Contains(nodes, member.Name) {
-			w.Members.Nodes[i].Online, w.Nodes[member.Name] = true, n
+		reachable := n != nil && n.Err == nil
+		drained := w.ledgers[member.Name] != nil
+		if reachable && drained && slices.Contains(nodes, member.Name) {
+			w.Members.Nodes[i].Online = true
+			w.Nodes[member.Name] = n
 		}
 	}
 }
@@ -77,6 +87,7 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 		})
 	}
 	if len(changes) > 0 {
+		// Plan the drain again once the agents are running.
 		changes[len(changes)-1].Invalidates = func() bool { return true }
 	}
 	return changes
@@ -86,7 +97,8 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 // rollback.
 func nodesAwaitingRollback(t module.Target, r module.Roll) (nodes []string) {
 	for _, h := range r.Hosts {
-		if takeback.Tolerates(t).BrokenNodes && h.Idle == "" && !slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name) {
+		begun := slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name)
+		if takeback.Tolerates(t).BrokenNodes && h.Idle == "" && !begun {
 			nodes = append(nodes, h.Name)
 		}
 	}
@@ -98,8 +110,8 @@ func (w *world) hasCephDaemonDown(node string) bool {
 	if w.ceph == nil {
 		return false
 	}
-	monitor := slices.Contains(w.monitors(), node) && !w.ceph.Status.InQuorum(node)
-	return monitor || slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool {
+	monitorDown := slices.Contains(w.monitors(), node) && !w.ceph.Status.InQuorum(node)
+	return monitorDown || slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool {
 		return nodeOf(o) == node && o.In && !o.Up
 	})
 }
@@ -111,7 +123,8 @@ func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) 
 	if len(broken) == 0 {
 		return
 	}
-	s.Ceph, s.Max = nil, rolling.Limit{Count: 1}
+	s.Ceph = nil
+	s.Max = rolling.Limit{Count: 1} // one node at a time
 	for i, n := range s.Nodes {
 		s.Nodes[i].Canary = slices.Contains(broken, n.Name)
 	}
@@ -142,18 +155,18 @@ func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Ro
 
 // drainWithoutClusterState plans the drain of a node that courseWithoutClusterState has chosen. It only assigns the
 // existing drain record to this run.
-func drainWithoutClusterState(ctx context.Context, t module.Target, args drainArgs, unread error) ([]module.Change, error) {
+func drainWithoutClusterState(ctx context.Context, t module.Target, args drainArgs, readErr error) ([]module.Change, error) {
 	if !takeback.Tolerates(t).NoQuorum {
-		return nil, unread
+		return nil, readErr
 	}
-	l, err := readLedger(ctx, t, t.Host().Name)
-	if err != nil || l == nil {
-		return nil, unread
+	record, err := readLedger(ctx, t, t.Host().Name)
+	if err != nil || record == nil {
+		return nil, readErr
 	}
-	if l.Run == t.Run() {
+	if record.Run == t.Run() {
 		return nil, nil
 	}
-	l.TakeOver(t.Run())
-	l.QuorumLoss = args.QuorumLoss
-	return []module.Change{emptying{node: l.Node}.note(*l)}, nil
+	record.TakeOver(t.Run())
+	record.QuorumLoss = args.QuorumLoss
+	return []module.Change{emptying{node: record.Node}.note(*record)}, nil
 }

@@ -17,39 +17,71 @@ import (
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
+// A running guest is not always able to start again: for example, its ISO image may have been deleted. This file keeps
+// a drain from shutting such a guest down, unless the user has accepted the problem "cannot_start".
+//
+// guestsToStop lists the guests that would stop, and refuseToStop checks them. The list comes from the simulation in
+// package rolling. There, a Plan says what happens to one guest, and a Proof holds the plans of all drains of a run.
+
 // guestsToStop returns the IDs of the guests that a drain shuts down. If the node reboots, it includes the guests that
 // go down with the node.
 func (a drainArgs) guestsToStop(plans []rolling.Plan, reboots bool) (ids []int) {
 	for _, p := range plans {
-		withNode := p.Deferred || p.Fate == rolling.Stays && p.Policy == rolling.Leave
-		if withNode && reboots || !withNode && p.Fate == rolling.StopsIt {
+		stops := p.Fate == rolling.StopsIt
+		leftRunning := p.Fate == rolling.Stays && p.Policy == rolling.Leave
+		if leftRunning || p.Deferred { // a deferred shutdown happens just before the reboot
+			stops = reboots
+		}
+		if stops {
 			ids = append(ids, p.ID)
 		}
 	}
 	return ids
 }
 
-// guestsToStop returns the IDs of all guests that stop in the simulated run p.
-func (b blockArgs) guestsToStop(p rolling.Proof) (ids []int) {
-	for _, step := range p.Steps() {
-		if a := b.of(step.Node); !slices.Contains(a.Ignore, gates.CannotStart) { // its drain records what is ignored
-			ids = append(ids, a.guestsToStop(step.Guests, step.Reboot != rolling.No)...)
+// guestsToStop returns the IDs of the guests that stop in any drain of a simulated run. It skips the nodes whose
+// arguments ignore the check; their own drains record what was ignored.
+func (b blockArgs) guestsToStop(simulation rolling.Proof) (ids []int) {
+	for _, step := range simulation.Steps() {
+		if args := b.of(step.Node); !slices.Contains(args.Ignore, gates.CannotStart) {
+			mayReboot := step.Reboot != rolling.No
+			ids = append(ids, args.guestsToStop(step.Guests, mayReboot)...)
 		}
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }
 
-// guestsAllowedToStayDown are the guests that a run stops even if they cannot start again.
-func (b blockArgs) guestsAllowedToStayDown(t module.Target, p rolling.Proof) (ids []int) {
+// refuseToStop returns a refusal for each of the given guests that could not start again, unless policy accepts that.
+func refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, ids []int) module.Refusals {
+	return refuseUnstartable(t, policy, "a guest could not start again", provision.StartRefusals(ctx, t, ids...))
+}
+
+// refuseUnstartable takes the result of provision.StartRefusals, and returns the refusals that policy does not accept.
+// gate becomes their heading.
+func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found module.Refusals) (refusals module.Refusals) {
+	for _, r := range found {
+		_, subject, _ := strings.Cut(r.Problem, ":") // a problem's name has the form "check:subject"
+		problem := pve.CannotStartProblem(cmp.Or(subject, "unknown"))
+		problem.Legacy = gates.CannotStart // the name by which the older argument "ignore" accepts the problem
+		r.Gate = gate
+		refusals = append(refusals, accept.RefuseProblem(t, policy, problem, r)...)
+	}
+	return refusals
+}
+
+// guestsAllowedToStayDown returns the IDs of the guests that a simulated run shuts down even if they cannot start
+// again, because the user ignores the check or has accepted the guest's problem.
+func (b blockArgs) guestsAllowedToStayDown(t module.Target, simulation rolling.Proof) (ids []int) {
 	policy := accept.PolicyOf(t)
-	for _, step := range p.Steps() {
+	for _, step := range simulation.Steps() {
 		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {
 			if !g.Stopping() || g.Fate == rolling.Moves {
 				continue
 			}
-			if ignored || policy.WouldAllow(pve.CannotStartProblem(problemSubject(guest.Guest{Kind: g.Kind, ID: g.ID}))) {
+			problem := pve.CannotStartProblem(problemSubject(guest.Guest{Kind: g.Kind, ID: g.ID}))
+			if ignored || policy.WouldAllow(problem) {
 				ids = append(ids, g.ID)
 			}
 		}
@@ -57,7 +89,8 @@ func (b blockArgs) guestsAllowedToStayDown(t module.Target, p rolling.Proof) (id
 	return ids
 }
 
-// findUnstartable checks whether some guests could start again. A check that fails is left to refuseToStop.
+// findUnstartable returns, by guest ID, why some of the given guests could not start again. The simulation uses this
+// for its advice and warnings. If the check itself fails, the guest is omitted, and refuseToStop reports the failure.
 func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int) map[int]checks.Diagnosis {
 	failures := map[int]checks.Diagnosis{}
 	refusals := provision.StartRefusals(ctx, t, ids...)
@@ -71,27 +104,10 @@ func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int)
 	return failures
 }
 
-// refuseToStop refuses the guests that could not start again.
-func refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, ids []int) module.Refusals {
-	return refuseUnstartable(t, policy, "a guest could not start again", provision.StartRefusals(ctx, t, ids...))
-}
-
-// refuseUnstartable applies a policy to the result of provision.StartRefusals.
-func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found module.Refusals) (refusals module.Refusals) {
-	for _, r := range found {
-		_, subject, _ := strings.Cut(r.Problem, ":")
-		p := pve.CannotStartProblem(cmp.Or(subject, "unknown"))
-		p.Legacy = gates.CannotStart
-		r.Gate = gate
-		refusals = append(refusals, accept.RefuseProblem(t, policy, p, r)...)
-	}
-	return refusals
-}
-
 // mayStayDown reports whether the run has taken a guest down, and accepts that it does not start again.
-func mayStayDown(t module.Target, l ledger, g guest.Guest) bool {
-	was, _ := l.Find(g.SID())
-	takenDown := was.DownWithNode()
+func mayStayDown(t module.Target, drainRecord ledger, g guest.Guest) bool {
+	entry, _ := drainRecord.Find(g.SID())
+	takenDown := entry.DownWithNode()
 	return takenDown && !g.ByHA() && accept.PolicyOf(t).Allows(pve.CannotStartProblem(problemSubject(g)))
 }
 

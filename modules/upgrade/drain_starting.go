@@ -25,48 +25,6 @@ const (
 	bootsWithin = 2 * time.Minute
 )
 
-// startTasksScript prints the node's time, then its running and recent tasks that start a guest.
-const startTasksScript = `date +%s; grep -sE '^UPID(:[^:]*){4}:(qm|vz)(start|reboot):' /var/log/pve/tasks/active || :`
-
-// startAges returns, by guest ID, the time since the last successful start or restart, or 0 if that task is still
-// running. An unfinished task that is older than startLimit was left by a crash.
-func startAges(text string) map[int]time.Duration {
-	first, rest, _ := strings.Cut(text, "\n")
-	now, _ := strconv.ParseInt(first, 10, 64) // without it, nothing is recent
-	since := func(at time.Time) time.Duration { return time.Unix(now, 0).Sub(at).Abs() }
-	ages := map[int]time.Duration{}
-	for _, task := range tasklog.Parse(rest) {
-		crashed := !task.Ended() && since(task.Start) > startLimit
-		if task.Failed() || crashed {
-			continue
-		}
-		var age time.Duration
-		if task.Ended() {
-			age = since(task.End)
-		}
-		id, _ := strconv.Atoi(task.ID) // no guest has 0
-		if other, known := ages[id]; !known || age < other {
-			ages[id] = age
-		}
-	}
-	return ages
-}
-
-// startedWithin returns the given guests that are starting on the node, or were started within the given duration.
-func startedWithin(
-	ctx context.Context, t module.Target, node string, guests []guest.Guest, within time.Duration,
-) ([]guest.Guest, error) {
-	r, err := members.Exec(ctx, t, node, transport.Command{Script: startTasksScript, Timeout: 20 * time.Second})
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the tasks of %s: %w", node, err)
-	}
-	ages := startAges(r.Out())
-	return slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool {
-		age, started := ages[g.ID]
-		return !started || age > within
-	}), nil
-}
-
 // readClusterAfterStarts repeats readClusterWithRecords until no guest of the node is about to start.
 func readClusterAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
 	for waited := time.Duration(0); ; waited += 2 * time.Second {
@@ -92,4 +50,46 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 			return nil, err
 		}
 	}
+}
+
+// startedWithin returns the given guests that are starting on the node, or were started within the given duration.
+func startedWithin(
+	ctx context.Context, t module.Target, node string, guests []guest.Guest, within time.Duration,
+) ([]guest.Guest, error) {
+	r, err := members.Exec(ctx, t, node, transport.Command{Script: startTasksScript, Timeout: 20 * time.Second})
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the tasks of %s: %w", node, err)
+	}
+	ages := startAges(r.Out())
+	return slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool {
+		age, started := ages[g.ID]
+		return !started || age > within
+	}), nil
+}
+
+// startTasksScript prints the node's time, then its running and recent tasks that start a guest.
+const startTasksScript = `date +%s; grep -sE '^UPID(:[^:]*){4}:(qm|vz)(start|reboot):' /var/log/pve/tasks/active || :`
+
+// startAges returns, by guest ID, the time since the last successful start or restart, or 0 if that task is still
+// running. An unfinished task that is older than startLimit was left by a crash.
+func startAges(text string) map[int]time.Duration {
+	first, rest, _ := strings.Cut(text, "\n")
+	now, _ := strconv.ParseInt(first, 10, 64) // without it, nothing is recent
+	since := func(at time.Time) time.Duration { return time.Unix(now, 0).Sub(at).Abs() }
+	ages := map[int]time.Duration{}
+	for _, task := range tasklog.Parse(rest) {
+		crashed := !task.Ended() && since(task.Start) > startLimit
+		if task.Failed() || crashed {
+			continue
+		}
+		var age time.Duration
+		if task.Ended() {
+			age = since(task.End)
+		}
+		id, _ := strconv.Atoi(task.ID) // no guest has 0
+		if other, known := ages[id]; !known || age < other {
+			ages[id] = age
+		}
+	}
+	return ages
 }

@@ -14,9 +14,14 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// haIgnored is the HA state of a guest that stays on a drained node (docs/adr/0023). The HA manager would force a machine off after 60 s,
-// and an LRM in maintenance does not exit while a service is active on its node (pve-ha-manager 5.2.0: Resources/PVEVM.pm, shutdown;
-// LRM.pm, work).
+// An HA guest that cannot migrate stays on its drained node, and HA must leave it alone meanwhile. The drain (type
+// emptying) therefore "suspends" HA for that guest: it sets the guest's HA state to "ignored". The return to service
+// (type filling) restores the earlier state, which the drain record keeps in its field Ignored. A sid is a guest's ID
+// in HA, such as vm:100.
+
+// haIgnored is the HA state of a suspended guest (docs/adr/0023). In other states, HA would force a VM off after 60 s
+// of its shutdown, and the node's HA agent (LRM) would not exit while the guest is active (pve-ha-manager 5.2.0:
+// Resources/PVEVM.pm, shutdown; LRM.pm, work).
 const haIgnored = "ignored"
 
 // quorateScript fails on a node whose view of /etc/pve may be stale.
@@ -111,15 +116,15 @@ func (f filling) awaitHA(ctx context.Context, t module.Target) error {
 	if len(f.l.Ignored) == 0 {
 		return nil
 	}
-	v := &evacuation{node: f.node, actor: f.w.actor}
+	haReader := &evacuation{node: f.node, actor: f.w.actor}
 	return t.WaitFor(ctx, module.Condition{Name: "HA manages the guests of " + f.node + " again", Timeout: takeUpWithin, Every: time.Second, Check: func(ctx context.Context) error {
-		s, err := v.read(ctx, t)
+		status, err := haReader.read(ctx, t)
 		if err != nil {
 			return err
 		}
 		for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
-			r, configured := s.Resource(sid)
-			if _, known := s.Service(sid); configured && (!known || r.State == haIgnored) {
+			resource, configured := status.Resource(sid)
+			if _, known := status.Service(sid); configured && (!known || resource.State == haIgnored) {
 				return fmt.Errorf("the HA manager does not manage %s yet (check: ha-manager status)", sid)
 			}
 		}

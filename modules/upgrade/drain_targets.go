@@ -7,23 +7,26 @@ import (
 	"sync"
 )
 
-// suspectMigrations holds a drain's migrations whose Proxmox VE task has failed. Finding out what happened to such a
-// guest takes time. Meanwhile, no other migration to the same target starts.
+// suspectMigrations keeps a drain from sending more guests to a node that may be unable to run them. Migrations run in
+// parallel. When the Proxmox VE task of one fails, it takes time to find out what has happened to the guest, and to
+// retry. That migration calls register at once. Every migration calls await before it starts, and so waits for the
+// outcome.
 type suspectMigrations struct {
 	mu  sync.Mutex
 	all []*suspectMigration
 }
 
+// suspectMigration is a migration whose task has failed. Its goroutine closes settled when the final outcome is known.
 type suspectMigration struct {
 	guest, target string
 	settled       chan struct{}
 	failed        bool // valid after settled is closed
 }
 
-func (d *suspectMigrations) register(one *suspectMigration) {
+func (d *suspectMigrations) register(migration *suspectMigration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.all = append(d.all, one)
+	d.all = append(d.all, migration)
 }
 
 // await waits for the outcome of each suspect migration to target. It returns an error if any of them has really
@@ -32,17 +35,17 @@ func (d *suspectMigrations) await(ctx context.Context, target string) error {
 	d.mu.Lock()
 	all := slices.Clone(d.all)
 	d.mu.Unlock()
-	for _, one := range all {
-		if one.target != target {
+	for _, migration := range all {
+		if migration.target != target {
 			continue
 		}
 		select {
-		case <-one.settled:
+		case <-migration.settled:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if one.failed {
-			return fmt.Errorf("not started: the migration of %s to %s has just failed", one.guest, target)
+		if migration.failed {
+			return fmt.Errorf("not started: the migration of %s to %s has just failed", migration.guest, target)
 		}
 	}
 	return nil

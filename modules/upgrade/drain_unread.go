@@ -8,7 +8,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// excuseUnread warns about the nodes' minor unread output, and lets the drain do without the output that was accepted.
+// Output is "unread" if pxrun's parsers do not understand it, for example because a new version of Proxmox VE has
+// changed its format. The parsers list such output in fields named NotUnderstood. A drain that went on could overlook a
+// guest, so it refuses, unless the output is of minor importance or the user has accepted the problem.
+
+// excuseUnread warns about each node's minor unread output, and applies the user's acceptances to the rest.
 func excuseUnread(t module.Target, nodes map[string]*guest.Node) {
 	for name, n := range nodes {
 		gates.WarnOfUnread(t, name, n.NotUnderstood)
@@ -16,10 +20,11 @@ func excuseUnread(t module.Target, nodes map[string]*guest.Node) {
 	}
 }
 
-// refuseUnread refuses a block if unread output leaves the cluster's files, or a node's guests or bridges, unknown.
-func (w *world) refuseUnread(r module.Roll) module.Refusals {
+// refuseUnread refuses a rolling block if the cluster's files, which were read on the node w.From, or the guests or
+// bridges of one of the block's nodes were not understood.
+func (w *world) refuseUnread(block module.Roll) module.Refusals {
 	refusals := refuseOutput(w.From, w.NotUnderstood)
-	for _, h := range r.Hosts {
+	for _, h := range block.Hosts {
 		if n := w.Nodes[h.Name]; n != nil {
 			refusals = append(refusals, refuseOutput(h.Name, n.NotUnderstood)...)
 		}
@@ -29,9 +34,9 @@ func (w *world) refuseUnread(r module.Roll) module.Refusals {
 
 // refuseOutput returns a refusal for each unread output of a node that is not minor.
 func refuseOutput(node string, found forms.List) (refusals module.Refusals) {
-	for _, u := range found {
-		if u.Weight != forms.Minor {
-			refusals = append(refusals, accept.Named(gates.UnreadRefusal(node, u), u.Problem(node)))
+	for _, output := range found {
+		if output.Weight != forms.Minor {
+			refusals = append(refusals, accept.Named(gates.UnreadRefusal(node, output), output.Problem(node)))
 		}
 	}
 	return refusals

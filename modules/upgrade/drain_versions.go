@@ -11,29 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// olderScript defines two shell functions for undos. "older" prints the software in which a node ($1) is older than
-// another ($2), or nothing. An undo never migrates a VM to an older node, because nothing depends on that migration.
-// "on" runs a command on another node, and connects as a migration does (pve-cluster 9, SSHInfo.pm,
-// ssh_info_to_ssh_opts).
-//
-//go:embed drain_older.sh
-var olderScript string
-
-// strandedGuests returns the guests that could not return to the node when an earlier drain of this run was reverted.
-// They are added to the new drain record, so that bring_home applies to them once the node is upgraded.
-func (e emptying) strandedGuests(run string) []ledgerGuest {
-	out := []ledgerGuest{}
-	if e.closed == nil || e.closed.Run != run {
-		return out
-	}
-	for _, g := range e.w.Guests {
-		d, _ := e.closed.Find(g.SID())
-		if runs, known := e.w.Runs(g); d.MovesWithoutHA() && d.To == g.Node && known && runs {
-			out = append(out, d)
-		}
-	}
-	return out
-}
+// A running VM can migrate to a node with newer versions of QEMU and Proxmox VE, but not safely to one with older
+// versions. During an upgrade the nodes differ, so the simulation of the drains (package rolling) needs the versions
+// that each node will have afterwards. This file completes them in rolling.Node.Work, and handles the guests that the
+// same rule keeps from returning to their node.
 
 // addDowngrades sets the older versions that the nodes will have after a rollback, as in the simulation of the whole
 // rolling block.
@@ -42,7 +23,7 @@ func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
 	for i, n := range nodes {
 		h, _ := roll.Find(n.Name)
 		planned := []rolling.Node{{Name: n.Name, Work: workOf(h)}}
-		w.keepVersions(planned)
+		w.keepVersions(planned) // fills in the versions that do not change
 		later := planned[0].Work.Versions()
 		if now := w.Nodes[n.Name]; now != nil && later.Behind(now.Versions()) {
 			work := &nodes[i].Work
@@ -82,4 +63,30 @@ func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolli
 		}
 	}
 	w.ReadMachines(ctx, t.Conn, names, coming...)
+}
+
+// olderScript defines two shell functions for undos. "older" prints the software in which a node ($1) is older than
+// another ($2), or nothing. An undo never migrates a VM to an older node, because nothing depends on that migration.
+// "on" runs a command on another node, and connects as a migration does (pve-cluster 9, SSHInfo.pm,
+// ssh_info_to_ssh_opts).
+//
+//go:embed drain_older.sh
+var olderScript string
+
+// strandedGuests returns the guests that could not return to the node when an earlier drain of this run was reverted.
+// They are added to the new drain record, so that bring_home applies to them once the node is upgraded.
+func (e emptying) strandedGuests(run string) []ledgerGuest {
+	stranded := []ledgerGuest{}
+	if e.closed == nil || e.closed.Run != run { // e.closed is the record of the node's previous drain
+		return stranded
+	}
+	for _, g := range e.w.Guests {
+		entry, _ := e.closed.Find(g.SID())
+		runs, known := e.w.Runs(g)
+		stillOnTarget := entry.MovesWithoutHA() && entry.To == g.Node
+		if stillOnTarget && known && runs {
+			stranded = append(stranded, entry)
+		}
+	}
+	return stranded
 }

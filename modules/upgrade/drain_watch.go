@@ -7,27 +7,32 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
-// watchingDrain wraps the drain module, so that the engine checks for incidents during the drain's rolling block.
+// watchingDrain wraps the drain module, so that the engine checks for incidents during the drain's rolling block. An
+// incident is a failure after a node's upgrade, such as a crashed guest. It stops the upgrade of the other nodes.
 type watchingDrain struct{ module.Roller }
 
 var _ blockwatch.Keeper = watchingDrain{}
 
-// Watch returns the incident watcher. It returns nil for manual work and for a node's permanent removal: neither
-// spreads a bad update, and both are ways to fix an incident.
+// Watch returns the incident watcher for a block. args holds the *drainArgs of the block's hosts, and the watcher
+// accepts the incidents and the absent nodes that any of them lists.
+//
+// Watch returns nil for manual work and for a node's permanent removal: neither spreads a bad update, and both are ways
+// to fix an incident.
 func (watchingDrain) Watch(t module.Target, args []any) blockwatch.Watch {
+	// The work is manual if "handover", which waits for a person, is the first of these modules to follow the drain.
 	tasks, ok := t.(module.PackageKeeper)
 	manual := ok && tasks.NextModule(t.Host().Name, "handover", "upgrade", "major_install", "release") == "handover"
 	if t.Cluster() == nil || manual {
 		return nil
 	}
-	var accept, tolerated []string
-	for _, one := range args {
-		a, ok := one.(*drainArgs)
+	var acceptedIncidents, toleratedNodes []string
+	for _, hostArgs := range args {
+		a, ok := hostArgs.(*drainArgs)
 		if !ok || a.Permanent {
 			return nil
 		}
-		accept = lists.AppendNew(accept, a.Incidents...)
-		tolerated = lists.AppendNew(tolerated, a.Tolerate...)
+		acceptedIncidents = lists.AppendNew(acceptedIncidents, a.Incidents...)
+		toleratedNodes = lists.AppendNew(toleratedNodes, a.Tolerate...)
 	}
-	return incidents.New(accept, tolerated)
+	return incidents.New(acceptedIncidents, toleratedNodes)
 }
