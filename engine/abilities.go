@@ -52,6 +52,7 @@ type abilities interface {
 
 	// Values that tasks share.
 	module.Memory         // parsed reads
+	ability.Resumed       // the changes of earlier attempts of the run
 	ability.CounterKeeper // counters
 	ability.LateChecker   // checks that run together after all tasks are planned
 

@@ -158,7 +158,7 @@ type resumption struct {
 	// decision is the zero value for a task that is simply planned again. oldValue and newValue are what differs.
 	decision           resume.Decision
 	oldValue, newValue string
-	keepsOld           bool
+	keepsOld, oldLost  bool
 	// result is the one that the task had, as far as it is known.
 	result HostResult
 	// superseded says that the task was completed and must not be planned again, since later tasks have changed what it reads.

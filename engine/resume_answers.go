@@ -80,6 +80,7 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, first cty.Va
 		found.keepsOld = first != cty.NilVal && atStop.Digest == "" && !failedAtStop && w.mayBeSavedValue(ctx, pc, now.outputs)
 		startsOver := found.AnswerChanged && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
 		found.repeatsRead = !found.keepsOld || startsOver
+		found.oldLost = first == cty.NilVal
 	}
 	found.oldValue = w.showAnswer(pc, old)
 	found.newValue = w.showAnswer(pc, now.outputs)
@@ -117,7 +118,7 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 // compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.
 // An answer that differs every time, such as a new token, causes no doubt.
 func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found externalChange) {
-	first := w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
+	first := w.firstAnswerDigest(pc)
 	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile {
 		return found
 	}
@@ -132,6 +133,7 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found ex
 		found.AnswerChanged = present != first && w.isStableAnswer(ctx, pc, present)
 	}
 	found.repeatsRead = found.AnswerChanged
+	found.oldLost = true
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = w.showAnswer(pc, now.outputs)
 	return found
@@ -299,7 +301,7 @@ func (w *pastWork) showAnswer(pc pastCall, outputs cty.Value) string {
 	values := attributes(outputs)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch v := values[name]; {
-		case v.IsNull() || v.RawEquals(cty.Zero):
+		case v.IsNull() || v.RawEquals(cty.Zero) || v.RawEquals(cty.StringVal("")):
 		case v.Type() == cty.String:
 			parts = append(parts, v.AsString())
 		default:

@@ -57,12 +57,12 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 		return found
 	}
 	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	isConfirmed := now.outputs != cty.NilVal && w.e.checksumOf(pc.node, now.outputs) == pc.recorded.Checksums[pc.call.item]
-	if isConfirmed || w.e.links.failed(machine) { // the plan reports an unreachable host
+	if w.isFirstAnswer(pc, now.outputs) || w.e.links.failed(machine) { // the plan reports an unreachable host
 		return found
 	}
 	found.AnswerChanged = true
 	found.repeatsRead = true
+	found.oldLost = true
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = "does not pass"
 	if now.state == progress.Intact {
@@ -72,7 +72,22 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 	return found
 }
 
-// needsLostAnswer reports whether a finished read is made again for later tasks, and nothing about its answer is stored here.
+// isFirstAnswer reports whether the controller's digest or the journal's checksum confirms the present answer of a read.
+func (w *pastWork) isFirstAnswer(pc pastCall, present cty.Value) bool {
+	if present == cty.NilVal {
+		return false
+	}
+	return w.b.answerDigest(pc.node, present) == w.firstAnswerDigest(pc) ||
+		w.e.checksumOf(pc.node, present) == pc.recorded.Checksums[pc.call.item]
+}
+
+// firstAnswerDigest returns the digest that this controller has stored for the first answer of a read, or "".
+func (w *pastWork) firstAnswerDigest(pc pastCall) string {
+	return w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
+}
+
+// needsLostAnswer reports whether a finished read is made again for later tasks, because its answer is not stored here.
+// It leaves out the reads that hasOverwrittenAnswer can judge: those that have a digest and are not volatile.
 func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 	n := pc.node
 	if !isRead(footprintOf(pc.call.args)) || r.result.Outputs != cty.NilVal {
@@ -87,7 +102,7 @@ func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.startsOver(n, pc.host, pc.recorded.Latest())
 	default:
 	}
-	return isNeeded && w.e.loadStored(n, approvedKey{n.task.Path, pc.host, pc.call.item}).Answer == ""
+	return isNeeded && (w.firstAnswerDigest(pc) == "" || footprintOf(pc.call.args).Volatile)
 }
 
 // repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,

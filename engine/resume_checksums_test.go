@@ -133,3 +133,17 @@ func TestStoredChecksums(t *testing.T) {
 		assert.Len(t, s.start().decisions(resume.Ask), questions, stored)
 	}
 }
+
+func TestAVolatileSecretIsConfirmedOnTheSameController(t *testing.T) {
+	for changed, questions := range map[string]int{"clock": 1, "other": 0} {
+		edit := strings.NewReplacer("CHANGED", changed, `"mode" }}`, `"clock"; sensitive = true }}`, "value = task.mode.value", secretUse)
+		killed := siteOf(t, edit.Replace(readThenChange), "a clock=normal")
+		killed.start().runUntil("a", "run work=1")
+		p := killed.start()
+		assert.Len(t, p.decisions(resume.Ask), questions, changed)
+		for _, item := range p.plan.Resume {
+			assert.Equal(t, item.Action == resume.Ask, item.OldLost, item.Work)
+		}
+		require.NoError(t, killed.start(continuing).run())
+	}
+}

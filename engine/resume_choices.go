@@ -164,6 +164,7 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	hasWork := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
 	item := resume.Item{Decision: r.decision, Work: n.task.Name, Host: hp.Host, Old: r.oldValue, New: r.newValue}
 	item.KeepsOld = r.keepsOld
+	item.OldLost = r.oldLost
 	listed := true
 	switch item.Reason {
 	case "", resume.Failed:

@@ -74,3 +74,11 @@ func (w *pastWork) isFileRewritten(pc pastCall, fresh *freshChanges) bool {
 		return fresh.has(earlier, pc.host) && w.writeSameFile(earlier, pc.node, pc.host)
 	})
 }
+
+// HasEarlierChange implements ability.Resumed. The file modules use it to save a copy of a file that they write again.
+func (t *target) HasEarlierChange(matches func(id string) bool) bool {
+	past := t.e.cfg.Past
+	return past != nil && slices.ContainsFunc(past.Progress, func(entry progress.Entry) bool {
+		return entry.Kind == progress.Began && matches(entry.Change)
+	})
+}

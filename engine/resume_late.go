@@ -75,7 +75,8 @@ func (w *pastWork) addLateDoubts() {
 		}
 		if doubt.Reason == resume.AnswerChanged {
 			item.Old = "(not recorded)"
-			item.New = "(read during the run, which may have overwritten the first value)"
+			item.New = "(read during the run)"
+			item.OldLost = true
 		}
 		w.decisions[decisionKey{n.index, doubt.Host, doubt.Item}] = item
 	}

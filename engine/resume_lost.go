@@ -148,7 +148,7 @@ func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decisi
 		isNeeded = pc.recorded.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
 	default:
 	}
-	first := w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
+	first := w.firstAnswerDigest(pc)
 	mayBeAltered := w.hasChangeAfter(pc, (*node).causesWork) || w.mayHaveOverwritten(pc)
 	if !isNeeded || first == "" || !mayBeAltered {
 		return false

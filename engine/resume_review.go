@@ -19,6 +19,8 @@ type externalChange struct {
 	oldValue, newValue string
 	// repeatsRead says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
 	repeatsRead, keepsOld bool
+	// oldLost is resume.Item.OldLost.
+	oldLost bool
 	// overwritten says that neither choice is safe, because the run would pass on its own value for a lost one.
 	overwritten bool
 }
@@ -94,6 +96,7 @@ func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found extern
 	r.decision = decision
 	r.oldValue = found.oldValue
 	r.newValue = found.newValue
+	r.oldLost = found.oldLost
 	r.keepsOld = found.keepsOld && decision.Action != resume.StartOver
 	r.doubt = nil
 	return r

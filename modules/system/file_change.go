@@ -35,6 +35,11 @@ func (w fileWork) keepsCopy(a fileArgs) bool {
 	return a.Backup && (w.content || w.replace) && w.action != module.Create
 }
 
+// overwritesFile reports whether the work puts other content, or a link, in the place of a file.
+func (w fileWork) overwritesFile(have state) bool {
+	return have.kind == "file" && w.action == module.Update && (w.content || w.replace)
+}
+
 // happensOnce reports whether only the first of the hosts that share a path may do the work.
 func (w fileWork) happensOnce(a fileArgs) bool { return w.keepsCopy(a) || a.keepsExisting() }
 

@@ -246,7 +246,8 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 	quotePath(&changes[0], a.Path)
 	task, knows := t.(secret.Task)
 	guarded := inCluster || (knows && task.Sensitive()) || logins.Concerns(a.touches(e.have))
-	if step, plain := e.step(a); plain && !guarded {
+	needsCopy := e.have.kind == "file" && overwrittenFile{path: a.Path, shared: e.have.shared}.needsResumeCopy(t)
+	if step, plain := e.step(a); plain && !guarded && !needsCopy {
 		changes[0].Apply = batcher.add(step)
 	} else {
 		batcher.endBatch()

@@ -33,6 +33,9 @@ func ResumeRows(items []resume.Item) []ResumeRow {
 		if item.KeepsOld {
 			item.Work += " (continue keeps the old value)"
 		}
+		if item.OldLost && item.Action == resume.Ask {
+			item.Work += " (the first value is not available for comparison; both choices use the present value, which the run itself may have written)"
+		}
 		merged.add(item, host)
 	}
 	return lists.Map(merged.keys, func(item resume.Item) ResumeRow {

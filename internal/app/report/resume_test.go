@@ -29,6 +29,8 @@ func TestTheDecisionsOfAResumeFitTheScreen(t *testing.T) {
 	add(changed, resume.ChoiceContinue, 3, "site/role", "", "primary\x1b[2J")
 	add(changed, "", 1, "site/net0", options+"tag=10,"+options, options+"tag=20,"+options)
 	add(changed, "", 2, "site/config", lines+"port 1\n"+lines, lines+strings.Repeat("port 2\n", 9)+lines)
+	add(changed, "", 1, "site/token", "(secret)", "(secret)")
+	items[len(items)-1].OldLost = true
 
 	text := report.Look{Width: 80}.Resume(items, "site")
 	golden(t, "resume.txt", text)

@@ -26,3 +26,9 @@ type Conditional interface {
 	// HasCondition reports whether the task, or a block around it, has a "when".
 	HasCondition() bool
 }
+
+// Resumed is a target that knows what the earlier attempts of its run have done.
+type Resumed interface {
+	// HasEarlierChange reports whether an earlier attempt has begun a change whose ID matches, in any task.
+	HasEarlierChange(matches func(id string) bool) bool
+}

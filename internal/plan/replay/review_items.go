@@ -33,6 +33,7 @@ func (r *reviewer) items() (items []resume.Item) {
 			item.Old, item.New = r.differenceOf(c)
 			item.Work += r.remarks[c]
 			item.KeepsOld = c.keepsOld
+			item.OldLost = facts.AnswerChanged && r.firstAnswer(c) == ""
 		}
 		items = append(items, item)
 	}

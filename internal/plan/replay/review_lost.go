@@ -35,7 +35,6 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 			d := r.described[c.address()]
 			r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Work, Host: d.Host}}
 		}
-		r.remarks[c] = " (the run itself may have written the new value)"
 		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
 	}
 	switch {

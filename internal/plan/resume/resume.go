@@ -63,6 +63,8 @@ type Item struct {
 	New string `json:"new,omitempty"`
 	// KeepsOld says that ChoiceContinue uses the old value, because the run itself may have overwritten it.
 	KeepsOld bool `json:"keeps_old,omitempty"`
+	// OldLost says that the first value is not available, so both choices use the present value.
+	OldLost bool `json:"old_lost,omitempty"`
 }
 
 // DoubtError stops a resume before its first change, because a person must choose.

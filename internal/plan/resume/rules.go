@@ -46,7 +46,7 @@ var Rules = []Rule{
 	{Decision{StartOver, FollowsChange}, "earlier work changes the host again", func(h History) bool { return h.FollowsChange }},
 	{Decision{StartOver, OutputLost}, "its output is needed, but is secret or on another controller", func(h History) bool { return h.OutputLost }},
 	{Decision{Ask, EditUnknown}, "the run's records cannot show whether the edit concerns it", func(h History) bool { return h.EditUnknown }},
-	{Decision{Ask, WorkReverted}, "somebody has reverted it", func(h History) bool { return h.WorkReverted }},
+	{Decision{Ask, WorkReverted}, "somebody has changed or reverted it", func(h History) bool { return h.WorkReverted }},
 	{Decision{Ask, AnswerChanged}, "a new answer alters the remaining work", func(h History) bool { return h.AnswerChanged }},
 	{
 		Decision{Ask, ChangesAfterFailure}, "changes followed the failure, and no step or block says what belongs together",

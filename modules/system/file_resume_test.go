@@ -1,0 +1,70 @@
+package system_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/stretchr/testify/require"
+)
+
+// resumedTarget has the IDs of the changes that an earlier attempt has begun.
+type resumedTarget struct {
+	*testkit.Target
+	begun []string
+}
+
+func (r resumedTarget) HasEarlierChange(matches func(string) bool) bool {
+	return slices.ContainsFunc(r.begun, matches)
+}
+
+// withRepairedFiles returns a lab host with the local file x and the shared file nas/x.
+func withRepairedFiles(t *testing.T) scratch {
+	t.Helper()
+	m := machine.New(machine.Options{Name: "pve1", Seed: 1})
+	t.Cleanup(func() { m.Close() })
+	s := scratch{testkit.NewTarget(t, "pve1", simulated{m}), t, "/srv"}
+	s.sh("mkdir nas; mount -t nfs nas:/export /srv/nas; echo repaired >x; echo repaired >nas/x")
+	return s
+}
+
+func (s scratch) resumeTask(task, begun string) error {
+	name, args, _ := strings.Cut(task, " ")
+	target := resumedTarget{s.Target, []string{begun}}
+	m := get(s.t, name)
+	changes, err := m.Plan(s.t.Context(), target, testkit.Args(s.t, m, s.args(args)))
+	require.NoError(s.t, err)
+	require.Len(s.t, changes, 1)
+	return changes[0].Apply(s.t.Context(), target)
+}
+
+func TestAResumeSavesAFileThatItWritesAgain(t *testing.T) {
+	const content = `content = "new"`
+	for name, tt := range map[string]struct{ task, begun, saved string }{
+		"file":       {fileAt("x", content), "pve1//srv/x", "repaired"},
+		"loop":       {fileAt("x", content), "pve1//srv/x[a]", "repaired"},
+		"line":       {lineAt("x", `line = "new" | match = "rep"`), "pve1//srv/x", "repaired"},
+		"link":       {link("x", "y") + " | force = true", "pve1//srv/x", "repaired"},
+		"tree":       {fileAt("", sourceTree(t, "echo new >x")), "pve1//srv/x", "repaired"},
+		"shared":     {fileAt("nas/x", content), "pve2//srv/nas/x", "repaired"},
+		"other host": {fileAt("x", content), "pve2//srv/x", ""},
+		"other file": {fileAt("x", content), "pve1//srv/xy", ""},
+		"mode":       {fileAt("x", `mode = "0600"`), "pve1//srv/x", ""},
+		"removal":    {remove("x"), "pve1//srv/x", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := withRepairedFiles(t)
+			require.NoError(t, s.resumeTask(tt.task, tt.begun))
+			require.Equal(t, tt.saved, s.sh("cat /var/backups/pxrun/resume.*/x || true"))
+		})
+	}
+}
+
+func TestAResumeLeavesAFileThatItCannotSave(t *testing.T) {
+	s := withRepairedFiles(t)
+	s.sh("mkdir -p /var/backups; touch /var/backups/pxrun")
+	require.Error(t, s.resumeTask(fileAt("x", `content = "new"`), "pve1//srv/x"))
+	require.Equal(t, "repaired", s.sh("cat x"))
+}
