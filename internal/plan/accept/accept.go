@@ -1,4 +1,8 @@
 // Package accept lets a module apply the acceptances of its run to the problems that it finds.
+//
+// Each problem that a check finds has a name, such as "zfs:pve1:rpool". An acceptance is the user's decision to
+// continue despite that problem, given by an accept block or the flag --accept. Most modules only need PolicyOf and
+// RefuseProblem.
 package accept
 
 import (

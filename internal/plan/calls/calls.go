@@ -1,4 +1,7 @@
 // Package calls finds the calls in a script's text that cannot work where the site uses the script.
+//
+// For example, a gate must not write a file, and host("x") needs a host of that name. The Lua script is not executed: a
+// lua.Use is a call as it is written, with those arguments that are literals. A name such as ":write" is a method.
 package calls
 
 import (
@@ -12,6 +15,21 @@ import (
 	"github.com/pxrun/pxrun/internal/base/shellscan"
 	"github.com/pxrun/pxrun/lua"
 )
+
+// Check reports the calls that cannot work in the place p. They are only warnings, because the script may never reach
+// them.
+func Check(uses []lua.Use, p Place) (found diag.List) {
+	reported := map[string]bool{}
+	for _, u := range uses {
+		problem := p.problem(u)
+		if problem == "" || reported[problem] {
+			continue
+		}
+		reported[problem] = true
+		found = append(found, diag.Warning("Invalid use in this script", problem, u.At)...)
+	}
+	return found
+}
 
 // Kind is the role in which a site uses a script. The values appear in messages.
 type Kind string
@@ -52,21 +70,6 @@ type Place struct {
 	// Tasks are the names of the modules and runbooks. ArgumentsOf returns the argument names of one of them.
 	Tasks       Names
 	ArgumentsOf func(task string) Names
-}
-
-// Check reports the calls that cannot work in the place p. They are only warnings, because the script may never reach
-// them.
-func Check(uses []lua.Use, p Place) (found diag.List) {
-	told := map[string]bool{}
-	for _, u := range uses {
-		problem := p.problem(u)
-		if problem == "" || told[problem] {
-			continue
-		}
-		told[problem] = true
-		found = append(found, diag.Warning("Invalid use in this script", problem, u.At)...)
-	}
-	return found
 }
 
 // Tasks are the modules and runbooks that a script names.

@@ -1,5 +1,9 @@
 // Package certainty decides how much a plan can promise about a task: whether an earlier change of the same run may
 // affect it. It works on footprints alone, and knows nothing of modules or hosts.
+//
+// A footprint says what a task reads (a Reader) and what it may write (a Change). For example, a task that reads
+// /etc/hosts is only conditional after a task that writes this file, or after any shell command on the same host. A
+// traits.Reach gives the extent: nothing, listed paths, Proxmox VE's objects, a host's system, or anything.
 package certainty
 
 import (
@@ -102,7 +106,8 @@ func (c Change) Affects(r Reader) bool {
 // site's own code, and of a change that names the task's path.
 func (c Change) IsDirect() bool { return c.Reach == traits.Anything || c.Reach == traits.Listed }
 
-// bypassesForecasts reports whether the change may alter Proxmox VE's objects without a module that knows them.
+// bypassesForecasts reports whether the change may alter Proxmox VE's objects unnoticed. The modules for those objects
+// take each other's planned changes into account, but cannot foresee the effect of a command or of a file in /etc/pve.
 func (c Change) bypassesForecasts() bool {
 	return c.Reach == traits.Anything || slices.ContainsFunc(c.Paths, func(file string) bool { return within(file, clusterFiles) })
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// Changes collects the changes of a plan or run. The zero value is empty, and it is safe for concurrent use.
+// Changes collects what the tasks of a plan or run may change. For each later task, the engine calls Affecting to learn
+// whether one of these changes makes that task's plan uncertain. The zero value is empty, and is safe for concurrent
+// use.
 type Changes struct {
 	mu  sync.RWMutex
 	all []*Change
-	// byHost and unforeseen are indexes that avoid a search of all changes. unforeseen holds the changes for which
-	// bypassesForecasts is true.
+	// The other fields are indexes that avoid a search of all changes.
 	byHost             map[string][]*Change
 	bypassingForecasts []*Change
 }
@@ -34,11 +35,11 @@ func (cs *Changes) Add(c Change) {
 	}
 }
 
-// Affecting returns the newest change that passes the filter counts and may affect the reader, or nil. It prefers a
-// change for which IsDirect is true.
-func (cs *Changes) Affecting(r Reader, counts func(*Change) bool) (found *Change) {
+// Affecting returns the newest relevant change that may alter what a task reads, or nil. It prefers a direct change,
+// such as one that names the very file that the task reads.
+func (cs *Changes) Affecting(r Reader, isRelevant func(*Change) bool) (found *Change) {
 	for _, c := range slices.Backward(cs.candidates(r)) {
-		if !c.Affects(r) || !counts(c) {
+		if !c.Affects(r) || !isRelevant(c) {
 			continue
 		}
 		if c.IsDirect() || r.Reach == traits.Anything {

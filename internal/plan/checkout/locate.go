@@ -7,9 +7,72 @@ import (
 	"strings"
 )
 
+// A saved plan may be applied in another copy ("checkout") of the site's files, for example in a later CI job. This
+// file finds the site in that copy. The plan's Manifest has the paths at the time of the plan: Root is the site's
+// folder, Dir the working directory, and File the saved plan itself.
+
+// Find returns the site's root for a saved plan in file that is applied from dir. It tries the checkout of dir, then
+// the checkout that contains the file, then the one in which the plan was made. It does not compare contents, because
+// an edit would then make it choose another checkout.
+func (m *Manifest) Find(dir, file string) string {
+	if dir == m.Dir && hasSite(m.Root) {
+		return m.Root
+	}
+	if root := m.RootIn(dir); root != "" {
+		return root
+	}
+	besideDir := filepath.Join(dir, relative(m.Dir, m.Root))
+	besideFile := filepath.Join(filepath.Dir(file), relative(filepath.Dir(m.File), m.Root))
+	for _, root := range []string{besideDir, m.findSiteAround(dir), besideFile, filepath.Dir(file), m.findSiteAround(filepath.Dir(file))} {
+		if m.hasPlannedSiteFile(root) {
+			return root
+		}
+	}
+	return m.Root
+}
+
+// RootIn finds the site in a folder that is the plan's working directory in another checkout, or the site's own
+// folder. It returns "" if the folder is neither.
+func (m *Manifest) RootIn(dir string) string {
+	if below := filepath.Join(dir, relative(m.Dir, m.Root)); inside(m.Dir, m.Root) && hasSite(below) {
+		return below
+	}
+	if m.hasPlannedSiteFile(dir) {
+		return dir
+	}
+	return m.findSiteBelow(dir)
+}
+
+// findSiteAround searches for the site in the Git checkout that contains dir, or in dir if there is no such checkout.
+func (m *Manifest) findSiteAround(dir string) string {
+	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
+		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
+			if inside(top, m.Root) {
+				return m.Root
+			}
+			return m.RootIn(top)
+		}
+	}
+	return m.RootIn(dir)
+}
+
+// findSiteBelow searches for the site of another checkout under top. It tries ever shorter suffixes of the site's path
+// at the time of the plan.
+func (m *Manifest) findSiteBelow(top string) string {
+	if inside(top, m.Root) { // any other match there would be a different site of the same checkout
+		return ""
+	}
+	for tail := filepath.ToSlash(m.Root); tail != ""; _, tail, _ = strings.Cut(tail, "/") {
+		if root := filepath.Join(top, tail); m.hasPlannedSiteFile(root) {
+			return root
+		}
+	}
+	return ""
+}
+
 // Fix records the command-line paths that do not move with the checkout: absolute paths outside the checkout.
-func (m *Manifest) Fix(typed []string) {
-	for _, path := range typed {
+func (m *Manifest) Fix(paths []string) {
+	for _, path := range paths {
 		within := inside(m.Root, path) || (inside(m.Dir, m.Root) && inside(m.Dir, path))
 		if filepath.IsAbs(path) && !within {
 			m.Fixed = append(m.Fixed, filepath.Clean(path))
@@ -30,65 +93,6 @@ func (m *Manifest) Move(root string, paths []string) []string {
 		}
 	}
 	return paths
-}
-
-// RootIn finds the site in a folder that is the plan's working directory in another checkout, or the site's own
-// folder. It returns "" if the folder is neither.
-func (m *Manifest) RootIn(dir string) string {
-	if below := filepath.Join(dir, relative(m.Dir, m.Root)); inside(m.Dir, m.Root) && hasSite(below) {
-		return below
-	}
-	if m.hasPlannedSiteFile(dir) {
-		return dir
-	}
-	return m.findSiteBelow(dir)
-}
-
-// findSiteBelow searches for the site of another checkout under top. It tries ever shorter suffixes of the site's path
-// at the time of the plan.
-func (m *Manifest) findSiteBelow(top string) string {
-	if inside(top, m.Root) { // any other match there would be a different site of the same checkout
-		return ""
-	}
-	for tail := filepath.ToSlash(m.Root); tail != ""; _, tail, _ = strings.Cut(tail, "/") {
-		if root := filepath.Join(top, tail); m.hasPlannedSiteFile(root) {
-			return root
-		}
-	}
-	return ""
-}
-
-// findSiteAround searches for the site in the Git checkout that contains dir, or in dir if there is no such checkout.
-func (m *Manifest) findSiteAround(dir string) string {
-	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
-		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
-			if inside(top, m.Root) {
-				return m.Root
-			}
-			return m.RootIn(top)
-		}
-	}
-	return m.RootIn(dir)
-}
-
-// Find returns the site's root for a saved plan in file that is applied from dir. It tries the checkout of dir, then
-// the checkout that contains the file, then the one in which the plan was made. It does not compare contents, because
-// an edit would then make it choose another checkout.
-func (m *Manifest) Find(dir, file string) string {
-	if dir == m.Dir && hasSite(m.Root) {
-		return m.Root
-	}
-	if root := m.RootIn(dir); root != "" {
-		return root
-	}
-	besideDir := filepath.Join(dir, relative(m.Dir, m.Root))
-	besideFile := filepath.Join(filepath.Dir(file), relative(filepath.Dir(m.File), m.Root))
-	for _, root := range []string{besideDir, m.findSiteAround(dir), besideFile, filepath.Dir(file), m.findSiteAround(filepath.Dir(file))} {
-		if m.hasPlannedSiteFile(root) {
-			return root
-		}
-	}
-	return m.Root
 }
 
 func (m *Manifest) hasPlannedSiteFile(dir string) bool {

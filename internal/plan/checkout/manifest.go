@@ -20,6 +20,9 @@ type Place struct {
 }
 
 // Manifest holds a fingerprint of each input of a saved plan. It can be checked on any machine.
+//
+// Reads.Manifest creates it when a plan is saved. Before the plan is applied, Differences compares it with the files
+// and values of the present checkout, which is the copy of the site that is used then.
 type Manifest struct {
 	Place
 	// File is where the plan was saved.
@@ -44,9 +47,9 @@ type Entry struct {
 
 // The methods of fingerprints. Their names and parameters are part of the stored format.
 const (
-	fastMethod  = "sha256"
-	slowMethod  = "argon2id"
-	shortMethod = "argon2id-16"
+	fastMethod  = "sha256"      // for public contents
+	slowMethod  = "argon2id"    // for a file with a secret: guessing the secret is expensive
+	shortMethod = "argon2id-16" // for a secret value: 16 bits show an edit, but many wrong guesses match too
 )
 
 func (m *Manifest) sum(method, name, content string) string {
@@ -145,16 +148,16 @@ func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) 
 			all = append(all, name+" "+how)
 		}
 	}
-	missing := func(entries map[string]Entry, how string) {
+	addMissing := func(entries map[string]Entry, how string) {
 		for name, e := range entries {
-			due := planned || !e.Late
-			if due && !seen[name] && !e.Optional {
+			shouldBeRead := planned || !e.Late
+			if shouldBeRead && !seen[name] && !e.Optional {
 				all = append(all, name+" "+how)
 			}
 		}
 	}
-	missing(m.Files, "was read for the plan but is no longer used")
-	missing(m.Values, "was set for the plan and is missing now")
+	addMissing(m.Files, "was read for the plan but is no longer used")
+	addMissing(m.Values, "was set for the plan and is missing now")
 	slices.Sort(all)
 	return all
 }

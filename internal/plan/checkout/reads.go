@@ -1,16 +1,14 @@
 // Package checkout tells whether two folders, perhaps on two machines, hold the same site (ADR 122). Reads collects
 // what a load and a plan take in, and a Manifest is its stored form. The package knows no HCL and no plan.
+//
+// A saved plan is only valid for the files, variables and arguments from which it was made. The loader reports each of
+// these inputs to the Reads in its context, both when the plan is saved and when it is applied.
 package checkout
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"reflect"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -75,8 +73,8 @@ func (r *Reads) add(name string, kind Kind, content func() string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, known := r.inputs[name]
-	nested := r.loaded && strings.HasPrefix(name, "--arg ")
-	if known || nested {
+	isOfCalledRunbook := r.loaded && strings.HasPrefix(name, "--arg ")
+	if known || isOfCalledRunbook {
 		return false
 	}
 	r.inputs[name] = input{kind, content(), r.loaded}
@@ -118,80 +116,22 @@ func (r *Reads) Arguments(args any) {
 	if v.Kind() != reflect.Struct {
 		return
 	}
-	fresh := false
+	hasNewFile := false
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		if f.Type != reflect.TypeFor[schema.Path]() || f.Tag.Get("local") == "written" {
 			continue
 		}
 		if path := v.FieldByIndex(f.Index).String(); path != "" && !strings.HasPrefix(path, schema.BuiltIn) {
-			fresh = r.Named(path) || fresh
+			hasNewFile = r.Named(path) || hasNewFile
 		}
 	}
-	if scripts, ok := args.(scripted); ok && fresh {
+	if scripts, ok := args.(scripted); ok && hasNewFile {
 		_ = scripts.CheckScripts(r.File) // the task reports a broken script
 	}
 }
 
 type scripted interface {
 	CheckScripts(uses func(path string, text []byte)) *schema.Error
-}
-
-const (
-	// maxKeptSize is the size of the largest file that a site can read as text. For a larger file, only the digest is
-	// kept.
-	maxKeptSize = 4 << 20
-	// maxHashedSize avoids reading disk images twice. For a larger file only the size is kept, because the change that
-	// uploads the file has its checksum.
-	maxHashedSize = 256 << 20
-	unreadable    = "\x00unreadable"
-)
-
-func contentOf(path string) string {
-	info, err := os.Stat(path)
-	if err == nil && info.IsDir() {
-		return digestOfTree(path)
-	}
-	if err != nil || !info.Mode().IsRegular() {
-		return unreadable
-	}
-	if info.Size() > maxHashedSize {
-		return "\x00size " + strconv.FormatInt(info.Size(), 10)
-	}
-	f, err := os.Open(filepath.Clean(path))
-	if err != nil {
-		return unreadable
-	}
-	defer f.Close() //nolint:errcheck // only read
-	sum := sha256.New()
-	head, err := io.ReadAll(io.TeeReader(io.LimitReader(f, maxKeptSize), sum))
-	if err != nil {
-		return unreadable
-	}
-	switch rest, err := io.Copy(sum, f); {
-	case err != nil:
-		return unreadable
-	case rest > 0:
-		return string(sum.Sum(nil))
-	}
-	return string(head)
-}
-
-// digestOfTree covers the names, contents and links below a directory.
-func digestOfTree(dir string) string {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return unreadable
-	}
-	sum := sha256.New()
-	for _, entry := range entries {
-		path := filepath.Join(dir, entry.Name())
-		content, err := os.Readlink(path)
-		if err != nil {
-			content = contentOf(path)
-		}
-		fmt.Fprintf(sum, "%q %s %d\n%s", entry.Name(), entry.Type(), len(content), content)
-	}
-	return string(sum.Sum(nil))
 }
 
 func absolute(path string) string {

@@ -7,6 +7,11 @@ import (
 	"sync"
 )
 
+// A check, such as "zfs", finds problems with names such as "zfs:pve1:rpool". A problem stops a run unless the user
+// accepts it by that name. The catalogue has one Entry for each check, which says how its problems are named and
+// whether they can be accepted. The entries are in the catalogue_*.go files; the checks themselves are in other
+// packages.
+
 // Offline is the check for a node that is switched off. Its problem is the cause of many others.
 const Offline = "offline"
 

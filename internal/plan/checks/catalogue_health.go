@@ -1,5 +1,8 @@
 package checks
 
+// These tables declare checks for the catalogue. Forms shows how the problems of a check are named. Accept says whether
+// a user may continue despite such a problem; without it, nobody may. Entry describes the other fields.
+
 // healthChecks are those that pxrun status makes.
 var healthChecks = []Entry{
 	{Name: Offline, Forms: []string{"offline:NODE"}, Accept: ByFullName},

@@ -1,6 +1,8 @@
 package checks
 
-// incidentChecks find events since the start of an update.
+// incidentChecks declares the checks for incidents: failures since the start of an update, such as a crashed guest,
+// which stop the upgrade of further nodes. Forms shows how the problems are named, and Accept how a user may accept
+// them.
 var incidentChecks = []Entry{
 	{Name: "boot", Forms: []string{"boot:NODE"}, Accept: ByPattern},
 	{Name: "crash", Forms: []string{"crash:NODE:GUEST"}, Accept: ByPattern},

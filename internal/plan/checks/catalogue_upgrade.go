@@ -1,5 +1,8 @@
 package checks
 
+// These tables declare the checks of an upgrade. Forms shows how the problems of a check are named. Accept says whether
+// a user may continue despite such a problem; without it, nobody may. Entry describes the other fields.
+
 // upgradeChecks are made only before or after the work on a node.
 var upgradeChecks = []Entry{
 	{Name: "votes", Forms: []string{"votes:NODE"}},

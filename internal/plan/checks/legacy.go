@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/pxrun/pxrun/internal/base/lists"
 )
+
+// Users now continue despite a problem by accepting its name, as in --accept offline:pve3. Earlier releases had a
+// separate task argument for each kind of problem, as in tolerate = ["pve3"]. This file keeps those arguments working:
+// it turns them into rules of a Policy, which decides whether a problem stops a task.
 
 // Overrides are a task's old override arguments, which predate acceptances. Each keeps its released meaning: it
 // applies only to that task, and may excuse a problem that cannot be accepted.
@@ -32,17 +32,17 @@ const NoLegacy = "-"
 
 // With returns a policy that also excuses the problems that the old override arguments name.
 func (p Policy) With(o Overrides) Policy {
-	each := func(argument string, words []string, matches func(word string, problem Problem) bool) {
+	addRules := func(argument string, words []string, matches func(word string, problem Problem) bool) {
 		for _, word := range words {
 			excuse := Excuse{Text: fmt.Sprintf("%s = [%q]", argument, word), Legacy: true}
 			p = p.withRule(excuse, func(problem Problem) bool { return word != "" && matches(word, problem) })
 		}
 	}
-	each("tolerate", o.Tolerate, isAbsence)
-	each("tolerate", o.TolerateAll, isOnNode)
-	each("ceph_accept", o.CephAccept, isCephCheck)
-	each("allow_failed", o.AllowFailed, isFailedUnit)
-	each("ignore", o.Ignore, func(word string, problem Problem) bool { return problem.Legacy == word })
+	addRules("tolerate", o.Tolerate, isAbsence)
+	addRules("tolerate", o.TolerateAll, isOnNode)
+	addRules("ceph_accept", o.CephAccept, isCephCheck)
+	addRules("allow_failed", o.AllowFailed, isFailedUnit)
+	addRules("ignore", o.Ignore, func(word string, problem Problem) bool { return problem.Legacy == word })
 	if o.InactiveStorages {
 		excuse := Excuse{Text: "allow_inactive_storages", Legacy: true}
 		p = p.withRule(excuse, func(problem Problem) bool { return problem.Check == "storage" && problem.BeforeDrain })
@@ -58,6 +58,7 @@ func (p Policy) With(o Overrides) Policy {
 
 func isOnNode(node string, p Problem) bool { return cmp.Or(p.LegacyNode, p.Node) == node }
 
+// isAbsence reports whether a problem only says that the node is down or in maintenance, or follows from that.
 func isAbsence(node string, p Problem) bool {
 	switch p.Check {
 	case "ceph", "ha": // tolerate never reached these consequences
@@ -77,6 +78,7 @@ var legacyKeyChecks = []string{
 	"AUTH_INSECURE_CLIENT_KEY_TYPE", "AUTH_INSECURE_KEYS_ALLOWED", "AUTH_INSECURE_KEYS_CREATABLE",
 }
 
+// isCephCheck reports whether a problem belongs to the health check that Ceph itself calls name.
 func isCephCheck(name string, p Problem) bool {
 	check, _, hasSubject := strings.Cut(p.Subject, ":")
 	switch {
@@ -98,57 +100,4 @@ func isFailedUnit(pattern string, p Problem) bool {
 	}
 	matched, _ := path.Match(pattern, p.Subject)
 	return p.Check == "units" && (matched || pattern == strings.TrimSuffix(p.Subject, ".service"))
-}
-
-// WithIncidents returns a policy that also excuses the incidents in the old argument accept_incidents.
-func (p Policy) WithIncidents(names []string) Policy {
-	quoted := lists.Map(names, strconv.Quote)
-	excuse := Excuse{Text: "accept_incidents = [" + strings.Join(quoted, ", ") + "]", Legacy: true}
-	return p.withRule(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
-}
-
-// isIncidentIn reports whether names contains the incident's name, or patterns that together match all its former
-// names.
-func isIncidentIn(names []string, p Problem) bool {
-	named := func(name string) bool {
-		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p))
-	}
-	unmatched := func(former string) bool {
-		untimed, _, _ := strings.Cut(former, "@")
-		return !slices.ContainsFunc(names, func(pattern string) bool {
-			once, _ := path.Match(pattern, former) // a malformed pattern accepts nothing
-			always, _ := path.Match(pattern, untimed)
-			return once || always
-		})
-	}
-	return len(p.Former) > 0 && (slices.ContainsFunc(names, named) || !slices.ContainsFunc(p.Former, unmatched))
-}
-
-// formerRedundancy is the prefix that earlier releases gave to every incident of a lost disk, path, link or daemon.
-const formerRedundancy = "redundancy:"
-
-// formerNames translate the rest of such a name. The first match counts.
-var formerNames = [][2]string{
-	{`^qdevice-[^:]*$|^qdevice-[0-9a-f]*:[0-9a-f:]*$`, "qdevice"},
-	{`^ceph-([A-Z_]+)-(\d+)$`, "ceph:$1+$2"},
-	{`^([^:]+):(zfs|raid|bonds)-(.+)-(\d+)$`, "$2:$1:$3+$4"},
-	{`^([^:]+):zfs-(.+)$`, "zfs:$1:$2:suspended"},
-	{`^([^:]+):multipath-(.+)-\d+$`, "multipath:$1:$2"},
-	{`^[^:]+:links-(.+)-(\d+)$`, "links:$1:$2"},
-	{`^([^:]+):(\d+:\d+)$`, "multipath:$1:$2"},
-	{`^([^:]+):(md\w+)$`, "raid:$1:$2"},
-}
-
-// presentName translates the former name of an incident, without its time. It leaves other names and patterns alone.
-func presentName(name string) string {
-	rest, former := strings.CutPrefix(name, formerRedundancy)
-	if !former || strings.Contains(rest, "*") {
-		return name
-	}
-	for _, row := range formerNames {
-		if re := regexp.MustCompile(row[0]); re.MatchString(rest) {
-			return re.ReplaceAllString(rest, row[1])
-		}
-	}
-	return name
 }

@@ -11,6 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
+// A user accepts a problem by its name, as in --accept zfs:pve1:rpool, or by a pattern such as "zfs:pve1:*". This file
+// validates such names and matches them against problems. A name may end in a level, which says how bad the problem may
+// be ("+2"), and in the time of one occurrence ("@…").
+
 // pattern is the parsed name in an acceptance: SERIES[+LEVEL][@TIME], where the series is CHECK[:NODE][:SUBJECT].
 type pattern struct{ series, level, at string }
 

@@ -7,6 +7,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
+// A problem that a check finds normally stops the task. An acceptance is the user's decision to continue despite one
+// named problem. A Policy combines the acceptances with the other reasons to continue, such as a rollback that may fix
+// the problem. Modules ask Policy.Excuses before they refuse.
+
 // Acceptance is an accept block of the site, or one --accept flag.
 type Acceptance struct {
 	Name   string `json:"name"`

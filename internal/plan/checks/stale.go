@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// An acceptance lets runs continue despite a named problem, such as "zfs:pve1:rpool". Once the problem is gone, the
+// acceptance is stale, and pxrun advises removing it. These functions help to decide that: the absence of a problem
+// counts only if pxrun status has really looked for it. The series of a name is the name without its level and time.
+
 // IsMaintenanceCheck reports whether a check belongs to the routine maintenance of pxrun status.
 func IsMaintenanceCheck(check string) bool { return hasCheck(maintenanceChecks, check) }
 
@@ -17,9 +21,9 @@ func hasCheck(table []Entry, check string) bool {
 func (a Acceptance) SeenByStatus() bool {
 	given := parsePattern(a.Name)
 	check := CheckOf(a.Name)
-	ofPreflight := strings.HasSuffix(given.series, ":unread") || (check == "release" && !slices.Contains(entryOf(check).Forms, given.series))
-	ofPlan := check == "guest_policy" && strings.HasSuffix(given.series, ":downtime")
-	if given.at != "" || ofPreflight || ofPlan {
+	onlyPreflightFinds := strings.HasSuffix(given.series, ":unread") || (check == "release" && !slices.Contains(entryOf(check).Forms, given.series))
+	onlyPlanFinds := check == "guest_policy" && strings.HasSuffix(given.series, ":downtime")
+	if given.at != "" || onlyPreflightFinds || onlyPlanFinds {
 		return false
 	}
 	return hasCheck(healthChecks, check) || IsMaintenanceCheck(check)
@@ -32,9 +36,9 @@ func (a Acceptance) Concerns(p Problem) bool {
 
 // MayName reports whether the acceptance can name a problem of a check on a node. An empty argument stands for any.
 func (a Acceptance) MayName(check, node string) bool {
-	own, rest, _ := strings.Cut(parsePattern(a.Name).series, ":")
-	first, _, _ := strings.Cut(rest, ":")
-	prefix, _, wild := strings.Cut(first, "*")
-	onNode := node == "" || first == node || (wild && strings.HasPrefix(node, prefix))
-	return onNode && (check == "" || glob(own, check))
+	checkPattern, rest, _ := strings.Cut(parsePattern(a.Name).series, ":")
+	nodePattern, _, _ := strings.Cut(rest, ":")
+	prefix, _, hasWildcard := strings.Cut(nodePattern, "*")
+	onNode := node == "" || nodePattern == node || (hasWildcard && strings.HasPrefix(node, prefix))
+	return onNode && (check == "" || glob(checkPattern, check))
 }

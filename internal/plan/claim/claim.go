@@ -1,6 +1,9 @@
 // Package claim detects tasks that contradict each other. A claim is a value that a task wants an object to have, even
 // if nothing has to change. Modules make claims while they plan, and the engine compares the claims of all tasks. The
 // package does not contact hosts.
+//
+// For example, one task claims Guest(t, 100).Set("state", "running"), and another claims the state "stopped". Each run
+// would then start and stop the guest.
 package claim
 
 import (
@@ -89,7 +92,8 @@ func (o Object) Ensure(word string) bool {
 func (c Claim) Removes() bool { return c.Field == existenceField && c.Value == absent }
 
 func (o Object) add(c Claim) {
-	if c.Object = o; o.sheet != nil {
+	c.Object = o
+	if o.sheet != nil {
 		o.sheet.Claims = append(o.sheet.Claims, c)
 	}
 }
@@ -107,9 +111,9 @@ func (o Object) SetAll(values map[string]string, unset ...string) {
 	}
 }
 
-// Part claims a part of a field. broken reports whether another claim of the field, or of a part of it, contradicts it.
-func (o Object) Part(field, part, value string, broken func(by Claim) bool) {
-	o.add(Claim{Field: field, Part: part, Value: value, isContradicted: broken})
+// Part claims a part of a field. isContradicted judges another claim of the field, or of a part of it.
+func (o Object) Part(field, part, value string, isContradicted func(by Claim) bool) {
+	o.add(Claim{Field: field, Part: part, Value: value, isContradicted: isContradicted})
 }
 
 // Property claims one property of a field. parse takes the field's whole value apart.
@@ -153,8 +157,8 @@ func (o Object) claimArgument(field string, v reflect.Value) {
 }
 
 func (o Object) same(other Claim, value string) bool {
-	says := func(same func(_, _, _ string) bool) bool { return same != nil && same(other.Field, other.Value, value) }
-	return other.Value == value || says(o.Same) || says(other.Same)
+	isSameFor := func(same func(_, _, _ string) bool) bool { return same != nil && same(other.Field, other.Value, value) }
+	return other.Value == value || isSameFor(o.Same) || isSameFor(other.Same)
 }
 
 // Contradicts reports whether two claims of one object cannot both hold.
@@ -165,7 +169,7 @@ func (c Claim) Contradicts(other Claim) bool {
 	case c.isContradicted == nil && other.isContradicted == nil:
 		return !c.same(other, c.Value)
 	}
-	return c.isContradicted != nil && c.isContradicted(other) || other.isContradicted != nil && other.isContradicted(c)
+	return (c.isContradicted != nil && c.isContradicted(other)) || (other.isContradicted != nil && other.isContradicted(c))
 }
 
 // longestShown is the length of the longest value that a message shows.
@@ -177,9 +181,10 @@ func (c Claim) String() string {
 	if c.Part != "" {
 		what += " (" + c.Part + ")"
 	}
+	tooLong := len(c.Value) > longestShown || strings.Contains(c.Value, "\n")
+	mayBeSecret := strings.Contains(c.Value, "://") || secret.ByName(c.Field, c.Value) // a URL may hold a password
 	switch {
-	case c.Hidden || len(c.Value) > longestShown || strings.Contains(c.Value, "\n"),
-		strings.Contains(c.Value, "://"), secret.ByName(c.Field, c.Value): // a URL may hold a password
+	case c.Hidden || tooLong || mayBeSecret:
 		return "its own " + what
 	case c.Value == "":
 		return "no " + what

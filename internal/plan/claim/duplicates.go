@@ -2,6 +2,10 @@ package claim
 
 import "slices"
 
+// This file finds objects that a plan would duplicate by mistake. For example, a user changes the ID of a VM in the
+// site, and the plan creates a second VM with the same MAC address. Modules declare such values with Object.Keys while
+// they plan, and the engine then calls FindDuplicates.
+
 // Key is a natural key: something beside its ID that only one object should have, such as a MAC address.
 type Key struct{ What, Value string }
 
@@ -36,41 +40,45 @@ type Duplicate struct {
 // FindDuplicates finds the planned objects that would share a key with an existing object or an earlier planned one.
 // It ignores an original that the plan removes or that gives up the key, and a key that the planned object already
 // has.
-func FindDuplicates(planned []Natural, removed func(id string) bool) (twins []Duplicate) {
-	will, had, listed := map[string][]Key{}, map[string][]Key{}, map[string]bool{}
-	for _, n := range planned {
-		will[n.ID] = n.Keys
+func FindDuplicates(planned []Natural, removed func(id string) bool) (duplicates []Duplicate) {
+	plannedKeys, presentKeys := map[string][]Key{}, map[string][]Key{} // by the object's ID
+	listedKinds := map[string]bool{}
+	for _, object := range planned {
+		plannedKeys[object.ID] = object.Keys
 	}
-	first := map[Key]Thing{}
-	enter := func(thing Thing, key Key) {
-		keys, changed := will[thing.ID]
-		if _, taken := first[key]; !taken && !removed(thing.ID) && (!changed || slices.Contains(keys, key)) {
-			first[key] = thing
+	firstOwner := map[Key]Thing{}
+	noteOwner := func(thing Thing, key Key) {
+		keys, changed := plannedKeys[thing.ID]
+		keepsKey := !changed || slices.Contains(keys, key)
+		if _, taken := firstOwner[key]; !taken && !removed(thing.ID) && keepsKey {
+			firstOwner[key] = thing
 		}
 	}
-	for i, n := range planned {
-		if !listed[n.kind] {
-			listed[n.kind] = true
-			for _, thing := range n.existing() {
-				had[thing.ID] = thing.Keys
+	for i, object := range planned {
+		if !listedKinds[object.kind] {
+			listedKinds[object.kind] = true
+			for _, thing := range object.existing() {
+				presentKeys[thing.ID] = thing.Keys
 				for _, key := range thing.Keys {
-					enter(thing, key)
+					noteOwner(thing, key)
 				}
 			}
 		}
-		own := len(twins)
-		for _, key := range n.Keys {
-			enter(n.Thing, key)
-			original, taken := first[key]
-			if !taken || original.ID == n.ID || slices.Contains(had[n.ID], key) {
+		var found []Duplicate // one for each original
+		for _, key := range object.Keys {
+			noteOwner(object.Thing, key)
+			original, taken := firstOwner[key]
+			if !taken || original.ID == object.ID || slices.Contains(presentKeys[object.ID], key) {
 				continue
 			}
-			at := own + slices.IndexFunc(twins[own:], func(t Duplicate) bool { return t.Original.ID == original.ID })
-			if at < own {
-				at, twins = len(twins), append(twins, Duplicate{At: i, Original: original})
+			at := slices.IndexFunc(found, func(d Duplicate) bool { return d.Original.ID == original.ID })
+			if at < 0 {
+				at = len(found)
+				found = append(found, Duplicate{At: i, Original: original})
 			}
-			twins[at].Shared = slices.Compact(append(twins[at].Shared, key.What))
+			found[at].Shared = slices.Compact(append(found[at].Shared, key.What))
 		}
+		duplicates = append(duplicates, found...)
 	}
-	return twins
+	return duplicates
 }

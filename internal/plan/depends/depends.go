@@ -1,10 +1,12 @@
 // Package depends determines whether a problem in a plan may be caused by an earlier task that could not be planned.
 // Such a task has no changes, so its arguments must show what it would have created. The answer only decides which
 // problems are shown first: a plan with any problem is never applied.
+//
+// For example, the task for the storage "fast" is refused, and a later task reports that its VM's storage "fast" does
+// not exist. Task.Explains recognises the second problem as a consequence of the first.
 package depends
 
 import (
-	"errors"
 	"net/netip"
 	"path"
 	"regexp"
@@ -63,11 +65,11 @@ func Describe(m module.Module, label string, args cty.Value, nodes []inventory.H
 // the later task depends on t's whole module, or if both its arguments and its problem name an object that t creates.
 func (t Task) Explains(later Task, saw string) bool {
 	thing := t.traits.Makes.Thing
-	carried := t.traits.CarriesAll && later.Host == ""
+	carriesWholeCluster := t.traits.CarriesAll && later.Host == ""
 	switch {
 	case t.Host != "" && later.Host != "" && t.Host != later.Host:
 		return false
-	case !t.Unreached && (carried || slices.Contains(later.traits.RestsOn, t.Module)):
+	case !t.Unreached && (carriesWholeCluster || slices.Contains(later.traits.RestsOn, t.Module)):
 		return true
 	}
 	return strings.Contains(saw, nounOf(thing)) && slices.ContainsFunc(t.Makes, func(name string) bool {
@@ -136,23 +138,3 @@ func mentions(text, name string) bool {
 	return strings.Contains(text, name) &&
 		regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`\.?($|[^\w.-])`).MatchString(text)
 }
-
-// OnAll marks the error of unreachable hosts that a task needs even if --limit leaves them out.
-func OnAll(err error) error { return onAllError{err} }
-
-// IsOnAll reports whether an error was marked with OnAll.
-func IsOnAll(err error) bool { return errors.As(err, new(onAllError)) }
-
-type onAllError struct{ error }
-
-func (e onAllError) Unwrap() error { return e.error }
-
-// Later marks the error of a read that an earlier task of the plan may fix. The read is then postponed to the run.
-func Later(err error) error { return laterError{err} }
-
-// IsLater reports whether an error was marked with Later.
-func IsLater(err error) bool { return errors.As(err, new(laterError)) }
-
-type laterError struct{ error }
-
-func (e laterError) Unwrap() error { return e.error }

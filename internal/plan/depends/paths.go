@@ -10,10 +10,14 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// Paths are the files and folders that a task makes, such as a mount point.
+// A run that continues after a failure must skip the tasks that use a path of the failed task. If a mount has failed,
+// for example, nothing may be written below the mount point. The engine finds those tasks with Paths and NamesPath.
+
+// Paths returns the files and folders that a task creates. The module's traits say which arguments name them. If those
+// arguments are not set, the task's label may be the path.
 func Paths(m module.Module, label string, args cty.Value) (paths []string) {
-	own := traits.Of(m)
-	for _, made := range append([]traits.Ref{own.Makes}, own.AlsoMakes...) {
+	declared := traits.Of(m)
+	for _, made := range append([]traits.Ref{declared.Makes}, declared.AlsoMakes...) {
 		if made.Thing != traits.Path && made.Thing != traits.Tree {
 			continue
 		}

@@ -14,7 +14,8 @@ const (
 	Unexpected
 )
 
-// Reboot is the Intent of a change that reboots.
+// Reboot is the module.Change.Intent of a change that reboots. It tells later tasks and reports how likely the reboot
+// is.
 type Reboot struct {
 	Likelihood Likelihood
 	// Why is short enough for a table.
@@ -54,14 +55,9 @@ func KeptInPlace(t module.Target, node string) bool {
 
 // Lookahead is a target that knows the tasks that are planned after its own.
 type Lookahead interface {
+	// In both methods, name is the name of a module.
 	RunsLater(name, node string) bool
 	RunsEarlierInBlock(name, node string) bool
-}
-
-// RunsEarlierInBlock is RunsLater for the earlier tasks of the same rolling block.
-func RunsEarlierInBlock(t module.Target, name, node string) bool {
-	ahead, ok := t.(Lookahead)
-	return ok && ahead.RunsEarlierInBlock(name, node)
 }
 
 // RunsLater reports whether a later task with the named module may run on the node, judging by the task selection and
@@ -69,4 +65,10 @@ func RunsEarlierInBlock(t module.Target, name, node string) bool {
 func RunsLater(t module.Target, name, node string) bool {
 	ahead, ok := t.(Lookahead)
 	return ok && ahead.RunsLater(name, node)
+}
+
+// RunsEarlierInBlock is RunsLater for the earlier tasks of the same rolling block.
+func RunsEarlierInBlock(t module.Target, name, node string) bool {
+	ahead, ok := t.(Lookahead)
+	return ok && ahead.RunsEarlierInBlock(name, node)
 }

@@ -6,8 +6,9 @@ import (
 	"sync"
 )
 
-// Devices collects descriptions of devices that declared guests have but their tasks do not declare, where these are
-// not reported as findings.
+// Devices collects descriptions of undeclared devices, such as a disk that somebody has added by hand to a VM of the
+// site. The check for drift puts a collector into the context, and the guest modules add to it while they plan. It
+// holds only the devices that are not reported as findings.
 type Devices struct {
 	// OfAllGuests includes the guests whose tasks do not ask for a report.
 	OfAllGuests bool

@@ -86,8 +86,9 @@ func (f Finding) Map(text func(string) string) Finding {
 func List(parts ...[]Finding) (all []Finding) {
 	seen := map[[2]string]bool{}
 	for _, f := range slices.Concat(parts...) {
-		if said := [2]string{f.Cluster, f.Line()}; !seen[said] {
-			seen[said], all = true, append(all, f)
+		if key := [2]string{f.Cluster, f.Line()}; !seen[key] {
+			seen[key] = true
+			all = append(all, f)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int { return strings.Compare(string(a.Severity), string(b.Severity)) })

@@ -1,4 +1,7 @@
 // Package flow decides which tasks of a block with rescue or always run on a host, from the failures before them (ADR 130).
+//
+// The sections of a block work like try, catch and finally. After a failure in the body, the host skips the rest of the
+// body, and runs the rescue section and then the always section. Blocks can be nested. The entry point is Decide.
 package flow
 
 import "slices"
@@ -86,8 +89,8 @@ type Failure struct {
 // Bypasses reports whether the host skips a later task at p because of the failure.
 func (f Failure) Bypasses(p Place) bool {
 	depth := p.sharedDepth(f.Place)
-	endsInside := slices.ContainsFunc(f.Place[depth+1:], func(inner Frame) bool { return inner.Block == f.Rescuer })
-	if depth < 0 || endsInside {
+	rescuedByInnerBlock := slices.ContainsFunc(f.Place[depth+1:], func(inner Frame) bool { return inner.Block == f.Rescuer })
+	if depth < 0 || rescuedByInnerBlock {
 		return false
 	}
 	section, follows := p.After(f.Place)

@@ -1,4 +1,6 @@
 // Package followup stores on hosts that a task has changed something, until the tasks that follow it up have run.
+// For example, one task edits a configuration file, and its follow-up task restarts the service. If the run fails between
+// the two, the next run finds nothing to edit, and only the stored note tells it that the restart is still needed.
 //
 // A Note is one line of JSON in a file of /var/lib/pxrun/owed. The note of a change is appended to TOKEN.owed before the change is
 // made. A completion is appended to TOKEN.paid, on any host, when a follow-up has succeeded. A token stands for the changes
@@ -130,8 +132,8 @@ const (
 )
 
 // Remove is the command that removes one file of each token.
-func Remove(ending string, tokens []string) transport.Command {
-	return transport.Command{Mutates: true, Timeout: timeout, Argv: append([]string{ending}, tokens...),
+func Remove(suffix string, tokens []string) transport.Command {
+	return transport.Command{Mutates: true, Timeout: timeout, Argv: append([]string{suffix}, tokens...),
 		Script: "# remove the notes of completed follow-ups\n" + setFolderScript +
 			`e=$1; shift; for t in "$@"; do rm -f "$d/$t$e" || exit; done; rmdir "$d" 2>/dev/null; true`}
 }

@@ -1,4 +1,5 @@
-// Package guestrule describes the policies by guest ID that a site declares.
+// Package guestrule describes the guest policies that a site declares for single guest IDs. A guest policy says what
+// happens to a guest when its node is drained, for example that the guest is shut down instead of migrated.
 package guestrule
 
 // Names are the policies that a guest can have.

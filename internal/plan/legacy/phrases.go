@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// A plan that an earlier release has saved is compared with a new plan by the sentences that describe its changes. This
+// file lists the phrases that have been reworded since, so that a new wording does not make such a plan stale.
+
 // A phrase is a part of a change's text in a release, and its present wording. Each %s stands for a value.
 type phrase struct{ released, present string }
 

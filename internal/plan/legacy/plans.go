@@ -2,15 +2,19 @@ package legacy
 
 import (
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
+// Before a saved plan is applied, pxrun plans again and compares digests of the two plans. The digests of earlier
+// releases covered the sentences that describe a change, so rewording a message would make their plans stale. Newer
+// digests cover Change.Facts, the values behind the sentences, and omit Change.Prose, the keys of Before and After that
+// only explain.
+//
+// This file presents a change of today as an earlier release would have hashed it.
+
+// addedFacts and addedProse mark the elements of Change.Facts that earlier releases did not have.
 type addedFacts []any
 
 // AddedFacts returns the Facts of a change that had none in earlier releases, whose plans compare its texts instead.
@@ -62,7 +66,8 @@ func Facts(c module.Change) map[string]any {
 	}
 	texts := []string{c.Summary, c.Final}
 	if c.Undo != nil {
-		facts["undo"], texts = c.Undo.Host, append(texts, c.Undo.Summary)
+		facts["undo"] = c.Undo.Host
+		texts = append(texts, c.Undo.Summary)
 	}
 	if c.Facts == nil {
 		facts["texts"] = texts
@@ -86,86 +91,4 @@ func mapProse(values any, keys []string, replace func(key, text string) string) 
 		}
 	}
 	return fields
-}
-
-// WithReleasedPhrases copies texts from the matching change of a saved plan to c, where they differ only in known
-// phrases.
-func WithReleasedPhrases(c, saved module.Change) module.Change {
-	return mergeTexts(c, saved, func(text, old string) string {
-		if isTranslation(text, old) {
-			return old
-		}
-		return text
-	})
-}
-
-func mergeTexts(c, saved module.Change, choose func(text, old string) string) module.Change {
-	c.Summary = choose(c.Summary, saved.Summary)
-	c.Final = choose(c.Final, saved.Final)
-	if c.Undo != nil && saved.Undo != nil {
-		undo := *c.Undo
-		undo.Summary = choose(undo.Summary, saved.Undo.Summary)
-		c.Undo = &undo
-	}
-	return c
-}
-
-// WithSavedWording copies texts from the matching change of a saved plan to c, where they differ only in wording. This
-// is needed for a saved plan without a facts digest, whose digest covers the old texts.
-func WithSavedWording(c, saved module.Change) module.Change {
-	if !hadFacts(c) || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
-		return c
-	}
-	c = mergeTexts(c, saved, oldWording)
-	from := func(values any) func(key, text string) string {
-		return func(key, text string) string {
-			fields, _ := values.(map[string]any)
-			old, _ := fields[key].(string)
-			return oldWording(text, old)
-		}
-	}
-	c.Before, c.After = mapProse(c.Before, c.Prose, from(saved.Before)), mapProse(c.After, c.Prose, from(saved.After))
-	return c
-}
-
-// mentions reports whether a text has all facts that are strings, each as whole words.
-func mentions(text string, facts []any) bool {
-	for _, fact := range facts {
-		words, _ := fact.([]string)
-		if word, ok := fact.(string); ok {
-			words = []string{word}
-		}
-		for _, w := range words {
-			found, _ := regexp.MatchString(`(^|[^\w-])`+regexp.QuoteMeta(w)+`($|[^\w-])`, text) // invalid UTF-8 is not found
-			if w != "" && !found {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// oldWording returns old if text can be a rewording of it, and text otherwise. The old text may show a fact that no longer
-// holds, so the two must have the same numbers and as many clauses, and neither may be the other with something left out.
-func oldWording(text, old string) string {
-	clauses := func(s string) int { return strings.Count(s, ": ") + strings.Count(s, "; ") }
-	if strings.Contains(old, secret.Masked) || clauses(text) != clauses(old) || !slices.Equal(wordsWithDigits(text), wordsWithDigits(old)) ||
-		subsequence(text, old) || subsequence(old, text) {
-		return text
-	}
-	return old
-}
-
-var numberedWord = lazy.Compile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
-
-// wordsWithDigits returns the words that contain a digit, such as IDs, versions and sizes, in order.
-func wordsWithDigits(text string) []string { return numberedWord.FindAllString(text, -1) }
-
-func subsequence(part, whole string) bool {
-	for i := 0; i < len(whole) && part != ""; i++ {
-		if whole[i] == part[0] {
-			part = part[1:]
-		}
-	}
-	return part == ""
 }

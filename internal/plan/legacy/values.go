@@ -2,7 +2,9 @@ package legacy
 
 import "strings"
 
-// Some changes have a sentence in Before or After. Such a sentence is a stored value, and keeps its released wording.
+// Some changes have a sentence among their Before or After values. Saved plans are compared by those values, so the
+// sentence must keep its released wording, although messages now use a clearer one. These functions convert between the
+// two.
 
 // DisplayedTie converts a stored note about an option that ties a guest to its node into the wording that refusals
 // show.

@@ -15,6 +15,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/git"
 )
 
+// A library is a folder of runbooks that several sites share. This file downloads one from a git repository, at the
+// commit that the site pins. Beside the files it stores a proof: the git objects of the commit and its trees, with
+// which Open can later verify the files without git.
+
 const (
 	fetchTimeout = 5 * time.Minute
 	maxFetched   = 256 << 20
@@ -25,10 +29,10 @@ type Outcome string
 
 // The outcomes.
 const (
-	Local    Outcome = "local"
-	Verified Outcome = "verified"
+	Local    Outcome = "local"    // the library is a local folder
+	Verified Outcome = "verified" // the files were there already
 	Fetched  Outcome = "fetched"
-	Restored Outcome = "restored"
+	Restored Outcome = "restored" // altered files were replaced
 )
 
 // Fetch downloads a library, unless its files are there and match the commit.

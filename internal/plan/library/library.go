@@ -1,5 +1,8 @@
 // Package library finds, fetches and verifies the folders that sites share (ADR 131), and says which files and names
 // belong to each. It knows no HCL.
+//
+// Such a folder is a library of runbooks and modules. Its code may use only its own files and what the site passes to
+// it as arguments. This file has the checks for that rule.
 package library
 
 import (

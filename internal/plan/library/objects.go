@@ -13,6 +13,10 @@ import (
 	"strings"
 )
 
+// A site pins a shared library to a git commit, and every load verifies the library's files without running git. This
+// file therefore reads git's objects itself. A commit names a tree, a tree names files and further trees, and each ID
+// is the hash of its object. listFiles follows this chain from the commit to the expected ID of each file.
+
 // maxFiles bounds the entries of a library: every load reads all of them.
 const maxFiles = 10_000
 

@@ -17,6 +17,9 @@ import (
 )
 
 // Open reads a library, and compares a fetched one with its commit. It needs neither git nor the network.
+//
+// A library is a folder of runbooks that several sites share. It is either local, or was fetched from the git commit
+// that the site pins.
 func Open(s Source) (*Library, error) {
 	var pinned map[string]file
 	_, err := os.Stat(s.Dir())
@@ -51,6 +54,7 @@ func Open(s Source) (*Library, error) {
 	return l, nil
 }
 
+// pinnedFiles lists the files of the pinned commit, from the git objects that Fetch has stored beside the library.
 func (s Source) pinnedFiles() (map[string]file, error) {
 	proof, err := os.ReadFile(s.proofFile())
 	if errors.Is(err, fs.ErrNotExist) {

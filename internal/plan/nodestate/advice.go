@@ -7,6 +7,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
+// A run that stops can leave a node drained or half upgraded. This file chooses the commands that messages advise for
+// such a node: resume the run, roll the update back, or return the node to service with pxrun release. Node.Run is the
+// run whose work is unfinished, Manual means that a person works on the node, and Silent that the node does not answer.
+
 // Command is a pxrun command with which the user can continue after a run has stopped.
 type Command int
 

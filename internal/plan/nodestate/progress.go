@@ -17,7 +17,7 @@ func DrainID(node string) string { return node + "/ledger" }
 // zero value is ready to use.
 type Progress struct {
 	nodes   map[string]nodeProgress
-	modules map[string]string // by step
+	modules map[string]string // by step; only for the steps that drain or roll back
 }
 
 type nodeProgress struct {
@@ -35,7 +35,7 @@ func (p Progress) Clone() Progress {
 	return Progress{nodes: maps.Clone(p.nodes), modules: maps.Clone(p.modules)}
 }
 
-// StartStep notes the module of a step.
+// StartStep notes the module of a step that drains a node or rolls its packages back. It ignores other steps.
 func (p *Progress) StartStep(step, moduleName string) {
 	if moduleName != "drain" && moduleName != takeback.Module {
 		return
@@ -53,7 +53,7 @@ func (p *Progress) StartChange(run, step string, c module.Change, inPlace bool) 
 	name := strings.TrimPrefix(c.ID, c.Host+"/")
 	n.before = n.phase
 	switch {
-	case n.run == "" && c.ID == DrainID(c.Host) && p.modules[step] != "":
+	case n.run == "" && c.ID == DrainID(c.Host) && p.modules[step] != "": // the work on the node begins
 		n = nodeProgress{run: run, result: n.result, inPlace: inPlace}
 		if !inPlace {
 			n.phase = Draining
@@ -71,7 +71,11 @@ func (p *Progress) StartChange(run, step string, c module.Change, inPlace bool) 
 }
 
 // Ending says how a change has ended.
-type Ending struct{ Failed, Untouched, GoesOn bool }
+type Ending struct {
+	Failed    bool
+	Untouched bool // it failed before it changed anything
+	GoesOn    bool // the run ended first, so the change may still be running on the host
+}
 
 // EndChange notes the end of a change.
 func (p *Progress) EndChange(step, host, id string, e Ending) {
@@ -79,7 +83,7 @@ func (p *Progress) EndChange(step, host, id string, e Ending) {
 	switch {
 	case n.run == "":
 		return
-	case id == host+"/forget" && !e.Failed:
+	case id == host+"/forget" && !e.Failed: // the drain record is deleted, which ends the work on the node
 		n = nodeProgress{result: n.result}
 	case id != n.change:
 		return
@@ -125,10 +129,10 @@ func (p Progress) List(names []string) Nodes {
 
 func (p Progress) node(name string) Node {
 	n := p.nodes[name]
-	out := n.run != "" && !n.inPlace
+	outOfService := n.run != "" && !n.inPlace
 	idle := InService
-	if out {
+	if outOfService {
 		idle = Drained
 	}
-	return Node{Name: name, State: cmp.Or(n.phase, n.result, idle), Run: n.run, OutOfService: out}
+	return Node{Name: name, State: cmp.Or(n.phase, n.result, idle), Run: n.run, OutOfService: outOfService}
 }

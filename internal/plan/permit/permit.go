@@ -1,5 +1,9 @@
 // Package permit represents the override of a refusal as structured data: a sentence, and the attribute settings that
 // it mentions. The message, the flags for a built-in runbook and the choices on a web page are all derived from it.
+//
+// An override is the advice on how to continue despite a refusal. Modules compose it from parts:
+//
+//	permit.Set("overcommit", true).Then(" migrates the guests anyway")
 package permit
 
 import (
@@ -7,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -18,6 +21,7 @@ type Permission struct {
 	last any // a link, or nil: a slice would not be comparable
 }
 
+// link is an element of an immutable list of settings, which leads from the last setting to the first.
 type link struct {
 	setting Setting
 	earlier any
@@ -154,51 +158,4 @@ func (p Permission) MarshalText() ([]byte, error) { return []byte(p.text), nil }
 func (p *Permission) UnmarshalText(text []byte) error {
 	*p = Text(string(text))
 	return nil
-}
-
-// Offer makes p the override of a refusal.
-func Offer[R *module.Refusal | *module.Listed](refusal R, p Permission) {
-	r := (*module.Refusal)(refusal)
-	r.Override, r.Permission = p.text, p
-	if p.IsZero() {
-		r.Permission = nil
-	}
-}
-
-// With calls Offer and returns r.
-func With(r *module.Refusal, p Permission) *module.Refusal {
-	Offer(r, p)
-	return r
-}
-
-// Of returns the override of a refusal. If the override was set or later replaced as plain text, ok is false and p
-// holds only that text.
-func Of(r *module.Refusal) (p Permission, ok bool) {
-	if p, ok = r.Permission.(Permission); ok && p.text == r.Override {
-		return p, true
-	}
-	return Text(r.Override), false
-}
-
-// WithFix makes p the fix of a refusal.
-func WithFix(r *module.Refusal, p Permission) *module.Refusal {
-	r.Fix, r.Advice = p.text, p
-	return r
-}
-
-// FixOf returns the fix of a refusal. The fix keeps its settings if a caller has added words before or after it. A fix
-// that was given as plain text, or was replaced, has no settings.
-func FixOf(r *module.Refusal) Permission {
-	p, _ := r.Advice.(Permission)
-	before, after, found := strings.Cut(r.Fix, p.text)
-	if !found {
-		return Text(r.Fix)
-	}
-	return p.After(before).Then(after)
-}
-
-// Tabulated is the Data of a module.Showing whose tables repeat fixes and overrides.
-type Tabulated interface {
-	// AdviceInTables returns the values of those cells.
-	AdviceInTables() []Permission
 }

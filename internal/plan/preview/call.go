@@ -2,6 +2,10 @@ package preview
 
 import "context"
 
+// A preview is the plan of a Lua script: the script runs, but its changes are only planned. The interpreter puts a Call
+// into the context of each function that the script calls. The code that plans the change then marks that Call, so that
+// the interpreter knows which results are not real.
+
 // Subject is the host or guest that a call works on. The zero value means neither.
 type Subject struct {
 	Host  string
@@ -37,17 +41,17 @@ type Effect struct {
 
 // Skip records that the current call was only planned and not executed. It does nothing outside a preview.
 func Skip(ctx context.Context, e Effect) {
-	t := Of(ctx)
+	tracker := Of(ctx)
 	call, ok := ctx.Value(callKey{}).(*Call)
-	if t == nil || !ok {
+	if tracker == nil || !ok {
 		return
 	}
 	call.Skipped = true
 	call.Unsure = e.Unsure
 
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.skippedCalls++
-	t.pauses = 0
-	t.skipped.add(call.Subject, e)
+	tracker.mu.Lock()
+	defer tracker.mu.Unlock()
+	tracker.skippedCalls++
+	tracker.pauses = 0
+	tracker.skipped.add(call.Subject, e)
 }

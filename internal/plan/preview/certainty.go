@@ -2,6 +2,10 @@ package preview
 
 import "context"
 
+// A preview plans a Lua script by running it without its changes. The real run may make other calls, for example if an
+// argument comes from a read. This file tracks how exactly each planned call predicts the run. A Gap is a line at which
+// the script has used a value that the preview cannot know.
+
 // Certainty says how far a plan can promise the arguments of a call.
 type Certainty struct {
 	// AfterRead says that the arguments may come from a host or from the clock.

@@ -9,8 +9,9 @@ import (
 // maxStillReads is how often a clock is read before it begins to move, which ends a loop that waits for a deadline.
 const maxStillReads = 1000
 
-// Clock is the simulated time of a preview. It advances only by the sleeps that the preview skips, so that recreating
-// a saved plan gives the same result.
+// Clock is the simulated time of a Lua script that is only being planned (a preview). It advances only by the sleeps that
+// the preview skips, so that recreating a saved plan gives the same result. While Tracker.Waits is true, the script
+// really sleeps and sees the real time.
 type Clock struct {
 	tracker *Tracker
 

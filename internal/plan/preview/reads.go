@@ -8,6 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 )
 
+// A preview plans a Lua script by running it while skipping its changes and sleeps. If the script writes a file and
+// then reads it, the preview therefore sees the old content. This file decides which reads may be wrong in that way.
+
 // Source is where a read gets its answer.
 type Source int
 
@@ -35,7 +38,7 @@ type Read struct {
 type skippedEffects struct {
 	hosts   []string
 	guests  []int
-	outside bool
+	outside bool // a change outside the site, such as an HTTP request
 	paused  bool
 }
 
@@ -50,6 +53,7 @@ func (p *skippedEffects) add(about Subject, e Effect) {
 	}
 }
 
+// doubt explains why the read may give another result in the run. It returns "" if there is no such reason.
 func (p skippedEffects) doubt(r Read) string {
 	switch {
 	case p.mayAffect(r):
@@ -61,21 +65,21 @@ func (p skippedEffects) doubt(r Read) string {
 }
 
 func (p skippedEffects) mayAffect(r Read) bool {
-	hosts := len(p.hosts) > 0
-	anything := hosts || len(p.guests) > 0 || p.outside
+	hostChanged := len(p.hosts) > 0
+	anythingChanged := hostChanged || len(p.guests) > 0 || p.outside
 	if r.Raw || certainty.IsShared(path.Clean(r.Path)) {
-		return anything
+		return anythingChanged
 	}
 	switch r.Source {
 	case Host:
 		return slices.Contains(p.hosts, r.Host)
 	case Guest:
-		return hosts || slices.Contains(p.guests, r.Guest)
+		return hostChanged || slices.Contains(p.guests, r.Guest)
 	case GuestConfig:
-		return hosts
+		return hostChanged
 	case Cluster:
-		return hosts || len(p.guests) > 0
+		return hostChanged || len(p.guests) > 0
 	default:
-		return anything
+		return anythingChanged
 	}
 }

@@ -8,6 +8,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A preview plans a Lua script by running it without its changes, so each task is planned against unchanged hosts. If
+// the script stops a service and later starts it, the second task finds nothing to do, although it will in the run.
+// This file detects the tasks whose plans are doubtful in that way.
+
 // Task is a planned task of the script. Its module has read the hosts as they are, not as earlier tasks will leave them.
 type Task struct {
 	Module string
@@ -54,7 +58,7 @@ type namedTask struct {
 // objectArguments are the module arguments that name the object to work on.
 var objectArguments = []string{"name", "names", "path", "id", "guest", "guests", "creates", "removes"}
 
-func objectNamesIn(args cty.Value) (things []string) {
+func objectNamesIn(args cty.Value) (names []string) {
 	if args == cty.NilVal {
 		return nil
 	}
@@ -67,13 +71,13 @@ func objectNamesIn(args cty.Value) (things []string) {
 			switch {
 			case part.IsNull() || !part.IsKnown():
 			case part.Type() == cty.String && part.AsString() != "":
-				things = append(things, part.AsString())
+				names = append(names, part.AsString())
 			case part.Type() == cty.Number && !part.RawEquals(cty.Zero):
-				things = append(things, part.AsBigFloat().String())
+				names = append(names, part.AsBigFloat().String())
 			}
 		}
 	}
-	return things
+	return names
 }
 
 // guestMethod is the module of a guest's own methods, which build on each other in a preview.
@@ -87,6 +91,7 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
 }
 
+// doubtAfter explains why an earlier task may invalidate the plan of t. It returns "" if the tasks are unrelated.
 func (t namedTask) doubtAfter(earlier namedTask) string {
 	if t.Drains && (earlier.Raw || earlier.aboutGuests()) {
 		return "drains a node whose guests may be affected by the script's earlier changes"
@@ -94,15 +99,15 @@ func (t namedTask) doubtAfter(earlier namedTask) string {
 	sharedFile := slices.ContainsFunc(t.objectNames, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
 	samePlace := t.Whole || sharedFile || overlap(t.Hosts, earlier.Hosts)
 	sameModule := t.Module == earlier.Module
-	sameThing := overlap(t.objectNames, earlier.objectNames)
-	perhapsSame := sameModule && (len(t.objectNames) == 0 || len(earlier.objectNames) == 0)
+	sameObject := overlap(t.objectNames, earlier.objectNames)
+	perhapsSameObject := sameModule && (len(t.objectNames) == 0 || len(earlier.objectNames) == 0)
 	sameGuests := !sameModule && t.aboutGuests() && earlier.aboutGuests()
-	command := earlier.Raw && earlier.Module != guestMethod
+	followsCommand := earlier.Raw && earlier.Module != guestMethod
 	switch {
 	case t.Module == guestMethod: // see Read
 		return ""
-	case samePlace && sameModule && sameThing,
-		t.Idle && samePlace && (sameThing || perhapsSame || command),
+	case samePlace && sameModule && sameObject,
+		t.Idle && samePlace && (sameObject || perhapsSameObject || followsCommand),
 		t.Idle && sameGuests:
 		return "has a task that is planned without the effect of the script's earlier changes"
 	}

@@ -4,7 +4,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Identities has the identity of a task's arguments by the key of each item; see package identity.
+// This file defines two journal events for the resume of an HCL runbook. When a run stops, it checks its finished tasks
+// once more and writes Checked, so that a resume can tell what other people have changed since. If the resume cannot
+// tell whether finished work must run again (a doubt), it asks the user, and writes the answers as Chosen.
+
+// Identities has the digest of a task's arguments for each key of its for_each; see package identity.
 type Identities map[string]string
 
 // Work names one item of a task on a host.

@@ -1,4 +1,7 @@
 // Package progress tells how far the earlier processes of a run have come with each task on each host.
+//
+// A resume reduces the journal to a list of Entry values, and NewIndex sums them up by task and host. An item is one
+// element of a task's for_each, and a step is the path of a task.
 package progress
 
 import (
@@ -10,7 +13,8 @@ import (
 // Kind is the type of an Entry.
 type Kind int
 
-// The kinds. Completed, Skipped and Failed are the ends of a task on a host.
+// The kinds. Began, Made and NotMade are the start and the outcomes of one change.
+// Completed, Skipped and Failed are the ends of a task on a host.
 const (
 	Began Kind = iota
 	Made
@@ -66,6 +70,13 @@ type Task struct {
 	MadeWith   map[string][]string
 	// Checksums holds the checksum of the value that each item last read.
 	Checksums Checksums
+}
+
+func newTask() Task {
+	return Task{
+		Made: map[string]int{}, MadeWith: map[string][]string{}, Identities: Identities{}, Checksums: Checksums{},
+		BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{},
+	}
 }
 
 // Latest is the position of the task's last change or end.
@@ -132,58 +143,55 @@ func (x Index) FailedBeforeKill(k Key) bool {
 
 // NewIndex reads entries in the order of the journal.
 func NewIndex(entries []Entry) Index {
-	x := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Checks: map[Work]Check{}, CheckCount: map[Work]int{}}
-	open := map[Entry]bool{} // the changes that were begun and have not ended
+	index := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Checks: map[Work]Check{}, CheckCount: map[Work]int{}}
+	possiblyMade := map[Entry]bool{} // the begun changes that are not known to have left the host unchanged
 	for i, e := range entries {
-		if addRunEntry(&x, e, i+1) {
+		if addRunEntry(&index, e, i+1) {
 			continue
 		}
 		key := Key{e.Step, e.Host}
-		t, known := x.Tasks[key]
+		task, known := index.Tasks[key]
 		if !known {
-			t = Task{Made: map[string]int{}, BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{}}
-			t.Identities = Identities{}
-			t.Checksums = Checksums{}
-			t.MadeWith = map[string][]string{}
+			task = newTask()
 		}
 		if e.Identities != nil {
-			maps.Copy(t.Identities, *e.Identities)
+			maps.Copy(task.Identities, *e.Identities)
 		}
 		if e.Checksums != nil {
-			maps.Copy(t.Checksums, *e.Checksums)
+			maps.Copy(task.Checksums, *e.Checksums)
 		}
 		change := Entry{Step: e.Step, Host: e.Host, Change: e.Change}
 		switch e.Kind {
 		case NotMade:
-			delete(open, change)
+			delete(possiblyMade, change)
 		case Began:
-			open[change] = true
-			t.LastChange = i + 1
-			t.Failure = ""
-			t.Handled = false
-			delete(t.Made, e.Change)
-			addItems(t.BegunItems, e.Change)
+			possiblyMade[change] = true
+			task.LastChange = i + 1
+			task.Failure = ""
+			task.Handled = false
+			delete(task.Made, e.Change)
+			addItems(task.BegunItems, e.Change)
 		case Unchanged:
-			delete(open, change)
-			t.Made[e.Change] = i + 1
-			t.addMadeWith(e.Change)
-			addItems(t.UnchangedItems, e.Change)
+			delete(possiblyMade, change)
+			task.Made[e.Change] = i + 1
+			task.addMadeWith(e.Change)
+			addItems(task.UnchangedItems, e.Change)
 		case Made:
-			t.Made[e.Change] = i + 1
-			t.addMadeWith(e.Change)
-			addItems(t.ChangedItems, e.Change)
+			task.Made[e.Change] = i + 1
+			task.addMadeWith(e.Change)
+			addItems(task.ChangedItems, e.Change)
 		default:
-			t.End = i + 1
-			t.Ending = e.Kind
-			t.Failure = e.Failure
-			t.Handled = e.Handled
+			task.End = i + 1
+			task.Ending = e.Kind
+			task.Failure = e.Failure
+			task.Handled = e.Handled
 		}
-		x.Tasks[key] = t
+		index.Tasks[key] = task
 	}
-	for change := range open {
-		addItems(x.Tasks[Key{change.Step, change.Host}].ChangedItems, change.Change)
+	for change := range possiblyMade {
+		addItems(index.Tasks[Key{change.Step, change.Host}].ChangedItems, change.Change)
 	}
-	return x
+	return index
 }
 
 // addRunEntry adds an entry that is not about one task on one host. It reports false for any other entry.
@@ -216,13 +224,13 @@ func addRunEntry(x *Index, e Entry, position int) bool {
 // in the map is true, its completed work is removed too.
 func Rewind(entries []Entry, tasks map[Key]bool) (kept []Entry) {
 	for _, e := range entries {
-		void, reopened := tasks[Key{e.Step, e.Host}]
+		dropsCompleted, reopened := tasks[Key{e.Step, e.Host}]
 		switch {
 		case !reopened || e.Kind == Temporary:
 			kept = append(kept, e)
 		case e.Kind == Failed:
 			kept = append(kept, Entry{Kind: Failed, Step: e.Step, Host: e.Host})
-		case e.Kind != Skipped && !void:
+		case e.Kind != Skipped && !dropsCompleted:
 			kept = append(kept, e)
 		}
 	}

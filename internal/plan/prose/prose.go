@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 const (
@@ -23,8 +22,11 @@ var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
 
 // ParseForeignAdvice finds the attributes in the advice of a third-party module, which can only give text. A plain word
 // such as "wait" counts only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
+//
+// An override is a refusal's advice on how to continue, such as "set force = true". Knowing its attributes lets pxrun
+// show them in another form, for example as flags.
 func ParseForeignAdvice(text string) (parsed permit.Permission) {
-	done := 0
+	parsedUpTo := 0
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
 		start, end, nameStart, nameEnd := at[0], at[1], at[2], at[3]
 		if nameStart < 0 {
@@ -38,10 +40,10 @@ func ParseForeignAdvice(text string) (parsed permit.Permission) {
 		if value, hasValue := strings.CutPrefix(text[nameEnd:end], " = "); hasValue {
 			setting = permit.Assignment(name, value, wordOf(value))
 		}
-		parsed = permit.Join("", parsed, setting.After(text[done:nameStart]))
-		done = end
+		parsed = permit.Join("", parsed, setting.After(text[parsedUpTo:nameStart]))
+		parsedUpTo = end
 	}
-	return parsed.Then(text[done:])
+	return parsed.Then(text[parsedUpTo:])
 }
 
 func wordOf(value string) string {
@@ -49,21 +51,4 @@ func wordOf(value string) string {
 		return match[1]
 	}
 	return ""
-}
-
-// WithoutSubject shortens a sentence for a list that names its subject already.
-func WithoutSubject(saw, subject string) string { return strings.TrimPrefix(saw, subject+" ") }
-
-// DoneBefore is the reason for skipping what an earlier process of the run has completed.
-const DoneBefore = "done before the run was resumed"
-
-// IncompleteUndo ends the summary of an undo that ran without an error but did only a part of its work.
-const IncompleteUndo = " (not in full)"
-
-// UndoOutcome is the line for an undo that ran without an error.
-func UndoOutcome(summary, code string) string {
-	if code == reasons.IncompleteUndo {
-		return "not completed: " + strings.TrimSuffix(summary, IncompleteUndo) + " (see the warning)"
-	}
-	return "reverted: " + summary
 }

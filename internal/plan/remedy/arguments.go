@@ -16,6 +16,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A remedy offers one command line that gets past all refusals of a plan. Each refusal contributes a module.Choice,
+// which is a runbook argument in the form NAME=VALUE. Several refusals may need the same argument, for example to set
+// the policies of two guests that cannot migrate. This file merges those values, and formats them as flags and as HCL.
+
 // guestPolicies are ordered so that a later one works for guests for which an earlier one does not.
 var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdown", "leave"}
 
@@ -24,6 +28,8 @@ func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, wor
 
 func isPolicy(c module.Choice) bool { return IsGuestPolicy(c.Kind) }
 
+// isUsableInRemedy reports whether a remedy may offer a setting. Package stock classifies the built-in runbooks'
+// arguments.
 func isUsableInRemedy(s permit.Setting) bool {
 	if s.Attribute == "may_stop" { // it leaves a guest down
 		return false

@@ -12,6 +12,55 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
+// This file formats the remedy that pxrun prints after a refusal. It is a numbered list, the least harmful way first:
+//
+//	Remedy:
+//	  1. Fix the cause: …
+//	  2. Or set a policy for the affected guests: …
+//	  3. Or accept the risk, and continue without a fix: …
+//
+// The steps after the first are the options. An obstacle is a problem that no option gets past.
+
+// Lines are the remedy for a terminal or a message. r may be nil.
+func (r *Remedy) Lines() []string { return LinesWith(r) }
+
+// LinesWith is like Lines, with commands that belong to the fix, such as a rollback or the resume that follows the fix.
+func LinesWith(r *Remedy, commands ...string) []string {
+	return r.lines(commands, func(o Option) []string {
+		lines := []string{cmp.Or(o.Command, "Add these flags: "+o.Flags)}
+		if o.Site == "" {
+			return lines
+		}
+		return append(lines, "For later runs, add this to the site:", indent("  ", o.Site))
+	})
+}
+
+// SiteLines are Lines without the commands that would start a run now.
+func (r *Remedy) SiteLines() []string {
+	return r.lines(nil, func(o Option) []string { return []string{"Add this to the site:", indent("  ", o.Site)} })
+}
+
+func (r *Remedy) lines(commands []string, howTo func(Option) []string) []string {
+	if r == nil {
+		return nil
+	}
+	var steps []string
+	addStep := func(title string, body []string) {
+		steps = append(steps, fmt.Sprintf("%d. %s:\n%s", len(steps)+1, title, indent("   ", strings.Join(body, "\n"))))
+	}
+	if fixes := append(lists.Map(r.Causes(), Cause.text), commands...); len(fixes) > 0 {
+		addStep("Fix the cause", fixes)
+	}
+	for _, o := range r.Offers() {
+		risks := lists.Map(o.Risks, func(risk string) string { return "Risk of " + risk })
+		addStep(o.Title(), append(risks, howTo(o)...))
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	return strings.Split("Remedy:\n"+indent("  ", strings.Join(steps, "\n")), "\n")
+}
+
 // Cause is one entry in the first step of a remedy. It stands for all problems with the same fix.
 type Cause struct {
 	Subject, Fix string
@@ -76,46 +125,6 @@ func (o Option) Title() string {
 		return "Or set a policy for the affected guests"
 	}
 	return "Or accept the risk, and continue without a fix"
-}
-
-// Lines are the remedy for a terminal or a message. r may be nil.
-func (r *Remedy) Lines() []string { return LinesWith(r) }
-
-// LinesWith is like Lines, with commands that belong to the fix, such as a rollback or the resume that follows the fix.
-func LinesWith(r *Remedy, commands ...string) []string {
-	return r.lines(commands, func(o Option) []string {
-		lines := []string{cmp.Or(o.Command, "Add these flags: "+o.Flags)}
-		if o.Site == "" {
-			return lines
-		}
-		return append(lines, "For later runs, add this to the site:", indent("  ", o.Site))
-	})
-}
-
-// SiteLines are Lines without the commands that would start a run now.
-func (r *Remedy) SiteLines() []string {
-	return r.lines(nil, func(o Option) []string { return []string{"Add this to the site:", indent("  ", o.Site)} })
-}
-
-func (r *Remedy) lines(commands []string, howTo func(Option) []string) []string {
-	if r == nil {
-		return nil
-	}
-	var steps []string
-	addStep := func(title string, body []string) {
-		steps = append(steps, fmt.Sprintf("%d. %s:\n%s", len(steps)+1, title, indent("   ", strings.Join(body, "\n"))))
-	}
-	if fixes := append(lists.Map(r.Causes(), Cause.text), commands...); len(fixes) > 0 {
-		addStep("Fix the cause", fixes)
-	}
-	for _, o := range r.Offers() {
-		risks := lists.Map(o.Risks, func(risk string) string { return "Risk of " + risk })
-		addStep(o.Title(), append(risks, howTo(o)...))
-	}
-	if len(steps) == 0 {
-		return nil
-	}
-	return strings.Split("Remedy:\n"+indent("  ", strings.Join(steps, "\n")), "\n")
 }
 
 func (c Cause) text() string {

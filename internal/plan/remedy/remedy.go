@@ -1,4 +1,8 @@
 // Package remedy ranks the ways past the refusals of a plan or run: fix the causes, set guest policies, accept the problems (ADR 133).
+//
+// A refusal may offer two kinds of override: runbook arguments (its Choices), such as the policy to shut down a guest
+// that cannot migrate, and problem names for the flag --accept. Merge combines the offers of all refusals, so that the
+// user can get past them with one command. It never offers to accept a problem that risks an outage.
 package remedy
 
 import (
@@ -73,7 +77,7 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 	var r Remedy
 	var choices []module.Choice
 	var names []string
-	withheld := false
+	hasOutageRisk := false
 	for _, refusal := range refused {
 		preferred := Preferred(refusal)
 		if in.Script {
@@ -82,18 +86,18 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 		toAccept := NamesToAccept(refusal)
 		choices = append(choices, preferred...)
 		names = lists.AppendNew(names, toAccept...)
-		o := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}
+		obstacle := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}
 		if len(preferred)+len(toAccept) > 0 {
-			r.Fixes = appendObstacle(r.Fixes, o)
+			r.Fixes = appendObstacle(r.Fixes, obstacle)
 			continue
 		}
-		if checks.RisksOutage(o.Problem) {
-			o.Risk = in.riskOf(o.Problem)
-			withheld = true
+		if checks.RisksOutage(obstacle.Problem) {
+			obstacle.Risk = in.riskOf(obstacle.Problem)
+			hasOutageRisk = true
 		}
-		r.Obstacles = appendObstacle(r.Obstacles, o)
+		r.Obstacles = appendObstacle(r.Obstacles, obstacle)
 	}
-	if len(r.Fixes) == 0 && !withheld {
+	if len(r.Fixes) == 0 && !hasOutageRisk {
 		return nil
 	}
 	for _, failure := range failures {

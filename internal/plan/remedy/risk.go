@@ -7,6 +7,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
+// When pxrun offers a way to continue despite a refusal, it also states the risk. Such a way is either a runbook
+// argument (a module.Choice), whose risk is listed here, or the acceptance of a named problem, whose risk
+// Invocation.Risk supplies.
+
 // choiceRisks are by module.Choice.Kind.
 var choiceRisks = map[string]string{
 	"restart_container":    "The containers are down while they are stopped, migrated and started again.",

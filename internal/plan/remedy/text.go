@@ -17,6 +17,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// This file builds the options of a remedy: the ways to continue after a refusal without fixing its cause. An option
+// accepts problems by their names, or sets runbook arguments ("choices"). It is written in two forms: as a command line
+// for this run, and as HCL for the site, which also applies to later runs.
+
 // suggestedDays is how long a suggested accept block lasts.
 const suggestedDays = 30
 
@@ -53,53 +57,53 @@ func Flags(flag string, values []string) string {
 
 // addOptions completes a remedy with the ways to accept some problems and to make some choices.
 func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choice) {
-	all := in.buildOption(KindAccept, names, choices)
-	r.Accept, r.Arguments = all.Accept, all.Arguments
-	r.Flags, r.Command = all.Flags, all.Command
-	r.Site = all.Site
-	others := slices.DeleteFunc(slices.Clone(choices), isPolicy)
+	combined := in.buildOption(KindAccept, names, choices)
+	r.Accept, r.Arguments = combined.Accept, combined.Arguments
+	r.Flags, r.Command = combined.Flags, combined.Command
+	r.Site = combined.Site
+	otherChoices := slices.DeleteFunc(slices.Clone(choices), isPolicy)
 	if policies := lists.Filter(choices, isPolicy); len(policies) > 0 {
 		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, policies))
 		// The text of that option has the command's own overrides, and creates the block for arguments.
 		in.Accept, in.Arguments = nil, nil
 		in.HasDefaults = true
-		added := in.buildOption(KindAccept, names, others)
-		all.Site, all.Risks = added.Site, added.Risks
+		added := in.buildOption(KindAccept, names, otherChoices)
+		combined.Site, combined.Risks = added.Site, added.Risks
 	}
-	if len(names)+len(others) > 0 {
-		r.Options = append(r.Options, all)
+	if len(names)+len(otherChoices) > 0 {
+		r.Options = append(r.Options, combined)
 	}
 }
 
 // buildOption adds names and choices to the overrides that the command had.
 func (in Invocation) buildOption(kind string, names []string, choices []module.Choice) Option {
-	r := Option{Kind: kind, Risks: in.risks(names, choices), Accept: lists.AppendNew(slices.Clone(in.Accept), names...)}
+	option := Option{Kind: kind, Risks: in.risks(names, choices), Accept: lists.AppendNew(slices.Clone(in.Accept), names...)}
 	needed := mergeChoices(choices)
 	overrides := arguments{}
-	var others []string
+	var ordinaryArguments []string
 	for _, assignment := range in.Arguments {
 		name, value := parseArgument(assignment)
 		if _, replaced := needed[name]; replaced || stock.Remedy.Includes(name) {
 			overrides[name] = value
 		} else {
-			others = append(others, assignment)
+			ordinaryArguments = append(ordinaryArguments, assignment)
 		}
 	}
 	maps.Copy(overrides, needed)
-	r.Arguments = overrides.assignments()
-	r.Flags = strings.TrimSpace(Flags(permit.AcceptFlag, r.Accept) + Flags("--arg", r.Arguments))
+	option.Arguments = overrides.assignments()
+	option.Flags = strings.TrimSpace(Flags(permit.AcceptFlag, option.Accept) + Flags("--arg", option.Arguments))
 	if in.Again != "" {
-		r.Command = in.Again + Flags("--arg", others) + " " + r.Flags
+		option.Command = in.Again + Flags("--arg", ordinaryArguments) + " " + option.Flags
 	} else if in.Resume != "" {
-		r.Command = in.Resume + " " + r.Flags
+		option.Command = in.Resume + " " + option.Flags
 	}
 	mayPersist := func(name string) bool { return !slices.Contains(in.Unmatched, name) && !checks.RisksOutage(name) }
-	blocks := lists.Map(lists.Filter(r.Accept, mayPersist), in.acceptBlock)
+	blocks := lists.Map(lists.Filter(option.Accept, mayPersist), in.acceptBlock)
 	if len(overrides) > 0 {
 		blocks = append(blocks, in.argumentsText(overrides))
 	}
-	r.Site = string(hclwrite.Format([]byte(strings.Join(blocks, ""))))
-	return r
+	option.Site = string(hclwrite.Format([]byte(strings.Join(blocks, ""))))
+	return option
 }
 
 // AcceptBlocks is the text for the site that accepts some problems.
@@ -119,10 +123,10 @@ func (in Invocation) acceptBlock(name string) string {
 
 // argumentsText returns HCL that sets the arguments in a place where they take effect and affect no other cluster.
 func (in Invocation) argumentsText(a arguments) string {
-	hidden := lists.Filter(a.names(), func(name string) bool { return slices.Contains(in.ScheduleSets, name) })
+	setBySchedule := lists.Filter(a.names(), func(name string) bool { return slices.Contains(in.ScheduleSets, name) })
 	ownSchedule := in.Schedule != "" && !in.SharedSchedule
 	switch {
-	case in.BuiltIn && len(hidden) == 0:
+	case in.BuiltIn && len(setBySchedule) == 0:
 		return in.defaultsText(a)
 	case ownSchedule && len(in.ScheduleSets) > 0:
 		return fmt.Sprintf("# Set in the arguments of schedule %q:\n%s", in.Schedule, a.attributes())
@@ -130,7 +134,7 @@ func (in Invocation) argumentsText(a arguments) string {
 		return fmt.Sprintf("# Add to schedule %q:\narguments = {\n%s}\n", in.Schedule, a.attributes())
 	case in.BuiltIn:
 		return fmt.Sprintf("# Schedule %q sets %s for all its clusters. First move that to a defaults block without a cluster.\n%s",
-			in.Schedule, strings.Join(hidden, ", "), in.defaultsText(a))
+			in.Schedule, strings.Join(setBySchedule, ", "), in.defaultsText(a))
 	case in.SharedRunbook:
 		return fmt.Sprintf("# Add to a schedule that covers only cluster %s:\narguments = {\n%s}\n", in.Cluster, a.attributes())
 	}

@@ -54,7 +54,7 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 		facts.FollowsChange = true
 	}
 	if v := r.current.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
-		facts.OutputLost = true // nothing else makes a finished change run again
+		facts.OutputLost = true // the change runs again although no other fact requires that
 	}
 	return resume.Decide(facts, r.choice)
 }

@@ -6,6 +6,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
+// To find undeclared access, a module lists the users, keys or permissions ("rights") that exist, and asks for each
+// whether a task of the site declares it. This file answers that from the tasks' arguments, without running any
+// runbook. Some arguments are known only during a run, so Tasks.Judge may also answer that a runbook perhaps declares
+// the right.
+
 // Site returns the tasks that use one of the modules on any of the hosts. It covers all runbooks, regardless of what
 // the run selects.
 type Site func(hosts []string, modules ...string) Tasks

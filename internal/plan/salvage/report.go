@@ -7,7 +7,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Report is the table with which a recovery ends. Journals store it.
+// Report is the final table of a recovery, which rebuilds a lost cluster from the site and its backups. It shows the
+// state of each guest, what the run has skipped, and what the user must still do. Journals store it.
 type Report struct {
 	Guests []Guest `json:"guests,omitempty"`
 	// Unread is why the guests could not be read.

@@ -9,6 +9,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
+// An upgrade run can be rolled back by itself or by later runs, on some hosts or on all. This file collects those
+// rollbacks from the runs' events, and describes them for lists and reports. A parameter named upgrade is the ID of the
+// upgrade's run, and upgraded lists the hosts on which that run has installed the update.
+
 // Restoring is recorded when a host begins to roll upgrades back.
 type Restoring struct {
 	// Upgrades are the runs that installed them.

@@ -1,5 +1,8 @@
 // Package takeback holds what the engine, the modules and the reports share about the rollback of an upgrade (ADR
 // 111).
+//
+// A rollback installs the package versions from before the upgrade. Either the user starts it as a separate run, or an
+// upgrade rolls a failed node back automatically. The functions of this file tell a module which case its task is in.
 package takeback
 
 import (

@@ -7,6 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
+// This file has the sentences and the suggested commands with which a failed upgrade ends. They depend on the Report of
+// the run's automatic rollback, if there was one. Report.Ahead lists the hosts that still have the update.
+
 // Outcome says what has become of the run's own rollback; "" if there was none. r may be nil.
 func (r *Report) Outcome() string {
 	if r == nil {
@@ -50,8 +53,8 @@ func (r *Report) allWays(run, flags string, resume Way) []Way {
 		return []Way{resume}
 	}
 	var ways []Way
-	ahead := strings.Join(r.Ahead, ", ")
-	lead := "If the update is the cause, roll it back on " + ahead + ":"
+	stillUpgraded := strings.Join(r.Ahead, ", ")
+	rollbackLead := "If the update is the cause, roll it back on " + stillUpgraded + ":"
 	switch r.State {
 	case Started, Failed:
 		return []Way{{"To finish the rollback, fix the cause of the failure, then run:", resume.Command}}
@@ -59,15 +62,15 @@ func (r *Report) allWays(run, flags string, resume Way) []Way {
 		ways = []Way{{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}}
 		fallthrough
 	case Healthy:
-		lead = "The update is still installed on " + ahead + ". To roll it back there too:"
+		rollbackLead = "The update is still installed on " + stillUpgraded + ". To roll it back there too:"
 	case Refused:
-		lead = "To roll back the update on " + ahead + ", fix the cause of the refusal, then run:"
+		rollbackLead = "To roll back the update on " + stillUpgraded + ", fix the cause of the refusal, then run:"
 		ways = []Way{{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}}
 	default:
 		ways = []Way{resume}
 	}
-	if ahead != "" {
-		ways = append(ways, Way{lead, Command + " --arg run=" + run + r.Flags + flags})
+	if stillUpgraded != "" {
+		ways = append(ways, Way{rollbackLead, Command + " --arg run=" + run + r.Flags + flags})
 	}
 	return ways
 }

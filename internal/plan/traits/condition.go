@@ -17,6 +17,9 @@ type CommandResult struct {
 }
 
 // Condition is an argument that is decided after a command has run, such as failed_when.
+//
+// Other arguments are evaluated before the module runs. This one needs the command's result, so the loader passes it to
+// the module as a function, wrapped in a cty capsule.
 type Condition struct {
 	// Constant is the answer if Evaluate is nil.
 	Constant bool

@@ -2,6 +2,10 @@ package traits
 
 import "github.com/pxrun/pxrun/engine/module"
 
+// While a task is planned, its module can see the changes that earlier tasks have planned, as module.Planned values. It
+// also needs to know what kind of thing those tasks may do, such as rebooting a node. module.Planned has no field for
+// these effects, so they travel inside Change.Intent, the value with which a module describes a change to later tasks.
+
 // Effect is a bit set of the actions that a task may perform, such as a reboot. The engine only passes it on. Package
 // modules/internal/forecast defines the bits.
 type Effect uint32

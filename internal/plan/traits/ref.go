@@ -5,6 +5,10 @@ import (
 	"sync"
 )
 
+// A module declares which objects its tasks create and need by pointing at the arguments that name them. For example,
+// Ref{Thing: Bridge, In: `nic\.bridge`} says that the argument bridge of each nic block names a bridge. pxrun uses this
+// to relate a task's problem to an earlier task, and to give a lab the objects that a site expects.
+
 // Thing is a kind of object that tasks create or need. It can be any noun that refusals also use, such as "realm".
 type Thing string
 

@@ -1,5 +1,9 @@
 // Package undo is what the engine and the modules share about the undos of hooks and scripts (ADR 98). Such an undo is
 // a module.Undo with an Origin. The package knows neither Lua nor the journal.
+//
+// A script that makes a temporary change, such as silencing an alert, first registers a command or a Lua function that
+// reverts it. The undo may run much later, in another process. Its Origin therefore says where to find the function in
+// the site, and has the values of the variables that the function uses.
 package undo
 
 import (

@@ -1,5 +1,8 @@
 // Package watch defines the interfaces through which the engine checks for incidents during a rolling block. Modules
 // implement the checks, so the engine need not know what an incident is (ADR 100).
+//
+// An incident is a failure after an update, such as a crashed guest. It stops the upgrade of the remaining nodes. A
+// soak is the time for which an upgraded node is watched before the next one begins.
 package watch
 
 import (

@@ -1,0 +1,68 @@
+package checks
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// An incident is a failure after an update, which stops the upgrade unless the user accepts it by name. Earlier
+// releases took those names in the argument accept_incidents, and named some incidents differently:
+// "redundancy:pve1:md0" is now "raid:pve1:md0". This file keeps the argument and the former names working.
+
+// WithIncidents returns a policy that also excuses the incidents in the old argument accept_incidents.
+func (p Policy) WithIncidents(names []string) Policy {
+	quoted := lists.Map(names, strconv.Quote)
+	excuse := Excuse{Text: "accept_incidents = [" + strings.Join(quoted, ", ") + "]", Legacy: true}
+	return p.withRule(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
+}
+
+// isIncidentIn reports whether names contains the incident's name, or patterns that together match all its former
+// names.
+func isIncidentIn(names []string, p Problem) bool {
+	named := func(name string) bool {
+		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p))
+	}
+	unmatched := func(former string) bool {
+		untimed, _, _ := strings.Cut(former, "@")
+		return !slices.ContainsFunc(names, func(pattern string) bool {
+			matchesWithTime, _ := path.Match(pattern, former) // a malformed pattern accepts nothing
+			matchesAnyTime, _ := path.Match(pattern, untimed)
+			return matchesWithTime || matchesAnyTime
+		})
+	}
+	return len(p.Former) > 0 && (slices.ContainsFunc(names, named) || !slices.ContainsFunc(p.Former, unmatched))
+}
+
+// formerRedundancy is the prefix that earlier releases gave to every incident of a lost disk, path, link or daemon.
+const formerRedundancy = "redundancy:"
+
+// formerNames translate the rest of such a name. The first match counts.
+var formerNames = []struct{ pattern, replacement string }{
+	{`^qdevice-[^:]*$|^qdevice-[0-9a-f]*:[0-9a-f:]*$`, "qdevice"},
+	{`^ceph-([A-Z_]+)-(\d+)$`, "ceph:$1+$2"},
+	{`^([^:]+):(zfs|raid|bonds)-(.+)-(\d+)$`, "$2:$1:$3+$4"},
+	{`^([^:]+):zfs-(.+)$`, "zfs:$1:$2:suspended"},
+	{`^([^:]+):multipath-(.+)-\d+$`, "multipath:$1:$2"},
+	{`^[^:]+:links-(.+)-(\d+)$`, "links:$1:$2"},
+	{`^([^:]+):(\d+:\d+)$`, "multipath:$1:$2"},
+	{`^([^:]+):(md\w+)$`, "raid:$1:$2"},
+}
+
+// presentName translates the former name of an incident, without its time. It leaves other names and patterns alone.
+func presentName(name string) string {
+	rest, former := strings.CutPrefix(name, formerRedundancy)
+	if !former || strings.Contains(rest, "*") {
+		return name
+	}
+	for _, row := range formerNames {
+		if re := regexp.MustCompile(row.pattern); re.MatchString(rest) {
+			return re.ReplaceAllString(rest, row.replacement)
+		}
+	}
+	return name
+}

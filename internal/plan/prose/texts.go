@@ -1,0 +1,24 @@
+package prose
+
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/reasons"
+)
+
+// WithoutSubject shortens a sentence for a list that names its subject already.
+func WithoutSubject(saw, subject string) string { return strings.TrimPrefix(saw, subject+" ") }
+
+// DoneBefore is the reason for skipping what an earlier process of the run has completed.
+const DoneBefore = "done before the run was resumed"
+
+// IncompleteUndo ends the summary of an undo that ran without an error but did only a part of its work.
+const IncompleteUndo = " (not in full)"
+
+// UndoOutcome is the line for an undo that ran without an error.
+func UndoOutcome(summary, code string) string {
+	if code == reasons.IncompleteUndo {
+		return "not completed: " + strings.TrimSuffix(summary, IncompleteUndo) + " (see the warning)"
+	}
+	return "reverted: " + summary
+}
