@@ -8,6 +8,10 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// A census is the list of the guests that run on one node at one time. A run writes censuses to its journal whenever it
+// reads the cluster (type world). From their sequence, guestHistories later tells which guests have stopped during the
+// run, and which went down because their node rebooted.
+
 // censusRefresh is the age in seconds at which a census is recorded again although nothing has changed. It narrows down when a node failed.
 const censusRefresh = 120
 
@@ -19,8 +23,8 @@ func (w *world) recordCensus(t module.Target) {
 		return
 	}
 	latest := map[string]module.Census{}
-	for _, c := range keeper.Censuses() {
-		latest[c.Node] = c
+	for _, census := range keeper.Censuses() {
+		latest[census.Node] = census
 	}
 	for _, s := range w.states {
 		n := w.Nodes[s.Host]
@@ -30,17 +34,19 @@ func (w *world) recordCensus(t module.Target) {
 		running := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Running)), func(id int) bool {
 			g, _ := w.Guest(id)
 			// QEMU also runs on the target of a migration, and for the backup of a stopped VM.
-			return g.Node != s.Host || g.Template || g.Lock == "backup" && g.Status != "running"
+			onlyBackedUp := g.Lock == "backup" && g.Status != "running"
+			return g.Node != s.Host || g.Template || onlyBackedUp
 		})
-		c, last := module.Census{Node: s.Host, BootID: s.BootID, At: s.Time.Unix(), Running: running}, latest[s.Host]
+		census := module.Census{Node: s.Host, BootID: s.BootID, At: s.Time.Unix(), Running: running}
+		previous := latest[s.Host]
 		for _, id := range running {
-			if last.BootID != "" && (c.BootID != last.BootID || !slices.Contains(last.Running, id)) {
+			if previous.BootID != "" && (census.BootID != previous.BootID || !slices.Contains(previous.Running, id)) {
 				g, _ := w.Guest(id)
-				c.Arrived = append(c.Arrived, g.String())
+				census.Arrived = append(census.Arrived, g.String())
 			}
 		}
-		if c.BootID != last.BootID || !slices.Equal(c.Running, last.Running) || c.At-last.At >= censusRefresh {
-			t.Record(s.Host, c)
+		if census.BootID != previous.BootID || !slices.Equal(census.Running, previous.Running) || census.At-previous.At >= censusRefresh {
+			t.Record(s.Host, census)
 		}
 	}
 }
@@ -80,7 +86,9 @@ func buildGuestHistories(censuses []module.Census) map[int]*guestHistory {
 	for _, c := range censuses {
 		last, seen := latest[c.Node]
 		booted := seen && last.BootID != c.BootID
-		latest[c.Node], restarted[c.Node] = c, restarted[c.Node] || booted
+		latest[c.Node] = c
+		restarted[c.Node] = restarted[c.Node] || booted
+		// A guest of the previous census has stopped if it is missing now, or if the node has rebooted in between.
 		for _, id := range last.Running {
 			if h := all[id]; h.node == c.Node && (booted || !slices.Contains(c.Running, id)) {
 				h.running, h.lostWithNode = false, booted
@@ -96,6 +104,7 @@ func buildGuestHistories(censuses []module.Census) map[int]*guestHistory {
 	return all
 }
 
+// addCensus updates the history with a census that lists the guest as running.
 func (h *guestHistory) addCensus(c module.Census) {
 	if h.lostWithNode {
 		h.outages = append(h.outages, outage{h.node, time.Duration(max(c.At-h.until, 0)) * time.Second})
@@ -103,7 +112,8 @@ func (h *guestHistory) addCensus(c module.Census) {
 	if !h.running || h.node != c.Node {
 		h.since = c.At
 	}
-	h.node, h.until, h.running, h.lostWithNode = c.Node, c.At, true, false
+	h.node, h.until = c.Node, c.At
+	h.running, h.lostWithNode = true, false
 }
 
 // lastNode returns the node on which the guest last ran, or "" if the guest was never seen running.

@@ -15,8 +15,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// demandOf returns the demand of an installation: whether it requires a drain or a reboot of the task's host. The
-// packages' origins are read only if the decision to drain may depend on them.
+// The "demand" of a package installation (packages.Demand) lists the reasons why it needs a drain or a reboot, such as
+// a new kernel. The modules upgrade and downgrade attach a demand to their planned changes. The modules drain and
+// reboot add these up with sumOfDemands, to predict their own work.
+
+// demandOf returns the demand of the installation that apt has simulated. A package of unknown origin (Foreign)
+// requires a drain. Origins cost another command, so they are read only while the decision to drain is still open.
 func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
 	d, host := s.Demand(sim), t.Host().Name
 	if b := t.Block(); b == nil || !b.Planning || expect.KeptInPlace(t, host) {
@@ -62,7 +66,7 @@ func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.Sta
 func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	d := demandOf(ctx, t, b.state, packages.Simulation{Installs: b.Packages.Installs})
 	if b.Kernel != "" {
-		d.Ends = append(d.Ends, "kernel")
+		d.Ends = append(d.Ends, "kernel") // with the old kernel pinned, a newer one is no longer a reason to reboot
 	}
 	if slices.ContainsFunc(b.Packages.Removes, func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }) {
 		d.MayEnd = append(d.MayEnd, "kernel")
@@ -81,9 +85,9 @@ func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 func sumOfDemands(changes forecast.Earlier) (sum packages.Demand) {
 	sum.Unsure = changes.Awaits(forecast.Upgrades)
 	for c := range changes.All() {
-		d, says := forecast.Value[packages.Demand](c)
+		d, declared := forecast.Value[packages.Demand](c)
 		installs := c.Does(forecast.Upgrades) && c.ID == c.Host+"/"+Job
-		sum.Unsure = sum.Unsure || d.Unsure || (installs && !says)
+		sum.Unsure = sum.Unsure || d.Unsure || (installs && !declared)
 		sum.Ceph = sum.Ceph || d.Ceph
 		sum.Reboot = lists.AppendNew(sum.Reboot, d.Reboot...)
 		sum.MayReboot = lists.AppendNew(sum.MayReboot, d.MayReboot...)

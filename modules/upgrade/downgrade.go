@@ -20,6 +20,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
+// The module downgrade rolls back a host's upgrade. It needs no repository, because each upgrade first archives the old
+// package versions on the host (package wayback). This file plans the change. downgrade_read.go computes what must be
+// installed and removed (type rollback), and downgrade_apply.go performs it.
+
 //go:embed downgrade.md
 var downgradeDoc string
 
@@ -83,36 +87,38 @@ func (a downgradeArgs) intent() rollbackIntent {
 
 func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {
 	host := t.Host().Name
-	if takeback.OfOwnRun(t) { // name the run: if it installed nothing, the default would roll back an earlier, good upgrade
+	// A run that rolls back its own upgrade names itself. If it has installed nothing, the default would roll back an
+	// earlier, good upgrade.
+	if takeback.OfOwnRun(t) {
 		a.Run = t.Run()
 	}
-	b, err := a.readRollback(ctx, t)
+	plan, err := a.readRollback(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	earlier, _ := forecast.Last[rollbackIntent](forecast.Of(t).On(host))
-	job, running := b.state.Running(Job)
-	idle := b.Nothing() && len(b.Objections) == 0 && !running
-	if idle || earlier == a.intent() {
-		return a.predictKernelRemoval(t, b), nil
+	alreadyPlanned, _ := forecast.Last[rollbackIntent](forecast.Of(t).On(host))
+	job, jobRunning := plan.state.Running(Job)
+	nothingToDo := plan.Nothing() && len(plan.Objections) == 0 && !jobRunning
+	if nothingToDo || alreadyPlanned == a.intent() {
+		return a.predictKernelRemoval(t, plan), nil
 	}
-	if !running {
-		if err := b.check(ctx, t); err != nil {
+	if !jobRunning {
+		if err := plan.check(ctx, t); err != nil {
 			return nil, err
 		}
-		if rs := a.asUpgradeArgs().refuseQDeviceStop(ctx, t, rollbackGate, b.Packages); len(rs) > 0 {
-			return nil, rs
+		if refusals := a.asUpgradeArgs().refuseQDeviceStop(ctx, t, rollbackGate, plan.Packages); len(refusals) > 0 {
+			return nil, refusals
 		}
 	}
-	if rs := together(t, host); len(rs) > 0 {
-		return nil, rs
+	if refusals := together(t, host); len(refusals) > 0 { // several nodes must not install at once
+		return nil, refusals
 	}
-	c := a.change(host, b.Packages)
-	b.describe(&c)
-	demand := b.demand(ctx, t)
-	demand.Unsure = running
+	c := a.change(host, plan.Packages)
+	plan.describe(&c)
+	demand := plan.demand(ctx, t)
+	demand.Unsure = jobRunning
 	forecast.Add(&c, demand)
-	if running {
+	if jobRunning {
 		c.Predicted = "the installation started by run " + job.Run + " is still running"
 	}
 	return []module.Change{c}, nil
@@ -121,7 +127,8 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 // removedAfterReboot is the reason why a kernel's removal is a forecast although its packages are known.
 const removedAfterReboot = "the kernel is removed after the reboot"
 
-// predictKernelRemoval returns the forecast that the running kernel is removed after a planned reboot.
+// predictKernelRemoval returns the forecast that the running kernel is removed after a planned reboot. b.Later holds
+// that kernel's packages, which cannot be removed while it runs.
 func (a downgradeArgs) predictKernelRemoval(t module.Target, b rollback) []module.Change {
 	if len(b.Later) == 0 || !planned(t, forecast.Reboots) {
 		return nil
@@ -146,6 +153,7 @@ func (a downgradeArgs) change(host string, back packages.Simulation) module.Chan
 	}
 }
 
+// describe sets the summary, the effects and the warnings that the plan shows for the rollback.
 func (b rollback) describe(c *module.Change) {
 	var parts []string
 	if n := len(b.Packages.Installs); n > 0 {

@@ -13,41 +13,46 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
+// This file performs the rollback that the module downgrade has planned. It also blocks the versions that it removes
+// (package rejected), so that the next upgrade does not install them again.
+
 // apply blocks the new versions, installs the old versions in a background job, and sets the kernel of the next boot.
 func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
-	b, err := a.prepare(ctx, t)
+	plan, err := a.prepare(ctx, t)
 	if err != nil {
 		return err
 	}
 	if err := removeLeftoverFallback(ctx, t, host); err != nil {
 		return err
 	}
-	writable, err := b.beginInstall(ctx, t)
+	pmxcfsWasWritable, err := plan.beginInstall(ctx, t)
 	if err != nil {
 		return module.Untouched(err)
 	}
-	if !b.Nothing() {
-		b.recordRestoring(t)
-		if err := rejected.Record(ctx, t, host, b.Rejected()); err != nil {
+	if !plan.Nothing() {
+		plan.recordRestoring(t)
+		if err := rejected.Record(ctx, t, host, plan.Rejected()); err != nil {
 			return module.Untouched(err)
 		}
-		if b, err = b.install(ctx, t); err != nil {
+		if plan, err = plan.install(ctx, t); err != nil {
 			return err
 		}
 	}
 	startDaemons(ctx, t, host)
-	if err := backAgain(ctx, t, writable); err != nil {
+	// The packages restart cluster services, so wait until /etc/pve is writable again.
+	if err := backAgain(ctx, t, pmxcfsWasWritable); err != nil {
 		return err
 	}
-	if b.Kernel != "" {
-		return rejected.StayOn(ctx, t, host, b.Kernel, b.BadKernel)
+	if plan.Kernel != "" { // pin the old kernel
+		return rejected.StayOn(ctx, t, host, plan.Kernel, plan.BadKernel)
 	}
 	return rejected.Settle(ctx, t, host)
 }
 
-// beginInstall calls beforeInstall, unless the rollback only removes a kernel after the reboot. In that case the node
-// must keep pxrun's record of the reboot, or the reboot would count as an incident.
+// beginInstall prepares the node with beforeInstall, and reports whether /etc/pve is writable. It skips the preparation
+// if the rollback only removes a kernel after the reboot. In that case the node must keep pxrun's record of the reboot,
+// or the reboot would count as an incident.
 func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
 	booted := b.Kernel == "" || b.Kernel == b.state.Boot.Running
 	if booted && len(b.Packages.Installs) == 0 {
@@ -58,30 +63,31 @@ func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable b
 
 // prepare waits for an installation that is still running, and checks the gates.
 func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, error) {
-	b, err := a.readRollback(ctx, t)
+	plan, err := a.readRollback(ctx, t)
 	if err != nil {
-		return b, module.Untouched(err)
+		return plan, module.Untouched(err)
 	}
-	if _, running := b.state.Running(Job); running {
+	if _, running := plan.state.Running(Job); running {
+		// followJob attaches to the running job, so the command is only a placeholder.
 		if _, err := followJob(ctx, t, transport.Command{Argv: []string{"true"}}); err != nil {
-			return b, err
+			return plan, err
 		}
-		if b, err = a.readRollback(ctx, t); err != nil {
-			return b, err
+		if plan, err = a.readRollback(ctx, t); err != nil {
+			return plan, err
 		}
-		if err := b.check(ctx, t); err != nil {
-			return b, err
+		if err := plan.check(ctx, t); err != nil {
+			return plan, err
 		}
 	}
-	if len(b.Packages.Installs) == 0 { // nothing restarts
-		return b, nil
+	if len(plan.Packages.Installs) == 0 { // nothing restarts
+		return plan, nil
 	}
-	s := b.state
-	s.Upgrade = b.Packages
+	s := plan.state
+	s.Upgrade = plan.Packages
 	if err := a.asUpgradeArgs().checkClusterGates(ctx, t, rollbackGate, s); err != nil {
-		return b, module.Untouched(err)
+		return plan, module.Untouched(err)
 	}
-	return b, nil
+	return plan, nil
 }
 
 // install runs the background job and verifies its result. It returns the remaining part of the rollback.

@@ -19,6 +19,9 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
+// This file computes and checks a rollback for the module downgrade. Each upgrade leaves a wayback.Record on its host,
+// with an archive of the package versions that it replaced. A wayback.Host holds all records of one host.
+
 const rollbackGate = "roll back the upgrade"
 
 // rollback is the rollback plan of one host, with the inputs from which the plan was computed.
@@ -30,6 +33,7 @@ type rollback struct {
 	request          wayback.Request
 }
 
+// readRollback reads the host's packages and archives, and computes the rollback that the arguments request.
 func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rollback, err error) {
 	if b.state, err = readPackages(ctx, t); err != nil {
 		return b, err
@@ -45,11 +49,13 @@ func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rol
 	return b, nil
 }
 
-// findUpgrades returns the records of the host's upgrades that must be rolled back.
+// findUpgrades returns the records of the host's upgrades that must be rolled back. The default is the cluster's last
+// upgrade, which may not have reached this host. The other nodes are therefore read too, unless the host's own records
+// contain the requested run.
 func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Record, error) {
 	cluster := []wayback.Host{own}
-	named := a.Run != "" && len(a.objections(cluster)) == 0
-	if !named {
+	foundLocally := a.Run != "" && len(a.objections(cluster)) == 0
+	if !foundLocally {
 		var err error
 		if cluster, err = a.readCluster(ctx, t, own); err != nil {
 			return nil, err
@@ -61,6 +67,7 @@ func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own wa
 	return own.Find(cluster, a.Run), nil
 }
 
+// objections reports a requested run or package that the given hosts have no record of.
 func (a downgradeArgs) objections(cluster []wayback.Host) packages.Objections {
 	return wayback.Unknown(cluster, a.Run, a.Packages)
 }

@@ -20,6 +20,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// Installing the old packages does not undo everything that a bad update has done. This file deals with the rest during
+// a rollback: daemons that are down, leftover kernel pins and crashed guests. It also records in the journal when an
+// installation or a rollback begins, from which package takeback derives the advice after a failure.
+
 // recordInstalling records that a node's installation begins, and whether the run's messages may recommend a rollback.
 func recordInstalling(ctx context.Context, t module.Target, host string) {
 	r, err := members.Try(ctx, t, host, transport.Command{Script: wayback.HasArchives, Timeout: askTimeout})
@@ -57,6 +61,7 @@ func startDaemons(ctx context.Context, t module.Target, host string) {
 	r, _ := members.Try(ctx, t, host, start)
 	if started := strings.Fields(r.Out()); len(started) > 0 {
 		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))
+		// Give the node time to rejoin the cluster.
 		_ = backAgain(ctx, t, slices.Contains(started, "corosync") || slices.Contains(started, "pve-cluster"))
 	}
 }
@@ -68,7 +73,7 @@ func removeLeftoverFallback(ctx context.Context, t module.Target, host string) e
 		return err
 	}
 	err = removeFallbackPins(ctx, t, host, s)
-	if _, known := errors.AsType[fellBackError](err); known {
+	if _, kernelFailed := errors.AsType[fellBackError](err); kernelFailed { // no reason to stop a rollback
 		return nil
 	}
 	return err

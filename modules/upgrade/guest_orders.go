@@ -18,10 +18,14 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// ordersScript defines the shell function last_order. An order is a deliberate start or stop of a guest. last_order
-// reads a node's task log and prints a guest's last order since a given time. A stop between stopall and the node's
-// boot is part of a reboot. Earlier boots show only as the task startall. The log is rotated at 50 kB
-// (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
+// People keep working while pxrun runs. If a guest is unexpectedly down, pxrun must know why: it starts a guest that
+// has failed, but never one that somebody has stopped on purpose. This file tells the two apart from the task log of
+// Proxmox VE. A deliberate start or stop of a guest is called an "order".
+
+// ordersScript defines the shell functions tasks_of and last_order, which read a node's task log and print a guest's
+// last order since a given time. A stop between the task stopall and the node's boot is part of a reboot, and not an
+// order. Earlier boots show only as the task startall. The log is rotated at 50 kB (libpve-common-perl 9,
+// RESTEnvironment.pm, active_workers).
 var ordersScript = "task_log=" + shellescape.Quote(tasksFile) + "\n" + ordersFile
 
 //go:embed guest_orders.sh
@@ -41,6 +45,7 @@ const (
 	orderStopAndMove = "stop-and-move"
 )
 
+// lastOrder returns the last order for a guest on a node since the given Unix time, or "".
 func lastOrder(ctx context.Context, t module.Target, node string, id int, since int64) (string, error) {
 	r, err := members.Try(ctx, t, node, transport.Command{
 		Script: ordersScript + `sh -c "$(tasks_of "$1" "$2")" | last_order "$1" "$2"`,
@@ -85,27 +90,27 @@ func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) 
 
 // whyMigrationIsObsolete explains why a failed migration is no longer needed, or returns "" if it is still needed.
 // since is the Unix time at which the migration was planned.
-func whyMigrationIsObsolete(ctx context.Context, t module.Target, j *moves.Move, failed error, since int64) string {
+func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Move, failed error, since int64) string {
 	if errors.Is(failed, moves.ErrStopped) {
-		return j.Guest.String() + " is no longer running, so it stays on " + j.Guest.Node
+		return move.Guest.String() + " is no longer running, so it stays on " + move.Guest.Node
 	}
 	_, hangs := errors.AsType[*members.HungError](failed)
 	_, lost := errors.AsType[*members.LostError](failed)
 	if failed == nil || hangs || lost {
 		return ""
 	}
-	site, err := moves.Again(ctx, t, j.Actor, j.Guest.Node, j.Target)
+	site, err := moves.Again(ctx, t, move.Actor, move.Guest.Node, move.Target)
 	if err != nil {
 		return ""
 	}
-	g, exists := site.Guest(j.Guest.ID)
+	g, exists := site.Guest(move.Guest.ID)
 	switch runs, known := site.Runs(g); {
 	case !exists:
-		return j.Guest.String() + " was removed outside this run"
-	case g.Node != j.Guest.Node && g.Node != j.Target:
+		return move.Guest.String() + " was removed outside this run"
+	case g.Node != move.Guest.Node && g.Node != move.Target:
 		return fmt.Sprintf("%s was migrated to %s outside this run", g, g.Node)
 	case known && !runs:
-		if byHand, _ := stoppedByHand(ctx, t, g, since, j.Guest.Node); byHand { // in doubt the move has failed
+		if byHand, _ := stoppedByHand(ctx, t, g, since, move.Guest.Node); byHand { // in doubt the move has failed
 			return g.String() + " was stopped outside this run"
 		}
 	}
@@ -114,9 +119,9 @@ func whyMigrationIsObsolete(ctx context.Context, t module.Target, j *moves.Move,
 
 // restartedInPlace reports whether somebody has started a guest on the migration's source node since the given Unix
 // time.
-func restartedInPlace(ctx context.Context, t module.Target, j *moves.Move, since int64) bool {
-	order, _ := lastOrder(ctx, t, j.Guest.Node, j.Guest.ID, since) // in doubt the move has failed
-	return order == orderStart && !j.DownOnTarget
+func restartedInPlace(ctx context.Context, t module.Target, move *moves.Move, since int64) bool {
+	order, _ := lastOrder(ctx, t, move.Guest.Node, move.Guest.ID, since) // in doubt the move has failed
+	return order == orderStart && !move.DownOnTarget
 }
 
 // wasChangedExternally reports whether somebody has removed, migrated or stopped a guest that pxrun meant to start.

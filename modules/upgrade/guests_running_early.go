@@ -19,45 +19,57 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	if len(guestHistories(t)) == 0 {
 		return
 	}
-	w, err := look(ctx, t, "", nil)
+	w, err := look(ctx, t, "", nil) // reading the cluster also updates the histories
 	if err != nil {
 		t.Warn("", "cannot verify that all guests still run: the cluster state cannot be read (check: pxrun status)")
 		return
 	}
 	histories := guestHistories(t)
-	ran := sync.OnceValue(func() *ledger { b := readBaseline(ctx, t); return &b.ledger })
+	drained := sync.OnceValue(func() *ledger { // what the run's drains have done with each guest
+		b := readBaseline(ctx, t)
+		return &b.ledger
+	})
 	for _, g := range w.Guests {
-		h := histories[g.ID]
-		if h == nil {
+		history := histories[g.ID]
+		if history == nil { // the guest was never seen running
 			continue
 		}
-		for _, o := range h.outages {
-			if d, _ := ran().Find(g.SID()); !d.StaysOnDrainedNode() {
+		for _, o := range history.outages {
+			// A guest that a drain has left on its node is expected to go down with the reboot.
+			if entry, _ := drained().Find(g.SID()); !entry.StaysOnDrainedNode() {
 				t.Warn(o.node, o.describe(g))
 			}
 		}
-		down := module.Downtime{Guest: g.String(), How: "stopped", Least: true}
-		switch n := w.Nodes[h.node]; {
-		case h.running && !w.Online(h.node) && (n == nil || n.Err != nil):
-			t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
+		w.reportIfDown(ctx, t, g, history)
+	}
+}
+
+// reportIfDown warns about a guest that no longer runs, and records its downtime. It skips a guest that somebody has
+// stopped on purpose. h says where the run last saw the guest running.
+func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest, h *guestHistory) {
+	down := module.Downtime{Guest: g.String(), How: "stopped", Least: true} // Least: the downtime has not ended
+	n := w.Nodes[h.node]
+	unreachable := n == nil || n.Err != nil
+	switch {
+	case h.running && !w.Online(h.node) && unreachable:
+		t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
+		t.Record(h.node, down)
+	case h.lostWithNode:
+		if byHand, _ := stoppedByHand(ctx, t, g, h.since); !byHand { // in doubt it is reported
+			t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
 			t.Record(h.node, down)
-		case h.lostWithNode:
-			if byHand, _ := stoppedByHand(ctx, t, g, h.since); !byHand { // in doubt it is reported
-				t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
-				t.Record(h.node, down)
-			}
-		case !h.running && g.Lock == "":
-			if byHand, _ := stoppedByHand(ctx, t, g, h.since, h.node); !byHand {
-				t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
-					g, g.Node, g.Kind.Tool(), g.ID))
-				t.Record(g.Node, down)
-			}
-		case !h.running:
-			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
-			// A backup restarts a guest that it has shut down, but not a guest that has crashed.
-			if wasShutDown, _ := stoppedByHand(ctx, t, g, h.since, h.node); g.Lock != "backup" || !wasShutDown {
-				t.Record(g.Node, down)
-			}
+		}
+	case !h.running && g.Lock == "":
+		if byHand, _ := stoppedByHand(ctx, t, g, h.since, h.node); !byHand {
+			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
+				g, g.Node, g.Kind.Tool(), g.ID))
+			t.Record(g.Node, down)
+		}
+	case !h.running:
+		t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
+		// A backup restarts a guest that it has shut down, but not a guest that has crashed.
+		if wasShutDown, _ := stoppedByHand(ctx, t, g, h.since, h.node); g.Lock != "backup" || !wasShutDown {
+			t.Record(g.Node, down)
 		}
 	}
 }

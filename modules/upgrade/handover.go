@@ -18,6 +18,10 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
+// The module handover gives a drained node to a person, for example to replace hardware. It checks that the cluster
+// tolerates losing the node, reserves the node so that no other run uses it (handover_hold.go), and waits until the
+// person confirms that the work is done.
+
 //go:embed handover.md
 var handoverDoc string
 
@@ -69,7 +73,8 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 		}}
 	}
 	heldBy, confirmedIn, err := readHandover(ctx, t, host)
-	if err != nil || confirmedIn != "" && confirmedIn == t.Run() {
+	alreadyDone := confirmedIn != "" && confirmedIn == t.Run()
+	if err != nil || alreadyDone {
 		return nil, err
 	}
 	h := &manualHandover{host: host, args: args, resumed: heldBy != ""}
@@ -99,25 +104,26 @@ type manualHandover struct {
 	state string
 }
 
+// reserve checks in parallel that the node may go down and that it would boot again, and then writes the reservation.
 func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
-	o := gateOptionsOf(ctx, t, h.host, rebootArgs{Tolerate: h.args.Tolerate, Accept: h.args.Accept, Ignore: h.args.Ignore})
-	o.Gate = "hand over " + h.host
+	options := gateOptionsOf(ctx, t, h.host, rebootArgs{Tolerate: h.args.Tolerate, Accept: h.args.Accept, Ignore: h.args.Ignore})
+	options.Gate = "hand over " + h.host
 	if !h.resumed {
-		o.Settle = h.args.Wait
+		options.Settle = h.args.Wait
 	}
-	var nextBoot module.Refusals
-	checkBoot := func() { nextBoot = gates.NextBoot(ctx, t, h.host, h.args.Decided, boot.Ahead{}) }
-	var beside conc.WaitGroup
-	beside.Go(checkBoot)
-	refusals, waited, err := mayGoDown(ctx, t, h.host, o)
-	beside.Wait()
+	var bootRefusals module.Refusals
+	checkBoot := func() { bootRefusals = gates.NextBoot(ctx, t, h.host, h.args.Decided, boot.Ahead{}) }
+	var bootCheck conc.WaitGroup
+	bootCheck.Go(checkBoot)
+	refusals, waited, err := mayGoDown(ctx, t, h.host, options)
+	bootCheck.Wait()
 	if err != nil {
 		return err
 	}
-	if waited {
+	if waited { // the first result may be outdated
 		checkBoot()
 	}
-	refusals = append(refusals, nextBoot...)
+	refusals = append(refusals, bootRefusals...)
 	if len(refusals) > 0 && !h.resumed { // closed gates must not keep a node from returning
 		return refusals
 	}
@@ -125,13 +131,17 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	if c := t.Cluster(); c != nil {
 		nodes = len(c.Nodes)
 	}
-	h.state = handoverState(h.host, o.Stay, refusals, nodes == 1, nodes == 2 && o.QuorumLoss)
+	single := nodes == 1
+	quorumLoss := nodes == 2 && options.QuorumLoss
+	h.state = handoverState(h.host, options.Stay, refusals, single, quorumLoss)
 	return writeReservation(ctx, t, h.host)
 }
 
 // handoverState tells the person what they may do with the node.
 func handoverState(host string, running []string, closed module.Refusals, single, quorumLoss bool) string {
-	ready, empty, cost := "the cluster tolerates losing "+host, host+" is empty and the cluster tolerates losing it", ""
+	ready := "the cluster tolerates losing " + host
+	empty := host + " is empty and the cluster tolerates losing it"
+	cost := ""
 	if single || quorumLoss {
 		ready, empty = host+" is ready for the work", host+" is empty"
 	}
@@ -148,6 +158,7 @@ func handoverState(host string, running []string, closed module.Refusals, single
 	return empty + ": you may reboot it or power it off" + cost
 }
 
+// await waits for the person's confirmation, and then for the node to respond.
 func (h *manualHandover) await(ctx context.Context, t module.Target) error {
 	err := module.HandOver(ctx, t, module.Handover{Host: h.host, State: h.state, RemindEvery: h.args.NotifyAfter})
 	if err == nil {

@@ -15,6 +15,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
+// While a person works on a node (module handover), the node is "reserved": the file pve.HandoverNote on it holds the
+// ID of the waiting run. Other runs refuse to start a rolling block or to return that node to service. This file
+// writes, reads and ends such reservations.
+
 // confirmedFile names the last run in which the manual work was confirmed as done. The file outlives the node's
 // reservation, so that resuming that run does not drain the node again.
 const confirmedFile = notesDir + "/handover-done"

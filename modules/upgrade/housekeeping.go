@@ -13,49 +13,57 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
+// Two kinds of housekeeping precede an upgrade. Versions that were rolled back are blocked with apt pins (package
+// rejected), and these pins must be brought up to date. Old kernels are removed on request, to free space. Both affect
+// what apt can install, so the upgrade is planned for the package state after them.
+
 // housekeeping updates a host's blocked versions and removes its old kernels. The task packages_download or upgrade
 // does this before its own work, whichever runs first.
 type housekeeping struct {
-	allow         []string
+	allow         []string // the blocked packages that the user allows again
 	removeKernels bool
 }
 
-// planBefore plans the housekeeping. It then calls own to plan the task's changes for the resulting package state.
+// planBefore plans the housekeeping. It then calls planTask to plan the task's own changes for the resulting package
+// state.
 func (h housekeeping) planBefore(
-	ctx context.Context, t module.Target, own func(packages.State) ([]module.Change, error),
+	ctx context.Context, t module.Target, planTask func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
-	s, err := readUnbound(ctx, t, host)
+	state, err := readUnbound(ctx, t, host)
 	if err != nil {
 		return nil, err
 	}
-	if _, running := s.Running(Job); running {
-		return own(minorUpgrade.Bind(t, host, s))
+	if _, running := state.Running(Job); running {
+		return planTask(minorUpgrade.Bind(t, host, state))
 	}
-	_, settled := rejected.Allowed(t, host)
-	changes := rejected.Plan(host, s.Boot, s.Misinformed() && !settled, h.allow)
-	s = s.Allowing(h.allow)
-	begun := s.Interrupted || len(s.Unfinished) > 0 || len(summaryOfRun(t, s).Packages) > 0
-	if h.removeKernels && !begun {
-		if old := apt.Removable(ctx, t, host, approvedKernels(t, findOldKernels(ctx, t, host, s))); len(old) > 0 {
-			changes, s = append(changes, removeKernels(host, s, old)), s.Without(old)
+	_, alreadyPlanned := rejected.Allowed(t, host)
+	pinsOutdated := state.Misinformed() && !alreadyPlanned
+	changes := rejected.Plan(host, state.Boot, pinsOutdated, h.allow)
+	state = state.Allowing(h.allow)
+	upgradeBegun := state.Interrupted || len(state.Unfinished) > 0 || len(summaryOfRun(t, state).Packages) > 0
+	if h.removeKernels && !upgradeBegun {
+		candidates := approvedKernels(t, findOldKernels(ctx, t, host, state))
+		if old := apt.Removable(ctx, t, host, candidates); len(old) > 0 {
+			changes = append(changes, removeKernels(host, state, old))
+			state = state.Without(old)
 		}
 	}
-	s = minorUpgrade.Bind(t, host, s)
-	if err := rejected.Report(ctx, t, host, s, h.allow); err != nil {
+	state = minorUpgrade.Bind(t, host, state) // limits the upgrade to the versions that the run has fixed
+	if err := rejected.Report(ctx, t, host, state, h.allow); err != nil {
 		return nil, err
 	}
-	more, err := own(s)
+	taskChanges, err := planTask(state)
 	if err != nil {
 		return nil, err
 	}
-	return append(changes, more...), nil
+	return append(changes, taskChanges...), nil
 }
 
 // afterHousekeeping is the state of a host after the housekeeping of the plan's earlier tasks.
 func afterHousekeeping(t module.Target, host string, s packages.State) packages.State {
-	if words, settles := rejected.Allowed(t, host); settles {
-		s = s.Allowing(words)
+	if allowed, updatesPins := rejected.Allowed(t, host); updatesPins {
+		s = s.Allowing(allowed)
 	}
 	for _, old := range forecast.Each[packages.OldKernels](forecast.Of(t).On(host)) {
 		s = s.Without(old)
@@ -66,15 +74,16 @@ func afterHousekeeping(t module.Target, host string, s packages.State) packages.
 // downloadPlanned reports whether an earlier task fetches something for the task's host.
 func downloadPlanned(t module.Target) bool {
 	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
-		_, settles := forecast.Value[rejected.Settles](c)
-		_, removes := forecast.Value[packages.OldKernels](c)
-		return c.Does(forecast.Downloads) && !settles && !removes
+		_, updatesPins := forecast.Value[rejected.Settles](c)
+		_, removesKernels := forecast.Value[packages.OldKernels](c)
+		return c.Does(forecast.Downloads) && !updatesPins && !removesKernels
 	})
 }
 
 // blockedVersionsFirst is the reason why an upgrade is a forecast if apt simulated it with outdated pins.
 const blockedVersionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
 
+// awaitsBlockedVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
 func awaitsBlockedVersions(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
 
 // readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that

@@ -28,50 +28,58 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 	if p.LosesQuorum {
 		impact.Outages = []string{"quorum while a node is down (no guest can start, and backups fail)"}
 	}
-	var guests, notes []string
-	down, open, noted := map[string]float64{}, map[string]bool{}, map[string][]string{}
-	for _, r := range p.Rounds {
-		for _, s := range r.Steps {
-			manual := slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == s.Node && n.Work.Manual })
-			for _, g := range slices.Concat(s.Guests, s.Home) {
+	var guests, notes []string           // in the order of their first appearance
+	secondsDown := map[string]float64{}  // by guest
+	unknownDowntime := map[string]bool{} // the guests that stay down during manual work
+	guestsByNote := map[string][]string{}
+	for _, batch := range p.Rounds {
+		for _, drain := range batch.Steps {
+			manual := slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == drain.Node && n.Work.Manual })
+			for _, g := range slices.Concat(drain.Guests, drain.Home) { // Home holds the migrations back to the node
 				impact.Migrations = append(impact.Migrations, migrationOf(g)...)
 				for _, note := range g.Notes {
-					if noted[note] == nil {
+					if guestsByNote[note] == nil {
 						notes = append(notes, note)
 					}
-					noted[note] = lists.AppendNew(noted[note], g.Guest)
+					guestsByNote[note] = lists.AppendNew(guestsByNote[note], g.Guest)
 				}
 				if !g.Stopping() {
 					continue
 				}
-				if down[g.Guest] == 0 {
+				if secondsDown[g.Guest] == 0 {
 					guests = append(guests, g.Guest)
 				}
 				if g.StaysDown {
 					impact.Outages = append(impact.Outages, g.Guest+" stays down, because it cannot start again.")
 				}
-				down[g.Guest] += g.Downtime // a container stops for each of its moves
-				open[g.Guest] = open[g.Guest] || manual && g.Fate != rolling.Moves
+				secondsDown[g.Guest] += g.Downtime // a container stops for each of its moves
+				if manual && g.Fate != rolling.Moves {
+					unknownDowntime[g.Guest] = true
+				}
 			}
 		}
 	}
 	for _, guest := range guests {
 		stop := module.Stop{Guest: guest}
-		if !open[guest] {
-			stop.For = duration(down[guest])
+		if !unknownDowntime[guest] {
+			stop.For = duration(secondsDown[guest])
 		}
 		impact.Stops = append(impact.Stops, stop)
 	}
 	for _, note := range notes {
-		text := note
-		if rest, ok := strings.CutPrefix(note, "it "); ok && len(noted[note]) > 1 {
-			text = "each guest " + rest
-		} else if len(noted[note]) > 1 {
-			text = strings.Replace(note, "the guest ", "each guest ", 1)
-		}
-		impact.Warnings = append(impact.Warnings, someGuests(noted[note])+": "+text)
+		impact.Warnings = append(impact.Warnings, warningAbout(guestsByNote[note], note))
 	}
 	return impact
+}
+
+// warningAbout turns a note that is worded for one guest into a warning about all guests that share it.
+func warningAbout(guests []string, note string) string {
+	if rest, ok := strings.CutPrefix(note, "it "); ok && len(guests) > 1 {
+		note = "each guest " + rest
+	} else if len(guests) > 1 {
+		note = strings.Replace(note, "the guest ", "each guest ", 1)
+	}
+	return someGuests(guests) + ": " + note
 }
 
 // migrationOf is empty for a guest that stays on its node.

@@ -25,6 +25,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// The module major_download prepares the upgrade from Proxmox VE 8 to 9 while the node is still in service. It "stages"
+// the upgrade: it writes the new apt sources to a separate folder, fetches their package lists, checks apt's
+// simulation, and downloads the packages. The node's own sources stay unchanged until major_install.
+//
+// A major.AptState therefore has two views: Live uses the node's own sources, and Staged uses the new ones.
+
 //go:embed major_download.md
 var majorDownloadDoc string
 
@@ -88,9 +94,11 @@ func aptStateProbes(t module.Target) []module.Probe {
 	return []module.Probe{{Host: t.Host().Name, Command: major.AptProbe()}}
 }
 
+// readAptState reads both views, and limits their upgrades to the versions that the run has fixed.
 func readAptState(ctx context.Context, t module.Target) (major.AptState, error) {
 	s, err := readParsed(ctx, t, major.AptProbe(), major.ParseAptState)
-	s.Live, s.Staged = majorUpgrade.Bind(t, t.Host().Name, s.Live), majorUpgrade.Follow(t, t.Host().Name, s.Staged)
+	s.Live = majorUpgrade.Bind(t, t.Host().Name, s.Live)
+	s.Staged = majorUpgrade.Follow(t, t.Host().Name, s.Staged)
 	return s, err
 }
 
@@ -105,11 +113,11 @@ func readParsed[T any](ctx context.Context, t module.Target, c transport.Command
 
 func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]module.Change, error) {
 	s, err := readAptState(ctx, t)
-	if err != nil || s.Stage > major.Switched {
+	if err != nil || s.Stage > major.Switched { // the installation has already begun
 		return nil, err
 	}
 	sources, predicted, err := args.preview(ctx, t, s)
-	if err != nil || predicted == "" {
+	if err != nil || predicted == "" { // everything is already downloaded and checked
 		return nil, err
 	}
 	host := t.Host().Name
@@ -142,6 +150,8 @@ func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptStat
 	return sources, "", err
 }
 
+// sources derives the apt sources of Proxmox VE 9 from the present ones. It refuses an enterprise repository without a
+// subscription.
 func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error) {
 	sources, err := major.NewSources(s, major.SourceChoices{Channel: a.Channel, Mirrors: a.Mirrors, Keep: a.Repos})
 	if err != nil {
@@ -186,7 +196,7 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 	if err != nil {
 		return err
 	}
-	judge := func(ctx context.Context, s packages.State, options []string) (major.Removals, error) {
+	check := func(ctx context.Context, s packages.State, options []string) (major.Removals, error) {
 		removals, err := checkMajorUpgrade(ctx, t, s, a.limits(), options)
 		if err != nil {
 			// The next run fetches the lists again: a mirror may be the cause.
@@ -194,16 +204,18 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 		}
 		return removals, err
 	}
+	// If apt chooses the versions, check its choice now. Versions that the run has fixed, or that a staging cluster has
+	// tested, are only checked by the downloader.
 	if terms := s.Staged.Terms; !terms.Pinned && (terms.Tested == nil || s.Staged.Unknown != "") {
-		if _, err := judge(ctx, s.Staged, major.StagedOptions); err != nil {
+		if _, err := check(ctx, s.Staged, major.StagedOptions); err != nil {
 			return err
 		}
 	}
-	stock := a.newDownloader()
-	stock.Lists, stock.Options = major.StagingDir+"/lists", slices.Concat(major.StagedOptions, stock.Options)
-	stock.Refresh = func(ctx context.Context) error { return fetchStaged(ctx, t, sources) }
-	stock.Judge = func(ctx context.Context, s packages.State) error {
-		removals, err := judge(ctx, s, slices.Concat(major.StagedOptions, apt.StockLists))
+	downloader := a.newDownloader()
+	downloader.Lists, downloader.Options = major.StagingDir+"/lists", slices.Concat(major.StagedOptions, downloader.Options)
+	downloader.Refresh = func(ctx context.Context) error { return fetchStaged(ctx, t, sources) }
+	downloader.Judge = func(ctx context.Context, s packages.State) error {
+		removals, err := check(ctx, s, slices.Concat(major.StagedOptions, apt.StockLists))
 		if err != nil {
 			return err
 		}
@@ -213,7 +225,7 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 		}
 		return nil
 	}
-	_, err = stock.Fill(ctx, t, host, s.Staged)
+	_, err = downloader.Fill(ctx, t, host, s.Staged)
 	return err
 }
 
@@ -221,6 +233,7 @@ func (a MajorArgs) newDownloader() apt.Stock {
 	return apt.Stock{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
 }
 
+// fetchStaged writes the new sources to the staging folder, and runs apt-get update for them.
 func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) error {
 	host := t.Host().Name
 	// An earlier run's apt-get update may still be running. It has already read its sources, and the job below waits for

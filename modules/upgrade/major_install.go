@@ -20,6 +20,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// The module major_install upgrades a node from Proxmox VE 8 to 9 in three changes: it switches the apt sources,
+// installs the packages, and cleans up. After an interruption it continues from the node's major.Stage: Old, Switched
+// (only the sources are new), Torn (partly installed), Installed (not yet rebooted) or New.
+//
+// In a major.AptState, Live is apt's state with the node's own sources. Staged is its state with the sources of 9,
+// which major_download has put into a staging folder. Staging is true while that folder exists.
+
 //go:embed major_install.md
 var majorInstallDoc string
 
@@ -67,10 +74,12 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		ID: host + "/" + Job, Host: host, Action: module.Update, Risk: module.RiskDisruptive, Summary: "install Proxmox VE 9", Apply: args.install,
 		Final: "Once the first package of Proxmox VE 9 is unpacked, the node cannot go back to 8.",
 	}
-	last := module.Change{
+	cleanUp := module.Change{
 		ID: host + "/finish", Host: host, Action: module.Update, Undoes: []string{host + "/sources"}, Apply: finishMajor,
 		Summary: "disable an unused enterprise repository, check LVM's filter, remove the staged lists",
 	}
+	// apt may have stopped between two runs of dpkg, after the packages from which the stage is read.
+	packagesRemain := s.Stage == major.Installed && s.Staging && (!s.Live.Upgrade.Nothing() || s.Live.Unknown != "")
 	switch {
 	case s.Stage <= major.Switched:
 		sources, predicted, err := args.preview(ctx, t, s)
@@ -81,23 +90,25 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 			install.Summary += ": " + s.Staged.Upgrade.Count()
 			install.Before, install.After = versions(s.Staged.Upgrade)
 			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged})
-			install.Varies, install.Impact.Packages, install.Intent = true, packageVersions(s.Staged.Upgrade), arriving(s.Staged.Upgrade)
+			install.Varies = true
+			install.Impact.Packages = packageVersions(s.Staged.Upgrade)
+			install.Intent = arriving(s.Staged.Upgrade)
 		}
-		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, last)
-	// apt may have stopped between two runs of dpkg, after the packages that the stage is read from.
-	case s.Stage == major.Torn, s.Stage == major.Installed && s.Staging && (!s.Live.Upgrade.Nothing() || s.Live.Unknown != ""):
+		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, cleanUp)
+	case s.Stage == major.Torn, packagesRemain:
 		install.Summary, install.Predicted = "finish the interrupted installation of Proxmox VE 9", "the remaining work is known when dpkg has finished"
 		if job, running := s.Live.Running(Job); running {
 			install.Summary = "wait for the installation of Proxmox VE 9 started by run " + job.Run
 			install.Facts = []any{job.Run}
 		}
-		return oneNodeOnly(t, install, last)
+		return oneNodeOnly(t, install, cleanUp)
 	case s.Staging, s.Stage == major.Installed && len(major.WithoutStrayEnterprise(s.Live.Files)) > 0:
-		return []module.Change{last}, nil
+		return []module.Change{cleanUp}, nil
 	}
 	return nil, nil
 }
 
+// oneNodeOnly returns the changes, unless the task would upgrade several nodes of a cluster at once.
 func oneNodeOnly(t module.Target, changes ...module.Change) ([]module.Change, error) {
 	if rs := together(t, t.Host().Name); len(rs) > 0 {
 		return nil, rs
@@ -152,21 +163,24 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 	return err
 }
 
-func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, l packages.Limits) error {
+// checkAndInstall checks apt's simulation, downloads the missing packages, checks the cluster, and runs the
+// installation.
+func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
 	host := t.Host().Name
 	if !s.Terms.Pinned && !s.Estimated() {
-		if _, err := checkMajorUpgrade(ctx, t, s, l, nil); err != nil {
+		if _, err := checkMajorUpgrade(ctx, t, s, limits, nil); err != nil {
 			return module.Untouched(err)
 		}
 	}
-	stock := a.newDownloader()
-	stock.Refresh = func(ctx context.Context) error { return refreshLists(ctx, t, host, majorGate) }
-	stock.Judge = func(ctx context.Context, s packages.State) error {
-		_, err := checkMajorUpgrade(ctx, t, s, l, apt.StockLists)
+	downloader := a.newDownloader()
+	downloader.Refresh = func(ctx context.Context) error { return refreshLists(ctx, t, host, majorGate) }
+	downloader.Judge = func(ctx context.Context, s packages.State) error {
+		_, err := checkMajorUpgrade(ctx, t, s, limits, apt.StockLists)
 		return err
 	}
-	s, err := stock.Fill(ctx, t, host, s)
-	if err != nil || s.Upgrade.Nothing() && len(s.Unfinished) == 0 {
+	s, err := downloader.Fill(ctx, t, host, s)
+	complete := s.Upgrade.Nothing() && len(s.Unfinished) == 0
+	if err != nil || complete {
 		return module.Untouched(err)
 	}
 	if err := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).checkClusterGates(ctx, t, majorGate, s); err != nil {

@@ -23,15 +23,83 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
+// A node can run well and still be unable to survive its next reboot: its boot loader may default to a kernel that was
+// rolled back ("rejected"), that has failed to boot, or that lacks a driver. This file looks for such hazards before a
+// drained node returns to service. It repairs pxrun's own kernel pins, and refuses any other hazard. The module release
+// calls nextBoot.plan, and code outside a task calls SecureNextBoot.
+//
+// pxrun sets two kinds of pins. Fallback pins (the field pinned) try a new kernel for one boot. The lasting pin (Stays)
+// keeps a node off a rejected kernel. Settled returns the boot state as it is once the lasting pin is correct.
+
 // nextBoot is the boot state of a drained node. It decides whether the kernel of the next boot is safe enough for the
 // node to return to service.
 type nextBoot struct {
-	start
+	start // the node's kernels and pins, and pxrun's note of its last reboot (sent)
 	// drain is nil if the node is in service, or if its record is damaged.
 	drain       *ledger
 	recordErr   error
 	answers     frame.Answers
 	bootReadErr error
+}
+
+// plan returns the repair of the next boot, or refuses a hazard that only the admin can remove.
+func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Change, error) {
+	policy := accept.PolicyOf(t).With(checks.Overrides{Decided: decided})
+	if n.Stays() && n.pinned == nil && len(n.Choices) == 0 {
+		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
+	}
+	summary := "end the attempt to boot a new kernel on " + n.node
+	repairs := n.mustRemoveFallback() || n.mustPin()
+	if n.mustPin() {
+		n.Boot = n.Settled()
+		summary = "make kernel " + n.Intended() + " the boot loader's default on " + n.node
+	}
+	var refusals module.Refusals
+	if !n.mustRemoveFallback() {
+		for _, h := range n.hazards() {
+			refusals = append(refusals, accept.RefuseProblem(t, policy, h.problem, h.refusal)...)
+		}
+	}
+	if len(refusals) > 0 || !repairs {
+		return nil, asError(refusals)
+	}
+	return []module.Change{{
+		ID: n.node + "/next-boot", Host: n.node, Action: module.Update, Summary: summary, Implied: true,
+		Facts: []any{n.Intended()},
+		Apply: func(ctx context.Context, t module.Target) error {
+			conn, err := t.Conn(ctx, n.node)
+			if err != nil {
+				return err
+			}
+			accepted := func(p checks.Problem) bool {
+				_, excused := policy.Excuses(p)
+				return excused
+			}
+			return secureNextBoot(ctx, conn, n.node, accepted, func(text string) { t.Log(n.node, text) })
+		},
+	}}, nil
+}
+
+// SecureNextBoot repairs the kernel pin of a drained node. It returns module.Refusals if the next boot still uses a
+// kernel that is known to be bad.
+func SecureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(problem string) bool, log func(string)) error {
+	return secureNextBoot(ctx, conn, node, func(p checks.Problem) bool { return accepted(p.Name()) }, log)
+}
+
+func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(checks.Problem) bool, log func(string)) error {
+	n, err := readNextBoot(ctx, conn, node)
+	if err == nil && n.mustRemoveFallback() {
+		log("ending the attempt to boot kernel " + n.pinned.New)
+		n, err = n.removeFallback(ctx, conn)
+	}
+	if err == nil && n.mustPin() {
+		log("making kernel " + n.Settled().Intended() + " the boot loader's default")
+		n, err = n.writePin(ctx, conn)
+	}
+	if err != nil {
+		return err
+	}
+	return asError(n.refusals(accepted))
 }
 
 // bootHazard is a reason to expect that a node's next boot fails.
@@ -95,6 +163,7 @@ func readForRelease(ctx context.Context, t module.Target, node string) (nextBoot
 
 func (n nextBoot) gate() string { return "return " + n.node + " to service" }
 
+// hazards returns the reasons to expect that the node's next boot fails.
 func (n nextBoot) hazards() (all []bootHazard) {
 	if n.bootReadErr != nil {
 		return []bootHazard{n.unreadable(n.bootReadErr)}
@@ -153,6 +222,7 @@ func (n nextBoot) drainedBy(run string) bool {
 	return n.drain != nil && (run == n.drain.Run || slices.Contains(n.drain.Runs, run))
 }
 
+// howToAvoid returns the advice that keeps the node from booting the given kernel.
 func (n nextBoot) howToAvoid(kernel string) string {
 	commands := "proxmox-boot-tool kernel pin " + n.Running + " && proxmox-boot-tool refresh"
 	if n.OneShotPin != "" {
@@ -194,66 +264,6 @@ func (n nextBoot) mustRemoveFallback() bool {
 func (n nextBoot) mustPin() bool {
 	settled := n.Settled()
 	return n.bootReadErr == nil && !n.SamePin(settled) && (settled.Stays() || n.LoaderOutdated())
-}
-
-// plan returns the repair of the next boot, or refuses a hazard that only the admin can remove.
-func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Change, error) {
-	policy := accept.PolicyOf(t).With(checks.Overrides{Decided: decided})
-	if n.Stays() && n.pinned == nil && len(n.Choices) == 0 {
-		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
-	}
-	summary := "end the attempt to boot a new kernel on " + n.node
-	repairs := n.mustRemoveFallback() || n.mustPin()
-	if n.mustPin() {
-		n.Boot = n.Settled()
-		summary = "make kernel " + n.Intended() + " the boot loader's default on " + n.node
-	}
-	var refusals module.Refusals
-	if !n.mustRemoveFallback() {
-		for _, h := range n.hazards() {
-			refusals = append(refusals, accept.RefuseProblem(t, policy, h.problem, h.refusal)...)
-		}
-	}
-	if len(refusals) > 0 || !repairs {
-		return nil, asError(refusals)
-	}
-	return []module.Change{{
-		ID: n.node + "/next-boot", Host: n.node, Action: module.Update, Summary: summary, Implied: true,
-		Facts: []any{n.Intended()},
-		Apply: func(ctx context.Context, t module.Target) error {
-			conn, err := t.Conn(ctx, n.node)
-			if err != nil {
-				return err
-			}
-			accepted := func(p checks.Problem) bool {
-				_, excused := policy.Excuses(p)
-				return excused
-			}
-			return secureNextBoot(ctx, conn, n.node, accepted, func(text string) { t.Log(n.node, text) })
-		},
-	}}, nil
-}
-
-// SecureNextBoot repairs the kernel pin of a drained node. It returns module.Refusals if the next boot still uses a
-// kernel that is known to be bad.
-func SecureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(problem string) bool, log func(string)) error {
-	return secureNextBoot(ctx, conn, node, func(p checks.Problem) bool { return accepted(p.Name()) }, log)
-}
-
-func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(checks.Problem) bool, log func(string)) error {
-	n, err := readNextBoot(ctx, conn, node)
-	if err == nil && n.mustRemoveFallback() {
-		log("ending the attempt to boot kernel " + n.pinned.New)
-		n, err = n.removeFallback(ctx, conn)
-	}
-	if err == nil && n.mustPin() {
-		log("making kernel " + n.Settled().Intended() + " the boot loader's default")
-		n, err = n.writePin(ctx, conn)
-	}
-	if err != nil {
-		return err
-	}
-	return asError(n.refusals(accepted))
 }
 
 func (n nextBoot) removeFallback(ctx context.Context, conn transport.Conn) (nextBoot, error) {

@@ -11,6 +11,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
+// The baseline lists the problems that a node already had before its drain, such as a failed service. The module
+// node_healthy does not blame the upgrade for those. The baseline is stored on the node, next to the drain record
+// (ledgerFile).
+
 // baselineFile holds the health of a node from before its drain. It is valid for every run as long as the drain record
 // exists.
 const baselineFile = notesDir + "/baseline"
@@ -23,6 +27,7 @@ func withBaseline(script string) string {
 [ -z "$first" ] || timeout -s KILL 20 sh -c ` + shellescape.Quote(gates.BaselineScript) + ` >` + baselineFile + ` 2>/dev/null || :`
 }
 
+// baselineRead prints the baseline. It fails if the node is not drained.
 var baselineRead = frame.Read{Name: "baseline", Seconds: 10, Command: `sh -c '[ -e ` + ledgerFile + ` ] && cat ` + baselineFile + `'`}
 
 // storedBaseline parses the answer to baselineRead.
@@ -30,7 +35,8 @@ func storedBaseline(answers frame.Answers) gates.Baseline {
 	return gates.ParseBaseline(frame.Stored(answers.Get(baselineRead.Name)))
 }
 
-// Unfinished returns the installation that has begun on a drained node since its drain, and has not ended.
+// Unfinished returns what a package installation has left incomplete on a drained node. It omits what was already
+// incomplete in the baseline, and returns nothing for a node without a baseline.
 func Unfinished(ctx context.Context, conn transport.Conn) (major.Unfinished, error) {
 	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(major.UnfinishedRead, baselineRead), Timeout: time.Minute})
 	if err != nil || answers.Get(baselineRead.Name).RC != 0 {

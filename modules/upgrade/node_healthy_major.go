@@ -15,6 +15,9 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// After the upgrade to Proxmox VE 9, the module node_healthy makes additional checks. It polls upgradedVerdicts
+// together with its usual checks. When all have passed, confirmUpgraded runs Proxmox's own checker, pve8to9.
+
 // The checks of a node that has been upgraded to Proxmox VE 9.
 const (
 	checkRelease = "release"
@@ -27,12 +30,17 @@ const (
 var upgradedReads = append(major.StageReads(),
 	frame.Read{Name: checkLXCFS, Seconds: 10, Command: `sh -c 'pid=$(cat /run/lxcfs.pid) && grep libfuse "/proc/$pid/maps"'`})
 
+// upgradedVerdicts checks that the node runs Proxmox VE 9, and that lxcfs, which containers need, runs with FUSE 3.
 func upgradedVerdicts(answers frame.Answers) []gates.Verdict {
-	release := gates.Verdict{Reading: module.Reading{Gate: checkRelease, Want: "Debian 13, with the packages and a kernel of Proxmox VE 9"}, Look: "pveversion; cat /etc/os-release; dpkg --audit"}
+	release := gates.Verdict{
+		Reading: module.Reading{Gate: checkRelease, Want: "Debian 13, with the packages and a kernel of Proxmox VE 9"},
+		Look:    "pveversion; cat /etc/os-release; dpkg --audit",
+	}
 	if stage, err := major.StageOf(answers); err != nil {
 		release.Saw = err.Error()
 	} else {
-		release.OK, release.Saw = stage == major.New, fmt.Sprintf("%s, in stage %s of the upgrade", pve.ParseOSRelease(answers.Get("os").Text).Codename, stage)
+		release.OK = stage == major.New
+		release.Saw = fmt.Sprintf("%s, in stage %s of the upgrade", pve.ParseOSRelease(answers.Get("os").Text).Codename, stage)
 	}
 	lxcfs := gates.Verdict{Reading: module.Reading{Gate: checkLXCFS, Want: "lxcfs running with FUSE 3", Saw: "lxcfs is not running"}, Look: "systemctl status lxcfs"}
 	switch libraries := string(answers.Get(checkLXCFS).Text); {

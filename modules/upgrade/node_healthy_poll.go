@@ -34,6 +34,7 @@ func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts fu
 	}
 }
 
+// refresh polls once, and updates the verdicts.
 func (p *healthPoll) refresh(ctx context.Context) {
 	if p.awaitsOnlyRecovery() && p.statusPolls < maxStatusPolls {
 		p.statusPolls++
@@ -50,10 +51,12 @@ func (p *healthPoll) refresh(ctx context.Context) {
 	p.verdicts = p.judge(p.facts)
 }
 
+// failing returns the failed checks that the caller is waiting for.
 func (p *healthPoll) failing() []gates.Verdict {
 	return lists.Filter(p.verdicts, func(v gates.Verdict) bool { return v.Stops() && p.isAwaited(v) })
 }
 
+// awaitsOnlyRecovery reports whether Ceph answers, and its placement groups are the only check that still fails.
 func (p *healthPoll) awaitsOnlyRecovery() bool {
 	failing := p.failing()
 	for _, v := range failing {

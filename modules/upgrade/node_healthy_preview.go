@@ -14,11 +14,14 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// refuseStoppedServices refuses the plan if a stopped service would later prevent the node's return to service.
+// refuseStoppedServices is called when the module node_healthy is planned as part of a manual maintenance. A service
+// that is stopped now would fail the health check after the work, and the node would stay drained. The plan is
+// therefore refused before the drain. A node that is already drained is not refused, so that its maintenance can be
+// resumed.
 func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealthyArgs) error {
 	host := t.Host().Name
-	manualWork := forecast.Of(t).On(host).Changes(HoldID(host))
-	if module.Performing(t) || !manualWork { // in an upgrade, the preview of the final health check finds them
+	manualWork := forecast.Of(t).On(host).Changes(HoldID(host)) // an earlier task hands the node over to a person
+	if module.Performing(t) || !manualWork {                    // in an upgrade, the preview of the final health check finds them
 		return nil
 	}
 	// A node that is down for its maintenance gives no answer, and so no verdict.
@@ -32,14 +35,11 @@ func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealth
 	for _, v := range verdicts {
 		refusals = append(refusals, reportPreview(t, v, host, "return "+host+" to service", "")...)
 	}
-	if len(refusals) > 0 {
-		return refusals
-	}
-	return nil
+	return asError(refusals)
 }
 
-// warnOfForeignMaintenance explains why a node without a drain record stays in maintenance. A failed read only costs
-// that hint.
+// warnOfForeignMaintenance warns if a node that pxrun has not drained is in HA maintenance mode. Somebody else has
+// enabled that mode, so pxrun does not end it. Read errors are ignored, because the warning is only a hint.
 func warnOfForeignMaintenance(ctx context.Context, t module.Target, node string) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {

@@ -18,6 +18,9 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
+// After an update, a process keeps running the old program and libraries until it restarts. The module old_code reports
+// such services and VMs, and the nodes that need a reboot for a new kernel or microcode. It changes nothing.
+
 //go:embed old_code.md
 var oldCodeDoc string
 
@@ -36,6 +39,7 @@ func oldCode() module.Module {
 			if t.Cluster() == nil {
 				return nil, errNoCluster
 			}
+			// Findings would be outdated if earlier changes are still to come.
 			if !forecast.Of(t).Any() && !module.SituationOf(t).Comparing {
 				reportOldCode(ctx, t)
 			}

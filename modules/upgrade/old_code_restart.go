@@ -19,6 +19,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// After an update, a process keeps running the old program and libraries until it restarts. The module old_code_restart
+// restarts such services itself. A VM instead gets a new QEMU process when a drain migrates it. For VMs, the module
+// therefore plans a change that does nothing, and only makes the rolling block drain the node.
+
 //go:embed old_code_restart.md
 var oldCodeRestartDoc string
 
@@ -46,22 +50,22 @@ func oldCodeRestart() module.Module {
 }
 
 func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartArgs) ([]module.Change, error) {
-	host, cure := t.Host().Name, oldcode.Cure(a.Of)
-	old, err := oldcode.Ask(ctx, host, t.Conn)
-	old = old.EndedBy(cure)
+	host, kind := t.Host().Name, oldcode.Cure(a.Of)
+	outdated, err := oldcode.Ask(ctx, host, t.Conn)
+	outdated = outdated.EndedBy(kind) // keeps only the services, or only the VMs
 	switch {
-	case err != nil || len(old) == 0:
+	case err != nil || len(outdated) == 0:
 		return nil, err
-	case cure == oldcode.Services:
-		return lists.Map(old, func(p oldcode.Process) module.Change { return restartService(host, p) }), nil
+	case kind == oldcode.Services:
+		return lists.Map(outdated, func(p oldcode.Process) module.Change { return restartService(host, p) }), nil
 	case t.Block() == nil:
 		return nil, errors.New(`of = "vms" needs a rolling block with a drain: use the runbook rolling_restart`)
 	case module.Performing(t): // the guest policies kept these VMs on the node, and old_code reports them
 		return nil, nil
 	}
 	return []module.Change{{
-		ID: host + "/old-vms", Host: host, Action: module.Run, Imperative: true, Facts: []any{old.Names()},
-		Summary: "switch VMs to the installed QEMU: " + strings.Join(old.Names(), ", "),
+		ID: host + "/old-vms", Host: host, Action: module.Run, Imperative: true, Facts: []any{outdated.Names()},
+		Summary: "switch VMs to the installed QEMU: " + strings.Join(outdated.Names(), ", "),
 		Apply:   func(context.Context, module.Target) error { return nil },
 	}}, nil
 }
@@ -104,10 +108,11 @@ func (a drainArgs) guestsToDrain(ctx context.Context, t module.Target, nodes ...
 		return nil, nil
 	}
 	ids := map[int]bool{}
-	for _, n := range wait.All(nodes, 64, func(node string) (n nodeCode) {
+	read := func(node string) (n nodeCode) {
 		n.old, n.err = oldcode.Ask(ctx, node, t.Conn)
 		return n
-	}) {
+	}
+	for _, n := range wait.All(nodes, 64, read) {
 		if n.err != nil {
 			return nil, n.err
 		}

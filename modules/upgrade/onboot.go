@@ -13,46 +13,51 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// When a node boots, it starts every guest that has the option onboot. During an upgrade that can be wrong: somebody
+// may have stopped the guest on purpose, or the guest must wait for another one. The drain (type emptying) turns onboot
+// off for such guests, and notes them in the drain record (type ledger). The return to service (type filling) turns it
+// on again.
+
 // stoppedMeanwhile finds the guests of the node that somebody has stopped during the run, and that a restart of the node would start.
 func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]guest.Guest, error) {
-	var out []guest.Guest
+	var stopped []guest.Guest
 	histories := guestHistories(t)
 	for _, g := range e.w.Guests {
-		h := histories[g.ID]
-		if g.Node != e.node || !g.Autostarts() || h == nil || h.running {
+		history := histories[g.ID]
+		if g.Node != e.node || !g.Autostarts() || history == nil || history.running {
 			continue
 		}
-		if d, _ := e.old.Find(g.SID()); d.DownWithNode() {
+		if entry, _ := e.old.Find(g.SID()); entry.DownWithNode() {
 			continue // stopped for this drain
 		}
-		byHand, err := stoppedByHand(ctx, t, g, h.since, h.node)
+		byHand, err := stoppedByHand(ctx, t, g, history.since, history.node)
 		if err != nil {
 			return nil, err
 		}
 		if byHand {
-			out = append(out, g)
+			stopped = append(stopped, g)
 		}
 	}
-	return out, nil
+	return stopped, nil
 }
 
 func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 
 // suspendOnboot returns changes that turn off onboot for the guests that the node's boot must not start. It adds these
 // guests to the drain record.
-func (e emptying) suspendOnboot(l *ledger) []module.Change {
-	var out []module.Change
-	for _, g := range e.guestsNotToAutostart(l) {
+func (e emptying) suspendOnboot(record *ledger) []module.Change {
+	var changes []module.Change
+	for _, g := range e.guestsNotToAutostart(record) {
 		why := "it was stopped outside this run"
-		if e.startsAfterServer(l, g) {
+		if e.startsAfterServer(record, g) {
 			why = "the guest must wait for an infrastructure guest"
-		} else if _, ran := l.Find(g.SID()); ran {
+		} else if _, ran := record.Find(g.SID()); ran {
 			why = "the guest must start after another guest that has no onboot"
 		} else if e.w.isSmallCluster() {
 			why = "the guest must stay stopped"
 		}
-		l.OnbootOff = union(l.OnbootOff, []string{g.SID()})
-		out = append(out, module.Change{
+		record.OnbootOff = union(record.OnbootOff, []string{g.SID()})
+		changes = append(changes, module.Change{
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
 			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: %s", g, e.node, why),
 			Facts:   []any{g.String()},
@@ -72,7 +77,7 @@ func (e emptying) suspendOnboot(l *ledger) []module.Change {
 			},
 		})
 	}
-	return out
+	return changes
 }
 
 // hibernated is the lock of a VM that is suspended to disk. It lasts until the VM is started.

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,35 +18,17 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// undeclaredNodes returns the cluster members that the site does not declare.
-func (s *clusterStop) undeclaredNodes() []string { return without(s.site.Names(), s.declaredNodes) }
+// This file has the safety checks before the shutdown of a whole cluster (power_off.go). findProblems runs the built-in
+// checks, and checkSiteGates runs those that the user has declared in gate blocks. A planned stop refuses every problem
+// that the user has not accepted. An emergency stop only warns.
 
-func without(names, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
-}
-
-func (s *clusterStop) policy(t module.Target) checks.Policy {
-	return gatePolicy(t, nil, nil, s.args.Ignore)
-}
-
-// shutdownProblem returns a problem that matters only for the stop of a whole cluster, or that only such a stop may
-// accept.
-func shutdownProblem(subject string) checks.Problem {
-	return checks.Problem{Check: "shutdown", Subject: subject}
-}
-
-func siteGateProblem(g module.Gate) checks.Problem {
-	p := shutdownProblem("gate:" + g.Name + ":" + g.Host)
-	p.Legacy = "gates"
-	return p
-}
-
-// findProblems lists the problems that affect a stop of the cluster. The Gate of each verdict is the name that the
-// older argument "ignore" uses for it. silence is the error from reading Ceph.
-func (s *clusterStop) findProblems(c *ceph.Cluster, silence error, policy checks.Policy) (all []gates.Verdict) {
-	add := func(gate string, p checks.Problem, saw, want, look string) {
+// findProblems returns a verdict for each problem of the nodes, the quorum, the guests and Ceph. The verdict says
+// whether policy accepts the problem. Its Gate is the name that the older argument "ignore" uses. cephState and cephErr
+// are the result of askCeph.
+func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, policy checks.Policy) (all []gates.Verdict) {
+	add := func(gate string, p checks.Problem, saw, want, checkCommand string) {
 		p.Legacy = gate
-		all = append(all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: look, Fault: p})
+		all = append(all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: checkCommand, Fault: p})
 	}
 	for _, node := range s.unreachableNodes {
 		p := pve.OfflineProblem(node)
@@ -77,17 +58,22 @@ func (s *clusterStop) findProblems(c *ceph.Cluster, silence error, policy checks
 		}
 	}
 	for _, g := range s.guestsWhere(s.runs) {
-		if why := cmp.Or(g.Lock, map[bool]string{true: "paused"}[g.Paused()]); why != "" {
+		why := g.Lock
+		if why == "" && g.Paused() {
+			why = "paused"
+		}
+		if why != "" {
 			add("guests", shutdownProblem(fmt.Sprintf("%s%d", g.Kind, g.ID)), fmt.Sprintf("%s is busy: %s", g, why),
 				"no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
 		}
 	}
-	if silence != nil {
-		add("ceph", shutdownProblem("ceph"), silence.Error(), "a healthy Ceph", "ceph -s")
-	} else if c != nil {
-		f := gates.Facts{Ceph: gates.CephOf(c.Status, c.Map, c.Conf)}
+	if cephErr != nil {
+		add("ceph", shutdownProblem("ceph"), cephErr.Error(), "a healthy Ceph", "ceph -s")
+	} else if cephState != nil {
+		f := gates.Facts{Ceph: gates.CephOf(cephState.Status, cephState.Map, cephState.Conf)}
 		f.Offline = lists.Filter(s.unreachableNodes, func(node string) bool { return !s.site.Online(node) })
 		for _, v := range gates.Decide("", policy, f.CephHealth(gateOptions{})) {
+			// A shutdown must stay possible even with a Ceph problem that no upgrade may accept.
 			if v.Stops() && !v.Fault.Acceptable() {
 				v.Fault = shutdownProblem("ceph")
 			}
@@ -97,6 +83,29 @@ func (s *clusterStop) findProblems(c *ceph.Cluster, silence error, policy checks
 		}
 	}
 	return gates.Decide("", policy, append(all, s.serverVerdicts()...)...)
+}
+
+// undeclaredNodes returns the cluster members that the site does not declare.
+func (s *clusterStop) undeclaredNodes() []string { return without(s.site.Names(), s.declaredNodes) }
+
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(others, n) })
+}
+
+func (s *clusterStop) policy(t module.Target) checks.Policy {
+	return gatePolicy(t, nil, nil, s.args.Ignore)
+}
+
+// shutdownProblem returns a problem that matters only for the stop of a whole cluster, or that only such a stop may
+// accept.
+func shutdownProblem(subject string) checks.Problem {
+	return checks.Problem{Check: "shutdown", Subject: subject}
+}
+
+func siteGateProblem(g module.Gate) checks.Problem {
+	p := shutdownProblem("gate:" + g.Name + ":" + g.Host)
+	p.Legacy = "gates"
+	return p
 }
 
 // siteGates returns the site's gate blocks for the reachable nodes. It returns none after a partial stop, which would

@@ -18,6 +18,11 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
+// An emergency stop shuts a whole cluster down within a deadline, for example on UPS power. The controller or the
+// network may lose power first, so each node gets a schedule that it follows alone: it shuts its guests down in stages,
+// one for each startup order, and then powers off. Failed checks only cause warnings. power_off.go decides the stages,
+// and stopCluster below is the main procedure.
+
 // urgentTimeout is how long a node may take to answer under a deadline.
 const urgentTimeout = 5 * time.Second
 
@@ -48,10 +53,12 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	return changes, nil
 }
 
+// timetable describes the schedule for the plan: by when the guests of each stage are down.
 func (s *clusterStop) timetable() map[string]any {
 	table := map[string]any{"then": s.powerOffSummary()}
 	for i, stage := range s.Stages {
-		table[fmt.Sprintf("stage %*d", len(fmt.Sprint(len(s.Stages))), i+1)] = fmt.Sprintf("by %s: %s", humanize.Duration(s.End(i)), guestList(stage))
+		width := len(fmt.Sprint(len(s.Stages))) // padded numbers sort correctly
+		table[fmt.Sprintf("stage %*d", width, i+1)] = fmt.Sprintf("by %s: %s", humanize.Duration(s.End(i)), guestList(stage))
 	}
 	if s.HA {
 		table["without quorum"] = fmt.Sprintf("until HA has stopped, a node gives all its guests %s and powers off, or its watchdog would reset it",
@@ -60,19 +67,19 @@ func (s *clusterStop) timetable() map[string]any {
 	return table
 }
 
-// emergencyStop is a cluster stop with a deadline. Each node gets a schedule that it follows without the controller.
-// The controller only signals when a stage has finished early, so that the nodes need not wait.
+// emergencyStop is the state of a running emergency stop.
 type emergencyStop struct {
 	*clusterStop
 	t     module.Target
-	began time.Duration // since the command began
+	began time.Duration // from the start of the pxrun command to the start of the schedule
 
 	mu          sync.Mutex
-	scheduled   []string
+	scheduled   []string          // the nodes that have accepted their schedule
 	poweringOff []string          // the nodes that were seen powering off
 	boots       map[string]string // by node, the boot ID with which its scheduled power-off was seen
 }
 
+// spent returns the time since the start of the schedule.
 func (h *emergencyStop) spent() time.Duration { return module.SituationOf(h.t).Elapsed - h.began }
 
 func (h *emergencyStop) scheduledNodes() []string {
@@ -103,27 +110,26 @@ func (h *emergencyStop) begin(ctx context.Context, t module.Target) {
 	h.Within = max(h.args.Deadline-h.began, 2*urgentTimeout)
 }
 
+// stopCluster gives each node its schedule, and then follows the stages. It signals when a stage has finished early, so
+// that the nodes need not wait.
 func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error {
 	h.begin(ctx, t)
-	beside, cancel := context.WithCancel(ctx)
-	var retries, chores conc.WaitGroup
+	background, cancel := context.WithCancel(ctx)
+	var retries, preparation conc.WaitGroup
 	defer retries.Wait()
-	defer chores.Wait()
+	defer preparation.Wait()
 	defer cancel()
 	_ = onEach(ctx, h.up, 3*urgentTimeout, h.schedulePowerOff) // failures are retried below
 	for _, node := range h.declaredNodes {
-		retries.Go(func() {
-			for t.Sleep(beside, time.Second) == nil {
-				if !slices.Contains(h.scheduledNodes(), node) {
-					_ = onEach(beside, []string{node}, 3*urgentTimeout, h.schedulePowerOff) // confirm reports a lasting failure
-				}
-			}
-		})
+		retries.Go(func() { h.keepScheduled(background, node) })
 	}
-	done := make(chan struct{})
-	chores.Go(func() { defer close(done); h.prepareNextBoot(beside) })
+	bootPrepared := make(chan struct{})
+	preparation.Go(func() {
+		defer close(bootPrepared)
+		h.prepareNextBoot(background)
+	})
 	for i := range h.Stages {
-		if err := h.awaitStage(ctx, i, done); errors.Is(err, errPowerOffCancelled) {
+		if err := h.awaitStage(ctx, i, bootPrepared); errors.Is(err, errPowerOffCancelled) {
 			return err
 		} else if err != nil {
 			return fmt.Errorf("%w\nThe nodes continue to shut down. To keep them on: pxrun apply cluster_start", err)
@@ -136,18 +142,27 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 	return nil
 }
 
+// keepScheduled gives a node its schedule whenever it has none, until ctx ends. confirm reports a lasting failure.
+func (h *emergencyStop) keepScheduled(ctx context.Context, node string) {
+	for h.t.Sleep(ctx, time.Second) == nil {
+		if !slices.Contains(h.scheduledNodes(), node) {
+			_ = onEach(ctx, []string{node}, 3*urgentTimeout, h.schedulePowerOff)
+		}
+	}
+}
+
 // confirm checks for the last time that a node is going to power off.
 func (h *emergencyStop) confirm(ctx context.Context, node string) error {
 	const byHand = "\nIf the node is still on, power it off manually"
-	ordered := h.scheduledNodes()
-	if !slices.Contains(ordered, node) {
+	scheduled := h.scheduledNodes()
+	if !slices.Contains(scheduled, node) {
 		return errors.New("the power-off command did not reach " + node + byHand)
 	}
-	if others := h.undeclaredNodes(); len(others) > 0 && node == ordered[0] {
+	if others := h.undeclaredNodes(); len(others) > 0 && node == scheduled[0] {
 		return fmt.Errorf("the power-off command did not reach %s, which the site does not declare%s", strings.Join(others, ", "), byHand)
 	}
 	v := readPowerNodes(ctx, h.t, []string{node}, urgentTimeout)
-	if err := h.updateScheduledNodes(ordered, v); err != nil {
+	if err := h.updateScheduledNodes(scheduled, v); err != nil {
 		return err
 	}
 	switch {
@@ -166,12 +181,12 @@ var errPowerOffCancelled = errors.New("the power-off was cancelled: the nodes st
 
 // updateScheduledNodes finds the nodes that have lost their scheduled power-off. A node that has rebooted is scheduled
 // again. Without a reboot, somebody has cancelled the power-off.
-func (h *emergencyStop) updateScheduledNodes(ordered []string, v *powerView) error {
+func (h *emergencyStop) updateScheduledNodes(scheduled []string, v *powerView) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, node := range ordered {
-		switch n, answers := v.nodes[node]; {
-		case !answers:
+	for _, node := range scheduled {
+		switch n, reachable := v.nodes[node]; {
+		case !reachable:
 		case n.poweringOff:
 			h.poweringOff = union(h.poweringOff, []string{node})
 		case n.offScheduled:
@@ -215,71 +230,65 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 // prepareNextBoot disables autostarts and sets Ceph's noout flag. Both help at the next boot, but no node's schedule
 // depends on them.
 func (h *emergencyStop) prepareNextBoot(ctx context.Context) {
-	var holding conc.WaitGroup
-	defer holding.Wait()
-	holding.Go(func() {
+	var autostarts conc.WaitGroup
+	defer autostarts.Wait()
+	autostarts.Go(func() {
 		if err := h.disableAutostarts(ctx, h.t); err != nil {
 			h.warnAndContinue("", err.Error())
 		}
 	})
-	c, silence := h.askCeph(ctx, h.t)
-	if c != nil && silence == nil && !slices.Contains(c.Map.Flags, "noout") {
-		silence = h.setNoout(ctx, h.t, c.From)
+	c, cephErr := h.askCeph(ctx, h.t)
+	if c != nil && cephErr == nil && !slices.Contains(c.Map.Flags, "noout") {
+		cephErr = h.setNoout(ctx, h.t, c.From)
 	}
-	for _, v := range h.findProblems(c, silence, checks.Policy{}) {
+	for _, v := range h.findProblems(c, cephErr, checks.Policy{}) {
 		if v.Gate == gates.Ceph {
 			h.warnAndContinue("", v.Saw)
 		}
 	}
 }
 
-// awaitStage waits until a stage's guests are down or its time is up, and signals the nodes to continue. The last
-// stage also waits for HA to stop and for prepareNextBoot, whose end closes chores. For half of the guests' time, it
-// also waits for nodes without a scheduled power-off, which may be rebooting.
-func (h *emergencyStop) awaitStage(ctx context.Context, stage int, chores <-chan struct{}) error {
-	last, kept, seen := stage == len(h.Stages)-1, h.Kept(stage), power.Record{}
-	var withdrawn error
+// awaitStage waits until a stage's guests are down or its time is up, and signals the nodes to continue. The last stage
+// also waits for prepareNextBoot, whose end closes bootPrepared.
+func (h *emergencyStop) awaitStage(ctx context.Context, stage int, bootPrepared <-chan struct{}) error {
+	isLastStage := stage == len(h.Stages)-1
+	seen := power.Record{} // the nodes add forced stops to their shutdown records
+	var cancelled error
 	check := func(ctx context.Context) error {
-		ordered := h.scheduledNodes()
-		if len(ordered) == 0 {
+		scheduled := h.scheduledNodes()
+		if len(scheduled) == 0 {
 			return errors.New("no node has a scheduled power-off")
 		}
-		v := readPowerNodes(ctx, h.t, union(h.up, ordered), urgentTimeout)
+		v := readPowerNodes(ctx, h.t, union(h.up, scheduled), urgentTimeout)
 		seen.Add(v.record.String())
-		if withdrawn = h.updateScheduledNodes(ordered, v); withdrawn != nil {
+		if cancelled = h.updateScheduledNodes(scheduled, v); cancelled != nil {
 			return nil //nolint:nilerr // it ends the wait, and is returned after it
 		}
-		busy := v.nodesWhere(func(n powerNode) bool {
-			return last && h.HA && n.haRunning || slices.ContainsFunc(n.running, func(sid string) bool { return !slices.Contains(kept, sid) })
-		})
-		if last && h.spent() < h.End(stage)/2 {
-			busy = union(busy, without(h.declaredNodes, h.scheduledNodes()))
-		}
-		if busy = union(busy, h.uncertainNodes(v)); len(busy) > 0 {
+		if busy := h.busyNodes(v, stage); len(busy) > 0 {
 			return errors.New("waiting for " + strings.Join(busy, ", "))
 		}
 		select {
-		case <-chores:
+		case <-bootPrepared:
 		default:
-			if last {
+			if isLastStage {
 				return errors.New("waiting for Ceph's noout flag to be set or onboot to be turned off")
 			}
 		}
 		return nil
 	}
-	var hardStop time.Duration
-	if last {
-		hardStop = 3 * time.Second
+	var forcedStopTime time.Duration
+	if isLastStage {
+		forcedStopTime = 3 * time.Second
 	}
 	err := h.t.WaitFor(ctx, module.Condition{
 		Name: fmt.Sprintf("guests are down (stage %d of %d)", stage+1, len(h.Stages)), Check: check, Every: time.Second,
-		Timeout: max(h.End(stage)+hardStop-h.spent(), time.Second).Round(time.Second),
+		Timeout: max(h.End(stage)+forcedStopTime-h.spent(), time.Second).Round(time.Second),
 	})
-	if last {
+	if isLastStage {
 		h.warnOfForcedStops(h.t, seen, slices.Concat(h.Stages...))
 	}
-	if withdrawn != nil {
-		return withdrawn
+	if cancelled != nil {
+		return cancelled
 	}
 	if err != nil {
 		if stop := module.GoOn(ctx, h.t, h.declaredNodes[0]); stop != nil {
@@ -293,4 +302,19 @@ func (h *emergencyStop) awaitStage(ctx context.Context, stage int, chores <-chan
 		return runOn(ctx, h.t, node, "signal the next stage", h.Signal(stage))
 	})
 	return nil
+}
+
+// busyNodes returns the nodes that have not finished a stage. In the last stage, HA must have stopped too. For half of
+// the guests' time, that stage also waits for nodes without a schedule, which may be rebooting.
+func (h *emergencyStop) busyNodes(v *powerView, stage int) []string {
+	isLastStage := stage == len(h.Stages)-1
+	laterGuests := h.Kept(stage)
+	busy := v.nodesWhere(func(n powerNode) bool {
+		awaitsHA := isLastStage && h.HA && n.haRunning
+		return awaitsHA || len(without(n.running, laterGuests)) > 0
+	})
+	if isLastStage && h.spent() < h.End(stage)/2 {
+		busy = union(busy, without(h.declaredNodes, h.scheduledNodes()))
+	}
+	return union(busy, h.uncertainNodes(v))
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
+// The module power_on is the first half of the runbook cluster_start. It cancels any power-off that cluster_stop has
+// scheduled, wakes the nodes that are off, and waits for quorum. The module power_restore then starts the guests.
+
 //go:embed power_on.md
 var powerOnDoc string
 
@@ -57,25 +60,30 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 	if err != nil {
 		return nil, err
 	}
-	v := readPowerView(ctx, t, nodes, powerReadTimeout)
-	ordered := v.nodesWhere(func(n powerNode) bool { return n.offScheduled })
-	if len(ordered) == 0 && v.quorate() && (len(v.unreachableNodes) == 0 && v.allJoined() || v.record.Since() == "") {
+	cluster := readPowerView(ctx, t, nodes, powerReadTimeout)
+	scheduled := cluster.nodesWhere(func(n powerNode) bool { return n.offScheduled })
+	allOnline := len(cluster.unreachableNodes) == 0 && cluster.allJoined()
+	hasShutdownRecord := cluster.record.Since() != "" // without one, cluster_stop is not the reason why a node is off
+	if len(scheduled) == 0 && cluster.quorate() && (allOnline || !hasShutdownRecord) {
 		return nil, nil
 	}
 	summary := "wait for all nodes and for quorum"
-	if len(v.unreachableNodes) > 0 {
-		summary = fmt.Sprintf("wake %s or wait for a manual power-on; wait for quorum", strings.Join(v.unreachableNodes, ", "))
+	if len(cluster.unreachableNodes) > 0 {
+		summary = fmt.Sprintf("wake %s or wait for a manual power-on; wait for quorum", strings.Join(cluster.unreachableNodes, ", "))
 	}
-	if len(ordered) > 0 {
-		summary = fmt.Sprintf("cancel the scheduled power-off of %s; %s", strings.Join(ordered, ", "), summary)
+	if len(scheduled) > 0 {
+		summary = fmt.Sprintf("cancel the scheduled power-off of %s; %s", strings.Join(scheduled, ", "), summary)
 	}
-	return []module.Change{powerStep(slices.Concat(v.up, t.Cluster().Nodes)[0], "on", summary, func(ctx context.Context, t module.Target) error {
+	apply := func(ctx context.Context, t module.Target) error {
 		withdraw := transport.Command{Argv: []string{"rm", "-rf", power.Orders}, Mutates: true, Timeout: time.Minute}
-		if err := runOnEach(ctx, t, ordered, "cancel the scheduled power-off", withdraw); err != nil {
+		if err := runOnEach(ctx, t, scheduled, "cancel the scheduled power-off", withdraw); err != nil {
 			return err
 		}
 		return awaitNodes(ctx, t, nodes, args.Within)
-	}, strings.Join(v.unreachableNodes, ","), strings.Join(ordered, ","))}, nil
+	}
+	host := slices.Concat(cluster.up, t.Cluster().Nodes)[0] // a reachable node, if there is one
+	change := powerStep(host, "on", summary, apply, strings.Join(cluster.unreachableNodes, ","), strings.Join(scheduled, ","))
+	return []module.Change{change}, nil
 }
 
 // allJoined reports whether the nodes that answer are in the quorum. After a boot, sshd answers before corosync has joined.
@@ -89,6 +97,8 @@ const wakeScript = `for n in "$@"; do
 done
 [ -z "$failed" ]`
 
+// awaitNodes waits until all nodes have joined the cluster, and meanwhile lets a reachable node wake the others. After
+// the timeout, quorum is enough.
 func awaitNodes(ctx context.Context, t module.Target, nodes []string, within time.Duration) error {
 	warned := false
 	err := t.WaitFor(ctx, module.Condition{Name: "all nodes are on and have quorum", Timeout: within, Every: 10 * time.Second, Check: func(ctx context.Context) error {

@@ -3,16 +3,12 @@ package upgrade
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -21,19 +17,27 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// This file reads a cluster for the modules that stop and start it as a whole: power_off, power_on and power_restore.
+// Nodes may be off and quorum may be missing, so readPowerView never fails. It returns a powerView with whatever could
+// be read. That includes the shutdown record, the file in which power_off lists what must be restored.
+
 // powerNode is the state that a node can report without /etc/pve, during the stop or start of a whole cluster.
 type powerNode struct {
 	bootID  string
-	running []string // "vm:100"
-	// hasMonitor and ceph mean that the node has a Ceph monitor and a Ceph configuration. ha means that an HA service has not
-	// stopped yet, and haOff that an HA service is not active.
-	hasMonitor, hasCephConfig, haRunning, haOff bool
-	// offScheduled means that pxrun has scheduled the node's power-off, and poweringOff that this power-off has begun.
-	// stopping means that the node is shutting down for any reason.
-	offScheduled, poweringOff, stopping bool
-	record                              string
+	running []string // the running guests, such as "vm:100"
+	record  string   // the text of the node's shutdown record
+
+	hasMonitor    bool // the node has a Ceph monitor
+	hasCephConfig bool
+	haRunning     bool // one of the two HA services has not stopped yet
+	haOff         bool // one of the two HA services is not active
+
+	offScheduled bool // pxrun has scheduled the node's power-off
+	poweringOff  bool // that power-off has begun
+	stopping     bool // the node is shutting down, for any reason
 }
 
+// powerNodeScript prints one fact on each line, then the line "record", and then the shutdown record.
 const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/random/boot_id)"
 running_guests || exit 1
 for d in /var/lib/ceph/mon/*; do [ ! -d "$d" ] || echo monitor; done
@@ -57,9 +61,15 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(lines, w) })
 	}
 	n = powerNode{
-		bootID: strings.TrimPrefix(lines[0], "boot "), record: record, hasMonitor: has("monitor"), hasCephConfig: has("ceph"), offScheduled: has("ordered"),
-		haRunning: has("active", "activating", "deactivating"), haOff: has("inactive", "failed", "deactivating"),
-		poweringOff: has("going"), stopping: has("stopping"),
+		bootID:        strings.TrimPrefix(lines[0], "boot "),
+		record:        record,
+		hasMonitor:    has("monitor"),
+		hasCephConfig: has("ceph"),
+		haRunning:     has("active", "activating", "deactivating"),
+		haOff:         has("inactive", "failed", "deactivating"),
+		offScheduled:  has("ordered"),
+		poweringOff:   has("going"),
+		stopping:      has("stopping"),
 	}
 	n.running = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "vm:") && !strings.HasPrefix(l, "ct:") })
 	return n, nil
@@ -68,29 +78,6 @@ func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode
 // isRebooting reports whether something other than pxrun is shutting the node down, which cancels the scheduled
 // power-off.
 func (n powerNode) isRebooting() bool { return n.stopping && !n.poweringOff }
-
-func outputOf(ctx context.Context, t module.Target, host, what string, c transport.Command) (string, error) {
-	r, err := members.Try(ctx, t, host, c)
-	if err != nil {
-		return "", fmt.Errorf("%s: %s: %w", host, what, err)
-	}
-	if r.Exit != 0 {
-		return "", fmt.Errorf("%s: %s: %s", host, what, lastLine(r))
-	}
-	return string(r.Stdout), nil
-}
-
-// onEach calls do for all nodes in parallel, with a timeout.
-func onEach(ctx context.Context, nodes []string, within time.Duration, do func(ctx context.Context, node string) error) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	return errors.Join(wait.All(nodes, len(nodes), func(node string) error { return do(ctx, node) })...)
-}
-
-// runOnEach runs one command on all nodes at once.
-func runOnEach(ctx context.Context, t module.Target, nodes []string, what string, c transport.Command) error {
-	return onEach(ctx, nodes, c.Timeout+time.Minute, func(ctx context.Context, node string) error { return runOn(ctx, t, node, what, c) })
-}
 
 // powerView is the state of a cluster that is stopping or starting, as far as it could be read.
 type powerView struct {
@@ -157,6 +144,7 @@ func readPowerView(ctx context.Context, t module.Target, nodes []string, within 
 
 var errNoQuorum = errors.New("no node has quorum and can read /etc/pve")
 
+// quorate reports whether the guests were read from a node that has quorum, or that belongs to no cluster.
 func (v *powerView) quorate() bool {
 	return v.site.Members != nil && (v.site.Quorate || v.site.Members.Cluster == nil)
 }
@@ -207,54 +195,4 @@ func (v *powerView) askCeph(ctx context.Context, t module.Target) (*ceph.Cluster
 		}
 		return nil, errors.New("cannot query Ceph: " + c.Silence)
 	})
-}
-
-func nooutCommand(verb string) transport.Command {
-	return transport.Command{Script: ceph.Concurrent + " osd " + verb + " noout", Mutates: true, Timeout: time.Minute}
-}
-
-// wholeCluster returns the nodes of the runbook's cluster, none of which may be left out.
-func wholeCluster(t module.Target, gate string) ([]string, error) {
-	if t.Cluster() == nil {
-		return nil, errNoCluster
-	}
-	if out := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), t.Selected); len(out) > 0 {
-		return nil, members.LeftOut(gate, out)
-	}
-	return t.Cluster().Nodes, nil
-}
-
-// powerStep is a change that checks its own outcome. facts are the values that its summary shows.
-func powerStep(host, id, summary string, apply func(context.Context, module.Target) error, facts ...any) module.Change {
-	return module.Change{
-		ID: "power/" + id, Host: host, Action: module.Run, Summary: summary, Imperative: true, Apply: apply,
-		Facts: legacy.AddedFacts(facts...),
-	}
-}
-
-// guestList names guests for a plan.
-func guestList(guests []guest.Guest) string {
-	return strings.Join(lists.Map(guests, guest.Guest.String), ", ")
-}
-
-// forGuestsByNode calls do for each guest. Nodes are processed in parallel, and the guests of one node in order.
-func forGuestsByNode(ctx context.Context, guests []guest.Guest, do func(context.Context, guest.Guest) error) error {
-	var nodes []string
-	for _, g := range guests {
-		nodes = union(nodes, []string{g.Node})
-	}
-	return onEach(ctx, nodes, 24*time.Hour, func(ctx context.Context, node string) (err error) {
-		for _, g := range guests {
-			if g.Node == node && ctx.Err() == nil {
-				err = errors.Join(err, do(ctx, g))
-			}
-		}
-		return errors.Join(err, ctx.Err())
-	})
-}
-
-func setHAState(ctx context.Context, t module.Target, via, sid, state string) error {
-	c := transport.Command{Argv: []string{"ha-manager", "set", sid, "--state", state}, Timeout: time.Minute}
-	_, err := members.Run(ctx, t, via, "set "+sid+" to "+state, c)
-	return err
 }

@@ -19,6 +19,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
+// The module power_restore is the second half of the runbook cluster_start. It works through the shutdown record that
+// power_off has left on the nodes. Each entry of that record names something to restore: a guest that ran (power.Ran),
+// a guest whose onboot or HA state was changed (power.Onboot, power.HAState), stopped HA services (power.HAOff), or
+// Ceph's noout flag (power.Flag). Entries that could not be restored stay open for the next run.
+
 //go:embed power_restore.md
 var powerRestoreDoc string
 
@@ -86,11 +91,11 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 
 // warnOfStopProblems repeats the problems of the cluster's stop, because its output may not have been read.
 func (r clusterRestore) warnOfStopProblems(t module.Target) {
-	if hard := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(hard) > 0 {
-		t.Warn("", "the cluster stop forced "+guestList(hard)+" to power off: check the guest file systems and databases")
+	if forced := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Hard, g.SID()) }); len(forced) > 0 {
+		t.Warn("", "the cluster stop forced "+guestList(forced)+" to power off: check the guest file systems and databases")
 	}
-	took := r.record.Open(power.Stopped)
-	if missed := without(r.expectedNodes, took); len(missed) > 0 && len(took) > 0 {
+	stoppedNodes := r.record.Open(power.Stopped)
+	if missed := without(r.expectedNodes, stoppedNodes); len(missed) > 0 && len(stoppedNodes) > 0 {
 		t.Warn("", fmt.Sprintf("%s did not respond when the cluster stop started: guests that ran there may be missing from the shutdown record", strings.Join(missed, ", ")))
 	}
 }
@@ -123,16 +128,19 @@ func (r clusterRestore) startable(g guest.Guest) bool {
 	return r.needsStart(g) && (r.usable(g.Node) || movedByHA)
 }
 
-// thawScript lets HA fence dead nodes. It leaves a node's resources frozen for as long as the agent's last status says "restart".
+// thawScript lets HA fence the given dead nodes and recover their guests. HA keeps a node's guests frozen for as long
+// as the last status of the node's agent says "restart".
 const thawScript = `for n in "$@"; do
 	f=/etc/pve/nodes/$n/lrm_status
 	[ -e "$f" ] || continue
 	status=$(sed 's/"restart"/"active"/' "$f") && printf '%s\n' "$status" >"$f" || exit 1
 done`
 
-func (r clusterRestore) steps() (out []module.Change) {
+// steps returns the changes of the start in their order: Ceph, HA, the guests by startup order, onboot, and the final
+// check.
+func (r clusterRestore) steps() (changes []module.Change) {
 	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
-		out = append(out, powerStep(r.site.From, id, summary, apply, facts...))
+		changes = append(changes, powerStep(r.site.From, id, summary, apply, facts...))
 	}
 	if len(r.cephNodes()) > 0 && r.args.CephWithin > 0 {
 		add("ceph", "wait until all Ceph data is available", r.awaitCeph)
@@ -140,12 +148,14 @@ func (r clusterRestore) steps() (out []module.Change) {
 	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
 		add("noout", "unset Ceph's noout flag", r.unsetNoout)
 	}
-	if off := slices.DeleteFunc(r.nodesWhere(func(n powerNode) bool { return n.haOff }), func(n string) bool { return !r.record.Has(power.HAOff, n) }); len(off) > 0 {
-		add("ha", "start the HA services on "+strings.Join(off, ", "), func(ctx context.Context, t module.Target) error {
-			return runOnEach(ctx, t, off, "start the HA services", transport.Command{
+	haStopped := r.nodesWhere(func(n powerNode) bool { return n.haOff })
+	haStopped = slices.DeleteFunc(haStopped, func(node string) bool { return !r.record.Has(power.HAOff, node) })
+	if len(haStopped) > 0 {
+		add("ha", "start the HA services on "+strings.Join(haStopped, ", "), func(ctx context.Context, t module.Target) error {
+			return runOnEach(ctx, t, haStopped, "start the HA services", transport.Command{
 				Argv: []string{"systemctl", "start", "pve-ha-crm", "pve-ha-lrm"}, Mutates: true, Timeout: 5 * time.Minute,
 			})
-		}, off)
+		}, haStopped)
 	}
 	if len(r.args.Dead) > 0 && len(r.site.HA.Resources) > 0 {
 		add("dead", "let HA recover the guests of "+strings.Join(r.args.Dead, ", "), func(ctx context.Context, t module.Target) error {
@@ -159,18 +169,20 @@ func (r clusterRestore) steps() (out []module.Change) {
 			return r.start(ctx, t, starts)
 		}, guestList(stage))
 	}
-	if onboots := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) }); len(onboots) > 0 {
+	onboots := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) })
+	if len(onboots) > 0 {
 		summary := "turn on onboot of " + guestList(onboots) + " again"
-		strays := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.startsUnwanted(g) })
-		if len(strays) > 0 {
-			summary += ", and shut down " + guestList(strays) + ", which did not run before the stop"
+		unwanted := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.startsUnwanted(g) })
+		if len(unwanted) > 0 {
+			summary += ", and shut down " + guestList(unwanted) + ", which did not run before the stop"
 		}
 		add("onboot", summary, func(ctx context.Context, t module.Target) error {
-			return onlyWarn(ctx, t, forGuestsByNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }))
-		}, guestList(onboots), guestList(strays))
+			restore := func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }
+			return onlyWarn(ctx, t, forGuestsByNode(ctx, onboots, restore))
+		}, guestList(onboots), guestList(unwanted))
 	}
 	add("close", "verify the cluster start, and remove the shutdown record of "+r.record.Since(), r.verifyAndCloseRecord, r.record.Since())
-	return out
+	return changes
 }
 
 // onlyWarn makes a failure a warning, unless the run must end.
@@ -222,9 +234,9 @@ func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Targe
 		return errNoQuorum
 	}
 	open := map[power.Entry]bool{}
-	var left []string
-	leave := func(name, why string, kinds ...string) {
-		left = append(left, why)
+	var problems []string
+	keepOpen := func(name, why string, kinds ...string) {
+		problems = append(problems, why)
 		for _, kind := range kinds {
 			open[power.Entry{Kind: kind, Name: name}] = true
 		}
@@ -235,28 +247,28 @@ func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Targe
 			if g.Lock != "" {
 				why += fmt.Sprintf(". It is locked (%s): check the guest, then run on its node: %s unlock %d", g.Lock, g.Kind.Tool(), g.ID)
 			}
-			leave(g.SID(), why, power.Ran, power.HAState)
+			keepOpen(g.SID(), why, power.Ran, power.HAState)
 		}
 		if !g.OnBoot && r.record.Has(power.Onboot, g.SID()) {
-			leave(g.SID(), "onboot is still off for "+g.String(), power.Onboot)
+			keepOpen(g.SID(), "onboot is still off for "+g.String(), power.Onboot)
 		}
 		if r.record.Has(power.Onboot, g.SID()) && !r.record.Has(power.Ran, g.SID()) && r.runs(g) {
 			t.Warn(g.Node, g.String()+" is running, but was not running before the cluster stopped")
 		}
 	}
 	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
-		leave("noout", "Ceph's noout is still set", power.Flag)
+		keepOpen("noout", "Ceph's noout is still set", power.Flag)
 	}
 	for _, name := range r.record.Open(power.Serves) { // the next attempt needs the order too
-		open[power.Entry{Kind: power.Serves, Name: name}] = len(left) > 0
+		open[power.Entry{Kind: power.Serves, Name: name}] = len(problems) > 0
 	}
 	if err := r.markDone(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
 		return err
 	}
-	if len(left) > 0 {
+	if len(problems) > 0 {
 		return fmt.Errorf("%s\nThese items stay in the shutdown record. Fix the cause, then run: pxrun apply cluster_start\n"+
 			"If a node stays off, add --arg 'dead=[\"NODE\"]' to let HA recover its guests. "+
-			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(left, "\n"))
+			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(problems, "\n"))
 	}
 	if len(r.up) < len(t.Cluster().Nodes) { // keep the record: its done entries must override the old copy on a node that returns
 		return nil

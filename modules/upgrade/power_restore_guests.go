@@ -16,6 +16,11 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
+// This file starts the guests after the shutdown of a whole cluster, for the module power_restore. Guests with the same
+// startup order form a stage, and start in parallel. The shutdown record says which guests ran before.
+//
+// The scripts take these arguments: $1 is qm or pct, $2 the guest's ID, $3 its HA ID (vm:100), and $4 its lock.
+
 // removeBackupLockScript removes the lock ($4) of a backup that the cluster's stop has ended. A node catches up on missed
 // backups when it boots, so the lock may also belong to a running backup.
 const removeBackupLockScript = `[ "$4" != backup ] || has_backup || "$1" unlock "$2"
@@ -47,7 +52,8 @@ func (r clusterRestore) queueStarts(queue *moves.StartQueue, stage []guest.Guest
 func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*moves.QueuedStart) error {
 	const atOnce = 4 // for each node
 	guests := lists.Map(stage, func(s *moves.QueuedStart) guest.Guest { return s.Guest })
-	defer moves.NewHAStarts(r.site.From, lists.Filter(guests, guest.Guest.ByHA)...).Watch(ctx, t)()
+	stopWatchingHA := moves.NewHAStarts(r.site.From, lists.Filter(guests, guest.Guest.ByHA)...).Watch(ctx, t)
+	defer stopWatchingHA()
 	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
 	var delay time.Duration
 	for _, s := range stage {
@@ -81,6 +87,8 @@ func (r clusterRestore) awaitRunning(ctx context.Context, t module.Target, start
 	return err
 }
 
+// startOne waits for a guest's storages, and then starts the guest or asks the HA manager to do so. It calls onLocked
+// before it waits for a lock.
 func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
 	runScript := func(script string) error {
 		command := transport.Command{
@@ -132,9 +140,12 @@ func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
 	return g.OnBoot && !r.record.Has(power.Ran, g.SID())
 }
 
+// stopStrayScript shuts a guest down if the node's boot has started it.
 const stopStrayScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
 exec "$1" shutdown "$2"`
 
+// restoreOnboot turns a guest's onboot on again. If it was never turned off and the guest should not run, restoreOnboot
+// shuts the guest down instead.
 func (r clusterRestore) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
 	if r.startsUnwanted(g) {
 		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{

@@ -15,21 +15,24 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// readPowerViewWithServers calls readPowerView, and also finds the servers: infrastructure guests that the cluster
-// depends on.
+// A "server" is a guest or a node that provides something to the cluster itself, such as an NFS storage, DNS or the
+// QDevice's vote. What it provides is its "role". When a whole cluster stops and starts, servers must stop last and
+// start first. They can only be detected while they run, so the stop saves their roles in the shutdown record.
+
+// readPowerViewWithServers calls readPowerView, and meanwhile asks the nodes where their servers are.
 func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	var locations []infra.Location
-	var unread error
-	var beside conc.WaitGroup
-	beside.Go(func() {
+	var locateErr error
+	var locating conc.WaitGroup
+	locating.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
-		locations, unread = gates.Locate(ctx, t, nodes)
+		locations, locateErr = gates.Locate(ctx, t, nodes)
 	})
 	v := readPowerView(ctx, t, nodes, within)
-	beside.Wait()
-	if unread != nil && len(v.up) > 0 {
-		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+unread.Error())
+	locating.Wait()
+	if locateErr != nil && len(v.up) > 0 {
+		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+locateErr.Error())
 	}
 	v.orderServers(t, locations)
 	return v
@@ -38,8 +41,9 @@ func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []stri
 // orderServers makes servers start before the guests that depend on them. A server is detected, declared in the site,
 // or listed in the shutdown record.
 func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
+	// The cluster's guest status is some seconds old, so the detection uses a copy with the processes that were just read.
 	now := *v.site
-	now.Nodes = map[string]*guest.Node{} // the status in the cluster is some seconds old
+	now.Nodes = map[string]*guest.Node{}
 	for _, node := range v.up {
 		now.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
 	}
@@ -51,7 +55,7 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	roles := gates.ServerRoles(t, &now, locations)
 	exports := infra.FindExports(v.site, locations)
 	for _, entry := range v.record.Open(power.Serves) {
-		server, role, _ := strings.Cut(entry, "=")
+		server, role, _ := strings.Cut(entry, "=") // the server is a guest's ID or a node's name
 		if id, err := strconv.Atoi(server); err == nil {
 			roles.Add(id, infra.Role(role))
 		} else if slices.Contains(v.up, server) {

@@ -16,8 +16,38 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// A QDevice gives a cluster an extra vote through a daemon on each node. Debian's package stops that daemon during its
+// own upgrade, and does not start it again. This file starts the daemon after an installation, and refuses an
+// installation if the node cannot do without the vote meanwhile.
+
 // qdevice is the name of the package and of its unit.
 const qdevice = "corosync-qdevice"
+
+// startQDevice starts the daemon if it is down, and waits until the QDevice votes. Without that vote, a node of a
+// two-node cluster loses quorum as soon as the other node goes down.
+func startQDevice(ctx context.Context, t module.Target) error {
+	host := t.Host().Name
+	c := transport.Command{Script: startQDeviceScript, Mutates: true, Timeout: 2 * time.Minute}
+	r, err := members.Exec(ctx, t, host, c)
+	if err != nil {
+		return fmt.Errorf("cannot start %s after its upgrade: %w", qdevice, err)
+	}
+	if len(r.Stdout) == 0 {
+		return nil
+	}
+	t.Log(host, "started "+qdevice+", which the package upgrade had stopped")
+	return t.WaitFor(ctx, module.Condition{Name: "the QDevice votes again on " + host, Timeout: 2 * time.Minute, Check: func(ctx context.Context) error {
+		quorum := func(r transport.Result) (*pve.QuorumStatus, error) { return pve.ParseQuorum(r.Stdout) }
+		q, err := readParsed(ctx, t, transport.Command{Argv: []string{"corosync-quorumtool", "-s"}, Timeout: askTimeout}, quorum)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(q.Members, func(m pve.QuorumMember) bool { return m.Local && m.Casting() }) {
+			return errors.New("the QDevice is not voting (check: corosync-qdevice-tool -s)")
+		}
+		return nil
+	}})
+}
 
 // startQDeviceScript prints something only if it has started the unit. It leaves a stopped corosync alone, which the unit would pull in.
 const startQDeviceScript = `grep -Eqs '^[[:space:]]*device[[:space:]]*[{]' /etc/corosync/corosync.conf || exit 0
@@ -41,30 +71,4 @@ func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gat
 	}
 	o := gateOptions{Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), Only: []string{}, NoCeph: true, StaysUp: true, StopsQDevice: true}
 	return gates.Look(ctx, t, t.Host().Name, o).Refusals(gate)
-}
-
-// startQDevice brings the QDevice's vote back: Debian's package stops its daemon when it is upgraded and does not start it again.
-// Without that vote, the node loses quorum as soon as the other one of two is gone.
-func startQDevice(ctx context.Context, t module.Target) error {
-	host := t.Host().Name
-	c := transport.Command{Script: startQDeviceScript, Mutates: true, Timeout: 2 * time.Minute}
-	r, err := members.Exec(ctx, t, host, c)
-	if err != nil {
-		return fmt.Errorf("cannot start %s after its upgrade: %w", qdevice, err)
-	}
-	if len(r.Stdout) == 0 {
-		return nil
-	}
-	t.Log(host, "started "+qdevice+", which the package upgrade had stopped")
-	return t.WaitFor(ctx, module.Condition{Name: "the QDevice votes again on " + host, Timeout: 2 * time.Minute, Check: func(ctx context.Context) error {
-		quorum := func(r transport.Result) (*pve.QuorumStatus, error) { return pve.ParseQuorum(r.Stdout) }
-		q, err := readParsed(ctx, t, transport.Command{Argv: []string{"corosync-quorumtool", "-s"}, Timeout: askTimeout}, quorum)
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(q.Members, func(m pve.QuorumMember) bool { return m.Local && m.Casting() }) {
-			return errors.New("the QDevice is not voting (check: corosync-qdevice-tool -s)")
-		}
-		return nil
-	}})
 }

@@ -12,11 +12,17 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
+// Before the modules reboot and handover let a node go down, gates.NextBoot checks that it would come up again. A plan
+// makes this check before the upgrade is installed, so it must also say which kernels, drivers and boot loaders will
+// have arrived by then. A boot.Ahead holds that prediction.
+
 // planNextBoot refuses the plan if the node would not boot correctly. While a rolling block runs, this check is
-// postponed until just before the node goes down. repin means that the task repairs the boot loader's default.
+// postponed until just before the node goes down. decided holds the warnings that the user has accepted, and repin
+// means that the task repairs the boot loader's default.
 func planNextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
-	if earlier.Will(forecast.RepairsBoot) || module.Performing(t) && t.Block() != nil {
+	checkedLater := module.Performing(t) && t.Block() != nil
+	if earlier.Will(forecast.RepairsBoot) || checkedLater {
 		return nil
 	}
 	ahead := plannedBootChanges(earlier)
@@ -35,7 +41,8 @@ func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 		if !c.Does(forecast.Upgrades) {
 			continue
 		}
-		if c.ID == c.Host+"/"+Job && !hasKnownVersions(c) {
+		isInstallation := c.ID == c.Host+"/"+Job
+		if isInstallation && !hasKnownVersions(c) {
 			ahead.Unsure = true
 		}
 		for name := range versions {

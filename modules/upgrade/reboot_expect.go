@@ -13,24 +13,30 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
+// A plan is made before the update is installed, so it can only predict a reboot: as certain, possible or unexpected.
+// This file makes that prediction for the module reboot, and keeps a run from making a reboot that its plan has ruled
+// out. In a decision, the field predicted is not empty if the reboot depends on earlier tasks.
+
 // predictRebootNeed says whether a node will need a reboot once the earlier changes are made.
-func predictRebootNeed(b packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
-	d := sumOfDemands(earlier)
-	certain, possible := d.Reboot, slices.Concat(d.MayReboot, d.Foreign)
+func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
+	demand := sumOfDemands(earlier)
+	certain, possible := demand.Reboot, slices.Concat(demand.MayReboot, demand.Foreign)
 	if _, due := forecast.Last[kernel.NeedsReboot](earlier); due {
 		certain = append(certain, "kernel settings")
 	}
-	brief := map[string]string{
-		"kernel": "kernel " + b.Next(), "settings": "kernel settings",
+	labels := map[string]string{
+		"kernel": "kernel " + bootState.Next(), "settings": "kernel settings",
 		"microcode": "microcode", "libraries": "replaced libraries",
 	}
-	for _, r := range b.Reasons() {
+	// Add the reasons that the node has already.
+	for _, reason := range bootState.Reasons() {
 		switch {
-		case len(d.Reboot) > 0, slices.Contains(d.Ends, r.Code):
-		case slices.Contains(d.MayEnd, r.Code):
-			possible = lists.AppendNew(possible, brief[r.Code])
+		case len(demand.Reboot) > 0: // the installation's own reason is shown instead
+		case slices.Contains(demand.Ends, reason.Code): // the installation removes this reason
+		case slices.Contains(demand.MayEnd, reason.Code): // the installation may remove it
+			possible = lists.AppendNew(possible, labels[reason.Code])
 		default:
-			certain = lists.AppendNew(certain, brief[r.Code])
+			certain = lists.AppendNew(certain, labels[reason.Code])
 		}
 	}
 	switch {
@@ -40,7 +46,7 @@ func predictRebootNeed(b packages.Boot, mode string, earlier forecast.Earlier) e
 		return expect.Reboot{Likelihood: expect.Certain, Why: certain[0]}
 	case mode == packages.RebootAlways:
 		return expect.Reboot{Likelihood: expect.Certain, Why: "as requested"}
-	case d.Unsure || len(possible) > 0:
+	case demand.Unsure || len(possible) > 0:
 		return expect.Reboot{Why: humanize.Few(possible, 2)}
 	}
 	return expect.Reboot{Likelihood: expect.Unexpected}
@@ -50,7 +56,7 @@ func predictRebootNeed(b packages.Boot, mode string, earlier forecast.Earlier) e
 func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 	switch {
 	case expect.KeptInPlace(t, t.Host().Name):
-		return true
+		return true // the node is upgraded without a drain, so it still runs its guests
 	case !args.OnlyPlanned:
 		return false
 	case module.Performing(t):

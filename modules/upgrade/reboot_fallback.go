@@ -14,63 +14,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// networkTimeout is how long a new kernel may take to bring up the network. return_within must also cover two power-on
-// self-tests.
-func (a *rebootArgs) networkTimeout() time.Duration { return max(a.Return/4, 2*time.Minute) }
-
-// fellBack reports whether the node has tried the new kernel and runs another.
-func (s start) fellBack() bool {
-	p := s.pinned
-	return p != nil && !p.Untried && s.BootID != p.BootID && s.Running != p.New
-}
-
-// skippedNewKernel reports whether the node was rebooted to try the new kernel, but the boot loader did not try it.
-func (s start) skippedNewKernel() bool {
-	p := s.pinned
-	return p != nil && p.Untried && s.BootID != p.BootID && s.sent != nil && s.sent.BootID == p.BootID
-}
-
-// planFallback warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
-func planFallback(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
-	r, err := members.Try(ctx, t, host, fallback.Survey())
-	if err != nil {
-		return false, fmt.Errorf("%s: cannot inspect the boot loader: %w", host, err)
-	}
-	if limit := fallback.Limit(r.Out()); limit != "" {
-		t.Warn(host, "fallback_kernel is limited: "+limit)
-		return false, nil
-	}
-	if !module.Performing(t) {
-		verifyPowerSwitch(ctx, t, host) // only for the warning: the decisive check is the one right before the reboot
-	}
-	return powercycle.Allowed(t, host) != nil, nil
-}
-
-const manualPowerCycleWarning = "if the new kernel hangs, you must power-cycle the node manually: "
-
-// verifyPowerSwitch checks the host's BMC and returns its power switch. It returns nil if pxrun must not cycle the
-// power, and warns if the site allows a power cycle but the check fails.
-func verifyPowerSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
-	bmc := powercycle.Allowed(t, host)
-	if bmc == nil {
-		return nil
-	}
-	p, err := powercycle.Prove(ctx, t, host, bmc)
-	if err != nil {
-		t.Warn(host, manualPowerCycleWarning+err.Error())
-	}
-	return p
-}
-
-// allowPowerCycle permits a single power cycle. The permission also applies to a process that resumes the run.
-func allowPowerCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
-	if p == nil {
-		return
-	}
-	if err := p.Grant(ctx, t, t.Run(), after); err != nil {
-		t.Warn(t.Host().Name, manualPowerCycleWarning+err.Error())
-	}
-}
+// This file implements the argument fallback_kernel of the module reboot, which protects a node from a kernel that does
+// not boot. pxrun pins the new kernel for one boot, and the running kernel for all later boots. If the new kernel
+// fails, the next reset therefore brings the old one back. After a hang, pxrun may cause that reset through the BMC.
+//
+// pinFallbackChange comes before the reboot, and unpinFallbackChange after it. The type start is a node's boot state.
+// Its fields pinned and sent are the notes that pxrun has left there about the pins and about its last reboot.
 
 // pinFallbackChange returns the change that boots the new kernel once, and the running kernel on later boots.
 func pinFallbackChange(host string, s start, next string, args rebootArgs) module.Change {
@@ -117,6 +66,68 @@ func unpinFallbackChange(host string, planned start, args rebootArgs, d decision
 		return err
 	}
 	return c
+}
+
+// networkTimeout is how long a new kernel may take to bring up the network. return_within must also cover two power-on
+// self-tests.
+func (a *rebootArgs) networkTimeout() time.Duration { return max(a.Return/4, 2*time.Minute) }
+
+// fellBack reports whether the node has tried the new kernel and runs another.
+func (s start) fellBack() bool {
+	p := s.pinned
+	return p != nil && !p.Untried && s.BootID != p.BootID && s.Running != p.New
+}
+
+// skippedNewKernel reports whether the node was rebooted to try the new kernel, but the boot loader did not try it.
+func (s start) skippedNewKernel() bool {
+	p := s.pinned
+	if p == nil || !p.Untried {
+		return false
+	}
+	rebootRequested := s.sent != nil && s.sent.BootID == p.BootID
+	return rebootRequested && s.BootID != p.BootID
+}
+
+// planFallback warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
+func planFallback(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
+	r, err := members.Try(ctx, t, host, fallback.Survey())
+	if err != nil {
+		return false, fmt.Errorf("%s: cannot inspect the boot loader: %w", host, err)
+	}
+	if limit := fallback.Limit(r.Out()); limit != "" {
+		t.Warn(host, "fallback_kernel is limited: "+limit)
+		return false, nil
+	}
+	if !module.Performing(t) {
+		verifyPowerSwitch(ctx, t, host) // only for the warning: the decisive check is the one right before the reboot
+	}
+	return powercycle.Allowed(t, host) != nil, nil
+}
+
+const manualPowerCycleWarning = "if the new kernel hangs, you must power-cycle the node manually: "
+
+// verifyPowerSwitch checks the host's BMC and returns its power switch. It returns nil if pxrun must not cycle the
+// power, and warns if the site allows a power cycle but the check fails.
+func verifyPowerSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
+	bmc := powercycle.Allowed(t, host)
+	if bmc == nil {
+		return nil
+	}
+	p, err := powercycle.Prove(ctx, t, host, bmc)
+	if err != nil {
+		t.Warn(host, manualPowerCycleWarning+err.Error())
+	}
+	return p
+}
+
+// allowPowerCycle permits a single power cycle. The permission also applies to a process that resumes the run.
+func allowPowerCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
+	if p == nil {
+		return
+	}
+	if err := p.Grant(ctx, t, t.Run(), after); err != nil {
+		t.Warn(t.Host().Name, manualPowerCycleWarning+err.Error())
+	}
 }
 
 // awaitKernelCheck waits until pxrun-fallback.service has checked the new kernel, and then reads the node. A node that

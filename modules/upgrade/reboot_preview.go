@@ -10,34 +10,39 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// previewReboot shows in a plan the lasting problems that would stop a later reboot. After a drain it reads nothing,
-// because the drain has its own preview.
+// previewReboot evaluates the gates (safety checks) of a reboot during planning, although earlier tasks have yet to
+// run. The user then learns of a lasting problem before anything is installed. A problem is a refusal if the run is
+// certain to meet it, and otherwise a warning.
+//
+// It does nothing if the node is drained first, because the drain makes the same checks in previewGates.
 func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expected expect.Reboot) (refusals module.Refusals) {
 	host := t.Host().Name
 	if module.Performing(t) || t.Host().Cluster == "" || expected.Likelihood == expect.Unexpected {
 		return nil
 	}
 	earlier := forecast.Of(t)
-	// A block plans its work before its drain, so the forecast lacks that drain.
-	if expect.RunsEarlierInBlock(t, "drain", host) || earlier.May(forecast.Drains|forecast.Joins) || mayBeDrained(ctx, t, host) {
+	// A rolling block plans its drain after its other tasks, so the earlier changes do not include that drain.
+	drainedByBlock := expect.RunsEarlierInBlock(t, "drain", host)
+	if drainedByBlock || earlier.May(forecast.Drains|forecast.Joins) || mayBeDrained(ctx, t, host) {
 		return nil
 	}
-	doubt := ""
+	condition := "" // when a problem stops the run; empty if it always does
 	switch {
 	case expected.Likelihood != expect.Certain:
-		doubt = "if a reboot is needed"
+		condition = "if a reboot is needed"
 	case earlier.Some(mayOpenGates):
-		doubt = unlessRepaired
+		condition = unlessRepaired
 	}
-	o := gateOptionsOf(ctx, t, host, args)
-	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: o.Away, NoGuests: true, Clients: true})
-	for _, v := range gates.PreviewUndrained(f, o) {
-		refusals = append(refusals, reportPreview(t, v, host, o.Gate, doubt)...)
+	options := gateOptionsOf(ctx, t, host, args)
+	facts := gates.Read(ctx, t, host, gates.ReadOptions{Away: options.Away, NoGuests: true, Clients: true})
+	for _, verdict := range gates.PreviewUndrained(facts, options) {
+		refusals = append(refusals, reportPreview(t, verdict, host, options.Gate, condition)...)
 	}
 	return refusals
 }
 
-// mayOpenGates is true of every change but those that lead up to a reboot. A site's own command can do anything.
+// mayOpenGates reports whether an earlier change might fix a problem that the gates find. Any change might, such as a
+// user's command, except downloads, upgrades and kernel settings.
 func mayOpenGates(c forecast.Change) bool {
 	_, setsKernel := forecast.Value[kernel.NeedsReboot](c)
 	return !setsKernel && !c.CacheOnly && !c.Does(forecast.Upgrades|forecast.Downloads)

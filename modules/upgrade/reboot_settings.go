@@ -12,21 +12,28 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
+// Some kernel settings, such as boot parameters, take effect only at a reboot. A setting is "missed" if the node has
+// rebooted and the setting is still not in effect. Another reboot would not help, so the module reboot refuses to
+// continue, unless the user accepts the problem.
+//
+// The type start is a node's boot state. Its Settings list the differences between the configured and the active
+// settings.
+
 // missedSettings is the finding that a boot has not put the configured kernel settings into effect.
 const missedSettings = "kernel:settings"
 
 func isMissedSetting(d kernel.Difference) bool { return d.Missed }
 
-// newSettingsSince reports whether kernel settings that wait for a restart were changed after the last one.
+// newSettingsSince reports whether a setting that needs a reboot was changed after the last boot.
 func (s start) newSettingsSince() bool {
 	return slices.ContainsFunc(s.Settings, func(d kernel.Difference) bool { return !d.Missed && !d.AtOnce })
 }
 
 // refuseMissedSettings returns a refusal that lists the kernel settings that are not in effect after the reboot.
 func refuseMissedSettings(s start) error {
-	all := slices.DeleteFunc(slices.Clone(s.Settings), func(d kernel.Difference) bool { return !isMissedSetting(d) })
+	missed := lists.Filter(s.Settings, isMissedSetting)
 	return accept.Named(&module.Refusal{
-		Saw:  "this run has rebooted the node, but these kernel settings are not in effect: " + kernel.List(all),
+		Saw:  "this run has rebooted the node, but these kernel settings are not in effect: " + kernel.List(missed),
 		Want: "all configured kernel settings in effect",
 		Look: "cat /proc/cmdline; modprobe -c; journalctl -b -u systemd-modules-load",
 		Fix:  "fix the cause and reboot the drained node manually; then pxrun resume",
@@ -40,13 +47,13 @@ func missedProblem(host string) checks.Problem {
 // withoutAcceptedSettings removes the missed kernel settings from s if the policy accepts them. It then also returns a
 // reading that records the acceptance.
 func (s start) withoutAcceptedSettings(policy checks.Policy) (start, *module.Reading) {
-	all := lists.Filter(s.Settings, isMissedSetting)
+	missed := lists.Filter(s.Settings, isMissedSetting)
 	why, excused := policy.Excuses(missedProblem(s.node))
-	if !excused || len(all) == 0 {
+	if !excused || len(missed) == 0 {
 		return s, nil
 	}
 	s.Settings = slices.DeleteFunc(slices.Clone(s.Settings), isMissedSetting)
-	saw := module.Reading{Gate: "kernel settings", Saw: "not in effect: " + kernel.List(all)}
-	saw = accept.Excused(saw, missedProblem(s.node), why)
-	return s, &saw
+	reading := module.Reading{Gate: "kernel settings", Saw: "not in effect: " + kernel.List(missed)}
+	reading = accept.Excused(reading, missedProblem(s.node), why)
+	return s, &reading
 }

@@ -17,67 +17,76 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
-// deferredStops plans the guest shutdowns that a drain with defer_stops has postponed until just before the reboot.
+// On one or two nodes, guests often cannot migrate and must shut down instead. With defer_stops, the drain leaves them
+// running during the installation, and only notes them in the drain record. The module reboot shuts them down just
+// before the reboot, with the drain's own code (type emptying). If no reboot is needed, they never stop.
+
+// deferredStops plans the postponed shutdowns. A check of the reboot's gates precedes them, and a check that the guests
+// are down follows them.
 func deferredStops(ctx context.Context, t module.Target, node string, args rebootArgs) ([]module.Change, error) {
-	b, c := t.Block(), t.Cluster()
-	if b == nil || c == nil || len(c.Nodes) > 2 || !slices.Contains(c.Nodes, node) {
+	block, cluster := t.Block(), t.Cluster()
+	if block == nil || cluster == nil || len(cluster.Nodes) > 2 || !slices.Contains(cluster.Nodes, node) {
 		return nil, nil
 	}
-	if b.Planning {
+	if block.Planning {
 		return predictStops(ctx, t, node), nil
 	}
-	l, err := readLedger(ctx, t, node)
-	if err != nil || l == nil || l.Deferred == nil || l.Run != t.Run() {
+	record, err := readLedger(ctx, t, node)
+	if err != nil || record == nil || record.Deferred == nil || record.Run != t.Run() {
 		return nil, err
 	}
-	w, err := readClusterAfterStarts(ctx, t, node, b.Out())
+	w, err := readClusterAfterStarts(ctx, t, node, block.Out())
 	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	e := emptying{
-		node: node, w: w, old: l, workers: l.Deferred.Workers,
-		args: drainArgs{Shutdown: l.Deferred.Shutdown, Lock: l.Deferred.Lock, Wait: args.Wait},
+	drain := emptying{
+		node: node, w: w, old: record, workers: record.Deferred.Workers,
+		args: drainArgs{Shutdown: record.Deferred.Shutdown, Lock: record.Deferred.Lock, Wait: args.Wait},
 	}
 	var stopping []guest.Guest
-	var decided []ledgerGuest
+	var entries []ledgerGuest
 	var running []string
 	for _, g := range w.Guests {
-		d, _ := l.Find(g.SID())
-		if runs, _ := w.Runs(g); runs && g.Node == node && d.AtReboot == rolling.Shutdown {
-			d.Fate = rolling.StopsIt
-			stopping, decided, running = append(stopping, g), append(decided, d), append(running, d.SID)
+		entry, _ := record.Find(g.SID())
+		if runs, _ := w.Runs(g); runs && g.Node == node && entry.AtReboot == rolling.Shutdown {
+			entry.Fate = rolling.StopsIt
+			stopping = append(stopping, g)
+			entries = append(entries, entry)
+			running = append(running, entry.SID)
 		}
 	}
-	next := l.With(decided)
-	changes := e.planShutdowns(&next, stopping)
-	if len(changes) == 0 {
+	updatedRecord := record.With(entries)
+	shutdowns := drain.planShutdowns(&updatedRecord, stopping)
+	if len(shutdowns) == 0 {
 		return nil, nil
 	}
-	for i := range changes {
-		changes[i].Prepares, changes[i].Interim = true, true
+	for i := range shutdowns {
+		shutdowns[i].Prepares, shutdowns[i].Interim = true, true
 	}
-	return slices.Concat([]module.Change{{
+	checkGates := module.Change{
 		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true, Prepares: true,
 		Summary: "check that " + node + " may reboot, before any guest stops",
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := checkGuestTools(ctx, t, node, stopping); err != nil {
 				return module.Untouched(err)
 			}
-			if err := e.checkRebootGates(ctx, t, args, running); err != nil {
+			if err := drain.checkRebootGates(ctx, t, args, running); err != nil {
 				return module.Untouched(err)
 			}
-			return writeLedger(ctx, t, next)
+			return writeLedger(ctx, t, updatedRecord)
 		},
-	}}, changes, []module.Change{{
+	}
+	verifyStopped := module.Change{
 		ID: node + "/stops/census", Host: node, Action: module.Run, Imperative: true, Prepares: true,
 		Summary: "record which guests still run on " + node,
 		Apply: func(ctx context.Context, t module.Target) error {
-			return e.ensureGuestsStopped(ctx, t, stopping)
+			return drain.ensureGuestsStopped(ctx, t, stopping)
 		},
-	}}), nil
+	}
+	return slices.Concat([]module.Change{checkGates}, shutdowns, []module.Change{verifyStopped}), nil
 }
 
 // checkGuestTools refuses to stop guests if the update has broken a tool that must start them again. A rollback is
@@ -117,7 +126,7 @@ func (e emptying) ensureGuestsStopped(ctx context.Context, t module.Target, stop
 		}
 	}
 	if len(up) > 0 {
-		_, err = look(ctx, t, e.node, t.Block().Out())
+		_, err = look(ctx, t, e.node, t.Block().Out()) // reads the cluster, and so records these stops too
 	}
 	return err
 }

@@ -13,18 +13,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// startsScript prints the node's time, and for each guest (vm:100) that still has a note of its shutdown a line with
-// the time in that note and the tasks that have started the guest.
-const startsScript = `date +%s
-for sid in "$@"; do
-	stopped=$(cat "` + stoppedNotes + `$sid" 2>/dev/null) || continue
-	echo "$sid $stopped" $(cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null |
-		grep -E ":(qm|vz)start:${sid#*:}:" | cut -d' ' -f1)
-done`
+// The run's report shows how long each guest was down. pxrun measures this when it starts a guest itself. If the node's
+// boot or the HA manager was faster, the return to service (type filling) reconstructs the downtime: from the time that
+// the drain noted in a file at the shutdown, to the guest's start in the task log.
 
-// recordAutostarts reports the downtime of guests that drain has shut down and that something else has started: the
-// node's boot, or the HA manager. What cannot be read is left out, and the report uses the time when they were next seen.
-// It reports whether it found any.
+// recordAutostarts records the downtimes of those given guests that the drain has shut down, and reports whether it
+// found any. If a downtime cannot be read, the report uses the time at which the guest was next seen running.
 func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) bool {
 	c := transport.Command{Script: startsScript, Timeout: 20 * time.Second}
 	for _, d := range guests {
@@ -48,6 +42,15 @@ func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests .
 	}
 	return len(found) > 0
 }
+
+// startsScript takes guests in the form vm:100. It prints the node's Unix time, and then a line "GUEST SHUTDOWN_TIME
+// START_TASK..." for each guest whose shutdown is still noted.
+const startsScript = `date +%s
+for sid in "$@"; do
+	stopped=$(cat "` + stoppedNotes + `$sid" 2>/dev/null) || continue
+	echo "$sid $stopped" $(cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null |
+		grep -E ":(qm|vz)start:${sid#*:}:" | cut -d' ' -f1)
+done`
 
 // parseAutostarts reads the output of startsScript. The last start counts: an earlier one may have failed.
 func parseAutostarts(text string) map[string]module.Downtime {

@@ -13,8 +13,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// functionTest tests that a node's functions, such as the tools qm and pct, work. It runs once, before any change that
-// returns the node to service.
+// An update can break a node's "functions", such as the tools qm and pct or the web interface, while all its services
+// still run. Guests must not migrate back to such a node. The return to service (type filling) therefore wraps each of
+// its changes with afterFunctionTest.
+
+// functionTest holds the result of the test, which all changes of one return to service share.
 type functionTest struct {
 	begun atomic.Bool
 	// done is closed when the fields below are set. Changes of one group wait for it in parallel.
@@ -22,6 +25,42 @@ type functionTest struct {
 	err  error
 	// tolerated are the functions that fail, but do not keep the node out of service.
 	tolerated []string
+}
+
+// afterFunctionTest makes changes depend on the test. The test is not a change of its own, so saved plans stay valid.
+func (f filling) afterFunctionTest(changes []module.Change) []module.Change {
+	for i, change := range changes {
+		changes[i].Apply = func(ctx context.Context, t module.Target) error {
+			if err := f.testFunctionsOnce(ctx, t); err != nil {
+				return module.Untouched(err)
+			}
+			return change.Apply(ctx, t)
+		}
+	}
+	return changes
+}
+
+// testFunctionsOnce runs the test for the first caller. Other callers wait for its result.
+func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
+	test := f.functions
+	if !test.begun.Swap(true) {
+		defer close(test.done)
+		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
+		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, f.l.GuestsAwaySince(), startGuests)
+		if test.err != nil && ctx.Err() == nil { // also if the test itself has failed
+			startGuests()
+		}
+		return test.err
+	}
+	select {
+	case <-test.done:
+		if test.err != nil { // the first change reports the cause
+			return errors.New("not started")
+		}
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // hasBrokenTool reports whether the tool that unlocks and starts the guest, qm or pct, is broken on the node.
@@ -45,56 +84,21 @@ func (f filling) refuseHAContainers() error {
 	return nil
 }
 
-// afterFunctionTest makes changes depend on the test. The test is not a change of its own, so saved plans stay valid.
-func (f filling) afterFunctionTest(changes []module.Change) []module.Change {
-	for i, change := range changes {
-		changes[i].Apply = func(ctx context.Context, t module.Target) error {
-			if err := f.testFunctionsOnce(ctx, t); err != nil {
-				return module.Untouched(err)
-			}
-			return change.Apply(ctx, t)
-		}
-	}
-	return changes
-}
-
-func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
-	test := f.functions
-	if !test.begun.Swap(true) {
-		defer close(test.done)
-		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
-		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, f.l.GuestsAwaySince(), startGuests)
-		if test.err != nil && ctx.Err() == nil { // also if the test itself has failed
-			startGuests()
-		}
-		return test.err
-	}
-	select {
-	case <-test.done:
-		if test.err != nil { // the first change reports the cause
-			return errors.New("not started")
-		}
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // startStoppedGuests starts the guests that went down with the node, although its test has failed. They can run
 // nowhere else, and a broken web interface is no reason to keep them off. HA continues to ignore them.
 func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
 	queue := &moves.StartQueue{Servers: f.w.servers}
-	for _, d := range f.inStartOrder() {
-		g, down := f.down(d)
-		wanted := d.DownWithNode() && !f.stopped[d.SID]
+	for _, entry := range f.inStartOrder() {
+		g, down := f.down(entry)
+		wanted := entry.DownWithNode() && !f.stopped[entry.SID]
 		if !down || !wanted || g.Node != f.node {
 			continue
 		}
 		queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
-			stopped := f.stoppedAt(ctx, t, d.SID)
-			err := f.runStartScript(ctx, t, g, d, onLocked)
+			stoppedAt := f.stoppedAt(ctx, t, entry.SID)
+			err := f.runStartScript(ctx, t, g, entry, onLocked)
 			if err == nil {
-				f.recordDowntime(ctx, t, g, stopped)
+				f.recordDowntime(ctx, t, g, stoppedAt)
 			}
 			return moves.RecordStart(ctx, t, g, err)
 		})

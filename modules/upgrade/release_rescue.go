@@ -15,6 +15,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
+// When a node returns to service (type filling), its guests migrate back. If the update has broken the node, a guest
+// can end up stopped and locked there. A "rescue" unlocks the guest, moves it to the node on which it last ran (always
+// called last below), and starts it. qm and pct may be what is broken, so unlocking and moving each have a fallback
+// that does without them. A guest is rescued only if both nodes confirm that it is not running.
+
 // rescueScript starts a stopped guest ($1) on the node where it last ran ($2), and first migrates it there from the
 // released node ($3). It respects a stop that somebody has ordered since a time ($4).
 var rescueScript = reviveScript + `mkdir -p ` + notesDir + ` || exit 1
@@ -65,7 +70,8 @@ func isStoppedOn(site *guest.Site, g guest.Guest, nodes ...string) bool {
 	return slices.Contains(nodes, g.Node) && !slices.ContainsFunc(nodes, mayRun)
 }
 
-// startOnLastNode returns the node on which the guest runs afterwards.
+// startOnLastNode unlocks a stopped guest, moves it to last and starts it. It returns the node on which the guest runs
+// afterwards.
 func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *guest.Site, g guest.Guest, last string) (string, error) {
 	move := moveWhileStopped(site, g, last)
 	if !move.Can() && !g.ByHA() { // the HA manager applies its own rules
@@ -80,7 +86,7 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 	err := unlockGuest(ctx, t, g)
 	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
 	switch {
-	case err == nil:
+	case err == nil: // the node's tool works, so no fallback is needed
 	case g.Node != last && onlyConfigMoves:
 		err = reassignGuest(ctx, t, g, last)
 	default:

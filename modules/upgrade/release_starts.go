@@ -9,8 +9,12 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// startInPlaceScript takes the arguments of startScript, and then the node. Without the note of a shutdown by pxrun, the
-// task log decides whether a person has stopped the guest.
+// Normally the undos that start a drain's guests come from the run's journal. This file rebuilds them from the drain
+// record on the node alone, so that a controller without that journal can return the node to service.
+
+// startInPlaceScript starts the guest $3 (vm:100) on the node $7. $1 to $6 are the arguments of startScript, which is
+// used if pxrun has noted that it shut the guest down. Otherwise the script calls revive, which first checks in the
+// task log that no person has stopped the guest.
 var startInPlaceScript = `(
 if [ ! -e "` + stoppedNotes + `$3" ]; then
 ` + reviveScript + `revive "$3" "$7"
@@ -22,20 +26,21 @@ fi
 // StartUndos derives undos from a drain record, for the guests that went down with the node and are still stopped there.
 // Undos run from last to first, so the guests that others depend on are last. Each start waits for the guest's storages.
 func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
-	w := &world{Site: site}
-	w.addRecordedServers(f.Record)
+	cluster := &world{Site: site}
+	cluster.addRecordedServers(f.Record) // puts infrastructure guests first in the start order
+	inStartOrder := slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)
 	var starts []module.Undo
-	for _, g := range slices.Backward(slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)) {
-		was, _ := f.Record.Find(g.SID())
+	for _, g := range slices.Backward(inStartOrder) {
+		entry, _ := f.Record.Find(g.SID())
 		stopped := g.Node == f.Node && !slices.Contains(f.Running, g.SID())
-		if !stopped || !was.DownWithNode() || g.ByHA() {
+		if !stopped || !entry.DownWithNode() || g.ByHA() {
 			continue
 		}
-		e := emptying{node: f.Node}
-		command := transport.Command{Script: startInPlaceScript, Argv: append(e.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit}
+		drain := emptying{node: f.Node}
+		command := transport.Command{Script: startInPlaceScript, Argv: append(drain.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit}
 		starts = append(starts, module.Undo{
-			Host: f.Node, About: f.Node, Summary: "start " + g.String(), State: g.String() + " is shut down", Apart: true, Guest: e.startedHere(g),
-			Command: w.withStartOrder(g, command),
+			Host: f.Node, About: f.Node, Summary: "start " + g.String(), State: g.String() + " is shut down", Apart: true, Guest: drain.startedHere(g),
+			Command: cluster.withStartOrder(g, command),
 		})
 	}
 	return starts

@@ -16,14 +16,18 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// serverLocator collects the locations of the servers that the nodes use, such as storage servers. They show which
-// guests are infrastructure guests, which this package calls servers.
+// A "server" is an infrastructure guest: one that the cluster itself needs, such as a VM that exports an NFS storage or
+// runs the QDevice (the "arbiter"). This file finds the servers while the cluster state (type world) is read. It then
+// computes the infra.Outage of a drain or a reboot: the services that would be interrupted, and who would be harmed.
+// The gates decide from that outage whether the node may go down.
+
+// serverLocator collects from all nodes where the services that they use are located.
 type serverLocator struct {
 	t  module.Target
 	mu sync.Mutex
 
 	locations []infra.Location
-	complete  bool
+	complete  bool // at least one node has answered
 	failure   error
 }
 
@@ -81,6 +85,8 @@ func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	return e.w.servers.WithNodeDown(o, e.node, runsOn)
 }
 
+// outage returns the services that are interrupted if each server on the node is treated as fate says. It includes a
+// QDevice that the node's drain has already stopped.
 func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	o := w.servers.Without(node, fate)
 	if o.Arbiter == "" {
@@ -92,7 +98,8 @@ func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Out
 // withOutage sets o.Outage to the services that the cluster loses when the node goes down with its remaining guests.
 func withOutage(ctx context.Context, t module.Target, node string, o gateOptions) (gateOptions, error) {
 	inCluster := t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, node)
-	if !inCluster || !o.Empty || len(o.Stay) == 0 {
+	guestsRemain := o.Empty && len(o.Stay) > 0 // the node must be empty, except for the guests in Stay
+	if !inCluster || !guestsRemain {
 		return o, nil
 	}
 	w, err := readClusterWithRecords(ctx, t, node, o.Away)
@@ -113,14 +120,14 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 }
 
 // startsAfterServer reports whether the node's boot would start a guest before a server on that node is ready.
-func (e emptying) startsAfterServer(l *ledger, g guest.Guest) bool {
-	d, _ := l.Find(g.SID())
-	if d.Fate != rolling.StopsIt || !g.OnBoot || g.Node != e.node {
+func (e emptying) startsAfterServer(record *ledger, g guest.Guest) bool {
+	entry, _ := record.Find(g.SID())
+	if entry.Fate != rolling.StopsIt || !g.OnBoot || g.Node != e.node {
 		return false
 	}
 	return slices.ContainsFunc(e.w.servers.Guests(), func(server guest.Guest) bool {
-		s, _ := l.Find(server.SID())
-		return s.DownWithNode() && e.w.servers.NeedsToStart(g, server.ID)
+		serverEntry, _ := record.Find(server.SID())
+		return serverEntry.DownWithNode() && e.w.servers.NeedsToStart(g, server.ID)
 	})
 }
 

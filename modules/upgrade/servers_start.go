@@ -17,6 +17,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
+// A "server" is an infrastructure guest, such as a VM that exports an NFS storage. After its start, it needs time
+// before it provides its service. This file makes the drain (type emptying), the health check (waiting) and the return
+// to service (filling) wait for that. A "test" is a shell command that succeeds once a node can use the service.
+
 const (
 	// serverBootTimeout is how long a server (an infrastructure guest) may take from its start until it provides its
 	// service.
@@ -24,6 +28,7 @@ const (
 	// serverWaitLimit bounds awaitScript.
 	serverWaitLimit = serverBootTimeout + 2*time.Minute
 
+	// votingTest passes when the QDevice is alive (A) and votes (V) for this node.
 	votingTest = `corosync-quorumtool -s | grep -q ' A,V,.*(local)'`
 )
 
@@ -103,7 +108,9 @@ func (e emptying) awaitingRestarts(c module.Change, plans ...rolling.Plan) modul
 // awaitServers keeps the next node from beginning while a server of this one still boots.
 func (f filling) awaitServers(ctx context.Context, t module.Target) error {
 	for _, d := range f.l.Servers() {
-		if g, exists := f.guest(d.SID); exists && !f.stopped[d.SID] && (d.DownWithNode() || g.Kind == guest.CT) {
+		g, exists := f.guest(d.SID)
+		restarted := d.DownWithNode() || g.Kind == guest.CT // a container restarts when it migrates
+		if exists && restarted && !f.stopped[d.SID] {
 			if err := f.w.awaitServer(ctx, t, f.node, g.ID); err != nil {
 				return err
 			}
@@ -122,7 +129,8 @@ func (w *waiting) startServers(ctx context.Context) error {
 	if !slices.ContainsFunc(l.Servers(), ledgerGuest.DownWithNode) || (l.Run != w.t.Run() && !w.args.OnlyDrained) {
 		return nil
 	}
-	if err := w.within(ctx, w.args.Within, func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }); err != nil {
+	isBasic := func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }
+	if err := w.within(ctx, w.args.Within, isBasic); err != nil {
 		return err
 	}
 	now, err := readClusterWithRecords(ctx, w.t, w.host, w.t.Block().Out())
@@ -139,16 +147,17 @@ func (w *waiting) startServers(ctx context.Context) error {
 	return nil
 }
 
-func (f filling) startServer(ctx context.Context, t module.Target, d ledgerGuest) error {
-	g, down := f.down(d)
-	if !down || len(d.Serves) == 0 || !d.DownWithNode() || g.Node != f.node {
+// startServer starts a guest of the drain record if it is a server that went down with the node and is still stopped.
+func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerGuest) error {
+	g, down := f.down(entry)
+	if !down || len(entry.Serves) == 0 || !entry.DownWithNode() || g.Node != f.node {
 		return nil
 	}
-	if d.StaysOnDrainedNode() {
+	if entry.StaysOnDrainedNode() {
 		if byHand, err := stoppedByHand(ctx, t, g, f.l.Since); byHand || err != nil {
 			return err
 		}
 	}
 	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
-	return f.start(ctx, t, g, d, nil)
+	return f.start(ctx, t, g, entry, nil)
 }

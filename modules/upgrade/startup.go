@@ -14,6 +14,11 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// A guest's option "startup" sets its place in the start order, and a delay after its start. Proxmox VE follows it when
+// a node boots or shuts down (the tasks startall and stopall). This file keeps the same order when a drain (type
+// emptying) shuts guests down, and when the return to service (type filling) starts them. Startup.Lead is pxrun's
+// addition, which puts an infrastructure guest ("server") before the guests that need it.
+
 // isSmallCluster reports whether the site is a single node, or two without a QDevice.
 func (w *world) isSmallCluster() bool {
 	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
@@ -34,7 +39,8 @@ func startupGroup(group string, g guest.Guest) string {
 // planShutdowns returns changes that shut guests down as stopall does, but never by force. They also turn off onboot
 // for the guests that the node's boot must not start.
 func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change {
-	if e.w.isSmallCluster() || slices.ContainsFunc(guests, func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }) {
+	hasOrder := func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }
+	if e.w.isSmallCluster() || slices.ContainsFunc(guests, hasOrder) {
 		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) })
 	}
 	locked := slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool { return g.Lock == "" })
@@ -52,7 +58,7 @@ func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change
 		}
 		out = append(out, c)
 	}
-	if e.deferring || e.args.OnlyOld {
+	if e.deferring || e.args.OnlyOld { // the reboot task handles onboot, or there is no reboot
 		return out
 	}
 	return append(out, e.suspendOnboot(l)...)
@@ -73,19 +79,21 @@ func (e emptying) guestsNotToAutostart(l *ledger) []guest.Guest {
 // guestsDelayedByOrder returns the guests that the boot must not start, regardless of their dependencies. In a small
 // cluster, these are the guests that were not running, and those ordered after a guest that only the task release will
 // start.
-func (e emptying) guestsDelayedByOrder(l *ledger) []guest.Guest {
+func (e emptying) guestsDelayedByOrder(record *ledger) []guest.Guest {
 	if !e.w.isSmallCluster() {
 		return e.keepStopped
 	}
-	firstByRelease := math.MaxInt
+	firstRankWithoutOnboot := math.MaxInt
 	for _, g := range e.w.Guests {
-		if d, _ := l.Find(g.SID()); d.Fate == rolling.StopsIt && !g.OnBoot {
-			firstByRelease = min(firstByRelease, g.Startup.Rank())
+		if entry, _ := record.Find(g.SID()); entry.Fate == rolling.StopsIt && !g.OnBoot {
+			firstRankWithoutOnboot = min(firstRankWithoutOnboot, g.Startup.Rank())
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(e.w.Guests), func(g guest.Guest) bool {
-		d, ran := l.Find(g.SID())
-		return g.Node != e.node || !g.Autostarts() || (ran && (d.Fate != rolling.StopsIt || g.Startup.Rank() <= firstByRelease))
+		entry, ran := record.Find(g.SID())
+		mustWait := entry.Fate == rolling.StopsIt && g.Startup.Rank() > firstRankWithoutOnboot
+		mayStartAtBoot := ran && !mustWait
+		return g.Node != e.node || !g.Autostarts() || mayStartAtBoot
 	})
 }
 

@@ -13,6 +13,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// A repository may no longer offer the old package versions when a rollback needs them. Before an upgrade, pxrun
+// therefore archives them on the host, and repacks installed files into packages where necessary. In package wayback,
+// Host.Secure plans this: what is archived, what cannot be (Lost), and which older archives must make space (Evicted).
+
 const repackLimit = 30 * time.Minute
 
 func readRollbackArchive(ctx context.Context, t module.Target, host string, probe transport.Command) (wayback.Host, error) {
@@ -37,51 +41,51 @@ func prepareRollback(ctx context.Context, t module.Target, host string, s packag
 	return nil
 }
 
-func keepOldVersions(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
-	h, err := readRollbackArchive(ctx, t, host, wayback.FullProbe())
+func keepOldVersions(ctx context.Context, t module.Target, host string, s packages.State, limits packages.Limits) error {
+	archive, err := readRollbackArchive(ctx, t, host, wayback.FullProbe())
 	if err != nil {
 		return err
 	}
-	k := h.Secure(s, s.Needs(l))
-	if err := members.Do(ctx, t, host, k.Prepare()); err != nil {
+	plan := archive.Secure(s, s.Needs(limits))
+	if err := members.Do(ctx, t, host, plan.Prepare()); err != nil {
 		return fmt.Errorf("cannot write to %s: %w", wayback.Dir, err)
 	}
-	if len(k.Evicted) > 0 {
-		t.Warn(host, "to free up space, the old versions from before run "+strings.Join(k.Evicted, ", ")+" were deleted")
+	if len(plan.Evicted) > 0 {
+		t.Warn(host, "to free up space, the old versions from before run "+strings.Join(plan.Evicted, ", ")+" were deleted")
 	}
-	c, needed := k.Repack()
+	repack, needed := plan.Repack()
 	if !needed {
 		return nil
 	}
-	r, err := t.Detach(ctx, host, module.Job{Name: "way-back", Command: c, Timeout: repackLimit})
+	r, err := t.Detach(ctx, host, module.Job{Name: "way-back", Command: repack, Timeout: repackLimit})
 	if err != nil {
 		return err
 	}
 	for _, text := range wayback.Failures(r.Out()).Texts() {
 		t.Warn(host, "no rollback is possible for "+text)
 	}
-	return r.Err(c)
+	return r.Err(repack)
 }
 
 // describeRollback adds to an upgrade's plan which packages can be rolled back.
-func describeRollback(ctx context.Context, t module.Target, s packages.State, l packages.Limits, impact *module.Impact) {
+func describeRollback(ctx context.Context, t module.Target, s packages.State, limits packages.Limits, impact *module.Impact) {
 	if module.Performing(t) {
 		return
 	}
-	h, err := readRollbackArchive(ctx, t, t.Host().Name, wayback.Probe())
+	archive, err := readRollbackArchive(ctx, t, t.Host().Name, wayback.Probe())
 	if err != nil {
 		impact.Permanent = "package upgrades (" + err.Error() + ")"
 		return
 	}
-	k := h.Secure(s, s.Needs(l))
-	lost := k.Lost.Texts()
+	plan := archive.Secure(s, s.Needs(limits))
+	lost := plan.Lost.Texts()
 	if len(lost) > 0 {
 		impact.Permanent = "the upgrade of " + strings.Join(lost, ", ")
 	}
 	if s.Upgrade.Nothing() { // the packages are not known yet
-		impact.Permanent = k.Caveat
+		impact.Permanent = plan.Caveat
 	}
-	if !k.Any() {
+	if !plan.Any() {
 		return
 	}
 	impact.WayBack = "the old versions are kept on each node: pxrun apply rollback"

@@ -17,12 +17,16 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// A readiness check asks whether the next upgrade would succeed, even if no update is available today. It plans the
+// runbook as if each node had a new kernel to install, so that the drains and reboots are checked too. This file is the
+// module upgrade's part of that: it implements readiness.Assumer.
+
 var _ readiness.Assumer = (*upgradeArgs)(nil)
 
 // assumedKernel matches kernelPackage, and is not a real package.
 const assumedKernel = "proxmox-kernel-0"
 
-// AssumeKernelUpdate implements readiness.Assumer.
+// AssumeKernelUpdate returns the imaginary installation of a kernel, which requires a reboot.
 func (*upgradeArgs) AssumeKernelUpdate(host string) []module.Change {
 	c := module.Change{
 		ID: host + "/" + Job, Host: host, Action: module.Update, Summary: "install a new kernel",
@@ -33,18 +37,21 @@ func (*upgradeArgs) AssumeKernelUpdate(host string) []module.Change {
 	return []module.Change{c}
 }
 
-// AssumedProbes implements readiness.Assumer. The modules do not announce these reads themselves, because a run needs fresh
-// answers. The node's state is not among them: the gates compare clocks by the time of its answer.
+// AssumedProbes returns the reads that the check will need, so that they share one round trip. The modules do not
+// declare these reads themselves, because a real run needs fresh answers. The node's state is not among them: the gates
+// compare clocks by the time of its answer.
 func (*upgradeArgs) AssumedProbes(t module.Target) []module.Probe {
 	host := t.Host().Name
 	reads := []transport.Command{gates.PreviewProbe, ledgerProbe, infra.Probe, guest.NodeProbe(), packages.StandingProbe()}
+	// Cluster-wide state is read on only one node.
 	if t.Cluster() != nil && host == likely(t.Cluster().Nodes, "") {
 		reads = append(reads, guest.Probe(), ceph.ProbeCluster())
 	}
 	return lists.Map(reads, func(c transport.Command) module.Probe { return module.Probe{Host: host, Command: c} })
 }
 
-// StandingRefusals implements readiness.Assumer.
+// StandingRefusals returns the problems that would prevent any upgrade of the host, whatever its packages are. If an
+// earlier task changes the apt sources (sourcesChange), problems of the present sources are omitted.
 func (a *upgradeArgs) StandingRefusals(ctx context.Context, t module.Target, sourcesChange bool) (module.Refusals, error) {
 	host := t.Host().Name
 	r, err := members.Try(ctx, t, host, packages.StandingProbe())

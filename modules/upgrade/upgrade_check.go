@@ -21,6 +21,11 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
+// The module upgrade_check runs before the first node is drained. It checks that all nodes would end up with the same
+// package versions, because guests cannot migrate to a node with older ones. If a node only lags because its package
+// lists are older, the module refreshes them. It then fixes the compared versions for the rest of the run
+// (minorUpgrade.Pin).
+
 //go:embed upgrade_check.md
 var upgradeCheckDoc string
 
@@ -74,6 +79,69 @@ func upgradeCheck() module.Module {
 	})
 }
 
+// planUpgradeCheck compares the nodes at once if their package lists are final. If lists or apt pins change first, it
+// returns the necessary refreshes, followed by a change that compares the nodes afterwards.
+func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) ([]module.Change, error) {
+	if a.Final {
+		a.compareInstalled(ctx, t)
+		return nil, nil
+	}
+	nodes, err := readNodePackages(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	refresh := func(host string) module.Change {
+		return module.Change{
+			ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true, Summary: "refresh the package lists and download updates: another node has newer lists",
+			Apply: func(ctx context.Context, t module.Target) error {
+				return module.Untouched(a.refreshAndDownload(ctx, t, host))
+			},
+		}
+	}
+	compareLater := module.Change{
+		ID: "versions", Action: module.Run, Imperative: true, Asks: true, Summary: "check that all nodes can be upgraded to the same versions", Predicted: "package lists are fetched first",
+		Apply: func(ctx context.Context, t module.Target) error { return module.Untouched(a.recheck(ctx, t)) },
+	}
+	var changes []module.Change
+	outdated := a.nodesWithOldLists(nodes)
+	fetching := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !refreshPlanned(t, n.Name) })
+	if len(fetching) > 0 { // an earlier task refreshes some nodes, so the others may have to follow
+		for _, n := range nodes {
+			if c := refresh(n.Name); !refreshPlanned(t, n.Name) {
+				c.Predicted = "only if the other nodes find newer packages"
+				if slices.ContainsFunc(fetching, n.Ahead) && !slices.Contains(outdated, n.Name) {
+					c.Predicted = upgradedAlready
+					c.Code = reasons.AlreadyUpgraded
+				}
+				changes = append(changes, c)
+			}
+		}
+		return append(changes, compareLater), nil
+	}
+	for _, n := range nodes {
+		behindByPins := pinsPlanned(t, n.Name) && n.MayOfferMore() // the node may catch up without new lists
+		if slices.Contains(outdated, n.Name) && !behindByPins {
+			changes = append(changes, refresh(n.Name))
+		}
+	}
+	if len(changes) > 0 {
+		return append(changes, compareLater), nil
+	}
+	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
+		compareLater.Predicted = blockedVersionsFirst
+		compareLater.Code = reasons.OutdatedPins
+		return []module.Change{compareLater}, nil
+	}
+	if err := a.checkUpgrades(t, nodes); err != nil || !module.Performing(t) {
+		return nil, err
+	}
+	// Pin the versions that were just fetched and compared, for all nodes at once. The task upgrade handles older lists.
+	if !slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.ListAge > freshLists }) {
+		minorUpgrade.Pin(t, nodes...)
+	}
+	return nil, nil
+}
+
 var checkProbes = []transport.Command{packages.Probe(), gates.PreviewProbe}
 
 // readNodePackages reads all hosts of the task at once. A plan also warns of what is wrong with them already.
@@ -114,66 +182,6 @@ func warnOfOldProblems(ctx context.Context, t module.Target, host string, found 
 		t.Warn(host, fmt.Sprintf("%s: this problem exists before the drain, so it will not prevent the node's return to service (%s)",
 			strings.Join(known, "; "), strings.Join(found.Names(host), ", ")))
 	}
-}
-
-func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) ([]module.Change, error) {
-	if a.Final {
-		a.compareInstalled(ctx, t)
-		return nil, nil
-	}
-	nodes, err := readNodePackages(ctx, t)
-	if err != nil {
-		return nil, err
-	}
-	refresh := func(host string) module.Change {
-		return module.Change{
-			ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true, Summary: "refresh the package lists and download updates: another node has newer lists",
-			Apply: func(ctx context.Context, t module.Target) error {
-				return module.Untouched(a.refreshAndDownload(ctx, t, host))
-			},
-		}
-	}
-	last := module.Change{
-		ID: "versions", Action: module.Run, Imperative: true, Asks: true, Summary: "check that all nodes can be upgraded to the same versions", Predicted: "package lists are fetched first",
-		Apply: func(ctx context.Context, t module.Target) error { return module.Untouched(a.recheck(ctx, t)) },
-	}
-	var changes []module.Change
-	outdated := a.nodesWithOldLists(nodes)
-	if fetching := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !refreshPlanned(t, n.Name) }); len(fetching) > 0 {
-		for _, n := range nodes {
-			if c := refresh(n.Name); !refreshPlanned(t, n.Name) {
-				c.Predicted = "only if the other nodes find newer packages"
-				if slices.ContainsFunc(fetching, n.Ahead) && !slices.Contains(outdated, n.Name) {
-					c.Predicted = upgradedAlready
-					c.Code = reasons.AlreadyUpgraded
-				}
-				changes = append(changes, c)
-			}
-		}
-		return append(changes, last), nil
-	}
-	for _, n := range nodes {
-		behindByPins := pinsPlanned(t, n.Name) && n.MayOfferMore()
-		if slices.Contains(outdated, n.Name) && !behindByPins {
-			changes = append(changes, refresh(n.Name))
-		}
-	}
-	if len(changes) > 0 {
-		return append(changes, last), nil
-	}
-	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
-		last.Predicted = blockedVersionsFirst
-		last.Code = reasons.OutdatedPins
-		return []module.Change{last}, nil
-	}
-	if err := a.checkUpgrades(t, nodes); err != nil || !module.Performing(t) {
-		return nil, err
-	}
-	// Pin the versions that were just fetched and compared, for all nodes at once. The task upgrade handles older lists.
-	if !slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.ListAge > freshLists }) {
-		minorUpgrade.Pin(t, nodes...)
-	}
-	return nil, nil
 }
 
 // freshLists is the default of max_age.
@@ -269,7 +277,8 @@ func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) 
 			rs = append(rs, refused(n.Name, checkGate, n.Objections(a.limits()))...)
 		}
 		rs = append(rs, lagRefusals(n.Name, lags)...)
-		if minor := slices.DeleteFunc(slices.Clone(lags), func(l packages.Lag) bool { return l.Node != n.Name || l.Vital }); len(minor) > 0 {
+		minor := slices.DeleteFunc(slices.Clone(lags), func(l packages.Lag) bool { return l.Node != n.Name || l.Vital })
+		if len(minor) > 0 {
 			t.Warn(n.Name, fmt.Sprintf("%s will be older than on other nodes, such as %s: compare their repositories", packages.Count(len(minor)), minor[0]))
 		}
 	}

@@ -12,7 +12,9 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// compareInstalled reports the packages that the nodes have in different versions. It never fails the run: the work is done.
+// compareInstalled is the module upgrade_check with final = true, which runs after all nodes are upgraded. It records
+// the packages whose versions differ between the nodes, and warns unless they are held or allowed to differ. It never
+// fails the run, because the work is already done.
 func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target) {
 	if !module.Performing(t) {
 		return
@@ -25,7 +27,9 @@ func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target)
 		return packages.Node{Name: h.Name, State: packages.State{Versions: s.Versions, Held: s.Held, Boot: s.Boot}}
 	})
 	differ := packages.Differences(nodes, nil)
-	maps.DeleteFunc(differ, func(name, _ string) bool { // no upgrade evens that out, and status shows it
+	// Skip a package if a node still has a version that a rollback has blocked. Another upgrade would not remove that
+	// difference, and pxrun status shows it.
+	maps.DeleteFunc(differ, func(name, _ string) bool {
 		return slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.Boot.Rejected.Has(name, n.Versions[name]) })
 	})
 	t.Record("", module.VersionCheck{Final: true, Differ: differ})

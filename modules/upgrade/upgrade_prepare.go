@@ -15,10 +15,15 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
+// This file has the last steps of the module upgrade before apt installs anything: the download of the packages, and
+// the gates (safety checks) of the cluster. In a packages.State, Upgrade is apt's simulation, and Terms says whether
+// the versions are already fixed by this run (Pinned) or by a staging cluster (Tested). The parameter gate is the
+// heading of any refusal.
+
 // prepare downloads the host's planned package versions, and checks the gates right before the upgrade.
 func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, s packages.State) (packages.State, error) {
 	host := t.Host().Name
-	if rs := together(t, host); len(rs) > 0 {
+	if rs := together(t, host); len(rs) > 0 { // several nodes must not install at once
 		return s, rs
 	}
 	downloaded := s.Stocked()
@@ -43,9 +48,9 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 // versions are already fixed.
 func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	gate := "upgrade " + host
-	judge := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
+	objections := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
 	if s.ListAge > a.MaxAge {
-		if rs := refused(host, gate, judge(s).Only("sources")); len(rs) > 0 {
+		if rs := refused(host, gate, objections(s).Only("sources")); len(rs) > 0 {
 			return s, rs
 		}
 		if err := refreshLists(ctx, t, host, gate); err != nil {
@@ -57,16 +62,16 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 		}
 	}
 	if !s.Terms.Pinned && s.Terms.Tested == nil {
-		s = minorUpgrade.Follow(t, host, s)
+		s = minorUpgrade.Follow(t, host, s) // take no newer versions than the other nodes
 	}
 	if s.Upgrade.Nothing() && s.Unknown == "" {
 		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		return s, nil
 	}
-	if rs := refused(host, gate, judge(s)); len(rs) > 0 {
+	if rs := refused(host, gate, objections(s)); len(rs) > 0 {
 		return s, rs
 	}
-	return minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge).Fill(ctx, t, host, s)
+	return minorStock(t, host, gate, a.Hold, a.Other, a.limits(), objections).Fill(ctx, t, host, s)
 }
 
 // downloadForLaterHosts runs on the first host of a rolling block. It fetches the packages that packages_download has
@@ -85,7 +90,7 @@ func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target)
 		if _, running := s.Running(Job); err != nil || running || s.Interrupted || len(s.Unfinished) > 0 {
 			return none, nil //nolint:nilerr // its own turn reports that
 		}
-		if keepsHouse := len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0); keepsHouse || s.Misinformed() {
+		if needsHousekeeping := len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0); needsHousekeeping || s.Misinformed() {
 			return none, nil // what it can install is known after its housekeeping
 		}
 		_, err = a.downloadPackages(ctx, t, *host, s)
@@ -101,10 +106,10 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 	if !s.IsNode() {
 		return nil
 	}
-	want := []string{gates.Others}
+	selected := []string{gates.Others}
 	for _, touch := range s.Upgrade.Touches() {
 		if touch.Code == "corosync" || touch.Code == "libc" {
-			want = append(want, gates.Quorum)
+			selected = append(selected, gates.Quorum)
 			break
 		}
 	}
@@ -112,7 +117,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 	if t.Block() != nil {
 		var others conc.WaitGroup
 		others.Go(func() { o = inBlock(ctx, t, host, o) })
-		drained, err := readLedger(ctx, t, host)
+		drainRecord, err := readLedger(ctx, t, host)
 		others.Wait()
 		if err != nil {
 			return module.Refusals{{
@@ -120,18 +125,27 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 				Want: "a readable drain record, which lists the guests that may run on the node", Look: "cat " + ledgerFile,
 			}}
 		}
-		o.StaysUp = drained != nil && drained.InPlace && drained.Run == t.Run()
-		if drained != nil && drained.Run == t.Run() && !drained.InPlace {
-			o.Empty, o.Stay, o.QuorumLoss = true, drained.Staying(), drained.QuorumLoss
-			o.Outage.Arbiter = drained.StoppedArbiter()
-			want = append(want, gates.Guests)
+		ofThisRun := drainRecord != nil && drainRecord.Run == t.Run()
+		o.StaysUp = ofThisRun && drainRecord.InPlace
+		if ofThisRun && !drainRecord.InPlace {
+			o.Empty = true
+			o.Stay = drainRecord.Staying()
+			o.QuorumLoss = drainRecord.QuorumLoss
+			o.Outage.Arbiter = drainRecord.StoppedArbiter()
+			selected = append(selected, gates.Guests)
 		}
 	}
-	o.Only = want
+	o.Only = selected
 	_, o.StopsQDevice = s.Upgrade.Find(qdevice)
-	j := gates.Look(ctx, t, host, o)
-	var mine []gates.Verdict
-	for _, v := range j.Verdicts {
+	return evaluateInstallGates(ctx, t, gate, o)
+}
+
+// evaluateInstallGates evaluates the gates that o selects, records their results, and fails if one is closed.
+func evaluateInstallGates(ctx context.Context, t module.Target, gate string, o gateOptions) error {
+	host := t.Host().Name
+	result := gates.Look(ctx, t, host, o)
+	var verdicts []gates.Verdict
+	for _, v := range result.Verdicts {
 		if v.Gate == gates.Quorum && v.Stops() {
 			if !o.Empty { // corosync stops for only a few seconds, whereas a drained node is about to go down
 				v.Fault = checks.Problem{Check: "corosync_restart", Node: host}
@@ -140,17 +154,17 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 			v = gates.Decide(host, o.Policy, v)[0]
 		}
 		t.Record(host, v.Reading)
-		mine = append(mine, v)
+		verdicts = append(verdicts, v)
 	}
-	if j.Votes != nil {
-		t.Record(host, *j.Votes)
+	if result.Votes != nil {
+		t.Record(host, *result.Votes)
 	}
-	j.Verdicts = mine
-	refusals := j.Refusals(gate)
+	result.Verdicts = verdicts
+	refusals := result.Refusals(gate)
 	if len(refusals) == 0 {
 		return nil
 	}
-	occupied := slices.ContainsFunc(mine, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
+	occupied := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
 	return &blockwatch.DrainedError{Cause: refusals, Passed: occupied && becomesEmpty(ctx, t, host, o)}
 }
 

@@ -18,6 +18,10 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
+// apt's exit status does not prove that an upgrade is complete. After the installation, this file compares the host's
+// packages with the planned versions, reports the configuration files that dpkg has kept, and stores a summary on the
+// host.
+
 // upgradeSummary is what an upgrade has done, kept on the node.
 type upgradeSummary struct {
 	Run      string            `json:"run"`
@@ -53,7 +57,9 @@ func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before package
 		return err
 	}
 	err = verifyInstallation(r, after, missing)
-	if r.Exit != 0 && len(done.Packages) == 0 && len(after.Versions) == len(before.Versions) && len(after.Unfinished) == 0 && !after.Interrupted {
+	samePackages := len(done.Packages) == 0 && len(after.Versions) == len(before.Versions)
+	dpkgClean := len(after.Unfinished) == 0 && !after.Interrupted
+	if r.Exit != 0 && samePackages && dpkgClean {
 		return module.Untouched(err) // for example, apt did not get dpkg's lock
 	}
 	return err
