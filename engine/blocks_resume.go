@@ -15,6 +15,10 @@ import (
 // A resume replays the recorded failures in a block: the tasks fail again without being executed. Each host therefore
 // continues in the section (body, rescue or always) in which it was interrupted. A block is retried only if its
 // failure has ended the run.
+//
+// A block is a group of tasks (nodes) as in Ansible: rescue runs if the body fails, and always runs in either case.
+// node.place lists the blocks around a task. There are two entry points. withoutFailedBlocks prepares the journal once, so
+// that the blocks to retry look unfinished. resumeInBlock then decides for each task, host and item.
 
 // tasksByBlock groups the selected tasks by their outermost block.
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
@@ -36,11 +40,11 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 	for _, entry := range entries {
 		if entry.Kind == progress.RunEnded {
 			stops++
-			x := progress.NewIndex(kept)
-			retries := w.findRetries(x)
-			for key, void := range retries {
-				if void {
-					w.cleanedUp[key] = w.cleanedUp[key] || len(x.Tasks[key].Made) > 0
+			index := progress.NewIndex(kept)
+			retries := w.findRetries(index)
+			for key, reverted := range retries {
+				if reverted {
+					w.cleanedUp[key] = w.cleanedUp[key] || len(index.Tasks[key].Made) > 0
 					w.awaitsRetry[key] = stops
 				}
 			}
@@ -63,29 +67,36 @@ func (w *pastWork) findRetries(x progress.Index) map[progress.Key]bool {
 	for block, all := range w.blocks {
 		cutShort := w.endedAroundProcedure(x, block, all[len(all)-1])
 		for _, host := range w.b.rb.Site.Hosts {
-			on := func(n *node) progress.Task { return x.Tasks[progress.Key{Step: n.task.Path, Host: host.Name}] }
-			tasks := lists.Filter(all, func(n *node) bool { return on(n).End > 0 || w.isKnownHost(n, host.Name) })
-			failed := slices.IndexFunc(tasks, func(n *node) bool { return on(n).Failure != "" && !on(n).Handled })
-			if len(tasks) == 0 || (failed < 0 && !cutShort) {
-				continue
-			}
-			cause := tasks[max(failed, 0)]
-			last := on(tasks[len(tasks)-1])
-			if last.End < on(cause).End || (!last.IsDone() && last.Failure == "") {
-				continue
-			}
-			cleansUp := func(n *node) bool { return n.place.RescueOf() != nil || n.cleansUpAfter(cause) }
-			void := slices.ContainsFunc(tasks, func(n *node) bool { return (cutShort || cleansUp(n)) && len(on(n).Made) > 0 })
-			if !cutShort && cause.place[0].Section == flow.Always {
-				tasks = tasks[failed:]
-				void = false
-			}
+			tasks, reverted := w.retriesOnHost(x, all, host.Name, cutShort)
 			for _, n := range tasks {
-				retries[progress.Key{Step: n.task.Path, Host: host.Name}] = void
+				retries[progress.Key{Step: n.task.Path, Host: host.Name}] = reverted
 			}
 		}
 	}
 	return retries
+}
+
+// retriesOnHost is findRetries for the tasks of one block on one host. cutShort is the result of endedAroundProcedure.
+func (w *pastWork) retriesOnHost(x progress.Index, block []*node, host string, cutShort bool) (tasks []*node, reverted bool) {
+	recorded := func(n *node) progress.Task { return x.Tasks[progress.Key{Step: n.task.Path, Host: host}] }
+	tasks = lists.Filter(block, func(n *node) bool { return recorded(n).End > 0 || w.isKnownHost(n, host) })
+	failed := slices.IndexFunc(tasks, func(n *node) bool { return recorded(n).Failure != "" && !recorded(n).Handled })
+	if len(tasks) == 0 || (failed < 0 && !cutShort) {
+		return nil, false
+	}
+	cause := tasks[max(failed, 0)]
+	last := recorded(tasks[len(tasks)-1])
+	reachedEnd := last.End >= recorded(cause).End && (last.IsDone() || last.Failure != "")
+	if !reachedEnd { // The host continues where it was interrupted.
+		return nil, false
+	}
+	if !cutShort && cause.place[0].Section == flow.Always { // Only the rest of the always section is missing.
+		return tasks[failed:], false
+	}
+	return tasks, slices.ContainsFunc(tasks, func(n *node) bool {
+		mayRevert := cutShort || n.place.RescueOf() != nil || n.cleansUpAfter(cause)
+		return mayRevert && len(recorded(n).Made) > 0
+	})
 }
 
 func (w *pastWork) isKnownHost(n *node, host string) bool {

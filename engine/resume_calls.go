@@ -101,3 +101,41 @@ func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResul
 	}
 	return joinResults(items, parts)
 }
+
+// performedCall is an item that a task has performed, or has found finished.
+type performedCall struct {
+	c    *call
+	item *Item
+	// identity is "" if the journal keeps the identity from an earlier process.
+	identity string
+	// checksum is "" unless this process has read an answer that is not secret.
+	checksum string
+}
+
+// recordPerformedCall adds a call to an outcome, and returns its identity for the journal.
+func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
+	n := look.n
+	wasSkipped := look.resumed.superseded && look.resumed.result.Status == event.Skipped
+	if !n.isGeneral() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
+		return nil
+	}
+	o.calls = []performedCall{{c: c, item: item}}
+	if !look.resumed.superseded && look.resumed.failure == nil {
+		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
+	}
+	return o.identities()
+}
+
+func (o *outcome) identities() *progress.Identities {
+	var all *progress.Identities
+	for _, done := range o.calls {
+		if done.identity == "" {
+			continue
+		}
+		if all == nil {
+			all = &progress.Identities{}
+		}
+		(*all)[done.c.item] = done.identity
+	}
+	return all
+}

@@ -15,6 +15,10 @@ import (
 // The output (answer) of a read-only task is stored only on the controller that ran it. Another controller that
 // resumes the run must repeat the read, and may then see the run's own changes. A checksum in the journal shows
 // whether the new output equals the original.
+//
+// The run writes the checksum with recordChecksum, and the resume compares it in confirmLostAnswer. For example, a runbook
+// reads a setting, lowers it, and restores it at the end. Without the comparison, a resume would read the lowered value and
+// "restore" that.
 
 func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
 	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
@@ -31,6 +35,7 @@ func (r *run) recordChecksum(n *node, args any, o *outcome) {
 	}
 }
 
+// checksums returns the checksums of a task's outputs on one host, by for_each item, or nil if there are none.
 func (o *outcome) checksums() *progress.Checksums {
 	var all *progress.Checksums
 	for _, done := range o.calls {
@@ -125,9 +130,9 @@ func (w *pastWork) wouldPassOnOwnValue(ctx context.Context, pc pastCall, present
 	if atStop := w.Checks[pc.work()].Checksum; atStop != "" && atStop != w.e.checksumOf(n, present) {
 		return false // Somebody else has changed the value since.
 	}
-	passesOn := func(user *node) bool {
-		isLoop := user.task.Items != nil || user.task.LoopItem != nil // A list of remaining work is expected to shrink.
-		return !isLoop && user.footprint(nil).Writes != traits.Nothing && w.b.argumentsUseResults(user)
+	writesValue := func(dependent *node) bool {
+		isLoop := dependent.task.Items != nil || dependent.task.LoopItem != nil // A list of remaining work is expected to shrink.
+		return !isLoop && dependent.footprint(nil).Writes != traits.Nothing && w.b.argumentsUseResults(dependent)
 	}
-	return slices.ContainsFunc(w.b.usersOf(n), passesOn) && w.isStableAnswer(ctx, pc, w.b.answerDigest(n, present))
+	return slices.ContainsFunc(w.b.usersOf(n), writesValue) && w.isStableAnswer(ctx, pc, w.b.answerDigest(n, present))
 }

@@ -1,35 +1,27 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// If a resume cannot determine whether finished work must run again (a doubt), the user chooses to continue or to
-// start over. This file applies those choices, records them for later resumes, and lists the decisions in the plan.
+// If a resume cannot determine whether finished work must run again (a doubt), the user chooses to continue or to start
+// over. The choice arrives as Config.OnDoubt. This file applies it, and writes it to the journal so that later resumes do
+// not ask again.
+//
+// A choice concerns one call: a task evaluated for one host and item. A position is a place in the order of the journal's
+// entries, so comparing positions shows whether a call has run since a choice. A read is a read-only command, and its answer
+// is its output.
 
-// thisProcess is the journal position given to choices made in this process. It is later than every recorded position.
-const thisProcess = math.MaxInt
-
-// occasions maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
-// recorded choice is reused only for the same occurrence.
-type occasions map[resume.Reason]string
-
-// isUserTask reports whether the task is neither in a built-in runbook nor in a hook. A resume asks only about such
-// tasks.
-func (n *node) isUserTask() bool { return n.task.Procedure == "" && !n.task.Aside }
-
-func (w *pastWork) mayAsk(n *node) bool { return n.isUserTask() && (!w.e.cfg.Replay || w.e.cfg.Edited) }
-
-// decide applies the rules to a call, with the choice that an earlier resume or this one has made.
+// decide turns the facts about a call into a decision. For a doubt, it reuses an earlier choice to continue, or else applies
+// and records the choice of this resume. Without either, the action is resume.Ask.
 func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.Decision {
 	decision := resume.Decide(h, "")
 	if decision.Action != resume.Ask {
@@ -50,6 +42,20 @@ func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.
 	return decision
 }
 
+// thisProcess is the journal position given to choices made in this process. It is later than every recorded position.
+const thisProcess = math.MaxInt
+
+// occasions maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
+// recorded choice is reused only for the same occurrence.
+type occasions map[resume.Reason]string
+
+// isUserTask reports whether the task is neither in a built-in runbook nor in a hook. A resume asks only about such
+// tasks.
+func (n *node) isUserTask() bool { return n.task.Procedure == "" && !n.task.Aside }
+
+// mayAsk reports whether the user can be asked about a task. The replay after a crash asks only if the runbook was edited.
+func (w *pastWork) mayAsk(n *node) bool { return n.isUserTask() && (!w.e.cfg.Replay || w.e.cfg.Edited) }
+
 func (w *pastWork) addChoice(choice progress.Choice) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -63,7 +69,8 @@ func (w *pastWork) listChoices() []progress.Choice {
 	return w.Choices
 }
 
-// startsOver reports whether somebody has chosen, after a position of the journal, to start over at a task or before it.
+// startsOver reports whether the user has chosen to start over at task n or an earlier task. Only choices since the given
+// journal position count.
 func (w *pastWork) startsOver(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		if c.Action != resume.StartOver || c.Position < position {
@@ -122,8 +129,8 @@ func (w *pastWork) isReopened(block *Rolling, host string) bool {
 	if w == nil {
 		return false
 	}
-	_, is := w.reopened.Load(blockHost{block, host})
-	return is
+	_, reopened := w.reopened.Load(blockHost{block, host})
+	return reopened
 }
 
 // recordChoices writes to the journal what later resumes must respect. An edit counts even if the plan is blocked,
@@ -144,80 +151,9 @@ func (r *run) recordChoices(ctx context.Context, blocked bool) error {
 	return nil
 }
 
-// rejectDoubts fails if a plan has a question that nobody has answered.
-func (p *Plan) rejectDoubts() error {
-	doubts := lists.Filter(p.Resume, func(item resume.Item) bool { return item.Action == resume.Ask })
-	if len(doubts) == 0 {
-		return nil
-	}
-	return &resume.DoubtError{Doubts: doubts}
-}
+// currentAnswerPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.
+const currentAnswerPrefix = "answer "
 
-// recordResumeDecision adds the decision about a call to the plan. It leaves out the tasks that neither had nor have anything to do.
-func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
-	w := p.b.past
-	if w == nil || p.weighs || r.failure != nil {
-		return
-	}
-	w.recordCauseOfWork(n, r.decision, hp)
-	_, t := w.taskOn(n, hp.Host)
-	hasWork := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
-	item := resume.Item{Decision: r.decision, Work: n.task.Name, Host: hp.Host, Old: r.oldValue, New: r.newValue}
-	item.KeepsOld = r.keepsOld
-	item.OldLost = r.oldLost
-	listed := true
-	switch item.Reason {
-	case "", resume.Failed:
-		listed = t.Latest() > 0 && (item.Reason != "" || !t.IsDone()) && hp.Skipped == ""
-		item.Decision = resume.Decide(resume.History{}, "")
-	case resume.Finished:
-		if hasWork { // the plan restores the state
-			item.Decision = resume.Decide(resume.History{Finished: true, WorkReverted: true}, resume.ChoiceStartOver)
-		}
-		listed = t.BegunItems[hp.Item] && n.causesWork()
-	case resume.FollowsChange, resume.Edited, resume.Undone, resume.CleanedUp:
-		listed = hp.mayChange()
-	default:
-	}
-	if hp.Item != "" {
-		item.Work += "[" + hp.Item + "]"
-	}
-	if listed {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.decisions[decisionKey{n.index, hp.Host, hp.Item}] = item
-	}
-}
-
-// keepFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
-// unchanged.
-func (w *pastWork) keepFinished(n *node, hp HostPlan) {
-	if w == nil {
-		return
-	}
-	key := decisionKey{n.index, hp.Host, hp.Item}
-	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
-		item.Decision = resume.Decide(resume.History{Finished: true}, "")
-		w.decisions[key] = item
-	}
-}
-
-type decisionKey struct {
-	task       int
-	host, item string
-}
-
-// listDecisions returns Plan.Resume.
-func (w *pastWork) listDecisions() (items []resume.Item) {
-	if w == nil {
-		return nil
-	}
-	w.addLateDoubts()
-	byPlace := func(a, b decisionKey) int {
-		return cmp.Or(cmp.Compare(a.task, b.task), cmp.Compare(a.item, b.item), cmp.Compare(a.host, b.host))
-	}
-	for _, key := range slices.SortedFunc(maps.Keys(w.decisions), byPlace) {
-		items = append(items, w.decisions[key])
-	}
-	return items
+func usesCurrentAnswer(c progress.Choice) bool {
+	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
 }

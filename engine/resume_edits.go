@@ -7,13 +7,17 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// The user may edit the runbook or its source files before a resume. This file finds the finished calls that an edit
-// affects, by comparing their present arguments with the identities in the journal.
+// The user may edit the runbook or its source files before a resume. This file finds the finished work that an edit affects.
+// It only reports facts, from which the resume decides whether to repeat the work or to ask (see historyOf).
+//
+// A call (pastCall) is a task evaluated for one host and item. The journal stores a digest of each call's arguments, called
+// its identity. A call counts as edited if its present arguments have another identity. A block is a group of tasks with a
+// rescue or always section, which may revert their work.
 
-// compareArguments compares a call with the one that the task last had.
+// compareArguments reports whether a call's present arguments equal those with which it last ran.
 func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 	c := pc.call
-	if pc.host != c.host && w.b.host(pc.host) != nil {
+	if pc.host != c.host && w.b.host(pc.host) != nil { // Another host has run this run_once task.
 		c = pc.node.evaluate(w.e.scope(w.b, pc.node, w.b.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
 	}
 	if !c.runs() {
@@ -35,7 +39,7 @@ func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
 	return w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, item}).Arguments == valueDigest(pc.call.args)
 }
 
-// hasEditedSource finds the edit of a source file, which Config.Edited does not cover.
+// hasEditedSource reports whether a local file that the call uses was edited. Config.Edited does not cover such files.
 func (w *pastWork) hasEditedSource(pc pastCall) bool {
 	return pc.call.runs() && identity.HasSource(pc.call.args) && !w.usesLostOutput(pc.node) && w.compareArguments(pc) == identity.Different
 }
@@ -79,7 +83,10 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, pc.host)
 	}
 	tasks := w.blocks[n.place.Outermost()]
-	return !w.startsOver(n, pc.host, pc.recorded.Latest()) && slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
+	if w.startsOver(n, pc.host, pc.recorded.Latest()) {
+		return false
+	}
+	return slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
 }
 
 // mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
@@ -88,15 +95,15 @@ func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 	if !w.edited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
 		return false
 	}
-	own := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
-	if pc.recorded.Identities[pc.call.item] == own {
+	commandIdentity := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	if pc.recorded.Identities[pc.call.item] == commandIdentity {
 		return false
 	}
 	mayHaveCommand := func(other pastCall) bool {
-		return !other.call.runs() || w.b.identities.Compare(own, other.call.args) == identity.Same
+		return !other.call.runs() || w.b.identities.Compare(commandIdentity, other.call.args) == identity.Same
 	}
 	for step := range w.hostsOf {
-		if step == pc.node.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[own]) == 0 {
+		if step == pc.node.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[commandIdentity]) == 0 {
 			continue
 		}
 		if n := w.b.byPath(step); n == nil || !slices.ContainsFunc(w.callsOf(n, pc.host, nil), mayHaveCommand) {

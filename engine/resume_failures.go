@@ -18,6 +18,8 @@ import (
 // A run continues after a keep_going task fails, and later tasks may handle (repair) that failure. If the run is then
 // killed, or ends during the repair, the resume replays the failure: it reports the stored error without running the
 // task. In all other cases, the resume retries the task.
+//
+// The run stores each failure on the controller with saveFailure, and the resume gets it from failureToReplay.
 
 // replayedError is the stored failure of a task for one host and item.
 type replayedError struct {
@@ -88,15 +90,16 @@ func (w *pastWork) shouldReplayFailure(n *node, host string) bool {
 	if w.Tasks[key].Ending != progress.Failed {
 		return false
 	}
-	begun, unfinished := false, false
+	repairBegun, repairUnfinished := false, false
 	for _, repair := range w.b.usersOf(n) {
 		if slices.Contains(repair.task.Handles, key.Step) && repair.left == "" && repair.includes(host) {
 			_, t := w.taskOn(repair, host)
-			begun = begun || len(t.Made) > 0
-			unfinished = unfinished || (begun && !t.IsDone() && !repair.keepsGoing() && repair.spec.Purpose != module.Check)
+			repairBegun = repairBegun || len(t.Made) > 0
+			mustFinish := !repair.keepsGoing() && repair.spec.Purpose != module.Check
+			repairUnfinished = repairUnfinished || (repairBegun && !t.IsDone() && mustFinish)
 		}
 	}
-	return unfinished || w.FailedBeforeKill(key) || w.shouldReplayInBlock(n, host)
+	return repairUnfinished || w.FailedBeforeKill(key) || w.shouldReplayInBlock(n, host)
 }
 
 // revertsForRetry reports whether a change belongs to the repair of a failure that this resume retries, and the failed
@@ -117,7 +120,7 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	hasFailed := func(host string) bool {
 		return (host == c.host || n.once()) && w.shouldReplayFailure(n, host)
 	}
-	if !c.known() || c.skip != "" || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
+	if !c.runs() || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return nil
 	}
 	return w.loadFailure(n, c.host, c.item)

@@ -11,6 +11,9 @@ import (
 
 // A person may have repaired a managed file since the run stopped, so a resume asks before it writes that file again.
 // This file applies the answer, and resume_files_inspect.go finds the changed files.
+//
+// A call (pastCall) is the file's task, evaluated for one host and item. The answer is stored in the journal as a
+// progress.Choice: resume.Skip keeps the person's file, and resume.StartOver overwrites it.
 
 // changedFilePrefix starts the progress.Choice.Occasion of a choice about a changed file. A digest of the task's
 // arguments follows, if they were known.
@@ -29,6 +32,7 @@ func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	return w.skipCall(pc, decision)
 }
 
+// fileOccasion ties a choice to the task's present arguments, so that a later edit of the task can be detected.
 func (w *pastWork) fileOccasion(pc pastCall) string {
 	if !pc.call.runs() {
 		return changedFilePrefix

@@ -13,9 +13,12 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// This file finds out whether somebody else has changed a file that a resume would write again. There are two sources of
-// evidence. The call that wrote the file can be planned again, if its arguments are still known. And a run that stops
-// records a fingerprint of the file, which needs only the path.
+// A person may repair a file by hand after a run has failed, and the resume must not silently overwrite that repair.
+// inspectFile finds out whether somebody else has changed the file of a call: a task evaluated for one host and item.
+//
+// There are two sources of evidence. If the original arguments are still known, the call is planned with them, and an empty
+// plan means that the file is untouched. Otherwise the file is compared with the fingerprint that was recorded when the run
+// stopped, which needs only the path.
 
 // fileFinding says what has happened to the file of a finished call, apart from the run's own changes.
 type fileFinding int
@@ -63,12 +66,14 @@ func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	}
 }
 
+// findChangeOfFile chooses the source of evidence, and compares the file with it.
 func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
 	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // An edit has ended that choice.
 		return fileChanged
 	}
 	// If a person can be asked, a difference in a file that the resume would simply restore needs no further evidence.
-	isRestored := decision.Reason == resume.Finished && pc.call.runs() && w.mayAsk(pc.node) && w.stateAtStop(pc.node, pc.work()) == ""
+	isFinished := decision.Reason == resume.Finished && pc.call.runs()
+	isRestored := isFinished && w.mayAsk(pc.node) && w.stateAtStop(pc.node, pc.work()) == ""
 	if original, found := w.originalCall(pc); found && (isRestored || w.shouldBeInEffect(original)) {
 		return w.compareFileWith(ctx, original)
 	}

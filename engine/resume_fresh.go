@@ -14,7 +14,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// This file finds the completed tasks that a resume must run again, because an earlier task makes a new change.
+// If a resume changes a host again, the completed tasks after that change may have to run again: a corrected config file
+// needs the restart that follows it. This file finds those tasks.
+//
+// A change is fresh if this process makes or plans it, rather than an earlier process of the run. requiresRerun handles
+// fresh changes, and isStillValid handles those that an earlier resume has written to the journal (pastWork). Both use the
+// rule in makesDueAgain. A node is a task of the runbook.
 
 // freshChanges has the tasks that change something in this process, or in its plan, for each host.
 type freshChanges struct {
@@ -58,9 +63,12 @@ func (f *freshChanges) requiresRerun(b *book, n *node, host string, s Scope) boo
 			return true
 		}
 	}
-	if f.renewsOutputFor(b, n, host) {
-		return true
-	}
+	return f.renewsOutputFor(b, n, host) || f.triggersFollowUp(b, n, host, s)
+}
+
+// triggersFollowUp reports whether n is a follow-up task whose condition holds if only the fresh changes count as
+// changes. Call it with mu held.
+func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) bool {
 	followsFresh := false
 	s.Results = maps.Clone(s.Results)
 	for _, path := range n.task.Follows {
@@ -101,7 +109,8 @@ func (f *freshChanges) has(n *node, host string) bool {
 // or restored file before the block causes that. Merely repeating a preparation, such as a temporary change, does not.
 func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
 	n := pc.node
-	if decision.Action != resume.StartOver || n.block == nil || !n.isUserTask() || !n.isImperative(pc.call.args) {
+	isUserTaskInBlock := n.block != nil && n.isUserTask()
+	if decision.Action != resume.StartOver || !isUserTaskInBlock || !n.isImperative(pc.call.args) {
 		return false
 	}
 	if decision.Reason != resume.FollowsChange || w.startsOver(n, pc.host, pc.recorded.Latest()) {
@@ -138,9 +147,12 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 // isStillValid reports whether the work that a task did at a journal position is still valid: since then, no preceding
 // task has changed the host, and the user has not chosen to start over.
 func (w *pastWork) isStillValid(n *node, host string, position int) bool {
-	return position > 0 && !w.startsOver(n, host, position) && !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
-		redone := w.Tasks[progress.Key{Step: earlier.task.Path, Host: host}].LastChange > position
-		return redone && w.b.makesDueAgain(earlier, n, host) && !w.staysFinished(n, host, w.progressOf(earlier, host).LastChange)
+	if position <= 0 || w.startsOver(n, host, position) {
+		return false
+	}
+	return !slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
+		changedAt := w.progressOf(earlier, host).LastChange
+		return changedAt > position && w.b.makesDueAgain(earlier, n, host) && !w.staysFinished(n, host, changedAt)
 	})
 }
 

@@ -8,6 +8,9 @@ import (
 
 // This file collects the facts about a call that resume.Decide needs in order to skip the call, repeat it, or ask the user.
 // These facts come from the journal and the runbook. resume_review.go adds what the hosts show.
+//
+// A call (pastCall) is a task evaluated for one host and item, together with its recorded progress. A block has "cleaned up"
+// if its rescue or always section has run, which may have reverted the call's work.
 
 // callHistory is the input of resume.Decide for one call.
 type callHistory struct {

@@ -9,8 +9,47 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// This file finds the hooks and checks of a rolling block that must still run because an earlier run was interrupted
-// or failed.
+// A rolling block skips a host that has no work left. But if a run stopped between a host's upgrade and its smoke test, the
+// test must still run. unfinishedTasks finds such hooks and checks.
+//
+// The type parts divides the tasks of a rolling block: work is its purpose, such as the upgrade, and after has the tasks
+// that return the host to service. Spec.Serves marks the drain and the return to service, and Task.Aside marks the tasks of
+// hooks. pastWork is the journal of a resumed run, and is nil in a new run.
+
+// unfinishedTasks lists the hooks and checks that must still run on a host with no other work, because a run stopped
+// after changing that host. outOfService reports whether the host still has to be returned to service.
+func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) (due []*node) {
+	if len(tasks.work) == 0 || b.scripted {
+		return nil
+	}
+	block := tasks.work[0].block
+	terms := e.earlierTerms().Of(block.Name, host)
+	if !terms.Open {
+		return nil
+	}
+	firstChanged := slices.IndexFunc(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) })
+	if firstChanged < 0 { // only the journal of another run, if any, says how far the host has come
+		if !terms.Unclosed || !outOfService() {
+			return nil
+		}
+		firstChanged = 0
+	}
+	released := b.past.leftOutOfService(tasks, host) && !outOfService()
+	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
+		if released && !b.past.isFailedHookToRetry(n, host) { // pxrun release or a rollback has ended the work on the host
+			continue
+		}
+		followsChange := n.index > tasks.work[firstChanged].index
+		isHookOrCheck := n.task.Aside || n.spec.Purpose == module.Check
+		if !followsChange || !isHookOrCheck || n.left != "" {
+			continue
+		}
+		if n.includes(host) && !b.past.hasCompleted(n, host) {
+			due = append(due, n)
+		}
+	}
+	return due
+}
 
 // repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
 // something do, since their effect may be gone. A hook that follows the work on the host does not.
@@ -23,45 +62,13 @@ func (b *book) repeatsOnResume(n *node) bool {
 	return !followsWork || n.task.Point == nil || !strings.HasPrefix(n.task.Point.Name, string(module.After))
 }
 
-// unfinishedTasks lists the hooks and checks that must still run on a host with no other work, because a run stopped
-// after changing that host. outOfService reports whether the host still has to be returned to service.
-func (e *Engine) unfinishedTasks(b *book, p parts, host string, outOfService func() bool) (due []*node) {
-	if len(p.work) == 0 || b.scripted {
-		return nil
-	}
-	block := p.work[0].block
-	terms := e.earlierTerms().Of(block.Name, host)
-	if !terms.Open {
-		return nil
-	}
-	first := slices.IndexFunc(p.work, func(n *node) bool { return b.past.hasChanged(n, host) })
-	if first < 0 { // only the journal of another run, if any, says how far the host has come
-		if !terms.Unclosed || !outOfService() {
-			return nil
-		}
-		first = 0
-	}
-	released := b.past.leftOutOfService(p, host) && !outOfService()
-	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
-		if released && !b.past.isFailedHookToRetry(n, host) { // pxrun release or a rollback has ended the work on the host
-			continue
-		}
-		follows := n.index > p.work[first].index
-		checks := n.task.Aside || n.spec.Purpose == module.Check
-		if follows && checks && n.left == "" && n.includes(host) && !b.past.hasCompleted(n, host) {
-			due = append(due, n)
-		}
-	}
-	return due
-}
-
 // leftOutOfService reports whether the run has taken a host out of service, and has not begun to return it.
 func (w *pastWork) leftOutOfService(p parts, host string) bool {
-	serves := func(n *node) bool { return n.spec.Serves && w.hasChanged(n, host) }
-	if w == nil || !slices.ContainsFunc(p.after, func(n *node) bool { return n.spec.Serves }) || slices.ContainsFunc(p.after, serves) {
+	hasChangedService := func(n *node) bool { return n.spec.Serves && w.hasChanged(n, host) }
+	if w == nil || !slices.ContainsFunc(p.after, func(n *node) bool { return n.spec.Serves }) || slices.ContainsFunc(p.after, hasChangedService) {
 		return false
 	}
-	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), serves)
+	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), hasChangedService)
 }
 
 // isFailedHookToRetry reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and
@@ -70,11 +77,11 @@ func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	if _, rolledBack := w.rolledBack.Load(host); rolledBack {
 		return false
 	}
-	failed := func(m *node) bool {
-		return m.task.Point == n.task.Point && w.Tasks[progress.Key{Step: m.task.Path, Host: host}].Ending == progress.Failed
+	failedInHook := func(m *node) bool {
+		return m.task.Point == n.task.Point && w.progressOf(m, host).Ending == progress.Failed
 	}
-	opens := func(m *node) bool { return m.matchingAfterHook() == n.task.Point && w.hasChanged(m, host) }
-	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failed) && !slices.ContainsFunc(w.b.nodes, opens)
+	changedInBeforeHook := func(m *node) bool { return m.matchingAfterHook() == n.task.Point && w.hasChanged(m, host) }
+	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failedInHook) && !slices.ContainsFunc(w.b.nodes, changedInBeforeHook)
 }
 
 // NoteRolledBack implements takeback.Informed.
@@ -85,14 +92,14 @@ func (t *target) NoteRolledBack(host string) {
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {
-	return w != nil && w.Tasks[progress.Key{Step: n.task.Path, Host: host}].LastChange > 0
+	return w != nil && w.progressOf(n, host).LastChange > 0
 }
 
 func (w *pastWork) hasCompleted(n *node, host string) bool {
 	if w == nil {
 		return false
 	}
-	t := w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+	t := w.progressOf(n, host)
 	return t.IsDone() && w.isStillValid(n, host, t.End)
 }
 

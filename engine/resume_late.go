@@ -10,6 +10,9 @@ import (
 
 // The plan of a resume cannot review a call that depends on the result of work which runs again. The run checks such a
 // call just before it acts. A run cannot ask, so it refuses the call and records a late doubt, which the next resume asks.
+//
+// A call is a task evaluated for one host and item. A doubt is a case in which the user must choose between continuing and
+// starting over, for example because the call would overwrite a file that somebody has edited.
 
 // checkResumedCall returns the refusal of a call that must not run without a person's choice, or nil.
 func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, resumed resumption) error {

@@ -11,7 +11,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The journal identifies the items of a list by their positions. This file handles a resume in which the list has changed.
+// The journal identifies the for_each items of a list by their positions. If the list [a, b] has become [b] before a resume,
+// "item 0 is finished" would wrongly apply to b. This file detects such shifts for decideResumption. The list may have been
+// edited, or may come from a read-only command (a read) whose output (answer) has changed.
 
 // checkSameLoopItem refuses to count one item's finished task for another item. The journal names the tasks of a runbook
 // that is called in a loop by position, so the other item would run only the later tasks: a removal without its backup.
@@ -46,6 +48,7 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 	if pc.node.task.Items == nil || !pc.call.runs() {
 		return false
 	}
+	// The list depends on a repeated read if it becomes unknown without the results of those reads.
 	withoutAnswers := maps.Clone(pc.scope.Results)
 	for _, choice := range w.listChoices() {
 		if read := w.b.byPath(choice.Step); read != nil && usesCurrentAnswer(choice) {
@@ -60,7 +63,7 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 	}
 	items, _, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, pc.scope.Results)
 	for i, item := range items {
-		if item.Key != strconv.Itoa(i) {
+		if item.Key != strconv.Itoa(i) { // The keys of a map do not shift.
 			return false
 		}
 	}
@@ -72,14 +75,15 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 	if pc.node.task.Items == nil || !pc.call.runs() || !pc.node.isImperative(pc.call.args) {
 		return HostResult{}, false
 	}
-	own := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
-	oldKeys := slices.Clone(pc.recorded.MadeWith[own])
+	commandIdentity := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	oldKeys := slices.Clone(pc.recorded.MadeWith[commandIdentity])
 	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
 		return HostResult{}, false
 	}
+	// Several items may have the same command. Drop those that have kept their key, and pair the others in order.
 	var newKeys []string
 	for _, other := range w.callsOf(pc.node, pc.call.host, pc.scope.Results) {
-		if !other.call.runs() || w.b.identities.Compare(own, other.call.args) != identity.Same {
+		if !other.call.runs() || w.b.identities.Compare(commandIdentity, other.call.args) != identity.Same {
 			continue
 		}
 		if i := slices.Index(oldKeys, other.call.item); i >= 0 {
@@ -88,10 +92,10 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 			newKeys = append(newKeys, other.call.item)
 		}
 	}
-	count := slices.Index(newKeys, pc.call.item)
-	if count < 0 || count >= len(oldKeys) {
+	rank := slices.Index(newKeys, pc.call.item)
+	if rank < 0 || rank >= len(oldKeys) {
 		return HostResult{}, false
 	}
-	result := w.itemResult(pc.node, pc.host, &call{item: oldKeys[count], args: pc.call.args}, pc.recorded)
-	return result, !pc.node.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[count]))
+	result := w.itemResult(pc.node, pc.host, &call{item: oldKeys[rank], args: pc.call.args}, pc.recorded)
+	return result, !pc.node.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[rank]))
 }

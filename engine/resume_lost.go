@@ -13,7 +13,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file handles outputs that a resume does not have, because they were secret or are kept on another controller.
+// The output of a finished task is lost to a resume if it was secret, or is stored on another controller. There are three
+// cases. If no unfinished task needs the output (needsOutput), the task stays finished. Otherwise the task runs again, with
+// a warning (noteLostOutput). If a new output would be unsafe, one of the check functions in this file refuses the resume.
+//
+// A call is a task (node) evaluated for one host and item. The users of a task are the later tasks that refer to its result.
+// A read is a read-only command, and its answer is its output.
 
 // needsOutput reports whether an unfinished task may use the output of task n on a host.
 func (w *pastWork) needsOutput(n *node, host string) bool {
@@ -22,7 +27,9 @@ func (w *pastWork) needsOutput(n *node, host string) bool {
 			return false
 		}
 		hosts, unknown, _ := w.e.hostsOf(w.b, user, Scope{})
-		if _, fixed := user.inventoryItems(w.b.host(host)); !fixed || unknown != nil || w.b.repeatsOnResume(user) || w.Temporary[user.task.Path] {
+		_, itemsKnown := user.inventoryItems(w.b.host(host))
+		isUnpredictable := !itemsKnown || unknown != nil
+		if isUnpredictable || w.b.repeatsOnResume(user) || w.Temporary[user.task.Path] {
 			return true
 		}
 		if perHost := n.hostKey(host) != "" && user.hostKey(host) != ""; perHost && slices.Contains(hosts, host) {

@@ -12,6 +12,11 @@ import (
 // A finished command may have prepared work that the resume repeats, and a later task may have reverted that preparation.
 // In "stop the service, convert its data, start the service", the conversion must not be retried without the stop.
 // This file finds such commands, so that the user is asked about them.
+//
+// The command is passed as pc, a task evaluated for one host and item. addPreparation calls failedBlockAfter,
+// editedBlockAfter and changesAfterFailure. Each returns "" if there is no reason to ask. Any other string identifies the
+// occasion, so that the user is asked only once about the same failure or edit. LastChange is a position in the journal, and
+// StopsBefore counts how often the run had stopped by then.
 
 // isDecidedByGuard reports whether a command's creates or unless condition showed that its work was still in effect
 // when the run stopped.
@@ -65,7 +70,8 @@ func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
 		return true
 	}
 	hasRunCommand := func(m *node) bool {
-		return m.isGeneral() && m.isUserTask() && !m.writesFiles() && m.causesWork() && w.progressOf(m, host).HasMade("")
+		isCommand := m.isGeneral() && m.isUserTask() && !m.writesFiles()
+		return isCommand && m.causesWork() && w.progressOf(m, host).HasMade("")
 	}
 	if n.isImperative(nil) && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
 		return true

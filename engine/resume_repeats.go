@@ -12,6 +12,9 @@ import (
 // When a resume restores a file or an object, or runs a newly added task, finished commands after it may have to run
 // again. A service restart must be repeated, for example, but a backup must not. Unless the command uses that task's
 // result, pxrun cannot distinguish the two cases, and asks the user.
+//
+// The planner calls recordCauseOfWork for each call (a task evaluated for one host and item). When it reaches a finished
+// command, isRepeatInDoubt looks at the causes that were recorded for the earlier tasks.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int
@@ -31,10 +34,11 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 	hasChanges := len(acts(hp.Changes)) > 0
 	isAdded := w.edited && t.Latest() == 0 && decision.Reason != resume.CleanedUp
 	wasIntact := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
-	isFinishedObject := decision.Reason == "" && t.IsDone() && n.isUserTask() && n.footprint(nil).Reads == traits.Objects
+	isFinished := decision.Reason == "" && t.IsDone()
+	isFinishedObject := isFinished && n.isUserTask() && n.footprint(nil).Reads == traits.Objects
 	isRestored := isFinishedObject || (wasIntact && decision.Reason == resume.Finished)
 	switch {
-	case !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask:
+	case !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask: // The call is not a cause itself.
 	case isAdded && hp.Deferred != "", (isAdded || isRestored) && hasChanges:
 		w.causes.LoadOrStore(key, laterWorkInDoubt)
 	case hasChanges:

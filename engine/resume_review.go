@@ -12,6 +12,10 @@ import (
 // The journal cannot show what has happened on the hosts since the run stopped. The plan of a resume therefore reviews
 // each call of the user's own tasks against its host, and may turn the journal's decision into a question or a refusal.
 // resume_late.go covers the calls that the plan cannot evaluate.
+//
+// A call is a task evaluated for one host and item. resumeCall looks for three things in this order: a file that somebody
+// has changed, a read-only command (read) whose original output (answer) is lost, and other finished work that is no longer
+// in effect.
 
 // externalChange describes how finished work has changed since the run stopped.
 type externalChange struct {

@@ -6,70 +6,26 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/certainty"
-	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/iter"
 	"github.com/zclconf/go-cty/cty"
 	ctyjson "github.com/zclconf/go-cty/cty/json"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/inventory"
 )
 
 // On a resume, a file or the output (answer) of a read-only task may differ because of the run's own later work, or
 // because a person has changed the host. To distinguish the two, a run that fails or is cancelled checks its finished
 // tasks once more. Their states go into the journal, and the outputs stay on the controller.
+//
+// A call is a task (node) evaluated for one host and item. Its state is progress.Intact if its work is still in effect, and
+// progress.Altered if not. resume_stop_lookup.go reads these records.
 
 // stopCheckTimeout limits the check of finished tasks when a run stops.
 const stopCheckTimeout = 20 * time.Second
-
-// declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
-func (n *node) declaresState(f traits.Footprint) bool {
-	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
-}
-
-// isCheckable reports whether reading the host can show that a finished call is no longer in effect.
-func (n *node) isCheckable(c *call) bool {
-	f := footprintOf(c.args)
-	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
-	return assertsFacts || f.Reads != traits.Nothing
-}
-
-// checkResult is the state of a call, and the answer if the call is a read.
-type checkResult struct {
-	state   string
-	outputs cty.Value
-	// onlyCreates says that an altered state needs no change to anything that exists.
-	onlyCreates bool
-}
-
-// checkCall determines whether a call is still in effect, by repeating a read or by planning any other call. The state
-// is "" if that cannot be determined.
-func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) checkResult {
-	on := n.actsOn(b, c.host)
-	if !c.runs() || ctx.Err() != nil || e.links.failed(on.Name) {
-		return checkResult{}
-	}
-	ctx, cancel := n.timeout(ctx)
-	defer cancel()
-	t := &target{e: e, b: b, n: n, hosts: []inventory.Host{*on}, silent: true}
-	f := footprintOf(c.args)
-	result := checkResult{state: progress.Intact}
-	changes, err := n.plan(ctx, t, c)
-	if err == nil && isRead(f) {
-		result.outputs, err = t.readOutputs(ctx, c.args)
-	}
-	isAnswer := ctx.Err() == nil && (isRefusal(err) || (statusOf(err) == event.Failed && retryable(err)))
-	switch {
-	case err != nil && (!isAnswer || n.declaresState(f)):
-		return checkResult{}
-	case err != nil, slices.ContainsFunc(changes, isVerifiable), len(changes) > 0 && !n.declaresState(f):
-		replaces := func(change module.Change) bool { return change.Action != module.Create }
-		return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
-	}
-	return result
-}
 
 // checkFinishedWork makes the check at the end of a run that may be resumed.
 func (r *run) checkFinishedWork(ctx context.Context) {
@@ -93,10 +49,10 @@ func (r *run) checkFinishedWork(ctx context.Context) {
 // checkHost checks the finished tasks of one host. Declared states come first, because the site's own reads may use up
 // the timeout.
 func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Check) {
-	for _, states := range []bool{true, false} {
+	for _, wantsDeclaredStates := range []bool{true, false} {
 		for _, n := range r.b.nodes {
-			isWanted := n.isGeneral() && !n.whole() && n.declaresState(n.footprint(nil)) == states
-			if !isWanted || (!states && !n.isUserTask()) {
+			isWanted := n.isGeneral() && !n.whole() && n.declaresState(n.footprint(nil)) == wantsDeclaredStates
+			if !isWanted || (!wantsDeclaredStates && !n.isUserTask()) {
 				continue
 			}
 			for _, done := range r.finishedCalls(n, host) {
@@ -109,57 +65,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 	return checks
 }
 
-// performedCall is an item that a task has performed, or has found finished.
-type performedCall struct {
-	c    *call
-	item *Item
-	// identity is "" if the journal keeps the identity from an earlier process.
-	identity string
-	// checksum is "" unless this process has read an answer that is not secret.
-	checksum string
-}
-
-// recordPerformedCall adds a call to an outcome, and returns its identity for the journal.
-func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
-	n := look.n
-	wasSkipped := look.resumed.superseded && look.resumed.result.Status == event.Skipped
-	if !n.isGeneral() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
-		return nil
-	}
-	o.calls = []performedCall{{c: c, item: item}}
-	if !look.resumed.superseded && look.resumed.failure == nil {
-		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
-	}
-	return o.identities()
-}
-
-func (o *outcome) identities() *progress.Identities {
-	var all *progress.Identities
-	for _, done := range o.calls {
-		if done.identity == "" {
-			continue
-		}
-		if all == nil {
-			all = &progress.Identities{}
-		}
-		(*all)[done.c.item] = done.identity
-	}
-	return all
-}
-
-// finishedCalls lists the calls of a task that has succeeded on a host. For a run_once task, that is the host that has run it.
-func (r *run) finishedCalls(n *node, host string) []performedCall {
-	rec := r.records[n.index]
-	rec.mu.Lock()
-	defer rec.mu.Unlock()
-	o := rec.outcomes[host]
-	succeeded := o != nil && (o.status == event.OK || o.status == event.Changed)
-	if !succeeded || (n.once() && o != n.doneOnce) {
-		return nil
-	}
-	return o.calls
-}
-
+// checkItem checks one finished call, and returns the entry for the journal. It also stores the output of a read-only task.
 func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progress.Check {
 	c := done.c
 	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
@@ -192,6 +98,66 @@ func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progre
 	return check
 }
 
+// declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
+func (n *node) declaresState(f traits.Footprint) bool {
+	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
+}
+
+// isCheckable reports whether reading the host can show that a finished call is no longer in effect.
+func (n *node) isCheckable(c *call) bool {
+	f := footprintOf(c.args)
+	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
+	return assertsFacts || f.Reads != traits.Nothing
+}
+
+// checkResult is the state of a call, and the answer if the call is a read.
+type checkResult struct {
+	state   string
+	outputs cty.Value
+	// onlyCreates says that an altered state needs no change to anything that exists.
+	onlyCreates bool
+}
+
+// checkCall determines whether a call is still in effect, by repeating a read or by planning any other call. The state
+// is "" if that cannot be determined.
+func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) checkResult {
+	machine := n.actsOn(b, c.host)
+	if !c.runs() || ctx.Err() != nil || e.links.failed(machine.Name) {
+		return checkResult{}
+	}
+	ctx, cancel := n.timeout(ctx)
+	defer cancel()
+	t := &target{e: e, b: b, n: n, hosts: []inventory.Host{*machine}, silent: true}
+	f := footprintOf(c.args)
+	result := checkResult{state: progress.Intact}
+	changes, err := n.plan(ctx, t, c)
+	if err == nil && isRead(f) {
+		result.outputs, err = t.readOutputs(ctx, c.args)
+	}
+	isDefiniteFailure := ctx.Err() == nil && (isRefusal(err) || (statusOf(err) == event.Failed && retryable(err)))
+	switch {
+	case err != nil && (!isDefiniteFailure || n.declaresState(f)):
+		return checkResult{}
+	case err != nil, slices.ContainsFunc(changes, isVerifiable), len(changes) > 0 && !n.declaresState(f):
+		replaces := func(change module.Change) bool { return change.Action != module.Create }
+		return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
+	}
+	return result
+}
+
+// finishedCalls lists the calls of a task that has succeeded on a host. For a run_once task, that is the host that has run it.
+func (r *run) finishedCalls(n *node, host string) []performedCall {
+	rec := r.records[n.index]
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	o := rec.outcomes[host]
+	succeeded := o != nil && (o.status == event.OK || o.status == event.Changed)
+	if !succeeded || (n.once() && o != n.doneOnce) {
+		return nil
+	}
+	return o.calls
+}
+
 // storedAnswer is the answer of a read when the run stopped. An answer that may be secret has no Outputs.
 type storedAnswer struct {
 	// Stop counts the checks of the read. Another controller may have made a later one.
@@ -218,68 +184,4 @@ func answerText(n *node, outputs cty.Value) string {
 
 func (n *node) storedKey(kind string, work progress.Work) string {
 	return kind + n.outputsKey(approvedKey{work.Step, work.Host, work.Item})
-}
-
-func (w *pastWork) checkCount(work progress.Work) int {
-	if w == nil {
-		return 0
-	}
-	return w.CheckCount[work]
-}
-
-// answerAtStop returns the zero value if no answer was stored at the last stop.
-func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
-	if w.stateAtStop(pc.node, pc.work()) != progress.Intact {
-		return storedAnswer{}
-	}
-	return w.loadAnswer(pc)
-}
-
-// loadAnswer returns the answer of a read's last check, even if a resume has been killed since.
-func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
-	if w.e.cfg.Outputs == nil {
-		return answer
-	}
-	data, _ := w.e.cfg.Outputs.LoadOutputs(pc.node.storedKey("answer", pc.work()))
-	if json.Unmarshal(data, &answer) != nil || answer.Stop != w.checkCount(pc.work()) {
-		return storedAnswer{}
-	}
-	return answer
-}
-
-// stateAtStop returns the state that a call had when the run stopped, or "" if the run was killed. Older versions of
-// pxrun stored the states with the outputs instead of in the journal.
-func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
-	if !w.e.cfg.Past.Ended {
-		return ""
-	}
-	if check, recorded := w.Checks[work]; recorded || w.e.cfg.Outputs == nil {
-		return check.State
-	}
-	state, _ := w.e.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
-	return string(state)
-}
-
-// restoresState reports whether a resume brings a completed task to its state again. findLater finds a later change of
-// the run that may have affected that state.
-func (w *pastWork) restoresState(n *node, c *call, findLater func(func(*certainty.Change) bool) *certainty.Change) bool {
-	if !w.e.cfg.Past.Ended {
-		return false
-	}
-	state := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: c.host, Item: c.item})
-	mayBeCause := func(change *certainty.Change) bool {
-		return (state == progress.Altered || change.IsDirect()) && !w.isSureToRepeat(change)
-	}
-	return state == progress.Intact || findLater(mayBeCause) == nil
-}
-
-// isSureToRepeat reports whether a change is that of a command without a guard that has not succeeded for any item.
-// Its next attempt needs the state that the first one had.
-func (w *pastWork) isSureToRepeat(change *certainty.Change) bool {
-	n := w.b.nodes[change.Task]
-	if _, t := w.taskOn(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.isGeneral() {
-		return false
-	}
-	args, _ := n.argumentsOf(Scope{Host: w.b.host(change.Subject)})
-	return args != nil && footprintOf(args).Reads == traits.Nothing
 }
