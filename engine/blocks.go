@@ -12,6 +12,9 @@ import (
 
 // A block groups tasks as in Ansible: its rescue section runs if the body fails, and its always section runs in either
 // case. This file has the code for blocks and ignored failures that plans, runs and resumes share. See ADR 130.
+//
+// The engine flattens a runbook into a list (book) of tasks (nodes). Each node remembers the blocks around it (nesting).
+// From that position and the failures so far (blockFailures), package flow decides whether the task runs on a host.
 
 // Block turns the steps of a Parallel into a sequence: the body, then the rescue section, then the always section.
 type Block struct {
@@ -57,7 +60,7 @@ func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 			switch {
 			case s.hasSections():
 				n.addEnclosingBlock(flow.Frame{Block: b.sections[s], Section: s.sectionOf(i)}, rolling)
-			case s.Block != nil:
+			case s.Block != nil: // A block without rescue or always is a plain sequence.
 			case n.branches == nil:
 				n.branches = map[*Parallel]int{s: i}
 			default:
@@ -195,4 +198,21 @@ func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failu
 
 func (l *blockFailures) decide(n *node, host string) flow.Verdict {
 	return flow.Decide(n.place, l.failuresBefore(n, host))
+}
+
+// runInParallel reports whether two tasks are in different branches of a parallel block.
+func runInParallel(steps []Step, a, b *Task) bool {
+	holdsBoth := func(s Step) bool {
+		tasks := (&Runbook{Steps: []Step{s}}).Tasks()
+		return slices.Contains(tasks, a) && slices.Contains(tasks, b)
+	}
+	if i := slices.IndexFunc(steps, holdsBoth); i >= 0 {
+		switch s := steps[i].(type) {
+		case *Rolling:
+			return runInParallel(slices.Concat(s.Steps, s.Between), a, b)
+		case *Parallel:
+			return (s.Block == nil && !slices.ContainsFunc(s.Steps, holdsBoth)) || runInParallel(s.Steps, a, b)
+		}
+	}
+	return false
 }

@@ -11,6 +11,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// A block groups tasks as in Ansible: its rescue section runs if the body fails, and its always section runs in either case.
+// This file predicts which of those tasks (nodes) will run. node.place lists the blocks around a task.
+//
+// Before planning a task, the planner calls planSkipInBlock. Afterwards, adjustPlanForBlock keeps a rescued or ignored error
+// from blocking the plan, and noteBlockFailures records for the later tasks whether the task will or may fail.
+
 // plannedFailures holds the task failures in blocks that the plan predicts. The planner uses them to decide which
 // body, rescue and always tasks will run. Every certain failure is also listed as possible.
 type plannedFailures struct{ certain, possible blockFailures }
@@ -80,7 +86,8 @@ func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
 // adjustPlanForBlock defers a failure that the runbook handles. It also makes the task's changes conditional if an
 // earlier failure in the block may skip the task.
 func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
-	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || (hp.replaysFailure && len(n.place) > 0)) {
+	replaysInBlock := hp.replaysFailure && len(n.place) > 0
+	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || replaysInBlock) {
 		p.deferFailure(n, hp)
 	}
 	hp.cause = nil
@@ -103,8 +110,8 @@ func (p *planner) deferFailure(n *node, hp *HostPlan) {
 	hp.failureDeferred = true
 	hp.handled = n.handlesError(hp.cause)
 	concurrent := !p.weighs && (n.block != nil || n.branches != nil)
-	isOpen := concurrent || hp.guessed || p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host)) != nil
-	if !hp.replaysFailure && !isOpen {
+	mayPassInRun := concurrent || hp.guessed || p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host)) != nil
+	if !hp.replaysFailure && !mayPassInRun {
 		hp.result = &HostResult{Status: hp.status(), Failed: true, Error: hp.Error, Outputs: hp.failedOutputs}
 	}
 	text := "the task currently fails"
@@ -134,8 +141,10 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 	for _, h := range plans {
 		goesOn := n.task.OnFailure == Continue || n.keepsGoing()
 		certain := h.failsForCertain() || (h.Error != "" && goesOn)
-		isOpen := len(h.Changes) > 0 || h.Deferred != "" || h.Condition != ""
-		possible := isOpen && !h.skippedByBlock && !p.e.cfg.Compare && (n.handledStatus() != "" || goesOn)
+		mayAct := len(h.Changes) > 0 || h.Deferred != "" || h.Condition != ""
+		mayFail := mayAct && !h.skippedByBlock && !p.e.cfg.Compare
+		possible := mayFail && (n.handledStatus() != "" || goesOn)
+		dropsHost := h.failsForCertain() && !h.handled && !n.keepsGoing()
 		concerned := []string{h.Host}
 		if (n.whole() || n.once()) && !h.Unreachable {
 			concerned = hosts
@@ -148,7 +157,7 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 			if certain || possible {
 				p.failures.possible.add(f)
 			}
-			if h.failsForCertain() && !h.handled && !n.keepsGoing() && n.block == nil {
+			if dropsHost && n.block == nil {
 				p.dropped[host] = cmp.Or(p.dropped[host], n.task.Path)
 			}
 		}

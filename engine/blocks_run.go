@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +10,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/flow"
 )
+
+// A block groups tasks as in Ansible: its rescue section runs if the body fails, and its always section runs in either case.
+// Each host takes its own path through a block. performBlock therefore visits the steps of all three sections in order.
+// recordBlockFailures notes the failures after each task (node), and skipInBlock uses them to skip a later task on the hosts
+// that must not run it. node.place lists the blocks around a task.
 
 // performBlock runs the body, rescue and always sections of a block, and reports whether the run may continue. A
 // failed task ends the run only after the outermost block. If anything else ends the run, such as a rolling block,
@@ -97,20 +101,20 @@ func (r *run) leaveBlock(s *Parallel, only []string) bool {
 
 // stopForFailures ends the run if a task of a block has a failure that stops it, and reports whether the run goes on.
 func (r *run) stopForFailures(block *flow.Block, stops func(*node) bool) bool {
-	open := lists.Filter(r.failures.failuresIn(block), func(f blockFailure) bool { return !f.rescued && stops(f.n) })
-	if len(open) == 0 {
+	unrescued := lists.Filter(r.failures.failuresIn(block), func(f blockFailure) bool { return !f.rescued && stops(f.n) })
+	if len(unrescued) == 0 {
 		return true
 	}
 	var hosts []string
 	status := event.Unreachable
-	for _, f := range open {
+	for _, f := range unrescued {
 		status = worse(status, f.status)
-		if f.n == open[0].n {
+		if f.n == unrescued[0].n {
 			hosts = append(hosts, f.host)
 		}
 	}
 	slices.Sort(hosts)
-	r.fail(status, fmt.Sprintf("the run ended after %s failed on %s", open[0].n.task.Path, strings.Join(hosts, ", ")))
+	r.fail(status, fmt.Sprintf("the run ended after %s failed on %s", unrescued[0].n.task.Path, strings.Join(hosts, ", ")))
 	return false
 }
 
@@ -226,52 +230,5 @@ func (r *run) hasRescued(n *node, host string) bool {
 		}
 		o := rec.outcomeOf(host)
 		return o == nil || (o.handled == "" && severity[o.status] > severity[event.Changed])
-	})
-}
-
-// performTasks runs the tasks of a hook as an undo, outside their rolling block. Rescue and always sections within the
-// hook still apply.
-func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) (first error) {
-	var failures blockFailures
-	var failed *node
-	for _, n := range tasks {
-		inHook := slices.DeleteFunc(slices.Clone(n.place), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, n.task.Point) })
-		alone := &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{place: inHook}}
-		if failures.decide(alone, host) != flow.Runs || (failed != nil && !n.cleansUpAfter(failed)) {
-			s.r.results.put(n.task, map[string]HostResult{host: {Status: event.Skipped}})
-			continue
-		}
-		err := s.performTask(ctx, n, host)
-		switch {
-		case err == nil:
-		case alone.handlesError(err):
-			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", alone.handledStatus(), err)})
-			if alone.handledStatus() == event.Rescued {
-				failures.add(blockFailure{n: alone, host: host, rescued: true})
-			}
-		default:
-			failures.add(blockFailure{n: alone, host: host})
-			failed = n
-			first = cmp.Or(first, fmt.Errorf("task %s: %w", n.task.Path, err))
-		}
-	}
-	return first
-}
-
-// hasLeftHook reports whether a host has a failure that keeps it from completing the hook of a task.
-func (r *run) hasLeftHook(n *node, host string) bool {
-	return slices.ContainsFunc(r.failures.failuresIn(n.place.Outermost()), func(f blockFailure) bool {
-		if f.host != host || !f.rescued {
-			return f.host == host
-		}
-		failure := flow.Failure{Place: f.n.place, Rescuer: f.n.place.Rescuer()}
-		return failure.Bypasses(n.place) && r.b.reachesBeyond(failure.Rescuer, n.task.Point)
-	})
-}
-
-// reachesBeyond reports whether a block has tasks outside a hook.
-func (b *book) reachesBeyond(block *flow.Block, hook *HookPoint) bool {
-	return slices.ContainsFunc(b.nodes, func(n *node) bool {
-		return n.task.Point != hook && slices.ContainsFunc(n.place, func(f flow.Frame) bool { return f.Block == block })
 	})
 }

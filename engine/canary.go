@@ -12,8 +12,15 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// canaryTestBefore returns the canary test that a host must wait for, or the zero value. In a canary test
-// (module.Trial), the first upgraded host must run guests for the soak time before the second host is upgraded.
+// Some faults of an update show only under load. A rolling upgrade therefore tests its first host, the canary, with guests
+// before it upgrades the second host. module.Trial describes such a test. A soak is the time for which an upgraded host is
+// watched before the next one starts.
+//
+// The first half of this file fits the test into the run's time limits. The second half performs it: the drain task of the
+// second host waits in activeCanaryTest.await. There, look is the task's read-only target, and act is the target that may
+// write.
+
+// canaryTestBefore returns the canary test that a host must wait for, or the zero value.
 func canaryTestBefore(trials []module.Trial, host string) module.Trial {
 	return lists.First(trials, func(t module.Trial) bool { return t.Second == host })
 }
@@ -70,13 +77,13 @@ func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 // has used any time, it would not fit in the next window either. The test is then shortened, so that the upgrade can
 // finish.
 func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
-	v := p.withCanaryTime().checkTimeLimits()
-	_, working := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
-	if v.action != postponeRest || working {
-		return v
+	decision := p.withCanaryTime().checkTimeLimits()
+	_, anyHostStarted := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
+	if decision.action != postponeRest || anyHostStarted {
+		return decision
 	}
-	if alone := p.checkTimeLimits(); alone.action != proceed {
-		return alone
+	if withoutTest := p.checkTimeLimits(); withoutTest.action != proceed {
+		return withoutTest
 	}
 	done := p.now.Add(p.estimate)
 	end := WithinWindow(done.Add(p.canaryTest.Wait), p.beginBy)
@@ -178,26 +185,4 @@ func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, look, act *
 		return err
 	}
 	return r.convergeLate(ctx, unbounded, c, look, act, changes, o)
-}
-
-// convergeLate checks and applies the additional changes of a drain task that has already run once.
-func (r *run) convergeLate(
-	ctx, unbounded context.Context, c *call, look, act *target, changes []module.Change, o *outcome,
-) error {
-	n, host := look.n, look.key.host
-	value, _ := r.watches.Load(n.block)
-	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
-		if err := r.checkWatchBeforeChange(ctx, w, host); err != nil {
-			return err
-		}
-	}
-	approved := r.approved.of(n.task.Path, host, c.item)
-	if err := n.rejectUnapproved(approved, changes); err != nil {
-		return err
-	}
-	if err := n.pass(ctx, look, c, changes); err != nil {
-		return err
-	}
-	o.status = worse(o.status, event.Changed)
-	return r.converge(ctx, unbounded, c, look, act, approved, changes, o)
 }

@@ -61,6 +61,7 @@ func (r *run) passCheckpoint(ctx context.Context, c *Checkpoint) bool {
 	return false
 }
 
+// planAfterCheckpoint reconnects to the hosts, plans the remaining steps, and has that second plan approved.
 func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
 	e, steps := r.e, r.b.rb.Steps
 	for _, n := range r.b.nodes { // cached arguments may use the facts of a machine that has been replaced
@@ -71,7 +72,8 @@ func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
 	e.links.anew()
 	e.reach(ctx, r.b)
 	e.excludeUnreachableNodes(ctx, r.b)
-	if err := r.unlock()(); err != nil { // hosts that answer again join the lease
+	retakeLease := r.unlock()
+	if err := retakeLease(); err != nil { // hosts that answer again join the lease
 		return err
 	}
 	plan := &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
@@ -88,15 +90,20 @@ func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
 	if err := errors.Join(r.goOn(ctx), r.approveSecondPlan(ctx, c, p.plan)); err != nil {
 		return err
 	}
-	e.approvePackages(ctx, r.b)
-	forgetPlannedHosts(r.b.nodes[len(r.b.nodes)-len(plan.Tasks):])
-	e.links.anew()
-	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Code == reasons.SecondPlan })
-	maps.Copy(r.approved, approve(p.plan))
-	r.courses = p.plan.Blocks
-	copy(r.plan.Tasks[len(r.plan.Tasks)-len(p.plan.Tasks):], p.plan.Tasks)
-	r.plan.until = p.plan.until
+	r.adoptSecondPlan(ctx, p.plan)
 	return nil
+}
+
+// adoptSecondPlan replaces the deferred tasks at the end of the run's plan with their approved plan.
+func (r *run) adoptSecondPlan(ctx context.Context, plan *Plan) {
+	r.e.approvePackages(ctx, r.b)
+	forgetPlannedHosts(r.b.nodes[len(r.b.nodes)-len(plan.Tasks):])
+	r.e.links.anew()
+	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Code == reasons.SecondPlan })
+	maps.Copy(r.approved, approve(plan))
+	r.courses = plan.Blocks
+	copy(r.plan.Tasks[len(r.plan.Tasks)-len(plan.Tasks):], plan.Tasks)
+	r.plan.until = plan.until
 }
 
 // approveSecondPlan shows a second plan, and asks unless it is approved already.

@@ -12,8 +12,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
-// Sheet implements claim.Keeper. While planning, a module lists its claims on the sheet: the values that its task
-// requires for the fields of an object. This file compares the claims to find tasks that contradict each other.
+// Two tasks may contradict each other: one gives a VM 4 GiB of memory, and another gives it 8 GiB. Every run would then
+// change the VM twice. To find this, a module lists its claims on a claim.Sheet while it plans. A claim is the value that
+// the task requires for a field of an object. After each task (node), the planner calls checkClaims.
+
+// Sheet implements claim.Keeper.
 func (t *target) Sheet() *claim.Sheet { return t.sheet }
 
 // claimOwner identifies the task, host and for_each item that made a claim.
@@ -38,11 +41,17 @@ type ownedClaim struct {
 	claim.Claim
 }
 
+// claimConflict is a pair of claims that contradict each other.
+type claimConflict struct{ earlier, later ownedClaim }
+
+// hostObject identifies an object on one host.
+type hostObject struct{ host, id string }
+
 // claimIndex holds the claims that no later task has overridden, by object ID. naturals are the created or changed
 // objects with their natural keys: values besides the ID that should be unique.
 type claimIndex struct {
 	claims        map[string][]ownedClaim
-	changing      map[claimOwner]bool
+	changing      map[claimOwner]bool // the owners whose plans have changes, or are deferred
 	naturals      []claim.Natural
 	naturalOwners []claimOwner // the owner of each entry in naturals
 }
@@ -51,28 +60,29 @@ type claimIndex struct {
 // two tasks form a deliberate sequence (see conflictFix), which only causes a warning.
 func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 	if p.owners.claims == nil {
-		p.owners.claims, p.owners.changing = map[string][]ownedClaim{}, map[claimOwner]bool{}
+		p.owners.claims = map[string][]ownedClaim{}
+		p.owners.changing = map[claimOwner]bool{}
 	}
-	first := map[[2]string]*module.Refusal{} // by host and object: many items that disagree are one mistake
+	reported := map[hostObject]*module.Refusal{} // many items that disagree are one mistake, and share one refusal
 	for i := range plans {
 		h := &plans[i]
 		sheet := h.sheet
-		if h.sheet = nil; sheet == nil || n.performsAction() { // a script may call other modules, and restore a value on purpose
+		h.sheet = nil
+		if sheet == nil || n.performsAction() { // a script may call other modules, and restore a value on purpose
 			continue
 		}
-		by := claimOwner{n, h.Host, h.Item}
+		owner := claimOwner{n, h.Host, h.Item}
 		var refused module.Refusals
-		for _, pair := range p.owners.addClaims(by, sheet) {
-			was, now := pair[0], pair[1]
+		for _, conflict := range p.owners.addClaims(owner, sheet) {
+			was, now := conflict.earlier, conflict.later
 			if fix := p.b.conflictFix(was, now); fix != "" && !p.wasConditional(was.by.n, n) {
-				at := [2]string{h.Host, now.ID}
-				first[at] = cmp.Or(first[at], &module.Refusal{Gate: now.Name, Saw: describeConflict(was, now), Want: "one value", Fix: fix})
-				refused = slices.Compact(append(refused, first[at]))
-			} else if h.Error == "" {
-				p.warn(ctx, by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
-				if p.owners.changing[was.by] && !p.e.cfg.Compare {
-					h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.by.n.task.Name))
+				object := hostObject{h.Host, now.ID}
+				if reported[object] == nil {
+					reported[object] = &module.Refusal{Gate: now.Name, Saw: describeConflict(was, now), Want: "one value", Fix: fix}
 				}
+				refused = slices.Compact(append(refused, reported[object]))
+			} else if h.Error == "" {
+				p.allowOverride(ctx, h, was, now)
 			}
 		}
 		if len(refused) > 0 {
@@ -80,12 +90,20 @@ func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 			h.result = nil
 			setFailure(h, append(refused, h.Refused...))
 		}
-		p.owners.changing[by] = len(h.Changes) > 0 || h.Deferred != ""
+		p.owners.changing[owner] = len(h.Changes) > 0 || h.Deferred != ""
 	}
 }
 
-// wasConditional reports whether the first plan of a resumed run could not compare two tasks in sequence, because one
-// depends on results. The run would have done both, so the resume does.
+// allowOverride warns that the task planned in h overrides the claim of an earlier task.
+func (p *planner) allowOverride(ctx context.Context, h *HostPlan, was, now ownedClaim) {
+	p.warn(ctx, now.by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
+	if p.owners.changing[was.by] && !p.e.cfg.Compare {
+		h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.by.n.task.Name))
+	}
+}
+
+// wasConditional reports whether a resume must tolerate a conflict, because one of the two tasks depends on results. The
+// original plan could not see that conflict, so an uninterrupted run would have performed both tasks.
 func (p *planner) wasConditional(first, second *node) bool {
 	if p.b.past == nil || p.e.cfg.Edited || first == second || runInParallel(p.b.rb.Steps, first.task, second.task) {
 		return false
@@ -106,50 +124,61 @@ func (h *HostPlan) markAsForecast(why string) {
 	}
 }
 
-// addClaims adds the claims of a sheet, and removes the earlier claims that they contradict. It returns one pair of
-// earlier and new claim for each object and earlier owner.
-func (o *claimIndex) addClaims(by claimOwner, sheet *claim.Sheet) (pairs [][2]ownedClaim) {
+// addClaims adds the claims of a sheet, and removes the earlier claims that they contradict. It returns one conflict for
+// each object and earlier owner.
+func (o *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts []claimConflict) {
 	slices.SortFunc(sheet.Claims, claim.Compare)
 	for _, c := range sheet.Claims {
-		c.Hidden = c.Hidden || by.n.task.Sensitive
-		now := ownedClaim{by, c}
-		o.claims[c.ID] = append(slices.DeleteFunc(o.claims[c.ID], func(was ownedClaim) bool {
-			inTurn := by.n.block != nil && was.by.n.block == by.n.block && was.by.host != by.host
-			if was.by == by || was.by.n.index > by.n.index || inTurn {
-				return false
+		c.Hidden = c.Hidden || owner.n.task.Sensitive
+		now := ownedClaim{owner, c}
+		kept := o.claims[c.ID][:0]
+		for _, was := range o.claims[c.ID] {
+			isListed := func(other claimConflict) bool { return other.earlier.by == was.by && other.earlier.ID == c.ID }
+			switch {
+			case !owner.competesWith(was.by):
+				kept = append(kept, was)
+			case c.Contradicts(was.Claim):
+				if !slices.ContainsFunc(conflicts, isListed) {
+					conflicts = append(conflicts, claimConflict{earlier: was, later: now})
+				}
+			case !c.Removes(): // removing an object also removes the claims on its fields
+				kept = append(kept, was)
 			}
-			if !c.Contradicts(was.Claim) {
-				return c.Removes() // removing an object also removes the claims on its fields
-			}
-			if !slices.ContainsFunc(pairs, func(p [2]ownedClaim) bool { return p[0].by == was.by && p[0].ID == c.ID }) {
-				pairs = append(pairs, [2]ownedClaim{was, now})
-			}
-			return true
-		}), now)
+		}
+		kept = append(kept, now)
+		o.claims[c.ID] = kept
 	}
 	for _, natural := range sheet.Naturals {
-		o.naturals, o.naturalOwners = append(o.naturals, natural), append(o.naturalOwners, by)
+		o.naturals = append(o.naturals, natural)
+		o.naturalOwners = append(o.naturalOwners, owner)
 	}
-	return pairs
+	return conflicts
+}
+
+// competesWith reports whether the claims of o are compared with those of another owner. Each host of a rolling block may
+// set its own value, because the block works on one host after the other.
+func (o claimOwner) competesWith(other claimOwner) bool {
+	otherHostOfBlock := o.n.block != nil && other.n.block == o.n.block && other.host != o.host
+	return other != o && other.n.index <= o.n.index && !otherHostOfBlock
 }
 
 // describeConflict formats two contradicting claims, with the source positions of their tasks.
 func describeConflict(was, now ownedClaim) string {
-	wish := func(o ownedClaim) string {
+	describe := func(o ownedClaim) string {
 		if was.by.n == now.by.n && was.by.host != now.by.host {
 			return fmt.Sprintf("task %s requires %s for %s", o.by, o.Claim, o.by.host)
 		}
 		return fmt.Sprintf("task %s requires %s", o.by, o.Claim)
 	}
-	return wish(was) + "\n" + wish(now)
+	return describe(was) + "\n" + describe(now)
 }
 
 // conflictFix returns advice on resolving two contradicting claims, or "" if the later claim may override the earlier
 // one.
 func (b *book) conflictFix(was, now ownedClaim) string {
 	first, second := was.by.n, now.by.n
-	oneModule := first.spec.Name == second.spec.Name
-	needsFirst := func(n *node) bool { return n.performsAction() && (oneModule || !n.followsOnlyOthers(first)) }
+	sameModule := first.spec.Name == second.spec.Name
+	mayUseFirstValue := func(n *node) bool { return n.performsAction() && (sameModule || !n.followsOnlyOthers(first)) }
 	switch {
 	case was.Fix != "":
 		return was.Fix
@@ -159,7 +188,9 @@ func (b *book) conflictFix(was, now ownedClaim) string {
 		return "give each for_each item its own object, or declare the whole object in one task without for_each"
 	case runInParallel(b.rb.Steps, first.task, second.task):
 		return "the tasks run at the same time: set the value in only one task"
-	case oneModule && !now.Sole, slices.ContainsFunc(b.nodes[first.index+1:second.index], needsFirst):
+	case sameModule && !now.Sole: // Two tasks of one module count as a deliberate sequence.
+		return ""
+	case slices.ContainsFunc(b.nodes[first.index+1:second.index], mayUseFirstValue): // A task in between may need the first value.
 		return ""
 	case was.Advice != "" || now.Advice != "":
 		return cmp.Or(was.Advice, now.Advice)
@@ -168,48 +199,26 @@ func (b *book) conflictFix(was, now ownedClaim) string {
 		"(such as a command or a pause) between the two tasks"
 }
 
-// performsAction reports whether a task does something other than declare a state, such as running a command.
-func (n *node) performsAction() bool {
-	_, works := n.task.Module.NewArgs().(claim.Work)
-	return works || n.spec.Purpose != module.State
-}
-
 // followsOnlyOthers reports whether a task is a follow-up that has nothing to do with another, unconditional task.
 func (n *node) followsOnlyOthers(other *node) bool {
 	return len(n.task.Follows) > 0 && other.task.When == nil && !slices.Contains(n.task.Follows, other.task.Path)
 }
 
-// runInParallel reports whether two tasks are in different branches of a parallel block.
-func runInParallel(steps []Step, a, b *Task) bool {
-	holdsBoth := func(s Step) bool {
-		tasks := (&Runbook{Steps: []Step{s}}).Tasks()
-		return slices.Contains(tasks, a) && slices.Contains(tasks, b)
-	}
-	if i := slices.IndexFunc(steps, holdsBoth); i >= 0 {
-		switch s := steps[i].(type) {
-		case *Rolling:
-			return runInParallel(slices.Concat(s.Steps, s.Between), a, b)
-		case *Parallel:
-			return (s.Block == nil && !slices.ContainsFunc(s.Steps, holdsBoth)) || runInParallel(s.Steps, a, b)
-		}
-	}
-	return false
-}
-
 // warnOfDuplicateKeys warns about each object that would get the same natural key as another object.
 func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
-	o := &p.owners
-	removed := func(id string) bool { return slices.ContainsFunc(o.claims[id], ownedClaim.Removes) }
-	for _, twin := range claim.FindDuplicates(o.naturals, removed) {
-		original := twin.Original.Name + ", which already exists"
-		if claims := o.claims[twin.Original.ID]; len(claims) > 0 {
-			original = twin.Original.Name + " of task " + claims[0].by.String()
+	index := &p.owners
+	removed := func(id string) bool { return slices.ContainsFunc(index.claims[id], ownedClaim.Removes) }
+	for _, duplicate := range claim.FindDuplicates(index.naturals, removed) {
+		original := duplicate.Original.Name + ", which already exists"
+		if claims := index.claims[duplicate.Original.ID]; len(claims) > 0 {
+			original = duplicate.Original.Name + " of task " + claims[0].by.String()
 		}
-		p.warn(ctx, o.naturalOwners[twin.At], fmt.Sprintf("%s gets the same %s as %s",
-			o.naturals[twin.At].Name, strings.Join(twin.Shared, " and "), original))
+		p.warn(ctx, index.naturalOwners[duplicate.At], fmt.Sprintf("%s gets the same %s as %s",
+			index.naturals[duplicate.At].Name, strings.Join(duplicate.Shared, " and "), original))
 	}
 }
 
+// warn emits a warning once for a task and host. A plan that only looks for work (p.weighs) emits none.
 func (p *planner) warn(ctx context.Context, by claimOwner, text string) {
 	if !p.weighs && !by.n.warned(by.host+"\n"+text) {
 		p.e.tell(ctx, by.n.task.Path, by.host, event.Warning{Text: text})

@@ -8,10 +8,14 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// A drift comparison (Config.Compare) is a plan that is never applied. It only reports where the hosts differ from the
+// declared state. This file has the rules in which it differs from an ordinary plan.
+
 // reasonNotCompared returns why a drift comparison (Config.Compare) skips a task, or "" if the task is compared.
 // Checks outside rolling blocks are not skipped, because later tasks may use their outputs.
 func (n *node) reasonNotCompared() string {
-	if n.spec.Purpose == module.Procedure || n.task.Aside || n.spec.Purpose == module.Check && n.block != nil {
+	isCheckInBlock := n.spec.Purpose == module.Check && n.block != nil
+	if n.spec.Purpose == module.Procedure || n.task.Aside || isCheckInBlock {
 		return "the task has no desired state to compare"
 	}
 	return ""

@@ -48,9 +48,10 @@ func (n *node) callOf(s Scope) *call {
 	c := n.calls[key]
 	n.mu.Unlock()
 	if c == nil || (n.task.NeedsFacts && !sameFacts(c.facts, s.Facts)) {
-		alone := s
-		alone.Results = nil
-		c = n.evaluate(alone, n.task.When)
+		// Evaluate without results. If that succeeds, the value is valid for both the plan and the run.
+		withoutResults := s
+		withoutResults.Results = nil
+		c = n.evaluate(withoutResults, n.task.When)
 		n.mu.Lock()
 		n.calls[key] = c
 		n.mu.Unlock()
@@ -128,8 +129,8 @@ func (n *node) fixedItems() (items []*Item, fixed bool) {
 	defer n.mu.Unlock()
 	if n.items == nil && !n.itemsVary {
 		items, unknown, problems := n.evaluateItems(Scope{})
-		partly := slices.ContainsFunc(items, func(item *Item) bool { return item != nil && !item.Value.IsWhollyKnown() })
-		n.itemsVary = unknown != nil || problems.HasErrors() || partly
+		partlyUnknown := slices.ContainsFunc(items, func(item *Item) bool { return item != nil && !item.Value.IsWhollyKnown() })
+		n.itemsVary = unknown != nil || problems.HasErrors() || partlyUnknown
 		if !n.itemsVary {
 			n.items = items
 		}
@@ -201,4 +202,15 @@ func (b *book) visibleResults(n *node, host string, results map[string]TaskResul
 		}
 	}
 	return own
+}
+
+// argumentsOf returns the known arguments of a task, as the module's struct and as a cty value.
+func (n *node) argumentsOf(s Scope) (args any, value cty.Value) {
+	_ = guard(n.spec.Name, func() error { // after a panic they are not known
+		if args = knownArguments(n.task, s); args != nil {
+			value = n.task.Module.Args().Encode(args)
+		}
+		return nil
+	})
+	return args, value
 }

@@ -11,8 +11,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// An expression can compute the host whose facts it reads. So an evaluation records the hosts that it asks for, and
-// the engine gathers their facts and evaluates again. No other host is contacted.
+// Facts are the properties that the engine reads from a host for use in expressions. An expression may use the facts of
+// other hosts, and may compute their names, so those hosts are not known in advance. An evaluation therefore records the
+// hosts that it asks for (factsFor). gatherOtherFacts reads their facts and evaluates again, until no new host is requested.
+// No other host is contacted. subject is the host for which the task is evaluated.
 
 // factsFor is Scope.FactsOf for one host of a task.
 func (e *Engine) factsFor(n *node, subject string) func(string) (cty.Value, error) {

@@ -16,6 +16,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// A finding is a problem that a module reports without stopping the run, such as a declared object that is not in effect.
+// The module calls target.Found while it plans. A task is planned several times, so collectFindings keeps only the latest
+// findings. listFindings returns them for the plan and for the run's summary.
+
 // findings collects the problems that tasks report without stopping the run. It keeps those from the latest plan of
 // each task, host and item. A script (Series) shows no list of findings, so it has no collector and emits warnings.
 type findings struct {
@@ -113,7 +117,8 @@ func (t *target) collectFindings(asked *call, look func() error) error {
 	if all == nil || t.key.step == "" {
 		return look()
 	}
-	t.found, t.collects = nil, t.n.spec.Purpose == module.State || traits.Of(t.n.task.Module).Finds
+	t.found = nil
+	t.collects = t.n.spec.Purpose == module.State || traits.Of(t.n.task.Module).Finds
 	err := look()
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,22 +1,26 @@
 package engine
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
-	"github.com/pxrun/pxrun/engine/event"
+	"github.com/zclconf/go-cty/cty"
+
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
-	"github.com/zclconf/go-cty/cty"
 )
 
-// pendingFollowUps tracks the changes whose follow-up tasks (handlers) may not have run yet (ADR 80). A run writes a
-// note on the host before such a change, and a completion note after the follow-up. A random token links the notes of
-// one task and process. This file makes the pending changes visible to expressions. followups_due.go decides which
-// tasks run, and followups_notes.go reads and writes the notes.
+// A follow-up task (a handler in Ansible) runs only if another task has changed something, such as a restart after a new
+// config file. If a run stops between the two, the next run finds the file correct, and would never restart the service. A
+// run therefore writes a note on the host before such a change, and a completion note after the follow-up (ADR 80). A random
+// token links the notes of one task and process.
+//
+// linkFollowUps wraps the expressions of each follow-up (a node of the book, the flattened runbook), so that they see a
+// noted change as if this run had made it. followups_notes.go reads and writes the notes, and followups_due.go decides which
+// tasks run.
+
+// pendingFollowUps holds the follow-up tasks of a runbook, and the notes that this process has read or written.
 type pendingFollowUps struct {
 	// followers maps a task's path to the tasks that depend on its change. A task with an after hook follows itself.
 	followers map[string][]*node
@@ -114,7 +118,8 @@ func (b *book) followUpApplies(n *node, s Scope) (bool, *Unknown, diag.List) {
 	t := b.followUps.declared[n]
 	if t.Hosts != nil && n.hostKey(s.Host.Name) != "" {
 		hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
-		if hosts != nil && unknown == nil && !problems.HasErrors() && !slices.Contains(hosts, s.Host.Name) { // nil is all
+		isRestricted := hosts != nil && unknown == nil && !problems.HasErrors() // nil means all hosts
+		if isRestricted && !slices.Contains(hosts, s.Host.Name) {
 			return false, nil, nil
 		}
 	}
@@ -167,11 +172,11 @@ func (n *node) hostKey(subject string) string {
 // pendingChanges returns the changes of earlier runs that a task has yet to follow up for a host and item. If host is
 // "", as when the task's hosts are evaluated, each change is checked for the host on which it was made.
 func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
-	d := b.followUps
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	var open []followup.Note
-	for _, change := range d.earlier {
+	followUps := b.followUps
+	followUps.mu.Lock()
+	defer followUps.mu.Unlock()
+	var pending []followup.Note
+	for _, change := range followUps.earlier {
 		source := b.byPath(change.Step)
 		if source == nil || !slices.Contains(n.followedPaths(), change.Step) {
 			continue
@@ -182,135 +187,13 @@ func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
 		}
 		perHost := source == n || (n.block != nil && source.block == n.block)
 		switch {
-		case perHost && change.Host != "" && change.Host != subject, source == n && change.Item != item:
+		case perHost && change.Host != "" && change.Host != subject: // The change belongs to another host.
+		case source == n && change.Item != item: // An after hook follows only its own item.
 		case n.isBuiltInAfter(source):
-			open = append(open, change)
-		case !d.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]:
-			open = append(open, change)
+			pending = append(pending, change)
+		case !followUps.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]:
+			pending = append(pending, change)
 		}
 	}
-	return open
-}
-
-// withFollowUpScope wraps an expression of a follow-up, so that it is evaluated in followUpScope.
-func withFollowUpScope[T any](b *book, n *node, evaluate func(Scope) (T, *Unknown, diag.List)) func(Scope) (T, *Unknown, diag.List) {
-	if evaluate == nil {
-		return nil
-	}
-	return func(s Scope) (T, *Unknown, diag.List) {
-		value, unknown, problems := evaluate(b.followUpScope(n, s))
-		return value, unknown, b.explainLostOutput(n, s, problems)
-	}
-}
-
-// explainLostOutput adds advice to the errors of a follow-up that uses the output of a command of an earlier run. Only that
-// run has the output, and the command's own guard keeps it from running again.
-func (b *book) explainLostOutput(n *node, s Scope, problems diag.List) diag.List {
-	if !problems.HasErrors() || s.Host == nil {
-		return problems
-	}
-	for _, change := range b.dueFollowUps().visibleChanges(n, s.Host.Name) {
-		source := b.byPath(change.Step)
-		result, ran := s.Results[source.task.Name].Hosts[s.Host.Name]
-		hasOutput := result.Outputs != cty.NilVal || result.Items != cty.NilVal
-		if ran && !hasOutput && b.usesOutputOf(n, source) && b.loadEarlierOutput(change, s) == cty.NilVal {
-			detail := fmt.Sprintf("Task %q made its change in run %s, and only that run has the task's output. "+
-				"To finish the pending follow-up task %q, run `pxrun resume %[2]s`.", source.task.Name, change.Run, n.task.Name)
-			return slices.Concat(diag.Error("Output of an earlier run", detail, n.task.Range), problems)
-		}
-	}
-	return problems
-}
-
-// followUpScope adds the changes of earlier runs that still count on the scope's host.
-func (b *book) followUpScope(n *node, s Scope) Scope {
-	if s.Host == nil {
-		return b.withChanges(s, b.dueFollowUps().changesForHostSelection(n))
-	}
-	return b.withChangesAndOutputs(s, b.dueFollowUps().visibleChanges(n, s.Host.Name))
-}
-
-func (b *book) withChanges(s Scope, changes []followup.Note) Scope {
-	if len(changes) > 0 {
-		s.Results = maps.Clone(s.Results)
-	}
-	for _, change := range changes {
-		source := b.byPath(change.Step)
-		if result, ran := s.Results[source.task.Name]; ran {
-			change.Item = b.keyInResults(source, change, s)
-			s.Results[source.task.Name] = withChange(result, change)
-		}
-	}
-	return s
-}
-
-// withChange is a result as it was when the change was made. A host that has failed since then stays as it is.
-func withChange(result TaskResult, change followup.Note) TaskResult {
-	hosts := maps.Clone(result.Hosts)
-	for name, h := range hosts {
-		if h.Failed || h.Status == event.NotRun || (change.Host != "" && change.Host != name) {
-			continue
-		}
-		h.Changed, h.Status = true, worse(h.Status, event.Changed)
-		if items := attributes(h.Items); items[change.Item] != cty.NilVal {
-			item := attributes(items[change.Item])
-			item["changed"] = cty.True
-			items[change.Item] = cty.ObjectVal(item)
-			h.Items = cty.ObjectVal(items)
-		}
-		hosts[name] = h
-	}
-	sum := taskResult(hosts) // in a rolling block, hosts has only the current one, and result sums up all
-	sum.Changed = sum.Changed || result.Changed
-	sum.Failed = result.Failed
-	sum.Forecast = result.Forecast
-	sum.Status = worse(sum.Status, result.Status)
-	return sum
-}
-
-// completedTokens returns the tokens whose notes can be removed, because the task and all its follow-ups have
-// succeeded.
-func (r *run) completedTokens() (tokens []string) {
-	d := r.b.followUps
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	checked := map[string]bool{}
-	for _, change := range slices.Concat(d.earlier, d.own) {
-		source := r.b.byPath(change.Step)
-		if source == nil || checked[change.Token] || !change.Within(r.e.cfg.Limit) {
-			continue
-		}
-		checked[change.Token] = true
-		if !slices.ContainsFunc(append(r.b.withDependents(d.followers[change.Step]), source), func(n *node) bool {
-			return !r.hasSucceeded(n) && (n != source || n.left == "" || n.task.After != nil)
-		}) {
-			tokens = append(tokens, change.Token)
-		}
-	}
-	if len(r.e.cfg.Limit) > 0 || slices.ContainsFunc(r.b.hosts, r.e.links.failed) {
-		return tokens // a host that was not read may have a change
-	}
-	for _, p := range d.completions { // a run was cut between removing its changes and its completions
-		pending := slices.ContainsFunc(slices.Concat(d.earlier, d.own), func(change followup.Note) bool { return change.Token == p.Token })
-		if source := r.b.byPath(p.Step); source != nil && source.left == "" && !pending {
-			tokens = append(tokens, p.Token)
-		}
-	}
-	return tokens
-}
-
-// hasSucceeded reports whether a task has succeeded on all of its hosts, with none of its items excluded.
-func (r *run) hasSucceeded(n *node) bool {
-	n.mu.Lock()
-	hosts := n.hosts
-	n.mu.Unlock()
-	if n.left != "" || n.narrowed || hosts == nil || (len(hosts) == 0 && len(r.e.cfg.Limit) > 0) {
-		return false
-	}
-	return !slices.ContainsFunc(hosts, func(host string) bool { return !r.hasSucceededOn(n, host) })
-}
-
-func (r *run) hasSucceededOn(n *node, host string) bool {
-	o := r.records[n.index].outcomeOf(host)
-	return o != nil && !o.bypassed && severity[o.status] <= severity[event.Changed]
+	return pending
 }

@@ -4,15 +4,19 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
-	"github.com/zclconf/go-cty/cty"
 )
 
-// dueFollowUps determines which follow-up tasks (handlers) must run because an earlier run made a change and did not
-// finish them. It depends only on the runbook and on the notes that other processes left on the hosts (see
-// pendingFollowUps), so the plan and the run reach the same decisions.
+// A follow-up task (a handler) runs after another task's change, such as a restart after a new config file. Runs leave notes
+// on the hosts: one for each such change, and a completion for each follow-up that has run. A token links the two. From
+// those notes, findDueFollowUps works out what earlier runs have left undone.
+//
+// A follow-up is pending on a host if it has work left there. It is repeated if it is complete, but a pending follow-up
+// needs it. It is due if it is either. The host "" stands for all hosts.
+
+// dueFollowUps lists the follow-up tasks that are due. It depends only on the runbook and on the notes of other processes,
+// so the plan and the run reach the same decisions.
 type dueFollowUps struct {
 	b           *book
 	changes     []followup.Note
@@ -82,69 +86,6 @@ func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 	})
 }
 
-// possibleHosts lists the hosts of a task. An expression that the scope cannot decide excludes no host.
-func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
-	for _, h := range b.rb.Site.Hosts {
-		hosts = append(hosts, h.Name)
-	}
-	var own, over []string
-	if t := cmp.Or(b.followUps.declared[n], n.task); t.Hosts != nil {
-		own, _, _ = t.Hosts(s)
-	} else if n.block == nil && b.rb.Cluster != nil {
-		own = b.rb.Cluster.Nodes
-	}
-	if n.block != nil {
-		over, _, _ = n.block.Over(s)
-	}
-	allows := func(names []string, host string) bool { return names == nil || slices.Contains(names, host) }
-	return lists.Filter(hosts, func(host string) bool { return allows(own, host) && allows(over, host) })
-}
-
-// assumedScope returns a scope in which the tasks that n follows up have the changes from the notes. All other results
-// are unknown.
-func (d *dueFollowUps) assumedScope(n *node) Scope {
-	s := Scope{Results: map[string]TaskResult{}}
-	changes := d.changesFor(n, "")
-	for _, change := range changes {
-		source := d.b.byPath(change.Step)
-		if _, has := s.Results[source.task.Name]; has || slices.Contains(n.task.Handles, change.Step) {
-			continue
-		}
-		if result, known := d.b.unchangedResult(source); known {
-			s.Results[source.task.Name] = result
-		}
-	}
-	return d.b.withChanges(s, changes)
-}
-
-// unchangedResult is a successful result with unknown outputs. There is none if results decide the task's items.
-func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
-	fields := map[string]cty.Value{"changed": cty.False}
-	for _, field := range n.task.Module.Outputs().Fields() {
-		fields[field.Name] = cty.DynamicVal
-	}
-	outputs := cty.ObjectVal(fields)
-	hosts := map[string]HostResult{}
-	for _, host := range b.possibleHosts(n, Scope{}) {
-		items, declared := b.declaredItems(n, host)
-		if !declared && n.task.Items != nil {
-			return TaskResult{}, false
-		}
-		byKey := map[string]cty.Value{}
-		for _, item := range items {
-			byKey[item.Key] = outputs
-		}
-		hosts[host] = HostResult{Status: event.OK, Outputs: outputs, Items: cty.ObjectVal(byKey)}
-	}
-	return taskResult(hosts), true
-}
-
-func (d *dueFollowUps) scopeOn(f followUpOn, s Scope) Scope {
-	s.Host = d.b.host(f.host)
-	s.AllHosts = f.n.hostKey(f.host) == ""
-	return s
-}
-
 // hasWorkLeft reports whether a follow-up has an item that is not complete, and whose condition may hold.
 func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
 	changes := d.changesFor(f.n, f.host)
@@ -152,8 +93,8 @@ func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
 		d.repeated[f] = true
 		return true
 	}
-	overtaken := d.hasBlockRerunSince(f)
-	if !overtaken && d.hasFinished(f, changes) && !d.usesPending(f) {
+	blockHasRerun := d.hasBlockRerunSince(f)
+	if !blockHasRerun && d.hasFinished(f, changes) && !d.usesPending(f) {
 		return false
 	}
 	if f.n.place.RescueOf() != nil && slices.ContainsFunc(d.b.nodes[:f.n.index], d.isBodyOf(f.n)) {
@@ -166,29 +107,16 @@ func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
 		s.Item = item
 		holds, unknown, problems := d.b.followUps.declared[f.n].evaluateWhen(s)
 		mayHold := holds || unknown != nil || problems.HasErrors()
-		return mayHold && (overtaken || len(d.notCompleted(f, item)) > 0)
+		return mayHold && (blockHasRerun || len(d.notCompleted(f, item)) > 0)
 	})
 }
 
-// resultsOfChanged keeps the results of the tasks that have changed a host, if any has. The others may still change it in this run.
-func (d *dueFollowUps) resultsOfChanged(all map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
-	kept := map[string]TaskResult{}
-	for _, change := range changes {
-		name := d.b.byPath(change.Step).task.Name
-		if result, has := all[name]; has && hostsOverlap(change.Host, host) {
-			kept[name] = result
-		}
-	}
-	if len(kept) == 0 {
-		return all
-	}
-	return kept
-}
-
+// isBodyOf returns a test for the tasks that have a change to follow up, and after which the rescue task cleans up.
 func (d *dueFollowUps) isBodyOf(rescue *node) func(*node) bool {
 	return func(earlier *node) bool { return len(d.hosts[earlier]) > 0 && rescue.cleansUpAfter(earlier) }
 }
 
+// hasFinished reports whether earlier runs have recorded, for each of the changes, that the follow-up has no work left.
 func (d *dueFollowUps) hasFinished(f followUpOn, changes []followup.Note) bool {
 	return !slices.ContainsFunc(changes, func(change followup.Note) bool {
 		return !slices.ContainsFunc(d.completions[f], func(note followup.Note) bool { return note.Finished != "" && note.Token == change.Token })
@@ -230,54 +158,6 @@ func (d *dueFollowUps) notCompleted(f followUpOn, item *Item) []followup.Note {
 			return note.Finished == "" && note.Token == change.Token && coversItem(note, item)
 		})
 	})
-}
-
-// markDependenciesRepeated recursively marks the follow-ups that f needs as repeated. withBlock includes the other
-// tasks of f's block. It is false for a read that is repeated only for its own block, because that read must not start
-// the block on further hosts.
-func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, withBlock bool, expanded map[followUpOn]bool) {
-	if hadBlock, seen := expanded[f]; seen && (hadBlock || !withBlock) {
-		return
-	}
-	expanded[f] = withBlock
-	for other, hosts := range d.hosts {
-		together := f.n.runsTogetherWith(other)
-		usesOutput := d.b.usesOutputOf(f.n, other)
-		if skipsBlock := together && !withBlock && !usesOutput; skipsBlock || !d.b.needsFollowUp(f.n, other) {
-			continue
-		}
-		sharesHost := slices.ContainsFunc(hosts, func(host string) bool { return slices.Contains(d.hosts[f.n], host) })
-		everywhere := !sharesHost || (usesOutput && d.usesOtherHosts(f, other))
-		needsItsBlock := !d.b.onlyReads(other) || (usesOutput && !together)
-		for _, host := range hosts {
-			if everywhere || host == f.host {
-				d.repeated[followUpOn{other, host}] = true
-				d.markDependenciesRepeated(followUpOn{other, host}, needsItsBlock, expanded)
-			}
-		}
-	}
-}
-
-// usesOtherHosts reports whether the expressions of a follow-up become invalid if an earlier task runs only on the same host.
-func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
-	result, known := d.b.unchangedResult(earlier)
-	if !known {
-		return false
-	}
-	t := d.b.followUps.declared[f.n]
-	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
-	isValid := func() bool {
-		_, _, inCondition := t.evaluateWhen(s)
-		_, _, inArguments := t.Args(s)
-		return !inCondition.HasErrors() && !inArguments.HasErrors()
-	}
-	validWithAll := isValid()
-	for host := range result.Hosts {
-		if host != f.host {
-			result.Hosts[host] = HostResult{Status: event.Skipped}
-		}
-	}
-	return validWithAll && !isValid()
 }
 
 // isDue reports whether a follow-up is pending or repeated on a host; for "", on any host.

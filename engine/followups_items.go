@@ -4,18 +4,59 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
-	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/followup"
 	"github.com/zclconf/go-cty/cty"
 	ctyjson "github.com/zclconf/go-cty/cty/json"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// The note of a pending follow-up (see pendingFollowUps) names a for_each item by its key. In a list, the key is the
-// index, which changes if the user edits the list between runs. This file finds such items again by a digest of their
-// value.
+// A run leaves a note on the host for each change whose follow-up task (handler) has yet to run. The note names a for_each
+// item by its key. In a list, the key is the index: if the user edits [a, b] to [b], a note about item 1 must now apply to
+// item 0. Notes therefore also have a digest of the item's value, with which renumberItems finds the item again. Note.By is
+// empty in the note of a change, and names the follow-up in the note of its completion.
+
+// renumberItems gives notes the present keys of their items. It also returns the changes whose items were removed.
+func (b *book) renumberItems(notes []followup.Note) (current, removed []followup.Note) {
+	moved := map[string]bool{} // by token; a token's changes are read before its completions
+	for _, note := range notes {
+		if note.Item == "" {
+			current = append(current, note)
+			continue
+		}
+		items, known := b.declaredItems(b.byPath(cmp.Or(note.By, note.Step)), note.Host)
+		switch {
+		case known:
+			key := currentKey(note, items)
+			if key == "" && note.By == "" {
+				removed = append(removed, note)
+			}
+			moved[note.Token] = moved[note.Token] || key != note.Item
+			note.Item = key
+			note.Digest = ""
+		case note.By != "" && moved[note.Token] && isIndex(note.Item): // the index may belong to another item now
+			note.Item = ""
+		}
+		current = append(current, note)
+	}
+	return current, removed
+}
+
+// currentKey gives the key that the item of a note has now; "" if the item was removed.
+func currentKey(note followup.Note, items []*Item) string {
+	atKey := func(item *Item) bool { return item.Key == note.Item }
+	same := lists.Filter(items, func(item *Item) bool { return note.Digest == "" || itemDigest(note.Token, item.Value) == note.Digest })
+	switch {
+	case slices.ContainsFunc(same, atKey):
+		return note.Item
+	case note.Digest != "" && len(same) > 0:
+		return same[0].Key
+	case len(items) == note.Length && slices.ContainsFunc(items, atKey): // the item was edited in place
+		return note.Item
+	}
+	return ""
+}
 
 // itemDigest identifies the value of an item, without the secrets in it. It is "" if the value is not known.
 func itemDigest(token string, value cty.Value) string {
@@ -71,101 +112,6 @@ func (b *book) listItem(n *node, c *call) (value cty.Value, length int) {
 		return items[i].Value, len(items)
 	}
 	return cty.NilVal, 0
-}
-
-// currentKey gives the key that the item of a note has now; "" if the item was removed.
-func currentKey(note followup.Note, items []*Item) string {
-	atKey := func(item *Item) bool { return item.Key == note.Item }
-	same := lists.Filter(items, func(item *Item) bool { return note.Digest == "" || itemDigest(note.Token, item.Value) == note.Digest })
-	switch {
-	case slices.ContainsFunc(same, atKey):
-		return note.Item
-	case note.Digest != "" && len(same) > 0:
-		return same[0].Key
-	case len(items) == note.Length && slices.ContainsFunc(items, atKey): // the item was edited in place
-		return note.Item
-	}
-	return ""
-}
-
-// renumberItems gives notes the present keys of their items. It also returns the changes whose items were removed.
-func (b *book) renumberItems(notes []followup.Note) (current, removed []followup.Note) {
-	moved := map[string]bool{} // by token; a token's changes are read before its completions
-	for _, note := range notes {
-		if note.Item == "" {
-			current = append(current, note)
-			continue
-		}
-		items, known := b.declaredItems(b.byPath(cmp.Or(note.By, note.Step)), note.Host)
-		switch {
-		case known:
-			key := currentKey(note, items)
-			if key == "" && note.By == "" {
-				removed = append(removed, note)
-			}
-			moved[note.Token] = moved[note.Token] || key != note.Item
-			note.Item = key
-			note.Digest = ""
-		case note.By != "" && moved[note.Token] && isIndex(note.Item): // the index may belong to another item now
-			note.Item = ""
-		}
-		current = append(current, note)
-	}
-	return current, removed
-}
-
-// callIndex matches the index in the path of a runbook that is called for each item of a list, as in site/app[1]/conf.
-var callIndex = lazy.Compile(`\[\d+\]/`)
-
-// argumentsInCall identifies a task of such a runbook by its arguments for the host of a change. It is "" for other tasks.
-func (b *book) argumentsInCall(n *node, change followup.Note) string {
-	t := cmp.Or(b.followUps.declared[n], n.task)
-	if t.Values == nil || t.Sensitive || !callIndex.MatchString(t.Path) {
-		return ""
-	}
-	s := Scope{Host: b.host(change.Host)}
-	if items, _ := b.declaredItems(n, change.Host); len(items) > 0 && t.ItemsOf == "" {
-		s.Item = items[0]
-	}
-	values, marks := t.Values(s).UnmarkDeepWithPaths()
-	return itemDigest(change.Token, cty.UnknownAsNull(values).MarkWithPaths(marks))
-}
-
-// movedTask is the path that the task of a change has now, if its call has another index; otherwise "".
-func (b *book) movedTask(change followup.Note) (path string) {
-	withoutIndex := func(path string) string { return callIndex.ReplaceAllString(path, "[]/") }
-	for _, n := range b.nodes {
-		if withoutIndex(n.task.Path) != withoutIndex(change.Step) || b.argumentsInCall(n, change) != change.Arguments {
-			continue
-		}
-		if n.task.Path == change.Step {
-			return ""
-		}
-		path = cmp.Or(path, n.task.Path)
-	}
-	return path
-}
-
-// renumberCalls gives notes the present paths of their tasks.
-func (b *book) renumberCalls(notes []followup.Note) []followup.Note {
-	callOf := func(path string) string { return path[:strings.LastIndex(path, "]/")+1] }
-	moves := map[string]*strings.Replacer{} // by token
-	for _, note := range notes {
-		if note.Arguments == "" {
-			continue
-		}
-		if path := b.movedTask(note); path != "" {
-			moves[note.Token] = strings.NewReplacer(callOf(note.Step), callOf(path))
-		}
-	}
-	return lists.Map(notes, func(note followup.Note) followup.Note {
-		if move := moves[note.Token]; move != nil {
-			note.Step = move.Replace(note.Step)
-			note.By = move.Replace(note.By)
-			note.Finished = move.Replace(note.Finished)
-		}
-		return note
-	})
 }
 
 // keyInResults returns the current key of a changed item whose list depends on task results. renumberItems cannot

@@ -11,6 +11,40 @@ import (
 
 // This file finds the dependencies between follow-up tasks (handlers). When an earlier run has left a follow-up
 // pending, the follow-ups that it depends on run again too. The dependencies follow from the runbook alone.
+//
+// needsFollowUp is the main rule. For example, a pending restart needs the read-only config test that precedes it. A node is
+// a task, and Task.Follows lists the paths of the tasks whose changes trigger it.
+
+// needsFollowUp reports whether the follow-up n must not run without another: a task of its block, a task whose output it
+// uses, or an earlier read after the same change.
+func (b *book) needsFollowUp(n, other *node) bool {
+	switch {
+	case len(n.task.Follows) == 0 || len(other.task.Follows) == 0:
+		return false
+	case n.runsTogetherWith(other) || b.usesOutputOf(n, other):
+		return true
+	case !n.comesAfter(other):
+		return false
+	}
+	sources := b.followedTasks(n)
+	sameChange := slices.ContainsFunc(b.followedTasks(other), func(source string) bool { return slices.Contains(sources, source) })
+	// A read in the middle of another block may be valid only there, for example while a service is stopped.
+	endsItsState := func(later *node) bool { return other.runsTogetherWith(later) && !b.onlyReads(later) }
+	return sameChange && b.onlyReads(other) && !slices.ContainsFunc(b.nodes[other.index:], endsItsState)
+}
+
+// withDependents adds the follow-ups that need one of the given tasks, also indirectly.
+func (b *book) withDependents(tasks []*node) []*node {
+	all := slices.Clone(tasks)
+	for i := 0; i < len(all); i++ {
+		for _, n := range b.nodes {
+			if !slices.Contains(all, n) && b.needsFollowUp(n, all[i]) {
+				all = append(all, n)
+			}
+		}
+	}
+	return all
+}
 
 // followUpHost is the host for which a follow-up is due: "" if the task runs once for all hosts.
 func (n *node) followUpHost(host string) string {
@@ -49,6 +83,7 @@ func (n *node) runsTogetherWith(other *node) bool {
 	case n.block != nil && n.block == other.block:
 		return true
 	}
+	// Find the innermost runbook that has both tasks. It is called as a follow-up if both follow the same task outside it.
 	for runbook := path.Dir(n.task.Path); len(runbook) > 1; runbook = path.Dir(runbook) {
 		if strings.HasPrefix(other.task.Path, runbook+"/") {
 			return slices.ContainsFunc(n.task.Follows, func(source string) bool {
@@ -82,35 +117,4 @@ func (b *book) followedTasks(n *node) []string {
 
 func (b *book) usesOutputOf(n, earlier *node) bool {
 	return earlier.outputsUsed() && slices.Contains(b.usersOf(earlier), n)
-}
-
-// needsFollowUp reports whether the follow-up n must not run without another: a task of its block, a task whose output it
-// uses, or an earlier read after the same change.
-func (b *book) needsFollowUp(n, other *node) bool {
-	switch {
-	case len(n.task.Follows) == 0 || len(other.task.Follows) == 0:
-		return false
-	case n.runsTogetherWith(other) || b.usesOutputOf(n, other):
-		return true
-	case !n.comesAfter(other):
-		return false
-	}
-	sources := b.followedTasks(n)
-	sameChange := slices.ContainsFunc(b.followedTasks(other), func(source string) bool { return slices.Contains(sources, source) })
-	// A read in the middle of another block may be valid only there, for example while a service is stopped.
-	endsItsState := func(later *node) bool { return other.runsTogetherWith(later) && !b.onlyReads(later) }
-	return sameChange && b.onlyReads(other) && !slices.ContainsFunc(b.nodes[other.index:], endsItsState)
-}
-
-// withDependents adds the follow-ups that need one of the given tasks, also indirectly.
-func (b *book) withDependents(tasks []*node) []*node {
-	all := slices.Clone(tasks)
-	for i := 0; i < len(all); i++ {
-		for _, n := range b.nodes {
-			if !slices.Contains(all, n) && b.needsFollowUp(n, all[i]) {
-				all = append(all, n)
-			}
-		}
-	}
-	return all
 }

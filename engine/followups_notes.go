@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,8 +13,12 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
-	"github.com/sourcegraph/conc/iter"
 )
+
+// A follow-up task, such as a restart after a new config file, must run even if the run that made the change was
+// interrupted. Runs therefore keep notes in files on the hosts. recordChanges writes a note before the change,
+// recordCompletion writes one after the follow-up, and the next run loads both with readFollowUpNotes. A random token links
+// the notes of one task and process. Note.By names the follow-up in a completion, and is empty in the note of a change.
 
 // followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.
 func (b *book) followUpProbes() []command {
@@ -25,22 +28,22 @@ func (b *book) followUpProbes() []command {
 	return []command{followup.Read}
 }
 
-// readFollowUpNotes loads a host's notes into b.followUps. Notes are files in which runs record the changes that need
-// a follow-up task, and the follow-ups that have completed. See pendingFollowUps.
+// readFollowUpNotes loads a host's notes into b.followUps. It warns of notes whose task or item no longer exists.
 func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
-	d := b.followUps
+	followUps := b.followUps
 	_, reads := k.conns()
-	if len(d.followers) == 0 || reads == nil {
+	if len(followUps.followers) == 0 || reads == nil {
 		return
 	}
-	r, err := reads.Run(ctx, followup.Read)
-	if err = cmp.Or(err, r.Err(followup.Read)); err != nil {
+	result, err := reads.Run(ctx, followup.Read)
+	if err = cmp.Or(err, result.Err(followup.Read)); err != nil {
 		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
 	}
-	notes := b.renumberCalls(followup.Parse(r.Out()))
+	notes := b.renumberCalls(followup.Parse(result.Out()))
 	for i, note := range notes {
-		first := i == 0 || notes[i-1].Token != note.Token
-		if first && note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/") && b.byPath(note.Step) == nil {
+		firstOfToken := i == 0 || notes[i-1].Token != note.Token
+		isChangeOfRunbook := note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/")
+		if firstOfToken && isChangeOfRunbook && b.byPath(note.Step) == nil {
 			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
 				"now, so its follow-up tasks will not run. To run them, restore the task's old name and apply once. Alternatively, do their work "+
 				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
@@ -51,25 +54,25 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 		e.tell(ctx, note.Step, k.host.Name, event.Warning{Text: fmt.Sprintf("item %q of %s made a change in run %s, and for_each no longer "+
 			"has that item. If a follow-up task is still pending for that item, do its work manually", note.Item, note.Step, note.Run)})
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	followUps.mu.Lock()
+	defer followUps.mu.Unlock()
 	for _, note := range notes {
-		d.tokensByHost[k.host.Name] = append(d.tokensByHost[k.host.Name], note.Token)
+		followUps.tokensByHost[k.host.Name] = append(followUps.tokensByHost[k.host.Name], note.Token)
 	}
-	d.limitAllows = e.limitAllows
-	d.outputsOfRun = e.cfg.OutputsOfRun
+	followUps.limitAllows = e.limitAllows
+	followUps.outputsOfRun = e.cfg.OutputsOfRun
 	for _, note := range current {
 		switch {
-		case note.Token == d.tokens[note.Step], d.completedNow[completionOf(note)]: // a host is read again after a checkpoint
+		case note.Token == followUps.tokens[note.Step], followUps.completedNow[completionOf(note)]: // a host is read again after a checkpoint
 			continue
 		case note.By == "":
-			d.earlier = append(d.earlier, note)
+			followUps.earlier = append(followUps.earlier, note)
 		default:
-			d.completed[completionOf(note)] = true
-			d.completions = append(d.completions, note)
-			d.sequence = max(d.sequence, note.Sequence)
+			followUps.completed[completionOf(note)] = true
+			followUps.completions = append(followUps.completions, note)
+			followUps.sequence = max(followUps.sequence, note.Sequence)
 		}
-		d.due = nil
+		followUps.due = nil
 	}
 }
 
@@ -82,28 +85,28 @@ func (t *target) isAfterHookPending(asked *call, host string) bool {
 
 // recordChanges notes on the hosts that changes need follow-ups. If the hosts refuse that note, the changes are not made.
 func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes []module.Change) error {
-	d, path := r.b.followUps, n.task.Path
-	if len(d.followers[path]) == 0 || n.neverChanges(asked) {
+	followUps, path := r.b.followUps, n.task.Path
+	if len(followUps.followers[path]) == 0 || n.neverChanges(asked) {
 		return nil
 	}
-	var noted []string
+	var notedHosts []string
 	value, length := r.b.listItem(n, asked)
 	for _, c := range acts(changes) {
-		if slices.Contains(noted, c.Host) {
+		if slices.Contains(notedHosts, c.Host) {
 			continue
 		}
-		noted = append(noted, c.Host)
-		d.mu.Lock()
-		d.tokens[path] = cmp.Or(d.tokens[path], rand.Text())
+		notedHosts = append(notedHosts, c.Host)
+		followUps.mu.Lock()
+		followUps.tokens[path] = cmp.Or(followUps.tokens[path], rand.Text())
 		change := followup.Note{
-			Token: d.tokens[path], Step: path, Run: r.e.cfg.RunID, Host: n.hostKey(asked.host), Item: asked.item,
-			At: c.Host, Limit: r.e.cfg.Limit, Digest: itemDigest(d.tokens[path], value), Length: length,
+			Token: followUps.tokens[path], Step: path, Run: r.e.cfg.RunID, Host: n.hostKey(asked.host), Item: asked.item,
+			At: c.Host, Limit: r.e.cfg.Limit, Digest: itemDigest(followUps.tokens[path], value), Length: length,
 		}
 		change.Arguments = r.b.argumentsInCall(n, change)
 		change.LoopItem = itemDigest(change.Token, asked.loopItem)
-		d.own = append(d.own, change)
-		d.mu.Unlock()
-		follower := d.followers[path][0].task.Path
+		followUps.own = append(followUps.own, change)
+		followUps.mu.Unlock()
+		follower := followUps.followers[path][0].task.Path
 		if err := r.writeNotes(ctx, c.Host, change); errors.Is(err, errNoHostConnected) {
 			text := fmt.Sprintf("cannot record the pending follow-up task %s, so that task will not run if this run is interrupted: %v", follower, err)
 			r.e.tell(ctx, path, c.Host, event.Warning{Text: text})
@@ -116,20 +119,20 @@ func (r *run) recordChanges(ctx context.Context, n *node, asked *call, changes [
 
 // withdrawChanges cancels what recordChanges has noted, after the task has failed without changing anything.
 func (r *run) withdrawChanges(ctx context.Context, n *node, asked *call, changes []module.Change) {
-	d := r.b.followUps
+	followUps := r.b.followUps
 	for _, host := range slices.Compact(slices.Sorted(slices.Values(lists.Map(acts(changes), hostOf)))) {
-		d.mu.Lock()
-		i := slices.IndexFunc(d.own, func(change followup.Note) bool {
+		followUps.mu.Lock()
+		i := slices.IndexFunc(followUps.own, func(change followup.Note) bool {
 			return change.Step == n.task.Path && change.Host == n.hostKey(asked.host) && change.Item == asked.item && change.At == host
 		})
 		if i < 0 {
-			d.mu.Unlock()
+			followUps.mu.Unlock()
 			continue
 		}
-		withdrawal := d.own[i].Withdrawal()
-		d.own = slices.Delete(d.own, i, i+1)
-		d.completions = append(d.completions, withdrawal)
-		d.mu.Unlock()
+		withdrawal := followUps.own[i].Withdrawal()
+		followUps.own = slices.Delete(followUps.own, i, i+1)
+		followUps.completions = append(followUps.completions, withdrawal)
+		followUps.mu.Unlock()
 		if err := r.writeNotes(context.WithoutCancel(ctx), host, withdrawal); err != nil {
 			text := "cannot record that nothing was changed, so a later apply may run the follow-up tasks: " + err.Error()
 			r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
@@ -141,26 +144,26 @@ func hostOf(c module.Change) string { return c.Host }
 
 // recordCompletion notes that a task has succeeded for a host and item, and so has followed up all changes that came before.
 func (r *run) recordCompletion(ctx context.Context, n *node, asked *call, at string) {
-	d := r.b.followUps
+	followUps := r.b.followUps
 	if len(n.followedPaths()) == 0 {
 		return
 	}
 	var completions []followup.Note
 	value, length := r.b.listItem(n, asked)
-	d.mu.Lock()
-	for _, change := range slices.Concat(d.earlier, d.own) {
-		p := change.Completion(n.task.Path, n.hostKey(asked.host), asked.item)
-		if slices.Contains(n.followedPaths(), change.Step) && !d.completedNow[completionOf(p)] {
-			d.completed[completionOf(p)] = true
-			d.completedNow[completionOf(p)] = true
-			p.Sequence = d.sequence + 1
-			p.Digest = itemDigest(p.Token, value)
-			p.Length = length
-			p.LoopItem = itemDigest(p.Token, asked.loopItem)
-			completions = append(completions, p)
+	followUps.mu.Lock()
+	for _, change := range slices.Concat(followUps.earlier, followUps.own) {
+		note := change.Completion(n.task.Path, n.hostKey(asked.host), asked.item)
+		if slices.Contains(n.followedPaths(), change.Step) && !followUps.completedNow[completionOf(note)] {
+			followUps.completed[completionOf(note)] = true
+			followUps.completedNow[completionOf(note)] = true
+			note.Sequence = followUps.sequence + 1
+			note.Digest = itemDigest(note.Token, value)
+			note.Length = length
+			note.LoopItem = itemDigest(note.Token, asked.loopItem)
+			completions = append(completions, note)
 		}
 	}
-	d.mu.Unlock()
+	followUps.mu.Unlock()
 	if len(completions) == 0 {
 		return
 	}
@@ -168,75 +171,6 @@ func (r *run) recordCompletion(ctx context.Context, n *node, asked *call, at str
 		text := "cannot record that the task succeeded, so a later apply may repeat it: " + err.Error()
 		r.e.tell(ctx, n.task.Path, asked.host, event.Warning{Text: text})
 	}
-}
-
-// recordFinishedFollowUps notes, for the changes that stay pending, which follow-ups have no work left on a host. A skipped
-// task writes no completion, so the next run could not otherwise distinguish it from a task that was never reached.
-func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
-	d := r.b.followUps
-	byToken := map[string][]followup.Note{}
-	for _, change := range slices.Concat(d.earlier, d.own) {
-		if !slices.Contains(completedTokens, change.Token) {
-			byToken[change.Token] = append(byToken[change.Token], change)
-		}
-	}
-	if len(byToken) == 0 {
-		return
-	}
-	iter.Iterator[string]{MaxGoroutines: r.e.cfg.Parallelism}.ForEach(slices.Sorted(maps.Keys(r.b.byName)), func(host *string) {
-		var notes []followup.Note
-		for _, token := range slices.Sorted(maps.Keys(byToken)) {
-			notes = append(notes, r.finishedFollowUps(byToken[token], *host)...)
-		}
-		if len(notes) == 0 {
-			return
-		}
-		if _, err := r.runIfConnected(ctx, *host, followup.Write(notes...)); err != nil {
-			r.e.tell(ctx, "", *host, event.Warning{Text: "cannot record the finished follow-up tasks, so a later apply may repeat them: " + err.Error()})
-		}
-	})
-}
-
-// finishedFollowUps returns the notes of recordFinishedFollowUps for the changes of one token, and one host.
-func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []followup.Note) {
-	first := changes[0]
-	source := r.b.byPath(first.Step)
-	wasHidden := func(change followup.Note) bool { // a failure or --limit hid the change from the follow-up's condition
-		succeeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)
-		return !succeeded || !change.Within(r.e.cfg.Limit)
-	}
-	if source == nil || source.left != "" || source.narrowed {
-		return nil
-	}
-	for _, n := range r.b.followUps.followers[first.Step] {
-		relevant := lists.Filter(changes, func(change followup.Note) bool { return n.seesChange(source, change, host) })
-		ranWhole := n.left == "" && !n.narrowed && n.includes(host)
-		if n == source || !ranWhole || slices.ContainsFunc(relevant, wasHidden) {
-			continue
-		}
-		finished := r.hasSucceededOn(n, host)
-		if n.runsForAllHosts() {
-			finished = r.hasSucceeded(n)
-		}
-		if finished || r.blockIgnoredFailure(n, host) {
-			note := first.Finish(n.task.Path, n.followUpHost(host))
-			note.Sequence = r.b.followUps.sequence + 1
-			notes = append(notes, note)
-		}
-	}
-	return notes
-}
-
-// blockIgnoredFailure reports whether a block has made its changes despite an ignored failure of n. Such a failure must not
-// make every later apply repeat the block.
-func (r *run) blockIgnoredFailure(n *node, host string) bool {
-	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
-		return false
-	}
-	return slices.ContainsFunc(r.b.nodes, func(other *node) bool {
-		o := r.records[other.index].outcomeOf(host)
-		return o != nil && o.status == event.Changed && n.runsTogetherWith(other)
-	})
 }
 
 // errNoHostConnected says that there is no place for notes, as before machines are switched on.
@@ -278,26 +212,4 @@ func (r *run) runIfConnected(ctx context.Context, host string, c command) (asked
 		return true, fmt.Errorf("%s: %w", host, err)
 	}
 	return true, nil
-}
-
-// clearFollowUpNotes removes the notes of changes whose follow-ups are complete.
-func (r *run) clearFollowUpNotes(ctx context.Context) {
-	tokens, tokensByHost := r.completedTokens(), r.b.followUps.tokensByHost
-	r.recordFinishedFollowUps(ctx, tokens)
-	hosts := slices.DeleteFunc(slices.Sorted(maps.Keys(tokensByHost)), func(host string) bool {
-		return !slices.ContainsFunc(tokensByHost[host], func(token string) bool { return slices.Contains(tokens, token) })
-	})
-	for _, ending := range []string{followup.ChangesSuffix, followup.CompletionsSuffix} {
-		_, err := iter.Mapper[string, bool]{MaxGoroutines: r.e.cfg.Parallelism}.MapErr(hosts, func(host *string) (bool, error) {
-			asked, err := r.runIfConnected(ctx, *host, followup.Remove(ending, tokens))
-			if !asked {
-				err = fmt.Errorf("%s is not connected", *host)
-			}
-			return asked, err
-		})
-		if err != nil {
-			r.e.tell(ctx, "", "", event.Warning{Text: "cannot remove the records of completed follow-up tasks (the next apply tries again): " + err.Error()})
-			return
-		}
-	}
 }

@@ -7,22 +7,26 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// A gate is a safety check of the site that must pass before a task continues, for example before a node is drained. Each
+// gate is itself a task, which is only planned: it passes if its plan has no error.
+
 // Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
 // item.
 func (t *target) Gates() (all []module.Gate) {
 	for _, task := range t.n.task.Gates {
 		n := &node{task: task, spec: task.Module.Spec(), calls: map[callKey]*call{}}
 		hosts, _, problems := t.e.hostsOf(t.b, n, Scope{})
-		items, _, more := n.evaluateItems(Scope{})
-		if problems = append(problems, more...); problems.HasErrors() {
+		items, _, itemProblems := n.evaluateItems(Scope{})
+		if problems = append(problems, itemProblems...); problems.HasErrors() {
 			all = append(all, module.Gate{Name: task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return problems }})
 		}
 		for _, host := range hosts {
 			for _, item := range items {
-				asking := t.at(*t.b.host(host))
-				asking.n, asking.acts = n, false
+				gateTarget := t.at(*t.b.host(host))
+				gateTarget.n = n
+				gateTarget.acts = false // a gate may only read
 				all = append(all, module.Gate{Name: task.Label, Host: host, Ask: func(ctx context.Context) error {
-					err := asking.evaluateGate(ctx, item)
+					err := gateTarget.evaluateGate(ctx, item)
 					if err != nil && ctx.Err() == nil && task.OnFailure == Continue {
 						t.Warn(host, err.Error())
 						return nil

@@ -13,6 +13,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// A host of the inventory may be a guest (a VM or container) that the same run creates or starts. The plan then defers its
+// tasks instead of failing, and the run waits for the guest to boot.
+
 // guestLoginTimeout is how long a task waits for a host that is a guest to accept a login.
 const guestLoginTimeout = 5 * time.Minute
 
@@ -34,15 +37,16 @@ func (p *planner) reasonToAwaitGuest(h inventory.Host, planned []module.Planned,
 	}
 	id := guestChangeID(h.Guest)
 	_, stopped := errors.AsType[stoppedError](unreachable)
-	coming := slices.ContainsFunc(planned, func(c module.Planned) bool {
+	isStartPlanned := slices.ContainsFunc(planned, func(c module.Planned) bool {
 		if stopped && c.Action == module.Update {
 			return false // a new config starts nothing
 		}
 		return c.Action != module.Delete && (c.ID == id || strings.HasPrefix(c.ID, id+"/"))
 	})
 	// A deferred task may create the guest. In a resumed run, the guest may still be booting.
-	_, lasting := errors.AsType[*module.FatalError](unreachable)
-	if coming || !lasting && (p.e.cfg.Past != nil || p.unsure) {
+	_, isPermanent := errors.AsType[*module.FatalError](unreachable)
+	mayStart := !isPermanent && (p.e.cfg.Past != nil || p.unsure)
+	if isStartPlanned || mayStart {
 		return awaitedGuest
 	}
 	return ""
@@ -65,6 +69,7 @@ func (t *target) connectWhenBooted(ctx context.Context, h inventory.Host) error 
 // disconnectRestartedGuest closes the connection to a guest that the change has started or restarted, because its
 // address and host key may have changed.
 func (r *run) disconnectRestartedGuest(c module.Change) {
+	// The ID has the form guest/100/start, followed by [KEY] in a for_each.
 	id, what, _ := strings.Cut(strings.TrimPrefix(c.ID, "guest/"), "/")
 	if what, _, _ = strings.Cut(what, "["); what != "start" && what != "restart" {
 		return
@@ -93,7 +98,8 @@ func (b *book) nodesHostingGuests() (nodes []string) {
 			continue
 		}
 		if cluster, ok := b.rb.Site.Cluster(g.Cluster); ok {
-			nodes, seen[g.Cluster] = append(nodes, cluster.Nodes...), true
+			nodes = append(nodes, cluster.Nodes...)
+			seen[g.Cluster] = true
 		}
 	}
 	return nodes

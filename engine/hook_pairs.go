@@ -8,8 +8,14 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
+
+// Hooks often come in pairs: one silences the monitoring before a drain, and another enables it afterwards. A run that fails
+// between the two must not forget the second. This file records the after hook as a pending undo (of the kind
+// undo.Counterpart), and drops that undo when the hook has run. It covers both the hooks of a rolling block (HookPoint) and
+// the before and after hooks of a single task.
 
 // HookPoint is a point in a rolling block at which the site's hooks run. Points can form pairs of a before hook and an
 // after hook. Once the before hook has made a change, the after hook is recorded as a pending undo until it has run.
@@ -42,13 +48,13 @@ func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Cha
 		return nil
 	}
 	name := path.Base(n.task.Path)
-	onlyLooks := c.Asks || n.spec.Purpose == module.Check
+	changesNothing := c.Asks || n.spec.Purpose == module.Check
 	var hook module.Undo
 	switch {
 	case c.Hook == module.Before && n.task.After != nil:
 		hook.Summary = fmt.Sprintf("run the after hook of task %q", name)
 		hook.State = fmt.Sprintf("the \"before\" hook of task %q has run, but its \"after\" hook has not", name)
-	case c.Hook == "" && n.matchingAfterHook() != nil && c.Undo == nil && !onlyLooks:
+	case c.Hook == "" && n.matchingAfterHook() != nil && c.Undo == nil && !changesNothing:
 		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.matchingAfterHook().Name, name)
 		hook.State = fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, n.task.Point.Name, n.matchingAfterHook().Name)
 	default:
@@ -80,13 +86,13 @@ func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	u.mu.Lock()
 	u.hooked[event.Owed{Step: n.task.Path, Host: host}] = true
 	u.mu.Unlock()
-	missing := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
+	hasNotRun := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
 	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // after an error, the journal only lists too many pending undos
-		o, opener := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
-		if opener == nil || o.Always || o.Hook != "" || o.Host != host {
+		origin, beforeTask := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
+		if beforeTask == nil || origin.Always || origin.Hook != "" || origin.Host != host {
 			return false
 		}
-		return opener.matchingAfterHook() == n.task.Point && !slices.ContainsFunc(u.r.b.afterHookTasks(opener), missing)
+		return beforeTask.matchingAfterHook() == n.task.Point && !slices.ContainsFunc(u.r.b.afterHookTasks(beforeTask), hasNotRun)
 	})
 }
 
@@ -101,4 +107,22 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 		}
 	}
 	return nil
+}
+
+// hasLeftHook reports whether a host has a failure that keeps it from completing the hook of a task.
+func (r *run) hasLeftHook(n *node, host string) bool {
+	return slices.ContainsFunc(r.failures.failuresIn(n.place.Outermost()), func(f blockFailure) bool {
+		if f.host != host || !f.rescued {
+			return f.host == host
+		}
+		failure := flow.Failure{Place: f.n.place, Rescuer: f.n.place.Rescuer()}
+		return failure.Bypasses(n.place) && r.b.reachesBeyond(failure.Rescuer, n.task.Point)
+	})
+}
+
+// reachesBeyond reports whether a block has tasks outside a hook.
+func (b *book) reachesBeyond(block *flow.Block, hook *HookPoint) bool {
+	return slices.ContainsFunc(b.nodes, func(n *node) bool {
+		return n.task.Point != hook && slices.ContainsFunc(n.place, func(f flow.Frame) bool { return f.Block == block })
+	})
 }

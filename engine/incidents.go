@@ -12,6 +12,11 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
+// An incident is a failure after an upgrade, such as a crashed guest. It must stop the upgrade of the other hosts. A module
+// detects incidents through a watch.Watch, and this file calls that watch at four points of a rolling block: during the
+// plan, before each host starts, before the first change on a drained host, and at the end. soak.go adds the checks between
+// hosts.
+
 // blockWatch watches a rolling block for incidents: failures after an upgrade, such as a crashed guest. n is the task
 // that drains and orders the block's hosts (its module.Roller). Refusals refer to the arguments of that task.
 type blockWatch struct {
@@ -32,7 +37,7 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 	var args []any
 	for _, host := range hosts {
 		c := n.callOf(e.scope(b, n, b.host(host), nil, results))
-		if !c.problems.HasErrors() && c.unknown == "" && c.skip == "" { // Engine.course reports evaluation errors
+		if c.runs() { // Engine.course reports evaluation errors
 			args = append(args, c.args)
 		}
 	}
@@ -44,9 +49,9 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 }
 
 // runCheck calls a method of the watch on behalf of the Roller's task, and converts a panic to an error.
-func (w *blockWatch) runCheck(ctx context.Context, t *target, question func(module.Target) error) error {
+func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.Target) error) error {
 	t.n, t.hosts = w.n, t.b.inventory(w.hosts)
-	return cause(ctx, w.n.rewriteAdvice(guard(w.n.spec.Name, func() error { return question(t) })))
+	return cause(ctx, w.n.rewriteAdvice(guard(w.n.spec.Name, func() error { return check(t) })))
 }
 
 // watchTarget returns the target on which the watch runs for one host. The target may write, so that the watch can
@@ -79,20 +84,22 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *Bl
 	if bp.Error != "" {
 		bp.Error += "\n"
 	}
-	bp.Step, bp.Error, bp.Refused = w.n.task.Path, bp.Error+err.Error(), append(bp.Refused, refusals(err)...)
+	bp.Step = w.n.task.Path
+	bp.Error += err.Error()
+	bp.Refused = append(bp.Refused, refusals(err)...)
 }
 
 // nextCourseWithWatch asks the Roller which hosts may start next, and concurrently checks for incidents. After an
 // incident, only hosts with unfinished work remain.
 func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.Course, error) {
 	r := g.r
-	var finish []string
+	var hostsToFinish []string
 	var incidents error
-	var beside conc.WaitGroup
+	var checking conc.WaitGroup
 	if w := g.watch; w != nil {
-		beside.Go(func() {
+		checking.Go(func() {
 			incidents = w.runCheck(ctx, r.watchTarget(w, ""), func(t module.Target) (err error) {
-				finish, err = w.BeforeTurn(ctx, t)
+				hostsToFinish, err = w.BeforeTurn(ctx, t)
 				return err
 			})
 		})
@@ -101,7 +108,7 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 	if err == nil && len(course.Refusals) > 0 {
 		err = course.Refusals
 	}
-	beside.Wait() // also after a refusal: a node that is down may be about to boot, which the end of the block reports
+	checking.Wait() // also after a refusal: a node that is down may be about to boot, which the end of the block reports
 
 	incidents = cmp.Or(incidents, g.monitor.incident()) // an unreachable node may have recovered, but the soak ended early
 	if err != nil || incidents == nil {
@@ -110,7 +117,7 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 	course.Next = slices.DeleteFunc(slices.Clone(course.Next), func(host string) bool {
 		work := g.works[host]
 		cleanUp := work != nil && work.cleanUp
-		return !cleanUp && !slices.Contains(finish, host)
+		return !cleanUp && !slices.Contains(hostsToFinish, host)
 	})
 	if len(course.Next) == 0 {
 		g.watch = nil // the incidents are reported here, so endWatch must not repeat them
@@ -149,31 +156,31 @@ func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host st
 // endWatch makes the final check for incidents. An incident fails the block even if the block was complete or
 // postponed.
 func (g *rolling) endWatch(ctx context.Context) {
-	r, w := g.r, g.w
+	r, blockState := g.r, g.w
 	if g.watch == nil || r.stopped() != nil || ctx.Err() != nil {
 		return
 	}
-	how := watch.Failed
+	ending := watch.Failed
 	switch {
-	case len(w.failed) > 0:
-	case w.reason == "":
-		how = watch.Complete
-	case w.postponed:
-		how = watch.Postponed
+	case len(blockState.failed) > 0:
+	case blockState.reason == "":
+		ending = watch.Complete
+	case blockState.postponed:
+		ending = watch.Postponed
 	}
-	err := r.endWatch(ctx, g.watch, how)
-	if how == watch.Complete {
+	err := r.endWatch(ctx, g.watch, ending)
+	if ending == watch.Complete {
 		err = cmp.Or(err, g.monitor.incident())
 	}
 	if err == nil {
 		return
 	}
-	if w.reason != "" && !w.postponed {
+	if blockState.reason != "" && !blockState.postponed {
 		r.e.tell(ctx, "", "", event.Warning{Text: err.Error()})
 		return
 	}
-	w.reason, w.postponed = "", false
-	w.refuse(err.Error())
+	blockState.reason, blockState.postponed = "", false
+	blockState.refuse(err.Error())
 }
 
 func (r *run) endWatch(ctx context.Context, w *blockWatch, how watch.Ending) error {

@@ -8,6 +8,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
+// A rolling block may work on a node in place, without draining it. This file gives modules what they need for that
+// decision: the planned work of the block, the modules that run before and after, and a journal record that keeps the
+// decision across a resume.
+
 // inPlaceRecord returns the journal record which says that the current rolling block works on a node in place, without
 // draining it.
 func (t *target) inPlaceRecord(node string) expect.InPlace {

@@ -42,8 +42,10 @@ func (r *run) performItems(ctx context.Context, n *node, subject string, on []in
 	if n.runsItemsInParallel() {
 		r.runItemsInParallel(ctx, n, subject, items, do)
 	} else {
-		for i := 0; i < len(items) && do(i); {
-			i++
+		for i := range items {
+			if !do(i) {
+				break
+			}
 		}
 	}
 	joined := r.joinItems(n, subject, items, parts)
@@ -56,9 +58,9 @@ func (r *run) performItems(ctx context.Context, n *node, subject string, on []in
 // runItemsInParallel calls do concurrently for the items until one fails. Later items may overtake an item whose slot
 // is full.
 func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, items []*Item, do func(i int) bool) {
-	w := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
+	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
 	for _, item := range items {
-		w.slots = append(w.slots, n.slotLimits(r.approved.of(n.task.Path, subject, item.Key)))
+		queue.slots = append(queue.slots, n.slotLimits(r.approved.of(n.task.Path, subject, item.Key)))
 	}
 	type result struct {
 		i  int
@@ -68,28 +70,29 @@ func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, i
 	var work conc.WaitGroup
 	defer work.Wait()
 	progress := event.Progress{Of: len(items)}
-	for under, failed := 0, false; ; under-- {
+	for running, failed := 0, false; ; running-- {
 		r.e.tell(ctx, n.task.Path, subject, progress)
-		for ; !failed && under < min(maxParallelItems, r.e.cfg.Parallelism); under++ {
-			i := w.enter()
+		for ; !failed && running < min(maxParallelItems, r.e.cfg.Parallelism); running++ {
+			i := queue.enter()
 			if i < 0 {
 				break
 			}
 			work.Go(func() {
-				one := result{i: i}
-				defer func() { ended <- one }() // also after a panic
-				one.ok = do(i)
+				finished := result{i: i}
+				defer func() { ended <- finished }() // also after a panic
+				finished.ok = do(i)
 			})
 		}
-		if under == 0 {
+		if running == 0 {
 			return
 		}
-		one := <-ended
-		w.leave(one.i)
-		if one.ok {
+		finished := <-ended
+		queue.leave(finished.i)
+		if finished.ok {
 			progress.Done++
 		} else {
-			progress.Failed, failed = progress.Failed+1, true
+			progress.Failed++
+			failed = true
 		}
 	}
 }
@@ -104,7 +107,8 @@ func (n *node) slotLimits(approved *HostPlan) map[string]int {
 	slots := map[string]int{}
 	for _, c := range approved.Changes {
 		for name, most := range c.Slots {
-			if slots[name] = most; n.task.Timeout == 0 && c.Risk != module.RiskDisruptive {
+			slots[name] = most
+			if n.task.Timeout == 0 && c.Risk != module.RiskDisruptive {
 				slots[name] += queuedItems
 			}
 		}
@@ -115,16 +119,18 @@ func (n *node) slotLimits(approved *HostPlan) map[string]int {
 // joinItems sums up the outcomes of items; nil stands for one that was not begun.
 func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome) *outcome {
 	o := &outcome{status: event.Skipped}
-	var never []made
+	var notStarted []made
 	var failures []error
 	results := make([]HostResult, len(parts))
 	for i, part := range parts {
 		if part == nil {
-			never = append(never, r.promised(n, subject, items[i])...)
+			notStarted = append(notStarted, r.promised(n, subject, items[i])...)
 			continue
 		}
-		o.status, results[i] = worse(o.status, part.status), part.result
-		o.done, o.notDone = append(o.done, part.done...), append(o.notDone, part.notDone...)
+		results[i] = part.result
+		o.status = worse(o.status, part.status)
+		o.done = append(o.done, part.done...)
+		o.notDone = append(o.notDone, part.notDone...)
 		o.calls = append(o.calls, part.calls...)
 		severalMayFail := n.runsItemsInParallel() || ((n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil)
 		switch {
@@ -135,7 +141,8 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 			o.err = part.err
 		}
 	}
-	o.notDone, o.result = append(o.notDone, never...), joinResults(items, results)
+	o.notDone = append(o.notDone, notStarted...)
+	o.result = joinResults(items, results)
 	if len(failures) > 0 {
 		o.err = errors.Join(failures...)
 	}

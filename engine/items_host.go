@@ -9,7 +9,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file handles a for_each that depends on the host.
+// A for_each may give each host other items, because it uses the host's inventory variables or its facts (the properties
+// that are read from the host). Variables are always known. Facts must be read first, and an earlier task may still change
+// them, in which case the plan treats the items as unknown.
 
 // inventoryItems gives the items of a task for a host, if they depend on neither facts nor results.
 func (n *node) inventoryItems(host *inventory.Host) (items []*Item, known bool) {

@@ -17,12 +17,41 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/zclconf/go-cty/cty"
 )
 
-// keepsGoing reports whether the run continues after the task fails (keep_going). Each such failure is recorded as a
-// setback in book.ledger. Later tasks are skipped if they depend on the failed task, or if they are risky.
+// With keep_going, a failed task does not end the run. The recovery of a cluster, for example, should restore every guest
+// that it can. Each such failure is recorded as a setback in book.ledger. A later task (node) is skipped if it depends on
+// the failed task (checkDependencies), and refused if it is risky (refuseRiskAfterSetback). At the end, setbackError still
+// fails the run.
+
+// keepsGoing reports whether the run continues after the task fails.
 func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
+
+// tryItem calls do to run an item, unless planning the item has failed. It records the failure of a keep_going task as
+// a setback.
+func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
+	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
+	leftOut := n.keepsGoing() || !n.whole() // the plan of later tasks assumes the failure
+	failedInPlan := planned != nil && planned.Error != "" && !planned.replaysFailure
+	if leftOut && failedInPlan {
+		if len(planned.Refused) > 0 {
+			return planned.Refused
+		}
+		return safeguardError{errors.New(planned.Error)}
+	}
+	if !n.keepsGoing() {
+		return do()
+	}
+	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
+	err := r.b.checkDependencies(n, scope)
+	if err == nil {
+		err = do()
+	}
+	if isFailure(statusOf(err)) && !isPartial(err) && !n.handlesError(err) {
+		r.b.recordSetback(n, scope, statusOf(err), oneLineReason(refusals(err), transport.Explain(err)))
+	}
+	return err
+}
 
 // initSetbacks creates the list of setbacks if any task uses keep_going.
 func (b *book) initSetbacks() {
@@ -43,17 +72,6 @@ func isPartial(err error) bool { return errors.As(err, new(partialError)) }
 
 // failsAlone reports whether the other changes of a task go on after the error of one.
 func failsAlone(c module.Change, err error) bool { return c.Independent && isFailure(statusOf(err)) }
-
-// argumentsOf returns the known arguments of a task, as the module's struct and as a cty value.
-func (n *node) argumentsOf(s Scope) (args any, value cty.Value) {
-	_ = guard(n.spec.Name, func() error { // after a panic they are not known
-		if args = knownArguments(n.task, s); args != nil {
-			value = n.task.Module.Args().Encode(args)
-		}
-		return nil
-	})
-	return args, value
-}
 
 // recordSetback records that a keep_going task has failed for the scope's host and item.
 func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) {
@@ -150,102 +168,6 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 	return nil
 }
 
-// recordPlanSetbacks records the planning errors of a keep_going task as setbacks. They do not block the plan.
-func (p *planner) recordPlanSetbacks(n *node, tp *TaskPlan) {
-	if !n.keepsGoing() {
-		return
-	}
-	results := p.results.view()
-	for _, h := range tp.Hosts {
-		if h.Error == "" {
-			continue
-		}
-		tp.Continue = true
-		scope := p.e.scope(p.b, n, p.b.host(h.Host), nil, results)
-		items, _, _ := p.e.itemsOf(p.b, n, h.Host, results)
-		if i := slices.IndexFunc(items, func(item *Item) bool { return item != nil && item.Key == h.Item }); i >= 0 {
-			scope.Item = items[i]
-		}
-		p.b.recordSetback(n, scope, h.status(), oneLineReason(h.Refused, h.Error))
-	}
-}
-
-// recordFinalSetbacks adds the setbacks that only the whole plan shows.
-func (p *planner) recordFinalSetbacks() {
-	if p.b.ledger == nil {
-		return
-	}
-	for i := range p.plan.Tasks {
-		p.recordPlanSetbacks(p.b.byPath(p.plan.Tasks[i].Step), &p.plan.Tasks[i])
-	}
-	for i, block := range p.plan.Blocks {
-		first := slices.IndexFunc(p.b.nodes, func(n *node) bool { return n.block != nil && n.block.Name == block.Name })
-		if block.Error != "" && first >= 0 && p.b.keepsGoingPast(p.b.nodes[first].block) {
-			p.plan.Blocks[i].leftOut = true
-			p.b.recordSetback(p.b.nodes[first], Scope{}, block.status(), oneLineReason(block.Refused, block.Error))
-		}
-	}
-	p.plan.Setbacks = len(p.b.ledger.All())
-}
-
-// oneLineReason is a problem in one line.
-func oneLineReason(refused module.Refusals, text string) string {
-	if len(refused) > 0 {
-		text = cmp.Or(refused[0].Saw, text)
-	}
-	first, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	return first
-}
-
-// isEmptySoFar reports whether the plan has no work yet, ignoring failed keep_going tasks and memo changes.
-func (p *planner) isEmptySoFar() bool {
-	rest := Plan{Blocks: p.plan.Blocks}
-	for _, tp := range p.plan.Tasks {
-		if tp.Continue && p.b.byPath(tp.Step).keepsGoing() {
-			tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), func(h HostPlan) bool { return h.Error != "" })
-		}
-		tp.Hosts = lists.Map(tp.Hosts, withoutMemos)
-		rest.Tasks = append(rest.Tasks, tp)
-	}
-	return rest.Empty()
-}
-
-// memo is the Intent of a change that only notes the run's arguments. Later tasks can be planned before it is made.
-type memo interface{ IsMemo() }
-
-func withoutMemos(h HostPlan) HostPlan {
-	h.Changes = lists.Filter(h.Changes, func(c module.Change) bool {
-		_, is := c.Intent.(memo)
-		return !is
-	})
-	return h
-}
-
-// tryItem calls do to run an item, unless planning the item has failed. It records the failure of a keep_going task as
-// a setback.
-func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
-	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
-	leftOut := n.keepsGoing() || !n.whole() // the plan of later tasks assumes the failure
-	if leftOut && planned != nil && planned.Error != "" && !planned.replaysFailure {
-		if len(planned.Refused) > 0 {
-			return planned.Refused
-		}
-		return safeguardError{errors.New(planned.Error)}
-	}
-	if !n.keepsGoing() {
-		return do()
-	}
-	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
-	err := r.b.checkDependencies(n, scope)
-	if err == nil {
-		err = do()
-	}
-	if isFailure(statusOf(err)) && !isPartial(err) && !n.handlesError(err) {
-		r.b.recordSetback(n, scope, statusOf(err), oneLineReason(refusals(err), transport.Explain(err)))
-	}
-	return err
-}
-
 // goesOnAfter reports whether a task's other items and hosts are tried after an error.
 func (n *node) goesOnAfter(err error) bool {
 	if n.task.OnFailure == Ignore {
@@ -277,6 +199,7 @@ func (r *run) staysInRun(n *node, host string, o *outcome) bool {
 	return isPartial(o.err) || (n.keepsGoing() && !silent)
 }
 
+// keepsGoingPast reports whether the run continues after a failure of the rolling block.
 func (b *book) keepsGoingPast(block *Rolling) bool {
 	stops := func(n *node) bool { return !n.keepsGoing() || n.repaired }
 	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)

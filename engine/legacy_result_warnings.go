@@ -24,6 +24,7 @@ func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []
 			"To keep the current behaviour without this warning, use task.NAME.results[self.name].changed")
 		return
 	}
+	// The plan cannot know which tasks will fail. Assume that each task whose failure n handles fails on another host.
 	sources := lists.Filter(p.sourcesOutside(n, n.task.Handles), func(source *node) bool {
 		certain, known := p.results.view()[source.task.Name]
 		return source.task.OnFailure != Stop && len(results[source.task.Name].Hosts) > 1 && (!known || certain.Forecast)
@@ -62,15 +63,16 @@ func (p *planner) hostsAffectedByScope(n *node, sources []*node, plans []HostPla
 		if p.dropped[host] != "" {
 			continue
 		}
-		own := p.e.scope(p.b, n, p.b.host(host), nil, results)
-		all := own
-		all.AllHosts = true
-		items, _, _ := n.evaluateItems(own)
+		newScope := p.e.scope(p.b, n, p.b.host(host), nil, results)
+		oldScope := newScope
+		oldScope.AllHosts = true
+		items, _, _ := n.evaluateItems(newScope)
 		differs := func(item *Item) bool {
-			own.Item = item
-			all.Item = item
-			now, before := n.evaluate(own, n.task.When), n.evaluate(all, n.task.When)
-			return now.known() && before.skip == "" && !before.problems.HasErrors() && !before.unknownCondition && !reflect.DeepEqual(now.args, before.args)
+			newScope.Item = item
+			oldScope.Item = item
+			now, before := n.evaluate(newScope, n.task.When), n.evaluate(oldScope, n.task.When)
+			wouldHaveRun := before.skip == "" && !before.problems.HasErrors() && !before.unknownCondition
+			return now.known() && wouldHaveRun && !reflect.DeepEqual(now.args, before.args)
 		}
 		if slices.ContainsFunc(items, differs) {
 			hosts = append(hosts, host)

@@ -31,15 +31,17 @@ func (t *target) Remember(key string, lifetime module.Lifetime, read func() (any
 	l := t.e.links
 	now, writes := t.e.cfg.Clock.Now(), l.writes.Load()
 	if found, ok := l.memory.values.Load(key); ok {
-		r, _ := found.(cachedValue)
-		if (t.run == nil || now.Sub(r.at) <= fresh) && (lifetime == module.AcrossSettings || r.writes == writes) {
-			return r.value, nil
+		cached, _ := found.(cachedValue)
+		isRecent := t.run == nil || now.Sub(cached.at) <= fresh // values do not age during planning
+		isUnaffected := lifetime == module.AcrossSettings || cached.writes == writes
+		if isRecent && isUnaffected {
+			return cached.value, nil
 		}
 	}
-	epoch, still := l.calm.quiet()
+	epoch, noChangeRunning := l.calm.quiet()
 	value, err := read()
 	// Cache the value only if no change ran during the read. Otherwise the value may already be outdated.
-	if later, _ := l.calm.quiet(); err == nil && still && later == epoch {
+	if epochAfter, _ := l.calm.quiet(); err == nil && noChangeRunning && epochAfter == epoch {
 		l.memory.values.Store(key, cachedValue{value, now, writes})
 	}
 	return value, err

@@ -19,6 +19,13 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// A run can continue without a Proxmox VE node that is switched off, if the user accepts that problem with --accept. Before
+// planning, leaveOutOffline finds such nodes and removes them from the hosts of all tasks. A node counts as offline if it
+// does not answer (it is silent) and the other nodes confirm that. It is not skipped if this run may have taken it down, or
+// if some work would be left without any host.
+//
+// The Go type node is a task of the runbook (book). Proxmox VE nodes appear here as names, or as offlineNode.
+
 const (
 	// redialPause lies between two attempts to connect to a node that is off.
 	redialPause = 2 * time.Second
@@ -166,7 +173,7 @@ func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node
 		o := offlineNode{name: name}
 		excuse, excused := policy.Excuses(o.problem())
 		switch {
-		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name):
+		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name): // The node stays in the run, as an unreachable host.
 		case excused:
 			o.excuse = excuse
 			o.recordAcceptance(t)
@@ -267,10 +274,7 @@ func (p *planner) refuseOffline(o offlineNode) {
 	hp := HostPlan{Host: o.name}
 	setFailure(&hp, p.b.byPath(task.Step).rewriteAdvice(module.Refusals{o.refusal()}))
 	// A runbook without a drain has no gate that refuses, and exits as for any unreachable host.
-	hp.Unreachable = !slices.ContainsFunc(p.b.nodes, func(n *node) bool {
-		_, drains := n.task.Module.(module.Roller)
-		return drains
-	})
+	hp.Unreachable = !slices.ContainsFunc(p.b.nodes, (*node).drains)
 	task.Hosts = append(task.Hosts, hp)
 }
 

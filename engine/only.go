@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"iter"
 	"path"
@@ -10,12 +8,10 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // NotSelected is TaskPlan.Skipped of the tasks that Runbook.Only leaves out.
@@ -53,17 +49,17 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 			return nil, fmt.Errorf("--only %s: %w", text, err)
 		}
 	}
-	for size := 0; size < len(s.has); {
+	for size := 0; size < len(s.has); { // Repeat until nothing is added.
 		size = len(s.has)
 		s.addDependencies()
 	}
 	for _, n := range s.b.nodes {
-		if unit := n.task.Procedure; unit != "" && !s.tasks[n.task.Path] && s.anySelected(func(o *node) bool { return o.task.Procedure == unit }) {
-			way := "run the runbook without --only"
-			if unit != rb.Name {
-				way = "select the whole runbook: --only " + s.selectorOf(Ref{Path: unit})
+		if builtIn := n.task.Procedure; builtIn != "" && !s.tasks[n.task.Path] && s.anySelected(func(o *node) bool { return o.task.Procedure == builtIn }) {
+			advice := "run the runbook without --only"
+			if builtIn != rb.Name {
+				advice = "select the whole runbook: --only " + s.selectorOf(Ref{Path: builtIn})
 			}
-			return nil, fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", way)
+			return nil, fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", advice)
 		}
 	}
 	part := *rb
@@ -98,108 +94,6 @@ func (s *selection) onlyFlag(r Ref) string {
 	return "--only " + shellescape.Quote(s.selectorOf(r))
 }
 
-var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
-
-func (s *selection) addSelector(text string) error {
-	if s.selectItemSteps(text) {
-		return nil
-	}
-	parts := selectorForm.FindStringSubmatch(strings.TrimSpace(text))
-	if parts == nil {
-		return errors.New("write TASK or 'TASK[KEY]'")
-	}
-	nodes, err := s.find(parts[1])
-	if err != nil {
-		return err
-	}
-	key := cmp.Or(parts[2:]...)
-	if key != "" && (len(nodes) > 1 || nodes[0].task.Items == nil) {
-		return fmt.Errorf("%s has no for_each, so it has no items", parts[1])
-	}
-	for _, n := range nodes {
-		r := Ref{n.task.Path, key}
-		if items, known := s.items(n); key != "" && known && !slices.ContainsFunc(items, hasKey(key)) {
-			return unknownItemError(key, items)
-		}
-		s.asked = append(s.asked, r)
-		s.add(r)
-	}
-	name := parts[1]
-	if len(nodes) == 1 {
-		name = s.selectorOf(Ref{nodes[0].task.Path, key})
-	}
-	s.named = lists.AppendNew(s.named, name)
-	return nil
-}
-
-// selectItemSteps selects items that are steps of their own, such as web[a] or all[a]/web, and reports whether there are any.
-func (s *selection) selectItemSteps(text string) (found bool) {
-	given := strings.NewReplacer(`["`, "[", `"]`, "]", "['", "[", "']", "]").Replace(strings.TrimPrefix(text, "task."))
-	for _, n := range s.b.nodes {
-		r := Ref{Path: n.task.Path}
-		rest, ok := strings.CutPrefix(s.selectorOf(r), given)
-		if ok && strings.Contains(r.Path, "[") && (rest == "" || rest[0] == '[' || rest[0] == '/' && strings.Contains(given, "[")) {
-			s.asked, found = append(s.asked, r), true
-			s.add(r)
-		}
-	}
-	if found && !slices.Contains(s.named, given) {
-		s.named = append(s.named, given)
-	}
-	return found
-}
-
-// find returns the tasks that a name stands for, by the first rule that gives any.
-func (s *selection) find(given string) ([]*node, error) {
-	root, name := s.b.rb.Name+"/", strings.Trim(strings.ReplaceAll(strings.TrimPrefix(given, "task."), ".", "/"), "/")
-	where := func(is func(*node) bool) []*node {
-		return slices.DeleteFunc(slices.Clone(s.b.nodes), func(n *node) bool { return !is(n) })
-	}
-	for _, full := range []string{root + name, name} {
-		if n := s.b.byPath(full); n != nil {
-			return []*node{n}, nil
-		}
-		if nodes := where(func(n *node) bool {
-			if slices.Contains(n.task.Blocks, full) {
-				return true
-			}
-			return strings.HasPrefix(n.task.Path, full+"/") || n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
-		}); len(nodes) > 0 {
-			return nodes, nil
-		}
-	}
-	names := func(nodes []*node) []string {
-		return lists.Map(nodes, func(n *node) string { return s.selectorOf(Ref{Path: n.task.Path}) })
-	}
-	inner := where(func(n *node) bool {
-		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
-	})
-	switch {
-	case len(inner) > 1:
-		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(inner), ", "))
-	case len(inner) == 0:
-		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.b.rb.Name, suggestNames(name, names(s.b.nodes)))
-	}
-	return inner, nil
-}
-
-func hasKey(key string) func(Item) bool { return func(item Item) bool { return item.Key == key } }
-
-func unknownItemError(key string, items []Item) error {
-	keys := lists.Map(items, func(item Item) string { return item.Key })
-	return fmt.Errorf("the task has no item %q.%s", key, suggestNames(key, keys))
-}
-
-// suggestNames suggests a name, and lists the first that exist.
-func suggestNames(given string, names []string) string {
-	const most = 30
-	hint := diag.DidYouMean(given, names)
-	if len(names) > most {
-		names = append(names[:most:most], fmt.Sprintf("and %d more", len(names)-most))
-	}
-	return hint + "\nAvailable: " + cmp.Or(strings.Join(names, ", "), "none")
-}
-
 // items are those of a task as far as they are known before a run.
 func (s *selection) items(n *node) (items []Item, known bool) {
 	if n.task.ItemsOf != "" {
@@ -229,8 +123,10 @@ func (s *selection) parts(n *node) iter.Seq2[Ref, *Item] {
 		if len(items) == 0 {
 			yield(Ref{Path: n.task.Path}, nil)
 		}
-		for i := 0; i < len(items) && yield(Ref{n.task.Path, items[i].Key}, &items[i]); {
-			i++
+		for i := range items {
+			if !yield(Ref{n.task.Path, items[i].Key}, &items[i]) {
+				return
+			}
 		}
 	}
 }

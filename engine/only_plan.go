@@ -14,6 +14,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
+// With --only, a run is restricted to a selection of tasks and for_each items, which only.go computes. This file applies the
+// selection to the flattened runbook (book), and explains its effects to the user: the dependencies that were added, the
+// follow-up tasks that stay pending, and the errors that an unselected task might resolve.
+
 // applySelection applies --only to a task: it excludes the task, or restricts its for_each to the selected items.
 func (b *book) applySelection(n *node) {
 	s, t := b.rb.only, n.task
@@ -47,39 +51,40 @@ func (b *book) skipsRollingBlock(block *Rolling) bool {
 // describeSelection summarizes what --only has selected, added and excluded, and which follow-up tasks stay pending.
 // changed lists the tasks and items with changes. It returns nil without --only.
 func (b *book) describeSelection(changed []Ref) *event.Partial {
-	s := b.rb.only
-	if s == nil {
+	selected := b.rb.only
+	if selected == nil {
 		return nil
 	}
-	p, changes := &event.Partial{Only: s.named}, map[Ref]bool{}
+	summary := &event.Partial{Only: selected.named}
+	changes := map[Ref]bool{}
 	for _, r := range changed {
 		changes[r], changes[Ref{Path: r.Path}] = true, true
 	}
 	for _, n := range b.nodes {
 		if n.left != "" {
-			p.LeftOut++
+			summary.LeftOut++
 		}
 		whole := Ref{Path: n.task.Path}
-		if s.has[whole] {
-			if n.left == "" && !slices.Contains(s.asked, whole) {
-				p.Added = append(p.Added, s.selectorOf(whole))
+		if selected.has[whole] {
+			if n.left == "" && !slices.Contains(selected.asked, whole) {
+				summary.Added = append(summary.Added, selected.selectorOf(whole))
 			}
 			continue
 		}
 		if n.left != "" && len(n.task.Follows) == 0 {
 			continue
 		}
-		for part, item := range s.parts(s.b.nodes[n.index]) {
+		for part, item := range selected.parts(selected.b.nodes[n.index]) {
 			switch {
-			case slices.Contains(s.asked, part):
-			case s.has[part]:
-				p.Added = append(p.Added, s.selectorOf(part))
+			case slices.Contains(selected.asked, part):
+			case selected.has[part]:
+				summary.Added = append(summary.Added, selected.selectorOf(part))
 			case b.hasChangeToFollowUp(n, item, changes):
-				p.Owed = append(p.Owed, s.selectorOf(part))
+				summary.Owed = append(summary.Owed, selected.selectorOf(part))
 			}
 		}
 	}
-	return p
+	return summary
 }
 
 // hasChangeToFollowUp reports whether a task or item has to follow up one of the changes, or a change of an earlier run.
@@ -119,7 +124,7 @@ func (p *planner) unselectedBefore(n *node) (all []unplannedTask) {
 	}
 	for _, o := range s.b.nodes[:n.index+1] {
 		for part, item := range s.parts(o) {
-			if s.covers(part) || o.index == n.index && item == nil {
+			if s.covers(part) || (o.index == n.index && item == nil) {
 				continue
 			}
 			h := &HostPlan{args: o.task.Module.NewArgs()}
@@ -134,12 +139,12 @@ func (p *planner) unselectedBefore(n *node) (all []unplannedTask) {
 
 // suggestUnselectedTasks adds a hint to the plan's errors if a task that --only excludes may create the missing
 // object.
-func (h *HostPlan) suggestUnselectedTasks(t depends.Task, left []unplannedTask) {
-	hint := func(saw string) string {
+func (h *HostPlan) suggestUnselectedTasks(t depends.Task, unselected []unplannedTask) {
+	hint := func(problem string) string {
 		var flags []string
 		for _, byName := range []bool{true, false} {
-			for _, u := range left {
-				if u.Provides(t, saw, byName) {
+			for _, u := range unselected {
+				if u.Provides(t, problem, byName) {
 					flags = append(flags, u.step)
 				}
 			}
@@ -154,12 +159,12 @@ func (h *HostPlan) suggestUnselectedTasks(t depends.Task, left []unplannedTask) 
 	}
 	for i, r := range h.Refused {
 		if text := hint(r.Saw); text != "" {
-			own := *r
-			own.Fix = text
+			refusal := *r
+			refusal.Fix = text
 			if r.Fix != "" {
-				own.Fix += "; or " + r.Fix
+				refusal.Fix += "; or " + r.Fix
 			}
-			h.Refused[i] = &own
+			h.Refused[i] = &refusal
 			h.Error = h.Refused.Error()
 		}
 	}

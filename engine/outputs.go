@@ -12,6 +12,10 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
+// Outputs are the values that a task gives to later tasks, such as a command's stdout. Most can be read from the host again,
+// but a command's output exists only once. This file gets a task's outputs (readOutputs), and stores them on the controller
+// for a resume (saveOutputs, loadOutputs). It never stores a value that may be secret (mayBeSecret).
+
 // commandOutput holds the outputs that a module has handed over during one attempt.
 type commandOutput struct {
 	value any
@@ -115,6 +119,7 @@ func (e *Engine) withoutSecretStderr(n *node, outputs cty.Value) cty.Value {
 	return outputs
 }
 
+// mayBeSecret reports whether outputs must be kept out of stored files and messages.
 func (e *Engine) mayBeSecret(b *book, n *node, args any, outputs cty.Value) bool {
 	if n.task.Sensitive {
 		return true

@@ -13,6 +13,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// If the task that creates a storage cannot be planned, every task that uses the storage fails too. This file attributes
+// such errors to the first task, so that the user sees the one real mistake. Package depends does the matching.
+// HostPlan.args is set only in a plan that has failed.
+
 // unplannedTask is a task that could not be planned for a host and item. step is the path of the task that is reported
 // as the cause.
 type unplannedTask struct {
@@ -23,16 +27,21 @@ type unplannedTask struct {
 // collapseDependentErrors removes the planning errors of a task that only result from an earlier task's error, so that
 // one mistake produces one message.
 func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
-	tasks, left := map[int]depends.Task{}, sync.OnceValue(func() []unplannedTask { return p.unselectedBefore(n) })
+	tasks := map[int]depends.Task{} // by index in hosts
+	unselected := sync.OnceValue(func() []unplannedTask { return p.unselectedBefore(n) })
 	for i := range hosts {
-		if h := &hosts[i]; h.args != nil {
-			h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
-			if tasks[i] = p.describeDependencies(n, h); !h.Unreachable {
-				p.attributeToEarlierTask(tasks[i], h)
-			}
-			if !h.Unreachable && h.Follows == "" {
-				h.suggestUnselectedTasks(tasks[i], left())
-			}
+		h := &hosts[i]
+		if h.args == nil {
+			continue
+		}
+		h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
+		tasks[i] = p.describeDependencies(n, h)
+		if h.Unreachable {
+			continue
+		}
+		p.attributeToEarlierTask(tasks[i], h)
+		if h.Follows == "" {
+			h.suggestUnselectedTasks(tasks[i], unselected())
 		}
 	}
 	if !n.keepsGoing() {
@@ -57,7 +66,8 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	// After a panic the arguments are not known, and the problem is shown as the task's own.
 	_ = guard(n.spec.Name, func() error { args = n.task.Module.Args().Encode(h.args); return nil })
 	t := depends.Describe(n.task.Module, cmp.Or(n.task.Label, n.task.Name), args, nodes)
-	if t.Unreached = h.Unreachable && !h.needsAll; !n.whole() {
+	t.Unreached = h.Unreachable && !h.needsAll
+	if !n.whole() {
 		t.Host = h.Host
 	}
 	return t
@@ -66,21 +76,21 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 // attributeToEarlierTask removes the refusals that an earlier task's failure explains. If none remain, the plan's
 // error names that earlier task instead.
 func (p *planner) attributeToEarlierTask(t depends.Task, h *HostPlan) {
-	first := ""
-	follows := func(saw string) bool {
+	causeStep := ""
+	isExplained := func(saw string) bool {
 		i := slices.IndexFunc(p.failed, func(u unplannedTask) bool { return u.Explains(t, saw) })
 		if i >= 0 {
-			first = cmp.Or(first, p.failed[i].step)
+			causeStep = cmp.Or(causeStep, p.failed[i].step)
 		}
 		return i >= 0
 	}
-	own := slices.DeleteFunc(slices.Clone(h.Refused), func(r *module.Refusal) bool { return follows(r.Saw) })
+	unexplained := slices.DeleteFunc(slices.Clone(h.Refused), func(r *module.Refusal) bool { return isExplained(r.Saw) })
 	switch {
-	case len(h.Refused) == 0 && !follows(h.Error), first == "":
-	case len(own) > 0:
-		h.Refused, h.Error = own, own.Error()
+	case len(h.Refused) == 0 && !isExplained(h.Error), causeStep == "": // No earlier task explains anything.
+	case len(unexplained) > 0:
+		h.Refused, h.Error = unexplained, unexplained.Error()
 	default:
-		h.Follows, h.Error = first, fmt.Sprintf("not planned: it depends on task %q", path.Base(first))
+		h.Follows, h.Error = causeStep, fmt.Sprintf("not planned: it depends on task %q", path.Base(causeStep))
 	}
 }
 
@@ -92,7 +102,7 @@ func (p *Plan) Unreached() (hosts, needy []string, more bool) {
 			if h.Error == "" || t.Continue {
 				continue
 			}
-			more = more || !h.Unreachable && h.Follows == ""
+			more = more || (!h.Unreachable && h.Follows == "")
 			if h.Unreachable && len(h.Away) == 0 && len(h.Refused) == 0 { // a refusal has its own advice
 				hosts = append(hosts, h.Host)
 			}

@@ -3,21 +3,20 @@ package engine
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/claim"
-	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/sitecode"
-	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
+
+// This file plans one task (node) for one host. planHost expands the task's for_each. For each item, planItem connects to
+// the host, evaluates the task's expressions into a call, and checks whether a resumed run has already done that work.
+// planEvaluated then handles a call that is invalid, skipped or not known yet, and passes any other call to its module
+// (planCall). The result is one HostPlan for each item.
 
 // subject is a host for which a task is planned.
 type subject struct {
@@ -97,11 +96,11 @@ func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, i
 	hp.result = new(p.b.past.resultOf(n, s.name))
 	parts, _ := p.b.partsOf(n.block)
 	if n.spec.Serves && slices.Contains(parts.after, n) {
-		then := p.planItem(ctx, n, s, item)
-		if then.needsCleanUp() {
-			return then
+		planned := p.planItem(ctx, n, s, item)
+		if planned.needsCleanUp() {
+			return planned
 		}
-		hp.spared, hp.looked = allOf([]HostPlan{then})
+		hp.spared, hp.looked = allOf([]HostPlan{planned})
 	}
 	return hp
 }
@@ -151,14 +150,21 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 		setFailure(&hp, t.resumed.problem)
 		return hp
 	}
-	c = p.withRescueCondition(n, c)
+	return p.planEvaluated(ctx, t, s, scope, p.withRescueCondition(n, c), hp)
+}
+
+// planEvaluated completes hp according to what the evaluation of the call has shown. evidence.Cause is an earlier change of
+// the run that may affect the task.
+func (p *planner) planEvaluated(ctx context.Context, t *target, s *subject, scope Scope, c *call, hp HostPlan) HostPlan {
+	n := t.n
 	evidence := p.evidenceOf(n, s, c, &hp)
 	switch {
 	case c.problems.HasErrors() && evidence.Cause == nil && p.leavesFailureToRun(n, s.name, c.problems):
 		setFailure(&hp, c.problems)
 	case c.problems.HasErrors() && evidence.Cause == nil:
 		// A task that may fail does not stop the plan with a problem of one host's results.
-		if usesResults := len(n.task.refers(item)) > 0; !n.keepsGoing() && (n.task.OnFailure != Continue || !usesResults) {
+		usesResults := len(n.task.refers(scope.Item)) > 0
+		if !n.keepsGoing() && (n.task.OnFailure != Continue || !usesResults) {
 			p.collect(c.problems)
 		}
 		hp.Error = c.problems.Error()
@@ -192,117 +198,6 @@ func (p *planner) newTarget(n *node, s *subject, item string) *target {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}
 	}
 	return t
-}
-
-// planCall asks the module about a task whose arguments are known, and predicts its result.
-func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence certainty.Evidence, hp *HostPlan) {
-	n := t.n
-	if p.e.cfg.Compare {
-		hp.Declares = n.declaredObjectIDs(t, c.args)
-	}
-	release, err := p.e.fork(ctx)
-	if err != nil {
-		hp.Error = err.Error()
-		return
-	}
-	defer release()
-	ctx, cancel := n.timeout(ctx)
-	defer cancel()
-	conditional := certainty.Decide(evidence) == certainty.Conditional
-	if p.plan.Conditional && evidence.Cause == nil && hp.footprint.Writes == traits.Listed {
-		t.deferred = p.deferredBesidesFiles // the deferred file tasks write other paths
-	}
-	hp.Changes, err = p.planChangesWithHooks(ctx, n, t, c)
-	hp.Gates = t.gates.said()
-	switch {
-	case err != nil && conditional && p.mayBeFixed(n, hp, evidence.Cause, err):
-		hp.Changes = nil
-		p.makeConditional(n, hp, evidence.Cause)
-		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+": "+p.describeCurrentFailure(evidence.Cause, err))
-		return
-	case err != nil:
-		hp.Changes = nil
-		hp.args = c.args
-		setFailure(hp, cause(ctx, err))
-		p.e.tellCrash(ctx, n, hp.Host, err)
-		return
-	}
-	if !hp.guessed {
-		t.reportPendingFollowUps(len(hp.Changes) > 0)
-	}
-	if !conditional {
-		hp.Printed = t.printed(c.args)
-	}
-	if len(hp.Changes) > 0 && hp.footprint.ChangedWhen != nil {
-		p.doubtful.Store(n.task.Path, true)
-	}
-	switch {
-	case len(hp.Changes) > 0:
-		hp.result = cmp.Or(p.readCurrentResult(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
-	case t.madeBefore:
-		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
-		p.predictOutputs(ctx, t, c, hp)
-		return
-	case evidence.Cause != nil && isRead(hp.footprint):
-		if outputs, err := t.readOutputs(ctx, c.args); err == nil { // the read may fail until the earlier change is made
-			hp.result = &HostResult{Status: event.OK, Outputs: outputs}
-		}
-	case hp.guessed && isRead(hp.footprint): // do not run a read whose condition may be false
-	default:
-		p.predictOutputs(ctx, t, c, hp)
-	}
-	if conditional && hp.Error == "" {
-		hp.found = hp.result
-		if evidence.Cause != nil {
-			p.makeConditional(n, hp, evidence.Cause)
-		}
-		hp.result = n.forecast(t, c.args)
-	}
-}
-
-// planChangesWithHooks returns the changes of a task and of its before and after hooks. It fails if a gate or check
-// refuses them.
-func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
-	changes, err := n.planPastHook(ctx, t, c)
-	if p.e.cfg.Compare {
-		return changes, err
-	}
-	if err == nil && len(changes) > 0 && !p.weighs && t.sheet != nil {
-		if err := t.checkGates(ctx); err != nil {
-			return nil, err
-		}
-		err = n.pass(ctx, t, c, changes)
-	}
-	if err != nil {
-		return nil, err
-	}
-	before, after, err := n.around(ctx, t, c, changes, p.e.owedBefore(n))
-	return slices.Concat(before, changes, after), err
-}
-
-// predictOutputs reads the result of a task that has nothing to do.
-func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *HostPlan) {
-	if t.n.isInBlockOrIgnored() {
-		t.output = &commandOutput{}
-	}
-	outputs, err := t.readOutputs(ctx, c.args)
-	if err != nil && t.output != nil && t.output.value != nil {
-		hp.failedOutputs = t.n.encode(t.output.value)
-	}
-	switch {
-	case errors.Is(err, sitecode.ErrSkipped):
-		hp.Deferred = sitecode.ErrSkipped.Error()
-	case depends.IsLater(err):
-		hp.Deferred = "an earlier task may resolve this error: " + transport.Explain(err)
-	case err != nil && p.plan.Conditional && t.n.task.Retry.Attempts > 1 && statusOf(err) == event.Failed:
-		hp.Deferred = "the task currently fails, and the run will retry it: " + transport.Explain(err)
-	case err != nil:
-		setFailure(hp, cause(ctx, err))
-	case t.changedBefore():
-		hp.result = &HostResult{Status: event.Changed, Changed: true, Outputs: outputs}
-	default:
-		hp.result = &HostResult{Status: event.OK, Outputs: outputs}
-	}
 }
 
 // warnOfDifference says that a task which was done before the resume would change something now, and is left alone.

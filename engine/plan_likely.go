@@ -3,82 +3,108 @@ package engine
 import (
 	"cmp"
 	"context"
-	"path"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// Some tasks depend on a result that is known only during the run. This file plans them with the likely results, which
-// assume that every planned change is made. A likely result is called doubtful if earlier changes will probably alter
-// it.
+// Some tasks depend on a result that is known only during the run, such as a restart with "when = task.conf.changed". The
+// plan could just list them as deferred (planned during the run), but the user would then approve them unseen. So the
+// planner guesses: it plans such a task (node) for each host (subject) with the likely results, which assume that every
+// planned change is made.
+//
+// A likely result is doubtful if earlier changes will probably alter it, like the output of a read-only command that follows
+// an installation. A task whose arguments use a doubtful result stays deferred, unless its changes are dangerous.
 
 // showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
 func (p *planner) showsLikelyChanges() bool { return p.plan.Conditional && !p.weighs }
 
-// planLikelyChanges plans a task that uses a result which is not known yet. If only the task's condition uses the
-// result, the task is conditional. Otherwise the task is deferred, and the plan shows its likely changes.
+// planLikelyChanges plans a call (a task evaluated for one host and item) that uses a result which is not known yet. If
+// only the task's condition uses the result, the task is conditional. Otherwise the plan shows its likely changes, or
+// defers the task.
 func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
 	n := t.n
 	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
 	if !p.showsLikelyChanges() {
 		return deferred
 	}
-	hp := HostPlan{Host: s.name, Item: c.item, Condition: s.assumption}
-	asked := c
+
+	// Assume that the condition is true. That may be enough to evaluate the arguments.
+	guess := HostPlan{Host: s.name, Item: c.item, Condition: s.assumption}
+	assumed := c
 	if c.unknownCondition {
-		hp.Condition = n.conditionText()
-		asked = n.evaluate(scope, nil)
+		guess.Condition = n.conditionText()
+		assumed = n.evaluate(scope, nil)
 	}
-	evidence := certainty.Evidence{UnknownArguments: !asked.known() || s.assumption != "", UnknownCondition: c.unknownCondition}
+	evidence := certainty.Evidence{UnknownArguments: !assumed.known() || s.assumption != "", UnknownCondition: c.unknownCondition}
+
+	// If the arguments need results too, use the likely results.
 	likely := p.likelyScope(n, s, scope.Item)
-	if !asked.known() {
-		deferred.Deferred = cmp.Or(asked.unknown, deferred.Deferred)
-		if n.place.RescueOf() != nil && asked.unknown != "" {
-			deferred.Deferred = c.unknown + ", and " + asked.unknown
+	if !assumed.known() {
+		deferred.Deferred = cmp.Or(assumed.unknown, deferred.Deferred)
+		if n.place.RescueOf() != nil && assumed.unknown != "" {
+			deferred.Deferred = c.unknown + ", and " + assumed.unknown
 		}
-		hp.Condition = cmp.Or(hp.Condition, n.assumption())
-		asked = n.evaluate(likely, nil)
+		guess.Condition = cmp.Or(guess.Condition, n.assumption())
+		assumed = n.evaluate(likely, nil)
 	}
-	if !asked.known() {
+	if !assumed.known() {
 		return p.withDeletion(n, scope, deferred)
 	}
-	condition := hp.Condition
-	evidence.Cause = p.evidenceOf(n, s, asked, &hp).Cause
-	hp.guessed = true
-	hp.argumentsUnknown = certainty.Decide(evidence) == certainty.Unknown
-	t.sheet = nil // skip the conflict checks and gates for a task that may not run
-	t.late = nil
-	p.planCall(ctx, t, asked, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, &hp)
-	doubtful := p.inheritDoubtfulResult(n) && !p.savedPlanPredicts(n, &hp)
-	expected := n.evaluate(likely, n.task.When)
-	dangerous := slices.ContainsFunc(hp.Changes, isDangerous)
-	switch {
-	case hp.Error != "" && !doubtful && expected.known() && expected.skip == "" && p.willFail(n, s, &hp):
-		hp.Condition = ""
-		return hp
-	case hp.Error != "" || hp.Deferred != "":
-		return p.withDeletion(n, scope, deferred)
-	case hp.argumentsUnknown && !dangerous && (doubtful || len(hp.Changes) == 0 || expected.skip != ""):
-		if expected.skip == "" && p.isDoubtfulOnlyAfterFiles(n) {
-			deferred.keepHiddenValues(n, hp.Changes)
-			deferred.unlisted = n.shown(hp.Changes, p.e.cfg.Secrets)
-		}
-		return p.withDeletion(n, scope, deferred)
-	case expected.skip != "" && !dangerous && !doubtful && len(n.task.Handles) == 0:
-		hp.Changes = nil // nothing in the plan calls for the task
-		hp.Skipped, hp.Code = expected.skip, ""
+
+	p.planGuess(ctx, t, s, assumed, evidence, &guess)
+	if p.reviewGuess(n, s, likely, &guess, &deferred) {
+		return guess
 	}
-	hp.Condition = condition
-	hp.result = nil
-	return hp
+	return p.withDeletion(n, scope, deferred)
 }
 
-// inheritDoubtfulResult reports whether a task uses a result that the plan can only guess poorly. Its own result is then no better.
+// planGuess asks the module for the changes of an assumed call, and stores them in guess.
+func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed *call, evidence certainty.Evidence, guess *HostPlan) {
+	condition := guess.Condition
+	evidence.Cause = p.evidenceOf(t.n, s, assumed, guess).Cause
+	guess.guessed = true
+	guess.argumentsUnknown = certainty.Decide(evidence) == certainty.Unknown
+	t.sheet = nil // skip the conflict checks and gates for a task that may not run
+	t.late = nil
+	p.planCall(ctx, t, assumed, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, guess)
+	guess.Condition = condition // planCall may have replaced it
+}
+
+// reviewGuess reports whether the plan shows the guess rather than the deferred task, and completes the one that is shown.
+func (p *planner) reviewGuess(n *node, s *subject, likely Scope, guess, deferred *HostPlan) (showGuess bool) {
+	doubtful := p.inheritDoubtfulResult(n) && !p.savedPlanPredicts(n, guess)
+	expected := n.evaluate(likely, n.task.When)
+	expectsRun := !doubtful && expected.runs()
+	expectsSkip := !doubtful && expected.skip != ""
+	isPoorGuess := doubtful || len(guess.Changes) == 0 || expectsSkip
+	switch {
+	case guess.Error != "" && expectsRun && p.willFail(n, s, guess):
+		guess.Condition = ""
+		return true
+	case guess.Error != "" || guess.Deferred != "":
+		return false
+	case slices.ContainsFunc(guess.Changes, isDangerous): // A deletion is shown even if it is unlikely.
+	case guess.argumentsUnknown && isPoorGuess:
+		if expected.skip == "" && p.isDoubtfulOnlyAfterFiles(n) { // Keep the changes for the comparison with a saved plan.
+			deferred.keepHiddenValues(n, guess.Changes)
+			deferred.unlisted = n.shown(guess.Changes, p.e.cfg.Secrets)
+		}
+		return false
+	case expectsSkip && len(n.task.Handles) == 0: // Nothing in the plan calls for the task.
+		guess.Changes = nil
+		guess.Skipped = expected.skip
+		guess.Code = ""
+	}
+	guess.result = nil
+	return true
+}
+
+// inheritDoubtfulResult reports whether a task uses a doubtful result. If so, it marks the task's own result as doubtful
+// too.
 func (p *planner) inheritDoubtfulResult(n *node) bool {
 	for _, r := range n.task.refers(nil) {
 		if _, doubtful := p.doubtful.Load(r.Path); doubtful {
@@ -111,7 +137,8 @@ func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
 // willFail reports whether the planning error of a task that is expected to run must block the plan, because no
 // earlier change can fix the error.
 func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
-	if !n.isGeneral() || n.spec.Purpose != module.State || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
+	declaresState := n.isGeneral() && n.spec.Purpose == module.State
+	if !declaresState || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false
 	}
 	if n.place.RescueOf() != nil {
@@ -120,40 +147,6 @@ func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 	reader := hp.reader
 	reader.Reach = traits.System
 	return n.task.OnFailure == Stop && p.changed.Affecting(reader, p.comesBefore(n, s.name)) == nil
-}
-
-// conditionText is the task's condition as a plan shows it.
-func (n *node) conditionText() string {
-	block := n.place.RescueOf()
-	switch {
-	case block == nil:
-		return n.ownConditionText()
-	case n.task.When == nil:
-		return rescueCondition(block)
-	}
-	return rescueCondition(block) + ", and " + n.ownConditionText()
-}
-
-func (n *node) ownConditionText() string {
-	if n.task.Condition == "" || n.task.Sensitive {
-		return "if its condition is true"
-	}
-	return "if " + n.task.Condition
-}
-
-// assumption is the condition of changes that were planned from likely results.
-func (n *node) assumption() string { return "based on the expected result of " + n.describeUsedTasks() }
-
-// describeUsedTasks names the tasks whose results the task uses.
-func (n *node) describeUsedTasks() string {
-	var names []string
-	for _, r := range n.task.refers(nil) {
-		names = lists.AppendNew(names, path.Base(r.Path))
-	}
-	if len(names) == 0 {
-		return "an earlier task"
-	}
-	return "task " + humanize.Few(names, 3)
 }
 
 // likelyScope is the scope of a host and item if every planned change is made.

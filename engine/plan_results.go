@@ -28,7 +28,7 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 	}
 	certain := make(map[string]HostResult, len(hosts))
 	likely := make(map[string]HostResult, len(hosts))
-	open := 0
+	unknownHosts := 0
 	for len(plans) > 0 {
 		host := plans[0].Host
 		count := slices.IndexFunc(plans, func(h HostPlan) bool { return h.Host != host })
@@ -37,7 +37,7 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 		}
 		certain[host], likely[host] = n.joinPredictions(plans[:count])
 		if p.lacksResult(n, plans[:count]) {
-			open++
+			unknownHosts++
 		}
 		plans = plans[count:]
 	}
@@ -46,9 +46,12 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 		spreadResult(likely, hosts)
 	}
 	p.likely.put(n.task, likely)
-	_, begun := p.results.view()[n.task.Name]
-	someKnown := open < len(hosts) && (open == 0 || !(n.whole() || n.once()))
-	if begun || (someKnown && (open == 0 || p.plan.Conditional || n.block != nil)) {
+	_, alreadyPublished := p.results.view()[n.task.Name]
+	allKnown := unknownHosts == 0
+	isPerHost := !n.whole() && !n.once()
+	allowsPartial := isPerHost && (p.plan.Conditional || n.block != nil)
+	isUsable := unknownHosts < len(hosts) && (allKnown || allowsPartial)
+	if alreadyPublished || isUsable {
 		p.results.put(n.task, certain)
 	}
 }

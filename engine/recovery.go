@@ -16,6 +16,11 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// A recovery rebuilds a lost cluster from the site and its backups. It continues past failures, and collects them as
+// setbacks in book.ledger. This file removes unreachable nodes from such a run, and builds its final report. A task whose
+// arguments implement salvage.Closer reads the state of the guests, and the engine adds the setbacks and the commands to run
+// next (salvage.Way).
+
 // recovery builds the final report of a run that rebuilds a lost cluster. The report lists the state of each guest,
 // the skipped work, and the commands with which to continue.
 type recovery struct {
@@ -37,16 +42,16 @@ func (b *book) recoveryReporters() []*node {
 // excludeUnreachableNodes removes unreachable nodes from a recovery, as --limit would. They stay excluded if they come
 // back, because they have missed tasks. It does nothing in a drill, which changes no node and has no checkpoint.
 func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
-	inParts := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
-	if !inParts || len(b.recoveryReporters()) == 0 {
+	hasCheckpoint := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
+	if !hasCheckpoint || len(b.recoveryReporters()) == 0 {
 		return
 	}
 	chosen := lists.Filter(b.rb.Cluster.Nodes, e.limitAllows)
-	silent := lists.Filter(chosen, e.links.failed)
-	if len(silent) == len(chosen) {
+	unreachable := lists.Filter(chosen, e.links.failed)
+	if len(unreachable) == len(chosen) {
 		return
 	}
-	for _, node := range silent {
+	for _, node := range unreachable {
 		_, err := e.links.get(ctx, b.rb.Site, node)
 		away, ok := errors.AsType[*transport.UnreachableError](err)
 		if !ok || b.ledger.Without(node) {
@@ -135,6 +140,7 @@ func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salv
 	if n.task.Choices != nil {
 		choices = n.task.Choices(refusal)
 	}
+	// A choice without arguments starts a new way to continue. The choices after it add arguments to that way's command.
 	var settings []string
 	for _, c := range choices {
 		if c.Arguments == "" {

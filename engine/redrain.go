@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -55,4 +56,26 @@ func (r *run) redrain(ctx context.Context, n *node, host string, on []inventory.
 	}
 	r.e.tell(ctx, n.task.Path, host, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
 	return true, cause(ctx, r.convergeLate(ctx, unbounded, c, look, act, changes, o))
+}
+
+// convergeLate checks and applies the additional changes of a drain task that has already run once.
+func (r *run) convergeLate(
+	ctx, unbounded context.Context, c *call, look, act *target, changes []module.Change, o *outcome,
+) error {
+	n, host := look.n, look.key.host
+	value, _ := r.watches.Load(n.block)
+	if w, _ := value.(*blockWatch); w != nil { // no guest is shut down for a host that will not be changed
+		if err := r.checkWatchBeforeChange(ctx, w, host); err != nil {
+			return err
+		}
+	}
+	approved := r.approved.of(n.task.Path, host, c.item)
+	if err := n.rejectUnapproved(approved, changes); err != nil {
+		return err
+	}
+	if err := n.pass(ctx, look, c, changes); err != nil {
+		return err
+	}
+	o.status = worse(o.status, event.Changed)
+	return r.converge(ctx, unbounded, c, look, act, approved, changes, o)
 }

@@ -17,6 +17,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
+// When pxrun refuses to continue, it prints a remedy: the ways to continue, such as a command line with --accept for each
+// problem. This file collects the input from which package remedy builds that advice: the refusals and errors of a plan or
+// run, and the problems that the user has already accepted.
+
 // acceptedLog collects the problems that tasks have found and that the user has accepted or overridden.
 type acceptedLog struct {
 	mu      sync.Mutex

@@ -44,7 +44,8 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 			return err
 		case err != nil:
 			return fmt.Errorf("the change was made but could not be verified: %w", err)
-		case len(changes) == 0 || !invalidated && (!n.spec.Replans || repeatsAppliedChange(applied, changes)):
+		case len(changes) == 0, !invalidated && (!n.spec.Replans || repeatsAppliedChange(applied, changes)):
+			// No further pass is needed or allowed. prove judges the changes that remain.
 			o.notDone = nil
 			return r.prove(ctx, n, look, applied, changes, o)
 		}

@@ -19,6 +19,11 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// With on_node_failure = "rollback", a rolling upgrade reinstalls the previous package versions on a host that fails.
+// startForFailedHosts writes that decision to the journal, so that it survives a crash. performSteps then plans and runs the
+// block's rollback steps as a second run, under the same lease. recordEnd records whether the hosts are healthy again, and
+// completeSummary adds the result to the upgrade's summary. Package takeback has the types of those records.
+
 // rollbackNote is shown in the plan of a rolling block that rolls back failed hosts automatically.
 const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without another " +
 	"approval, even outside the window. The rollback may drain and reboot the node again, with the same guest policies. A VM that has " +
@@ -60,7 +65,10 @@ func (e *Engine) switchToRollback() *Runbook {
 		return nil
 	}
 	e.rollbacks.limit = cmp.Or(e.rollbacks.limit, new(e.cfg.Limit))
-	e.cfg.Limit, e.cfg.Tags, e.cfg.SkipTags, e.saved = last.Hosts, nil, nil, nil
+	e.cfg.Limit = last.Hosts
+	e.cfg.Tags = nil
+	e.cfg.SkipTags = nil
+	e.saved = nil
 	e.cfg.BeginBy = time.Time{}
 	return &Runbook{
 		Name: rb.Name, Cluster: rb.Cluster, Site: rb.Site, Range: rb.Range, Steps: block.Rollback, rescue: true,
@@ -88,7 +96,8 @@ func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *b
 	if w != nil {
 		incidents = w.Suspects()
 	}
-	report, installs := takeback.Report{State: takeback.Started, Block: block.Name}, r.e.rollbacks.read().Installs
+	report := takeback.Report{State: takeback.Started, Block: block.Name}
+	installs := r.e.rollbacks.read().Installs
 	for _, host := range r.b.hosts {
 		_, upgraded := installs[host]
 		if upgraded && (slices.Contains(failed, host) || incidents[host] != "") {
@@ -147,23 +156,23 @@ func (k *rollback) performSteps(ctx context.Context) {
 	if rb == nil {
 		return
 	}
-	back, err := k.planSteps(ctx, rb)
+	rollbackRun, err := k.planSteps(ctx, rb)
 	if err != nil {
 		report := r.e.rollbacks.read().Last
 		if r.goOn(ctx) == nil {
 			report.State, report.Problem = takeback.Refused, endReason(err)
-			if back != nil {
-				report.Override = back.rollback.firstOverride()
+			if rollbackRun != nil {
+				report.Override = rollbackRun.rollback.firstOverride()
 			}
 			r.e.reportRollback(ctx, report)
 		}
 		return
 	}
-	k.performed = back
-	r.e.approvePackages(ctx, back.b)
-	back.steps(ctx, rb.Steps, nil)
-	back.undos.resolveRunbookUndos(ctx)
-	back.rollback.recordEnd(ctx, back.blocked())
+	k.performed = rollbackRun
+	r.e.approvePackages(ctx, rollbackRun.b)
+	rollbackRun.steps(ctx, rb.Steps, nil)
+	rollbackRun.undos.resolveRunbookUndos(ctx)
+	rollbackRun.rollback.recordEnd(ctx, rollbackRun.blocked())
 }
 
 // firstOverride returns the first override that a refusal in the plan suggests, or "".
@@ -171,6 +180,8 @@ func (k *rollback) firstOverride() string {
 	return cmp.Or(lists.Map(k.r.summary(k.r.plan, nil).Refused, func(one *module.Refusal) string { return one.Override })...)
 }
 
+// planSteps plans the rollback, and returns the run that will perform it. If the plan is blocked, it returns that run with
+// the error.
 func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	r := k.r
 	e, history := r.e, r.e.rollbacks.read()
@@ -193,10 +204,13 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	if e.cfg.Review != nil && r.goOn(ctx) == nil && p.plan.Blocked() == nil {
 		_, _ = e.cfg.Review(p.plan) // a terminal that is gone must not keep a node out of service
 	}
-	back := e.newRun(b, r.stopper, r.state)
-	back.plan, back.approved, back.crew, back.lease = p.plan, approve(p.plan), r.crew, r.lease
-	back.courses = p.plan.Blocks
-	return back, cmp.Or(r.goOn(ctx), p.plan.Blocked())
+	rollbackRun := e.newRun(b, r.stopper, r.state)
+	rollbackRun.plan = p.plan
+	rollbackRun.approved = approve(p.plan)
+	rollbackRun.crew = r.crew
+	rollbackRun.lease = r.lease
+	rollbackRun.courses = p.plan.Blocks
+	return rollbackRun, cmp.Or(r.goOn(ctx), p.plan.Blocked())
 }
 
 // recordEnd records how the run's own rollback has ended. failure is why its steps are not all done.
@@ -265,34 +279,6 @@ func (e *Engine) rollbackFlags() (flags string) {
 	}
 	flags += remedy.Flags(permit.AcceptFlag, e.cfg.Invocation.Accept)
 	return flags + cmp.Or(lists.Map(RollingBlocks(rb.Steps), func(b *Rolling) string { return b.RollbackFlags })...)
-}
-
-// RollsBack implements takeback.Informed.
-func (t *target) RollsBack() bool {
-	if t.n.block != nil {
-		return t.b.rollsBack(t.n.block)
-	}
-	own := t.n.task.Procedure
-	return own != "" && slices.ContainsFunc(t.b.nodes, func(n *node) bool {
-		return n.downgrades() && n.task.Procedure == own
-	})
-}
-
-// RollsItselfBack implements takeback.Informed.
-func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
-
-// InRun implements takeback.Informed.
-func (t *target) InRun(host string) bool {
-	limit := *cmp.Or(t.e.rollbacks.limit, &t.e.cfg.Limit)
-	return len(limit) == 0 || slices.Contains(limit, host)
-}
-
-func (b *book) rollsBack(block *Rolling) bool {
-	return slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && n.downgrades() })
-}
-
-func (n *node) downgrades() bool {
-	return n.spec.Name == takeback.Module && n.spec.Purpose == module.Procedure && n.left == ""
 }
 
 // orphanedUndos returns the undos that hooks registered during a host's failed upgrade, if the block rolls that host

@@ -61,12 +61,12 @@ type rollingDecision struct {
 	canaryLimit time.Duration
 }
 
-// decide is the one function that says what may happen next: for the first process of a run, a takeover, a resume, and the
-// run that follows an unfinished one.
+// decide returns the block's next action. It first deals with what an earlier process has left: interrupted, failed and
+// rejected hosts. Only then does it consider the candidate.
 func (p rollingSnapshot) decide() rollingDecision {
 	own := p.terms.Of(p.block.Name, p.host)
 	if _, due := p.terms.Find(p.mustFinishFirst); due && (p.host == "" || p.mustFinishFirst(own)) {
-		return rollingDecision{}
+		return rollingDecision{action: proceed}
 	}
 	waiting := slices.Concat(p.notStarted, p.idle)
 	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Attempt.Failed && slices.Contains(waiting, h.Host) }); found {
@@ -79,34 +79,42 @@ func (p rollingSnapshot) decide() rollingDecision {
 		return rollingDecision{action: finishIdleHost, host: h.Host}
 	}
 	if p.host == "" {
-		return rollingDecision{}
+		return rollingDecision{action: proceed}
 	}
+	return p.decideOnCandidate(own)
+}
+
+// decideOnCandidate checks what the candidate must wait for: soaks, an open question, the time limits and an approval.
+// own is the candidate's saved progress.
+func (p rollingSnapshot) decideOnCandidate(own event.HostTerms) rollingDecision {
 	if h, found := p.terms.Find(p.hasSoakLeft); found && !p.incident {
 		return rollingDecision{action: awaitSoak, host: h.Host}
 	}
 	if h, found := p.terms.Find(p.hasOpenQuestion); found && p.needsApproval(own) {
 		again := *h.Attempt.Question
-		if again.Again = true; !p.unattended { // the window of an earlier process does not bind a person
+		again.Again = true
+		if !p.unattended { // the window of an earlier process does not bind a person
 			again.Until = h.Attempt.AskedAt.Add(p.block.pauseLimit())
 		}
 		again.Until = WithinWindow(again.Until, p.beginBy)
 		return rollingDecision{action: askApproval, host: h.Host, ask: again}
 	}
-	v := p.checkTimeWithCanary()
-	if v.action != proceed {
-		return v
+	decision := p.checkTimeWithCanary()
+	if decision.action != proceed {
+		return decision
 	}
 	if p.needsApproval(own) {
 		return rollingDecision{action: askApproval, host: p.host, ask: p.approvalQuestion()}
 	}
-	v.first = p.block.Pause == AfterFirst && !own.Approved && !own.Started
-	return v
+	decision.first = p.block.Pause == AfterFirst && !own.Approved && !own.Started
+	return decision
 }
 
 // mustFinishFirst reports whether a takeover has yet to finish an interrupted host. That host comes first, even
 // outside the window.
 func (p rollingSnapshot) mustFinishFirst(h event.HostTerms) bool {
-	return p.unattended && h.Open && !h.Attempt.StartedAt.IsZero() && !h.Attempt.Failed && slices.Contains(p.notStarted, h.Host)
+	wasInterrupted := h.Open && !h.Attempt.StartedAt.IsZero() && !h.Attempt.Failed
+	return p.unattended && wasInterrupted && slices.Contains(p.notStarted, h.Host)
 }
 
 // hasSoakLeft reports whether another host has soak time left that this process is not already waiting for.
@@ -135,7 +143,8 @@ func (p rollingSnapshot) needsApproval(own event.HostTerms) bool {
 		return pauses || p.unattended // a manual run without a pause overrides the rejection
 	}
 	_, followsFirst := p.terms.Find(func(h event.HostTerms) bool { return h.Started || h.First })
-	return p.block.Pause == BeforeHost || p.block.Pause == AfterFirst && followsFirst && !own.First
+	pausesAfterFirst := p.block.Pause == AfterFirst && followsFirst && !own.First
+	return p.block.Pause == BeforeHost || pausesAfterFirst
 }
 
 // approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
@@ -156,33 +165,34 @@ func (p rollingSnapshot) approvalQuestion() event.Paused {
 // checkTimeLimits checks whether the candidate can finish within the schedule's window, the block's hours and
 // stop_after.
 func (p rollingSnapshot) checkTimeLimits() rollingDecision {
-	late := func(format string, args ...any) rollingDecision {
+	postpone := func(format string, args ...any) rollingDecision {
 		return rollingDecision{action: postponeRest, reason: p.host + " was not started: " + fmt.Sprintf(format, args...)}
 	}
 	b, done := p.block, p.now.Add(p.estimate)
 	if !p.beginBy.IsZero() && !b.earliestStart(p.now).Add(p.estimate).Before(p.beginBy) {
-		return late("the work would not finish before the schedule's window ends, %s", formatDayAndTime(p.beginBy))
+		return postpone("the work would not finish before the schedule's window ends, %s", formatDayAndTime(p.beginBy))
 	}
-	began, working := p.began, false
+	began, anyHostStarted := p.began, false
 	for _, h := range p.terms.Hosts {
 		if at := h.Attempt.StartedAt; !at.IsZero() {
-			if working = true; at.Before(began) {
+			anyHostStarted = true
+			if at.Before(began) {
 				began = at
 			}
 		}
 	}
 	if b.Hours != nil {
 		switch open, change := b.Hours.At(p.now); {
-		case !open && !working:
+		case !open && !anyHostStarted:
 			return rollingDecision{action: awaitWindow, until: change}
 		case !open:
-			return late("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(change))
+			return postpone("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(change))
 		case done.After(change):
-			return late("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.estimate), formatDayAndTime(change))
+			return postpone("the work takes about %s, and the window closes %s; resume the run in the next window", minutes(p.estimate), formatDayAndTime(change))
 		}
 	}
 	if end := began.Add(b.StopAfter); b.StopAfter > 0 && done.After(end) {
-		return late("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.estimate), formatDayAndTime(end))
+		return postpone("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.estimate), formatDayAndTime(end))
 	}
 	return rollingDecision{}
 }
@@ -192,7 +202,7 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 func preferredHost(terms event.Terms, block string, candidates []string) string {
 	for _, wanted := range []func(event.HostTerms) bool{
 		func(h event.HostTerms) bool { return h.Open && h.Started && !h.Attempt.Failed },
-		func(h event.HostTerms) bool { return h.Attempt.Question != nil || h.Approved && !h.Started },
+		func(h event.HostTerms) bool { return h.Attempt.Question != nil || (h.Approved && !h.Started) },
 	} {
 		if i := slices.IndexFunc(candidates, func(host string) bool { return wanted(terms.Of(block, host)) }); i >= 0 {
 			return candidates[i]

@@ -8,6 +8,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// Before a saved plan is applied, pxrun makes a new plan and compares the two. This file removes harmless differences before
+// that comparison (alignedWith), and describes real differences for the error message (changedDetails).
+
 // alignedWith returns a copy of p for comparison with a saved plan. The copy adopts the saved plan's details that may
 // differ between versions of pxrun and do not affect the approval: how undos are run and tracked, the reason given for
 // a forecast, and the absence of tasks without changes. This is needed because the saved digest covers these details,

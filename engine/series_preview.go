@@ -10,6 +10,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// A Lua runbook has no fixed list of tasks. It hands its tasks to a Series one call at a time. To get a plan, the controller
+// runs the script on a Series that only plans: a preview. This file starts and ends a preview, and describes each planned
+// call to package preview, which tracks what the plan cannot know.
+
 // Preview starts a Series that plans the tasks of a script without running them. The caller must call EndPreview, and
 // then Begin or Abandon, as after Plan.
 func (e *Engine) Preview(ctx context.Context, rb *Runbook) *Series {

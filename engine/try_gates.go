@@ -14,6 +14,10 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
+// A gate is a safety check that the site adds to a runbook, and a hook is the site's own work at a fixed point, such as
+// before a drain. This file lets the user test both before a real run depends on them. TryGates goes through the gates and
+// hooks, their hosts and their for_each items, and tryModule produces each answer: pass, fail, skipped or error.
+
 // gateOrHook is a gate or hook that TryGates tests. hook is set only for a check, before or after block inside task n.
 type gateOrHook struct {
 	tryout.Subject
@@ -44,7 +48,7 @@ func (e *Engine) TryGates(ctx context.Context, rb *Runbook, own func(*Task) bool
 
 // gatesAndHooks lists the site's gates and hooks in execution order.
 func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
-	late := false
+	followsChanges := false
 	for _, n := range b.nodes {
 		if n.left != "" {
 			continue
@@ -52,19 +56,19 @@ func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 		task := n.task
 		for _, gate := range task.Gates {
 			subject := tryout.Subject{Name: gate.Label, Path: task.Path + "/" + gate.Label, Module: gate.Module.Spec().Name, Declared: gate.Range}
-			all = append(all, gateOrHook{Subject: subject, n: &node{task: gate, spec: gate.Module.Spec(), calls: map[callKey]*call{}}, afterChanges: late})
+			all = append(all, gateOrHook{Subject: subject, n: &node{task: gate, spec: gate.Module.Spec(), calls: map[callKey]*call{}}, afterChanges: followsChanges})
 		}
 		for _, h := range task.hooks() {
 			subject := tryout.Subject{Name: h.Name, Path: task.Path + " " + h.Name, Module: h.Module.Spec().Name, Declared: task.Range, InTask: true}
-			all = append(all, gateOrHook{Subject: subject, n: n, hook: h, afterChanges: late || h == task.After})
+			all = append(all, gateOrHook{Subject: subject, n: n, hook: h, afterChanges: followsChanges || h == task.After})
 		}
 		isGate := n.spec.Name == "gate" || n.spec.Name == "assert"
 		if own(task) && (task.Aside || isGate) {
 			subject := tryout.Subject{Name: task.Name, Path: task.Path, Module: n.spec.Name, Declared: task.Range}
-			all = append(all, gateOrHook{Subject: subject, n: n, afterChanges: late})
+			all = append(all, gateOrHook{Subject: subject, n: n, afterChanges: followsChanges})
 		}
 		mayChange := n.spec.Purpose != module.Check && (own(task) || n.block != nil)
-		late = late || n.drains() || (mayChange && !task.Aside)
+		followsChanges = followsChanges || n.drains() || (mayChange && !task.Aside)
 	}
 	return all
 }
@@ -140,9 +144,9 @@ func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) 
 		}
 		one.afterChanges = one.afterChanges || unknown != nil
 	}
-	m, evaluate, within := n.task.Module, n.task.Args, n.timeout
+	m, evaluate, withTimeout := n.task.Module, n.task.Args, n.timeout
 	if one.hook != nil {
-		m, evaluate, within = one.hook.Module, one.hook.Args, one.hook.within
+		m, evaluate, withTimeout = one.hook.Module, one.hook.Args, one.hook.within
 	}
 	args, unknown, problems := evaluate(s)
 	if answer, known := answerOfEvaluation(unknown != nil, problems); !known {
@@ -152,7 +156,7 @@ func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) 
 	if n.block != nil {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}
 	}
-	ctx, cancel := within(ctx)
+	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	answer := tryModule(ctx, t, m, args)
 	if answer.Outcome != tryout.Error {

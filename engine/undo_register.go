@@ -15,6 +15,11 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
+// An undo reverts a temporary change. It is written to the journal before the change, so that it survives a crash. A module
+// attaches its undo to a Change (registerChangeUndo). A site's script registers its undos through undo.Keeper, which this
+// file implements. Such an undo may be a Lua function or a hook, which the journal cannot hold. Its undo.Origin therefore
+// names the task, host, item and hook in which the code can be found again.
+
 // needsNewerVersion is the placeholder command of an undo whose real code is in the site's files. Only an older pxrun
 // that does not know undo.Origin runs it. The command fails, so the undo stays pending.
 const needsNewerVersion = "echo 'only a newer pxrun can revert this' >&2; exit 1"
@@ -31,7 +36,10 @@ func (n *node) declaredPath() string { return cmp.Or(n.task.Declared, n.task.Pat
 // completeOrigin fills in the task, host, item and hook that register an undo. host is the host that the script or
 // hook acts on.
 func (t *target) completeOrigin(o undo.Origin, host string, side module.Hook) undo.Origin {
-	o.Host, o.Task, o.Item, o.Hook = t.asked.host, t.n.declaredPath(), t.asked.item, string(side)
+	o.Host = t.asked.host
+	o.Task = t.n.declaredPath()
+	o.Item = t.asked.item
+	o.Hook = string(side)
 	if t.n.whole() {
 		o.Host = host
 	}

@@ -11,6 +11,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
+// The site's hooks and scripts register undos for their temporary changes. When the surrounding work ends, each undo is
+// resolved. Usually it is dropped after a success, and run after a failure. It stays pending if a later change may still
+// depend on the temporary change.
+//
+// decideUndoAction has the rules, and resolveUndos applies them. The other resolve functions select the undos of the work
+// that has just ended: a task, a host in a rolling block, the runbook, or a script.
+
 // workEnding says how the work that registered an undo has ended. That work is a task, a host's pass through a rolling
 // block, or the run.
 type workEnding int
@@ -86,15 +93,21 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 	at := slices.IndexFunc(all, p.isSameUndo)
 	for i, q := range all {
-		sameHost, sameRun, later := q.Subject() == p.Subject(), q.Run == p.Run, i > at
-		if o := q.Undo.Origin; o != nil {
-			if later && sameHost && sameRun && !o.Always && o.Kind != undo.Counterpart {
-				return true
-			}
-			continue
+		sameHost := q.Subject() == p.Subject()
+		later := i > at
+		laterInRun := later && q.Run == p.Run
+		var blocks bool
+		switch origin := q.Undo.Origin; {
+		case origin != nil: // q also belongs to a hook or script
+			isOrdinary := !origin.Always && origin.Kind != undo.Counterpart
+			blocks = isOrdinary && laterInRun && sameHost
+		case ofRun:
+			blocks = laterInRun
+		default:
+			inherited := q.begun == 0 // left in place by an earlier process
+			blocks = sameHost && (later || inherited)
 		}
-		stillOut := q.begun == 0 // left in place by an earlier process
-		if (ofRun && sameRun && later) || (!ofRun && sameHost && (later || stillOut)) {
+		if blocks {
 			return true
 		}
 	}
@@ -170,8 +183,8 @@ func (u *undos) runUndo(ctx context.Context, p pendingUndo) {
 	}
 }
 
-func endingOf(well bool) workEnding {
-	if well {
+func endingOf(succeeded bool) workEnding {
+	if succeeded {
 		return workSucceeded
 	}
 	return workFailed

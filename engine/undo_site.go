@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,15 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/inventory"
 )
+
+// Most undos are commands that the journal stores in full. An undo can also be code in the site's files: a Lua function
+// (undo.Function), or the after hook that matches a before hook (undo.Counterpart). The journal then stores only an
+// undo.Origin. runSiteUndo finds that task (node) in the runbook again, evaluates its arguments, and runs the code, possibly
+// long after the original run has ended.
 
 // undoFunctionRunner is implemented by the arguments of a module whose script can register a function as its undo.
 type undoFunctionRunner interface {
@@ -122,25 +129,25 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 }
 
 func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) error {
-	hook, bound := (*Hook)(nil), n.timeout
+	hook, withTimeout := (*Hook)(nil), n.timeout
 	if o.Hook != "" {
 		hook = map[module.Hook]*Hook{module.Before: n.task.Before, module.After: n.task.After}[module.Hook(o.Hook)]
 		if hook == nil {
 			return fmt.Errorf("task %s has no %s hook any more", o.Task, o.Hook)
 		}
-		bound = hook.within
+		withTimeout = hook.within
 	}
 	act, args, err := s.evaluateOrigin(ctx, n, hook, o)
 	if err != nil {
 		return err
 	}
-	payer, ok := args.(undoFunctionRunner)
+	runner, ok := args.(undoFunctionRunner)
 	if !ok {
 		return fmt.Errorf("task %s no longer runs a script", o.Task)
 	}
-	ctx, cancel := bound(ctx)
+	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	return cause(ctx, guard(n.spec.Name, func() error { return n.conceal(payer.PayUndo(ctx, act, o)) }))
+	return cause(ctx, guard(n.spec.Name, func() error { return n.conceal(runner.PayUndo(ctx, act, o)) }))
 }
 
 func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
@@ -163,10 +170,10 @@ func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) erro
 }
 
 // runMatchingAfterHook performs the hook that follows a task, once for all tasks that wait for it on the host.
-func (s siteUndo) runMatchingAfterHook(ctx context.Context, opener *node, host string) error {
-	tasks := s.r.b.afterHookTasks(opener)
+func (s siteUndo) runMatchingAfterHook(ctx context.Context, beforeTask *node, host string) error {
+	tasks := s.r.b.afterHookTasks(beforeTask)
 	if len(tasks) == 0 {
-		return fmt.Errorf("no hook follows task %s any more", opener.declaredPath())
+		return fmt.Errorf("no hook follows task %s any more", beforeTask.declaredPath())
 	}
 	key := event.Owed{Step: tasks[0].task.Path, Host: host}
 	if _, ran := s.r.e.counterparts.Load(key); ran {
@@ -213,4 +220,33 @@ func (e *Engine) Forget(ctx context.Context, site *inventory.Site, pending []eve
 		e.tell(ctx, p.Step, told.About, event.Note{Text: "forgotten: " + p.Undo.Summary, Result: true})
 	}
 	return nil, nil
+}
+
+// performTasks runs the tasks of a hook as an undo, outside their rolling block. Rescue and always sections within the
+// hook still apply.
+func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) (firstErr error) {
+	var failures blockFailures
+	var failed *node
+	for _, n := range tasks {
+		inHook := slices.DeleteFunc(slices.Clone(n.place), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, n.task.Point) })
+		hookTask := &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{place: inHook}}
+		if failures.decide(hookTask, host) != flow.Runs || (failed != nil && !n.cleansUpAfter(failed)) {
+			s.r.results.put(n.task, map[string]HostResult{host: {Status: event.Skipped}})
+			continue
+		}
+		err := s.performTask(ctx, n, host)
+		switch {
+		case err == nil:
+		case hookTask.handlesError(err):
+			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", hookTask.handledStatus(), err)})
+			if hookTask.handledStatus() == event.Rescued {
+				failures.add(blockFailure{n: hookTask, host: host, rescued: true})
+			}
+		default:
+			failures.add(blockFailure{n: hookTask, host: host})
+			failed = n
+			firstErr = cmp.Or(firstErr, fmt.Errorf("task %s: %w", n.task.Path, err))
+		}
+	}
+	return firstErr
 }

@@ -8,15 +8,15 @@ func (rb *Runbook) Urgent() bool {
 	if len(rb.Steps) == 0 || rb.Cluster == nil || len(rb.Cluster.Nodes) == 0 {
 		return false
 	}
-	t, ok := rb.Steps[0].(*Task)
-	if !ok || t.When != nil || t.Items != nil || t.NeedsFacts || t.Args == nil {
+	first, ok := rb.Steps[0].(*Task)
+	if !ok || first.When != nil || first.Items != nil || first.NeedsFacts || first.Args == nil {
 		return false
 	}
-	if _, may := t.Module.NewArgs().(module.Urgency); !may {
+	if _, canBeUrgent := first.Module.NewArgs().(module.Urgency); !canBeUrgent {
 		return false
 	}
 	host, _ := rb.Site.Host(rb.Cluster.Nodes[0])
-	args, unknown, problems := t.Args(Scope{Host: &host})
+	args, unknown, problems := first.Args(Scope{Host: &host})
 	u, ok := args.(module.Urgency)
 	return ok && unknown == nil && !problems.HasErrors() && u.Urgent()
 }

@@ -11,6 +11,10 @@ import (
 
 // A volatile read is a read-only task whose output differs every time, such as the current time. This file lets the
 // tasks that use such an output get different arguments in the run, without making the plan stale.
+//
+// While planning, markVolatile marks the tasks that use a volatile read. keepComparedValues then leaves their values out of
+// the digest of a saved plan. If a plan is stale and uses an ordinary read, volatileAdvice suggests declaring that read as
+// volatile.
 
 // markVolatile makes the changes of a task conditional if the task uses a volatile read.
 func (p *planner) markVolatile(n *node, hp *HostPlan) {
@@ -32,7 +36,7 @@ func (p *planner) markVolatile(n *node, hp *HostPlan) {
 			p.volatile.Store(n.task.Path, true)
 		case volatile && hp.Deferred != "":
 			hp.unlisted = nil
-		case !hp.mayVary() && len(hp.unlisted) == 0:
+		case !hp.mayVary() && len(hp.unlisted) == 0: // There are no changes whose values may differ.
 		case volatile:
 			hp.varies = true
 			hp.showAsReadInRun(r)

@@ -22,10 +22,13 @@ const (
 func (t *target) reportWait(ctx context.Context, last *event.Waiting, saw error, waited time.Duration) {
 	reading, gates := readingOf(saw)
 	since := waited - last.Duration
-	if t.n.task.Sensitive || since < newReadingEvery || reading == last.Saw && since < sameReadingEvery {
+	isRecentRepeat := reading == last.Saw && since < sameReadingEvery
+	if t.n.task.Sensitive || since < newReadingEvery || isRecentRepeat {
 		return
 	}
-	last.Saw, last.Gates, last.Duration = reading, gates, waited
+	last.Saw = reading
+	last.Gates = gates
+	last.Duration = waited
 	t.e.tell(ctx, t.n.task.Path, t.Host().Name, *last)
 }
 
@@ -46,23 +49,28 @@ func readingOf(saw error) (reading string, gates []string) {
 	return reading, slices.Compact(slices.Clone(gates))
 }
 
-// ReportWait implements module.WaitReporter.
+// ReportWait implements module.WaitReporter, for a module that polls by itself. The module calls saw after each failed
+// check, and end when the wait is over.
 func (t *target) ReportWait(ctx context.Context, name string, limit time.Duration) (saw func(error), end func(error)) {
-	began, last, over := t.e.cfg.Clock.Now(), event.Waiting{For: name, Limit: limit}, event.Waited{For: name}
+	began := t.e.cfg.Clock.Now()
+	last := event.Waiting{For: name, Limit: limit}
+	summary := event.Waited{For: name}
 	saw = func(err error) {
-		if over.Looks++; over.Looks == 1 { // report the first check at once, because the next may be much later
+		summary.Looks++
+		if summary.Looks == 1 { // report the first check at once, because the next may be much later
 			last.Duration = -sameReadingEvery
 		}
 		t.reportWait(ctx, &last, err, t.e.cfg.Clock.Now().Sub(began))
 	}
 	return saw, func(err error) {
-		if over.Looks == 0 || t.n.task.Sensitive {
+		if summary.Looks == 0 || t.n.task.Sensitive {
 			return
 		}
-		if over.Duration = t.e.cfg.Clock.Now().Sub(began); err != nil {
-			over.Error = err.Error()
+		summary.Duration = t.e.cfg.Clock.Now().Sub(began)
+		if err != nil {
+			summary.Error = err.Error()
 		}
-		t.e.tell(context.WithoutCancel(ctx), t.n.task.Path, t.Host().Name, over)
+		t.e.tell(context.WithoutCancel(ctx), t.n.task.Path, t.Host().Name, summary)
 	}
 }
 

@@ -2,8 +2,11 @@ package event
 
 import "github.com/pxrun/pxrun/internal/plan/replay"
 
-// addCalls updates History.Calls from one journal event. History.Calls is the log from which a resumed Lua script
-// learns which of its calls, steps and undos have already run.
+// A resumed Lua runbook runs again from its beginning, and must skip the calls that have already run. While Folding reads a
+// journal into a History, this file builds the log for that, History.Calls. The script records its own calls as replay.Batch
+// events. The ends of steps and runs, and the fate of undos, are derived from the engine's events.
+
+// addCalls updates History.Calls from one journal event.
 func (f *Folding) addCalls(e Event) {
 	h := &f.h
 	switch b := e.Body.(type) {

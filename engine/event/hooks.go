@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
+// While Folding reads a journal into a History, it tracks work that a resume must still do or repeat: after hooks that have
+// not run yet, and Lua steps whose temporary change has been reverted.
+
 // HookState records whether a task's after hook still had to run on a host at the time At.
 type HookState struct {
 	Step string    `json:"step"`

@@ -48,7 +48,8 @@ func (p Packages) Grouped() []module.PackageSet {
 		set, list := &all[len(all)-1], p.Sets[key]
 		i := slices.IndexFunc(set.Groups, func(g module.PackageGroup) bool { return slices.Equal(g.Packages, list) })
 		if i < 0 {
-			i, set.Groups = len(set.Groups), append(set.Groups, module.PackageGroup{Packages: list})
+			i = len(set.Groups)
+			set.Groups = append(set.Groups, module.PackageGroup{Packages: list})
 		}
 		set.Groups[i].Hosts = append(set.Groups[i].Hosts, key.Host)
 	}

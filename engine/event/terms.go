@@ -36,6 +36,7 @@ type Obligation struct {
 // HostTerms is the saved progress of one host in one rolling block.
 type HostTerms struct {
 	Obligation
+	// Soaked says that the host's soak is complete: the time for which it is watched before the next host starts.
 	Approved, Started, Soaked bool
 	// Open says that the host has started, and that its tasks, its soak or the tasks between hosts are not done.
 	Open bool
@@ -82,7 +83,8 @@ func (t Terms) Owed() []Obligation {
 	var owed []Obligation
 	for _, h := range t.Hosts {
 		if h.First || h.RejectedBy != "" || !h.SoakSince.IsZero() || h.Open {
-			h.Unclosed, h.Served = h.Open, h.Open && h.Soaked
+			h.Unclosed = h.Open
+			h.Served = h.Open && h.Soaked
 			owed = append(owed, h.Obligation)
 		}
 	}
@@ -96,7 +98,8 @@ func (t Terms) index(block, host string) int {
 func (t *Terms) ensureHost(block, host string) *HostTerms {
 	i := t.index(block, host)
 	if i < 0 {
-		i, t.Hosts = len(t.Hosts), append(t.Hosts, HostTerms{Obligation: Obligation{Block: block, Host: host}})
+		i = len(t.Hosts)
+		t.Hosts = append(t.Hosts, HostTerms{Obligation: Obligation{Block: block, Host: host}})
 	}
 	return &t.Hosts[i]
 }
@@ -140,7 +143,9 @@ func (t *Terms) Add(e Event) {
 		t.each(func(h *HostTerms) {
 			h.Attempt = Attempt{}
 			if b.Status == OK || b.Status == Changed || b.Status == Skipped {
-				h.First, h.Open, h.SoakSince = false, false, time.Time{}
+				h.First = false
+				h.Open = false
+				h.SoakSince = time.Time{}
 			}
 		})
 	}
@@ -148,8 +153,10 @@ func (t *Terms) Add(e Event) {
 
 func (t *Terms) inherit(owed Obligation) {
 	h := t.ensureHost(owed.Block, owed.Host)
-	if h.Obligation = owed; owed.Unclosed {
-		h.Open, h.Soaked = true, owed.Served
+	h.Obligation = owed
+	if owed.Unclosed {
+		h.Open = true
+		h.Soaked = owed.Served
 	}
 	if owed.RejectedBy != "" {
 		t.revokeApprovals(owed.Block)
@@ -170,7 +177,9 @@ func (t *Terms) recordStart(e Event, b NodeStarted) {
 		})
 	}
 	h := t.ensureHost(b.Block, e.Host)
-	h.Started, h.Open, h.First = true, true, h.First || b.First
+	h.Started = true
+	h.Open = true
+	h.First = h.First || b.First
 	h.SoakSince, h.Soaked = time.Time{}, false
 	if h.Attempt.StartedAt.IsZero() {
 		h.Attempt.Limit = b.Limit
@@ -189,7 +198,7 @@ func (h *HostTerms) recordDone(b NodeDone) {
 	}
 }
 
-// recordSoak notes the start or the end of a host's soak. Its events name no block.
+// recordSoak notes the start of a host's soak, or its end if since is zero. The events of a soak name no block.
 func (t *Terms) recordSoak(host, code string, since time.Time) {
 	if code != reasons.Soak {
 		return
@@ -207,7 +216,9 @@ func (t *Terms) recordApproval(block, host string) {
 		return
 	}
 	a := &t.ensureHost(block, host).Attempt
-	if a.Question, a.WorkDone = nil, q.Handover; q.Handover || q.Confirm {
+	a.Question = nil
+	a.WorkDone = q.Handover
+	if q.Handover || q.Confirm { // Such an answer does not approve the start of a host.
 		return
 	}
 	for _, released := range append([]string{host}, q.Releases.Names()...) {
@@ -223,7 +234,8 @@ func (t *Terms) recordApproval(block, host string) {
 func (t *Terms) recordRejection(host string, b Rejected) {
 	h := t.ensureHost(b.Block, host)
 	q := h.Attempt.Question
-	if h.Attempt.Question = nil; q != nil && (q.Handover || q.Confirm) {
+	h.Attempt.Question = nil
+	if q != nil && (q.Handover || q.Confirm) {
 		return // declining a confirmation does not reject the host
 	}
 	h.RejectedBy, h.Attempt.Rejected = b.By, true

@@ -1,0 +1,94 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/followup"
+)
+
+// To find the follow-up tasks (handlers) that an earlier run has left pending, dueFollowUps must evaluate their hosts, items
+// and conditions before any task has a result. This file builds a Scope with assumed results for that purpose, from the
+// notes in which earlier runs have recorded their changes.
+
+// assumedScope returns a scope in which the tasks that n follows up have the changes from the notes. All other results
+// are unknown.
+func (d *dueFollowUps) assumedScope(n *node) Scope {
+	s := Scope{Results: map[string]TaskResult{}}
+	changes := d.changesFor(n, "")
+	for _, change := range changes {
+		source := d.b.byPath(change.Step)
+		if _, has := s.Results[source.task.Name]; has || slices.Contains(n.task.Handles, change.Step) {
+			continue
+		}
+		if result, known := d.b.unchangedResult(source); known {
+			s.Results[source.task.Name] = result
+		}
+	}
+	return d.b.withChanges(s, changes)
+}
+
+// unchangedResult is a successful result with unknown outputs. There is none if results decide the task's items.
+func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
+	fields := map[string]cty.Value{"changed": cty.False}
+	for _, field := range n.task.Module.Outputs().Fields() {
+		fields[field.Name] = cty.DynamicVal
+	}
+	outputs := cty.ObjectVal(fields)
+	hosts := map[string]HostResult{}
+	for _, host := range b.possibleHosts(n, Scope{}) {
+		items, declared := b.declaredItems(n, host)
+		if !declared && n.task.Items != nil {
+			return TaskResult{}, false
+		}
+		byKey := map[string]cty.Value{}
+		for _, item := range items {
+			byKey[item.Key] = outputs
+		}
+		hosts[host] = HostResult{Status: event.OK, Outputs: outputs, Items: cty.ObjectVal(byKey)}
+	}
+	return taskResult(hosts), true
+}
+
+// resultsOfChanged keeps the results of the tasks that have changed a host, if any has. The others may still change it in this run.
+func (d *dueFollowUps) resultsOfChanged(all map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
+	kept := map[string]TaskResult{}
+	for _, change := range changes {
+		name := d.b.byPath(change.Step).task.Name
+		if result, has := all[name]; has && hostsOverlap(change.Host, host) {
+			kept[name] = result
+		}
+	}
+	if len(kept) == 0 {
+		return all
+	}
+	return kept
+}
+
+// possibleHosts lists the hosts of a task. An expression that the scope cannot decide excludes no host.
+func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
+	for _, h := range b.rb.Site.Hosts {
+		hosts = append(hosts, h.Name)
+	}
+	var own, over []string
+	if t := cmp.Or(b.followUps.declared[n], n.task); t.Hosts != nil {
+		own, _, _ = t.Hosts(s)
+	} else if n.block == nil && b.rb.Cluster != nil {
+		own = b.rb.Cluster.Nodes
+	}
+	if n.block != nil {
+		over, _, _ = n.block.Over(s)
+	}
+	allows := func(names []string, host string) bool { return names == nil || slices.Contains(names, host) }
+	return lists.Filter(hosts, func(host string) bool { return allows(own, host) && allows(over, host) })
+}
+
+func (d *dueFollowUps) scopeOn(f followUpOn, s Scope) Scope {
+	s.Host = d.b.host(f.host)
+	s.AllHosts = f.n.hostKey(f.host) == ""
+	return s
+}

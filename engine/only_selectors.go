@@ -1,0 +1,126 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// This file parses the values of --only, such as web or web[a], and adds the tasks (nodes) and for_each items that they name
+// to the selection. only.go then adds their dependencies.
+
+// selectorForm matches TASK or TASK[KEY]. KEY may be in single or double quotes.
+var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
+
+func (s *selection) addSelector(text string) error {
+	if s.selectItemSteps(text) {
+		return nil
+	}
+	parts := selectorForm.FindStringSubmatch(strings.TrimSpace(text))
+	if parts == nil {
+		return errors.New("write TASK or 'TASK[KEY]'")
+	}
+	nodes, err := s.find(parts[1])
+	if err != nil {
+		return err
+	}
+	key := cmp.Or(parts[2:]...)
+	if key != "" && (len(nodes) > 1 || nodes[0].task.Items == nil) {
+		return fmt.Errorf("%s has no for_each, so it has no items", parts[1])
+	}
+	for _, n := range nodes {
+		r := Ref{n.task.Path, key}
+		if items, known := s.items(n); key != "" && known && !slices.ContainsFunc(items, hasKey(key)) {
+			return unknownItemError(key, items)
+		}
+		s.asked = append(s.asked, r)
+		s.add(r)
+	}
+	name := parts[1]
+	if len(nodes) == 1 {
+		name = s.selectorOf(Ref{nodes[0].task.Path, key})
+	}
+	s.named = lists.AppendNew(s.named, name)
+	return nil
+}
+
+// selectItemSteps selects items that are steps of their own, such as web[a] or all[a]/web, and reports whether there are any.
+func (s *selection) selectItemSteps(text string) (found bool) {
+	given := strings.NewReplacer(`["`, "[", `"]`, "]", "['", "[", "']", "]").Replace(strings.TrimPrefix(text, "task."))
+	for _, n := range s.b.nodes {
+		r := Ref{Path: n.task.Path}
+		rest, ok := strings.CutPrefix(s.selectorOf(r), given)
+		if !ok || !strings.Contains(r.Path, "[") {
+			continue
+		}
+		isInsideItem := strings.HasPrefix(rest, "/") && strings.Contains(given, "[")
+		if rest == "" || rest[0] == '[' || isInsideItem {
+			found = true
+			s.asked = append(s.asked, r)
+			s.add(r)
+		}
+	}
+	if found && !slices.Contains(s.named, given) {
+		s.named = append(s.named, given)
+	}
+	return found
+}
+
+// find returns the tasks that a name stands for. It tries the path of a task, then the name of a block or called runbook,
+// and finally the end of a task's path, which must be unique.
+func (s *selection) find(given string) ([]*node, error) {
+	root := s.b.rb.Name + "/"
+	name := strings.Trim(strings.ReplaceAll(strings.TrimPrefix(given, "task."), ".", "/"), "/")
+	where := func(is func(*node) bool) []*node {
+		return slices.DeleteFunc(slices.Clone(s.b.nodes), func(n *node) bool { return !is(n) })
+	}
+	for _, full := range []string{root + name, name} {
+		if n := s.b.byPath(full); n != nil {
+			return []*node{n}, nil
+		}
+		isInside := func(n *node) bool {
+			inRollingBlock := n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
+			return inRollingBlock || slices.Contains(n.task.Blocks, full) || strings.HasPrefix(n.task.Path, full+"/")
+		}
+		if nodes := where(isInside); len(nodes) > 0 {
+			return nodes, nil
+		}
+	}
+	names := func(nodes []*node) []string {
+		return lists.Map(nodes, func(n *node) string { return s.selectorOf(Ref{Path: n.task.Path}) })
+	}
+	inner := where(func(n *node) bool {
+		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
+	})
+	switch {
+	case len(inner) > 1:
+		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(inner), ", "))
+	case len(inner) == 0:
+		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.b.rb.Name, suggestNames(name, names(s.b.nodes)))
+	}
+	return inner, nil
+}
+
+func hasKey(key string) func(Item) bool { return func(item Item) bool { return item.Key == key } }
+
+func unknownItemError(key string, items []Item) error {
+	keys := lists.Map(items, func(item Item) string { return item.Key })
+	return fmt.Errorf("the task has no item %q.%s", key, suggestNames(key, keys))
+}
+
+// suggestNames suggests a name, and lists the first that exist.
+func suggestNames(given string, names []string) string {
+	const most = 30
+	hint := diag.DidYouMean(given, names)
+	if len(names) > most {
+		names = append(names[:most:most], fmt.Sprintf("and %d more", len(names)-most))
+	}
+	return hint + "\nAvailable: " + cmp.Or(strings.Join(names, ", "), "none")
+}
