@@ -170,3 +170,27 @@ func TestReservedTasksAreNotCounted(t *testing.T) {
 		require.Contains(t, r.emit("each[0]/task", "", event.StepDone{Status: event.Skipped}, time.Second), " 0/2 ")
 	})
 }
+
+func TestAScriptHasATimeLeftWhileItFollowsItsPreview(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &watchedRun{t: t}
+		r.sink = report.NewTerminal(r, options(report.Normal))
+		defer r.sink.Close()
+		plan := func(step string) {
+			r.emit(step, "", event.StepStarted{Planning: true}, 0)
+			r.emit(step, "pve1", event.StepPlanned{Changes: make([]module.Change, 1)}, 0)
+			r.emit(step, "", event.StepDone{Status: event.Changed}, 0)
+		}
+		call := func(step string) (screen string) {
+			plan(step)
+			r.emit(step, "", event.StepStarted{}, time.Minute)
+			return r.emit(step, "", event.StepDone{Status: event.Changed}, time.Second)
+		}
+		r.emit("", "", event.RunStarted{Command: "apply", Script: true}, 0)
+		for _, step := range []string{"run", "run-2", "run-3"} {
+			plan(step)
+		}
+		require.Contains(t, call("run"), "2 min")
+		require.NotContains(t, call("unlisted"), " min")
+	})
+}

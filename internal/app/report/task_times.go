@@ -22,11 +22,15 @@ type taskTimes struct {
 	overall  meanTime
 	// lastEnd is when the latest task ended, or when the first task started.
 	lastEnd time.Time
+	// hasLeftPlan says that a task makes changes although the plan did not list it.
+	hasLeftPlan bool
 }
 
 // pendingTask is a task that has not ended.
 type pendingTask struct {
 	module string
+	// isUnlisted says that the task first appeared after the work had begun.
+	isUnlisted bool
 	// planned is the module's own estimate for the slowest host, or 0.
 	planned time.Duration
 	// changes and made count the planned and the finished changes of each host.
@@ -62,7 +66,8 @@ func (t *taskTimes) track(e event.Event) {
 	if b, ok := e.Body.(event.StepStarted); ok && !b.Planning {
 		t.lastEnd = cmp.Or(t.lastEnd, e.Time)
 	} else if ok && !b.Reserved {
-		t.pending[e.Step] = &pendingTask{module: b.Module, changes: map[string]int{}, made: map[string]int{}}
+		isUnlisted := t.pending[e.Step] == nil && !t.lastEnd.IsZero()
+		t.pending[e.Step] = &pendingTask{module: b.Module, isUnlisted: isUnlisted, changes: map[string]int{}, made: map[string]int{}}
 		return
 	}
 	task := t.pending[e.Step]
@@ -72,6 +77,7 @@ func (t *taskTimes) track(e event.Event) {
 	switch b := e.Body.(type) {
 	case event.StepStarted:
 		task.started = e.Time
+		t.hasLeftPlan = t.hasLeftPlan || (task.isUnlisted && len(task.changes) > 0)
 	case event.StepPlanned:
 		if task.started.IsZero() {
 			task.addPlan(e.Host, b)

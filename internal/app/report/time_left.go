@@ -58,7 +58,10 @@ func (t transcript) timeLeft(now time.Time) string {
 		return t.rolloutTimeLeft(now)
 	}
 	hasWorked := !t.working.IsZero() && now.Sub(t.working) >= estimateAfter
-	if !hasWorked || t.stopping || t.over || t.scripted() {
+	if !hasWorked || t.stopping || t.over {
+		return ""
+	}
+	if t.scripted() && t.taskTimes.hasLeftPlan { // nothing is known about the script's further calls
 		return ""
 	}
 	return t.taskTimes.describeRest(now, t.earlierTimes())

@@ -19,6 +19,7 @@ type PauseScope struct {
 	Resumed []string `json:"resumed,omitempty"`
 }
 
+// describeWork is the key by which the board stores what a schedule runs. It is a stored format, and must not be reworded.
 func (s Schedule) describeWork() string {
 	if s.Drift {
 		return "drift of " + s.Runbook
