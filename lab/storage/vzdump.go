@@ -112,6 +112,9 @@ func (n *Node) backUp(ctx context.Context, v *vfs.View, out io.Writer, values ma
 	for _, g := range chosen {
 		log := n.guestLog(v, out, g)
 		log("INFO: Starting Backup of VM %d (%s)\n", g.id, g.kind)
+		if values["mode"] == "stop" && isRunningContainer(v, g.id) {
+			log("INFO: stopping virtual guest\n")
+		}
 		if err := n.backUpOne(ctx, v, s, g, values); err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -127,6 +130,12 @@ func (n *Node) backUp(ctx context.Context, v *vfs.View, out io.Writer, values ma
 	}
 	fmt.Fprintln(out, "INFO: Backup job finished successfully")
 	return nil
+}
+
+// isRunningContainer looks for the command socket of a container.
+func isRunningContainer(v *vfs.View, id int) bool {
+	sockets, err := v.ReadFile("/proc/net/unix")
+	return err == nil && strings.Contains(string(sockets), fmt.Sprintf("/lxc/%d/command", id))
 }
 
 // backupCommand is the command line that a backup logs. It lacks the settings that only a scheduled job has.

@@ -88,6 +88,18 @@ func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) 
 	})
 }
 
+// isShutDownByBackup reports whether a backup in the mode "stop" has shut a container down, and so will restart it.
+// Unlike for a VM, that shutdown has no task. Only the backup's log shows it (pve-manager 9, VZDump.pm).
+func isShutDownByBackup(ctx context.Context, t module.Target, g guest.Guest) bool {
+	if g.Lock != "backup" || g.Kind != guest.CT {
+		return false
+	}
+	r, err := members.Try(ctx, t, g.Node, transport.Command{
+		Argv: []string{"grep", "-qs", "INFO: stopping virtual guest", fmt.Sprintf("/var/log/vzdump/lxc-%d.log", g.ID)}, Timeout: askTimeout,
+	})
+	return err == nil && r.Exit == 0
+}
+
 // whyMigrationIsObsolete explains why a failed migration is no longer needed, or returns "" if it is still needed.
 // since is the Unix time at which the migration was planned.
 func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Move, failed error, since int64) string {

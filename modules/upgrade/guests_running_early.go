@@ -68,7 +68,9 @@ func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest
 	case !h.running:
 		t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
 		// A backup restarts a guest that it has shut down, but not a guest that has crashed.
-		if wasShutDown, _ := stoppedByHand(ctx, t, g, h.since, h.node); g.Lock != "backup" || !wasShutDown {
+		byTask, _ := stoppedByHand(ctx, t, g, h.since, h.node)
+		wasShutDown := byTask || isShutDownByBackup(ctx, t, g)
+		if g.Lock != "backup" || !wasShutDown {
 			t.Record(g.Node, down)
 		}
 	}

@@ -24,7 +24,7 @@ type deadGuest struct {
 	helped, lasting bool
 	// stopped says that its node has told so.
 	stopped bool
-	// inBackup says that a running backup has locked the guest. A backup restarts only a guest that it has shut down itself.
+	// inBackup says that a running backup has locked the guest, and will not restart it.
 	inBackup bool
 }
 
@@ -37,7 +37,9 @@ func (d deadGuest) startable() bool {
 func findDeadGuests(ctx context.Context, t module.Target, l ledger, site *guest.Site) []deadGuest {
 	dead := deadGuests(l, site)
 	for i, d := range dead {
-		dead[i].inBackup = d.stopped && d.guest.Lock == "backup" && isLockedByRunningTask(ctx, t, d.guest)
+		if d.stopped && d.guest.Lock == "backup" {
+			dead[i].inBackup = isLockedByRunningTask(ctx, t, d.guest) && !isShutDownByBackup(ctx, t, d.guest)
+		}
 	}
 	return dead
 }

@@ -134,6 +134,18 @@ func TestAClusterStartKeepsTheLockOfARunningBackup(t *testing.T) {
 
 func TestAFailedStartByHAIsReportedWhileHARetries(t *testing.T) {
 	t.Parallel()
+	t.Run("cluster start", func(t *testing.T) { testFailedHAStart(t, startAsClusterStart) })
+	t.Run("undo", func(t *testing.T) {
+		undo := &module.Undo{Host: "pve2"}
+		undo.Command.Script = reviveScript + "ha-manager set vm:100 --state started && revive vm:100 pve2"
+		undo.Command.Timeout = time.Hour
+		testFailedHAStart(t, func(tgt *labkit.Target, _ []module.Change) error {
+			return revertWithEngine(tgt, []module.Change{{ID: "revive", Undo: undo}})
+		})
+	})
+}
+
+func testFailedHAStart(t *testing.T, start func(*labkit.Target, []module.Change) error) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := drainLab(t, nil)
 		addGuest(t, tgt, "pve2", onSAN(100))
@@ -146,7 +158,7 @@ func TestAFailedStartByHAIsReportedWhileHARetries(t *testing.T) {
 			assert.Equal(t, []string{"down"}, tgt.StartReports(100))
 			tgt.Must("pve2", "sed -i /^net5/d /etc/pve/qemu-server/100.conf")
 		})
-		require.NoError(t, startAsClusterStart(tgt, nil))
+		require.NoError(t, start(tgt, nil))
 		meanwhile.Wait()
 		require.Equal(t, []string{"down", "running"}, tgt.StartReports(100))
 	})
@@ -186,5 +198,73 @@ func TestAStartLeavesALockWithoutATask(t *testing.T) {
 		require.True(t, guest.FailedOnLock(planAndApply(tgt, release(), "")))
 		require.EqualValues(t, 1, starts.Load())
 		tgt.Must("pve2", "qm config 100 | grep '^lock: rollback'")
+	})
+}
+
+func TestAGuestThatCrashedBeforeItsBackupIsRestarted(t *testing.T) {
+	t.Parallel()
+	byRelease := func(tgt *labkit.Target, _ []module.Change) error { return planAndApply(tgt, release(), "") }
+	for name, c := range map[string]struct {
+		kind  string
+		start func(tgt *labkit.Target, drain []module.Change) error
+	}{
+		"container":     {"lxc", byRelease},
+		"VM":            {"qemu", byRelease},
+		"VM in an undo": {"qemu", revertWithEngine},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt, drain := labAfterMigration(t, c.kind)
+				at := tgt.Lab.Guests().Where(100)[0]
+				if name == "VM in an undo" { // the undo has a shortcut for the guests of its own node
+					tgt.Must(at, "qm migrate 100 pve2 --online")
+					at = "pve2"
+				}
+				tgt.Fault(lab.Fault{Kind: "guest-crash", Target: at, Value: "100"})
+				tgt.BeginBackup(at, 100, "4m")
+				require.NoError(t, c.start(tgt, drain[:1]))
+				require.NoError(t, tgt.Sleep(t.Context(), 5*time.Minute))
+				require.Equal(t, []string{at}, tgt.Lab.Guests().Where(100))
+			})
+		})
+	}
+}
+
+// labAfterMigration has drained pve2, and so has migrated guest 100.
+func labAfterMigration(t *testing.T, kind string) (tgt *labkit.Target, drain []module.Change) {
+	t.Helper()
+	tgt = drainLab(t, nil)
+	spec := onSAN(100)
+	spec.Type = kind
+	addGuest(t, tgt, "pve2", spec)
+	drain, err := tgt.Plan(drainModule(), `containers = "restart_container"`)
+	require.NoError(t, err)
+	require.NoError(t, tgt.Apply(drain))
+	return tgt, drain
+}
+
+func TestAContainerThatItsBackupHasShutDownIsNotWaitedFor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt, _ := labAfterMigration(t, "lxc")
+		at := tgt.Lab.Guests().Where(100)[0]
+		tgt.Fault(lab.Fault{Kind: "slow", Target: at, Phase: "backup:run", Value: "20m"})
+		tgt.Must(at, "systemd-run --quiet vzdump 100 --storage local --mode stop")
+		tgt.Eventually(at, "pct status 100 | grep -q stopped")
+		require.NoError(t, planAndApply(tgt, release(), ""))
+		require.Empty(t, tgt.StartReports(100))
+	})
+}
+
+func TestHAIsAskedToStartAContainerOnlyAfterItsBackup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := labWithContainers(t)
+		tgt.Must("pve2", "ha-manager add ct:100 --state stopped; sleep 90")
+		tgt.BeginBackup("pve2", 100, "6m")
+		require.NoError(t, startAsClusterStart(tgt, nil))
+		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
+		require.Equal(t, []string{"down", "running"}, tgt.StartReports(100))
+		tgt.Must("pve2", "! grep vzstart:100 /var/log/pve/tasks/index | grep -v OK$")
 	})
 }
