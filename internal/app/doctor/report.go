@@ -61,14 +61,14 @@ func Collect(ctx context.Context, c *controller.Controller, r controller.Request
 		return report, nil, err
 	}
 	complete := learnSiteSecrets(ctx, *c, r)
-	mask := func(text string) string { return readings.Mask(readings.Question{}, text, c.Secrets) }
 	for _, h := range d.Nodes {
-		node := Node{Name: h.Name, Address: c.Secrets.Redact(h.Address)}
+		node := Node{Name: h.Name, Address: h.Address}
 		node.Links = lists.Map(h.Node.Links, func(l inventory.Link) string { return l.Address.String() })
 		node.Version = lists.First(d.Status.Nodes, func(n pve.NodeReport) bool { return n.Name == h.Name }).PVE
 		stored, _ := unreachable.Load(h.Name)
 		if err, failed := stored.(error); failed {
-			node.Unreachable = mask(err.Error())
+			node.Unreachable = err.Error()
+			readings.Learn(readings.Question{}, node.Unreachable, c.Secrets)
 		}
 		if _, failed := unmasked.Load(h.Name); failed {
 			complete = false
@@ -76,15 +76,30 @@ func Collect(ctx context.Context, c *controller.Controller, r controller.Request
 		report.Cluster = h.Cluster
 		report.Nodes = append(report.Nodes, node)
 	}
-	problems := ProblemsOf(d)
-	report.Problems = lists.Map(problems.Names(), c.Secrets.Redact)
-	report.Reads = recorder.Masked(c.Secrets)
+	report.Reads = recorder.Masked(c.Secrets) // this finds more secrets, so it comes first
+	mask := func(text string) string { return readings.Mask(readings.Question{}, text, c.Secrets) }
+	report.maskSite(mask)
+	problems := Problems{}
+	for name, message := range ProblemsOf(d) {
+		problems[mask(name)] = mask(message)
+	}
+	report.Problems = append([]string{}, problems.Names()...)
 	found := summarize(report, problems)
 	if !complete {
 		found = append(found, warning("secrets", "some secrets of the site or of /etc/pve/priv could not be read, so pxrun could not search for them",
 			"search the report for your passwords before you share it"))
 	}
 	return report, found, nil
+}
+
+// maskSite masks the description of the cluster and its nodes.
+func (r *Report) maskSite(mask func(string) string) {
+	r.Cluster = mask(r.Cluster)
+	for i, n := range r.Nodes {
+		r.Nodes[i] = Node{
+			Name: mask(n.Name), Address: mask(n.Address), Links: lists.Map(n.Links, mask), Version: mask(n.Version), Unreachable: mask(n.Unreachable),
+		}
+	}
 }
 
 // learnSiteSecrets gives the redactor also the secrets that the reads did not need. It reports whether all could be read.

@@ -24,6 +24,7 @@ var credentials = []struct {
 	{secretHints, lazy.Compile(`(?i)((?:^|[^\w.-])` + secretName + `=)` + quotedOrWord)},
 	{secretHints, lazy.Compile(`(?i)(\s--?` + secretName + `\s+)` + quotedOrWord)},
 	{secretHints, lazy.Compile(`(?i)(\b(?:password|passphrase|secret|token|key|authorization): +)[^"\\]+`)},
+	{[]string{"passw"}, lazy.Compile(`(?i)(password\s+=\s*)` + quotedOrWord)},
 	{[]string{"description="}, lazy.Compile(`(\bdescription=)(?:"[^"]*"|[^,"]+)`)},
 	{[]string{"bearer"}, lazy.Compile(`(?i)(\bbearer )[\w.~+/=-]+`)},
 	{[]string{"--notes", "--comment", "--mailto"}, lazy.Compile(`(--(?:notes-template|comment|mailto)[ =])(?:'[^']*'|"[^"]*"|[^\s"])+`)},
@@ -45,6 +46,8 @@ var (
 	address       = lazy.Compile(`:(?://|\\/\\/)[^\s"]+`)
 	userInfo      = lazy.Compile(`^(:[\\/]+).*@`)
 	query         = lazy.Compile(`\?[^'\\]+`)
+	// bareLogin is USER:PASSWORD@HOST without a scheme. Its second group is the password.
+	bareLogin = lazy.Compile(`((?:^|[\s="'])[\w.-]+:)([^\s:@/"]+)(@[\w-]+\.)`)
 	// pathToken is how commercial repositories identify a customer.
 	pathToken = lazy.Compile(`/(?:[\w-]*[A-Za-z0-9]{16,}[\w-]*|[0-9a-f-]{36})(/|$)`)
 )
@@ -53,7 +56,7 @@ func maskCredentials(line string) string {
 	if corosyncToken.MatchString(line) {
 		return line
 	}
-	line = maskURLs(line)
+	line = bareLogin.ReplaceAllString(maskURLs(line), "${1}"+masked+"${3}")
 	lower := strings.ToLower(line)
 	for _, c := range credentials {
 		if slices.ContainsFunc(c.hints, func(hint string) bool { return strings.Contains(lower, hint) }) {

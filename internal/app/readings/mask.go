@@ -1,6 +1,7 @@
 package readings
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
@@ -41,13 +42,19 @@ var (
 func maskAnswer(q Question, a Answer, secrets *secret.Redactor) Answer {
 	a.Output = splitLines(Mask(q, strings.Join(a.Output, "\n"), secrets))
 	a.Stderr = splitLines(Mask(q, strings.Join(a.Stderr, "\n"), secrets))
+	a.Host = secrets.Redact(a.Host)
 	a.Error = Mask(Question{}, a.Error, secrets)
 	return a
 }
 
 // Mask removes from the answer to a question the known secrets, all that looks like a credential, and free text.
 func Mask(q Question, text string, secrets *secret.Redactor) string {
-	lines := splitLines(secrets.Redact(text))
+	return strings.Join(maskLines(q, splitLines(secrets.Redact(text))), "\n")
+}
+
+// maskLines returns a masked copy of each line.
+func maskLines(q Question, lines []string) []string {
+	lines = slices.Clone(lines)
 	rules := rulesFor(q)
 	inCertificate, continued := false, false
 	for i, line := range lines {
@@ -63,7 +70,7 @@ func Mask(q Question, text string, secrets *secret.Redactor) string {
 		}
 		continued = strings.HasSuffix(line, `\`) && lines[i] != line
 	}
-	return strings.Join(lines, "\n")
+	return lines
 }
 
 // rulesFor selects the rules by the files and programs that a command names.

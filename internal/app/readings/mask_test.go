@@ -94,3 +94,24 @@ func TestTheLogHasEachAnswerOfACheckOnce(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(text.String(), "unknown"))
 	assert.NotContains(t, text.String(), "c0ffee")
 }
+
+func TestACredentialIsMaskedInAllPlaces(t *testing.T) {
+	for _, source := range []string{
+		"\tpassword C0ffee42", "\tchap_login C0ffee42", "cipassword: c0ffee42", "#password: c0ffee42", "a password = 'c0ffee42'",
+		"a https://me:c0ffee42@host/a", "a me:c0ffee42@host.lan", "a https://host/?token=c0ffee42&b=1", `{"secret":"c0ffee42"}`,
+		"a --password c0ffee42 in /c0ffee42", "http_proxy: http://me:c0ffee42@proxy",
+	} {
+		var r Recorder
+		for command, output := range map[string]string{
+			"cat /etc/pve/storage.cfg": source + "\n\tcomment on local-lvm",
+			"a":                        "name: myc0ffee42\ntags: a;c0ffee42\nno /mnt/c0ffee42/a on local-lvm",
+		} {
+			r.Record("status", transport.Traced{
+				Host: "c0ffee42", Command: transport.Command{Script: command}, Result: transport.Result{Stdout: []byte(output)},
+			})
+		}
+		report := fmt.Sprint(r.Masked(&secret.Redactor{}))
+		assert.NotContains(t, report, "0ffee42", source)
+		assert.Contains(t, report, "local-lvm", source)
+	}
+}

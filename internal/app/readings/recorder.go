@@ -38,10 +38,15 @@ func (r *Recorder) Record(phase string, t transport.Traced) {
 	}
 }
 
-// Masked returns all reads, without secrets and notes.
+// Masked returns all reads, without secrets and notes. It first adds the credentials in all answers to secrets.
 func (r *Recorder) Masked(secrets *secret.Redactor) []Read {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for _, q := range sortedQuestions(r.answers) {
+		for _, a := range r.answers[q] {
+			Learn(q, strings.Join(slices.Concat(a.Output, a.Stderr, []string{a.Error}), "\n"), secrets)
+		}
+	}
 	return lists.Map(sortedQuestions(r.answers), func(q Question) Read {
 		answers := lists.Map(r.answers[q], func(a Answer) Answer { return maskAnswer(q, a, secrets) })
 		slices.SortStableFunc(answers, func(a, b Answer) int { return strings.Compare(a.Host, b.Host) })

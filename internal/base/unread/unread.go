@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
 // ReportCommand saves the output that a maintainer needs.
@@ -21,9 +24,17 @@ type Error struct {
 	Line string
 }
 
-// Output returns the error for text, which starts at the first line that was not understood.
+var (
+	urlLogin      = lazy.Compile(`://[^\s"]+@`)
+	passwordValue = lazy.Compile(`(?i)((?:passw(?:or)?d|secret|token)\s*=\s*)(?:"[^"]*"|'[^']*'|\S+)`)
+)
+
+// Output returns the error for text, which starts at the first line that was not understood. It masks credentials,
+// because the line reaches logs and notifications.
 func Output(program, text string) *Error {
 	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	line = urlLogin.ReplaceAllString(line, "://"+secret.Masked+"@")
+	line = passwordValue.ReplaceAllString(line, "${1}"+secret.Masked)
 	return &Error{Program: program, Line: strings.TrimSpace(line)}
 }
 
