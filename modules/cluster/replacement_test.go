@@ -49,7 +49,7 @@ func replaceStep(t *testing.T, step string, given canned.Fact, table canned.Tabl
 	table.Run(t, m, fmt.Sprintf(`node = "pve2"; step = %q`, step), usual, given)
 }
 
-const cephIsSetUp = `^pve.: \[ -e /etc/pve/ceph.conf`
+const cephIsSetUp = `present /etc/pve/ceph.conf \|\| exit 4`
 
 func TestAReplacementIsRefused(t *testing.T) {
 	cutOff := canned.All(canned.Off("pve2"), pve2Answers)

@@ -29,6 +29,9 @@ func (c conn) framed(script string) []byte {
 		if !prepared && !strings.Contains(line, "chronyc") { // another read is also named "time"
 			a.Text = []byte(usual[name])
 		}
+		if !prepared && name == "conf" && strings.Contains(line, "ceph.conf") { // the usual answer is corosync.conf
+			a.Text = []byte("[global]\n")
+		}
 		out = fmt.Appendf(out, "@@n %s\n%s\n@@n rc %d\n", name, a.Text, a.RC)
 	}
 	return append(out, "@@n end\n"...)
