@@ -12,7 +12,7 @@ func withUnread(found []problem, host string, unread forms.List) []problem {
 	for _, u := range unread {
 		found = append(found, problem{
 			check: forms.Check, host: host, is: u.Problem(host), warn: u.Weight == forms.Minor,
-			saw: u.Saw(), want: forms.Want, look: u.Look(), cure: forms.Remedy,
+			saw: u.Saw(), want: forms.Want, look: u.Look(), cure: u.Remedy(),
 		})
 	}
 	return found

@@ -285,6 +285,9 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	}
 	w.addDowngrades(t, s.Nodes)
 	w.readMachines(ctx, t, s.Nodes)
+	if unread := w.unreadQueries.refuseUnaccepted(t); len(unread) > 0 {
+		return nil, unread
+	}
 	plans := rolling.Targets(s, node, away)
 	if s.Unstartable = w.findUnstartable(ctx, t, rolling.OfferedStops(rolling.BlocksOf(plans))); len(s.Unstartable) > 0 {
 		plans = rolling.Targets(s, node, away)

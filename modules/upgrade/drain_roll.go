@@ -68,6 +68,12 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		c.Next, c.Why = clean[:1], ""
 		return c, nil
 	}
+	if r.Planning {
+		if unread := w.unreadQueries.refuseUnaccepted(t); len(unread) > 0 {
+			c.Refusals = unread
+			return c, nil
+		}
+	}
 	if unread := w.refuseUnread(r); r.Planning && len(p.Blocks) > 0 && len(unread) > 0 {
 		c.Refusals = unread // the blocks would call these nodes unreachable
 		return c, nil

@@ -1,11 +1,14 @@
 package upgrade
 
 import (
+	"errors"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"maps"
+	"slices"
 )
 
 // Output is "unread" if pxrun's parsers do not understand it, for example because a new version of Proxmox VE has
@@ -20,13 +23,16 @@ func excuseUnread(t module.Target, nodes map[string]*guest.Node) {
 	}
 }
 
-// refuseUnread refuses a rolling block if the cluster's files, which were read on the node w.From, or the guests or
-// bridges of one of the block's nodes were not understood.
+// refuseUnread refuses a rolling block if the cluster's files, which were read on the node w.From, Ceph's answers,
+// or the guests, bridges or drain record of one of the block's nodes were not understood.
 func (w *world) refuseUnread(block module.Roll) module.Refusals {
-	refusals := refuseOutput(w.From, w.NotUnderstood)
+	refusals := slices.Concat(refuseOutput(w.From, w.NotUnderstood), w.cephUnread)
 	for _, h := range block.Hosts {
 		if n := w.Nodes[h.Name]; n != nil {
 			refusals = append(refusals, refuseOutput(h.Name, n.NotUnderstood)...)
+			if ofRecord, found := errors.AsType[*module.Refusal](n.Err); found {
+				refusals = append(refusals, ofRecord)
+			}
 		}
 	}
 	return refusals
@@ -40,4 +46,23 @@ func refuseOutput(node string, found forms.List) (refusals module.Refusals) {
 		}
 	}
 	return refusals
+}
+
+// unreadByNode collects the unread output of several nodes. The zero value is empty.
+type unreadByNode struct{ found map[string]forms.List }
+
+func (u *unreadByNode) add(node string, found forms.List) {
+	if u.found == nil {
+		u.found = map[string]forms.List{}
+	}
+	u.found[node] = append(u.found[node], found...)
+}
+
+// refuseUnaccepted returns one refusal for each problem that the run has not accepted. Without these refusals, a guest
+// would count as unable to migrate, and its policy might stop it.
+func (u *unreadByNode) refuseUnaccepted(t module.Target) (refusals module.Refusals) {
+	for _, node := range slices.Sorted(maps.Keys(u.found)) {
+		refusals = append(refusals, gates.RefuseUnaccepted(t, node, u.found[node])...)
+	}
+	return oncePerProblem(refusals)
 }

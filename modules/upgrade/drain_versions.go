@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
@@ -62,7 +63,9 @@ func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolli
 			names, coming = append(names, n.Name), append(coming, n.Work.Versions())
 		}
 	}
-	w.ReadMachines(ctx, t.Conn, names, coming...)
+	for node, err := range w.ReadMachines(ctx, t.Conn, names, coming...) {
+		w.unreadQueries.add(node, forms.NeededIn(err))
+	}
 }
 
 // olderScript defines two shell functions for undos. "older" prints the software in which a node ($1) is older than

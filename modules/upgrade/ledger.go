@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -59,7 +60,7 @@ func parseLedgers(node string, r transport.Result) (open, closed *ledger, err er
 	}
 	l, err := drainrecord.Parse(r.Stdout)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %s cannot be parsed: %w\n  check: cat %s\n  next: check for pending undos (pxrun status), then remove the file", node, ledgerFile, err, ledgerFile)
+		return nil, nil, gates.UnreadRecordRefusal(node, drainrecord.File, r.Stdout)
 	}
 	return &l, nil, nil
 }

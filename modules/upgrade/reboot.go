@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -141,6 +142,10 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	s := start{Boot: kernels, more: results[2:]}
 	if err := results[1].Err(notesProbe); err != nil {
 		return start{}, fmt.Errorf("%s: cannot read pxrun's reboot records: %w", host, err)
+	}
+	unread := forms.NeededIn(forms.RebootNotes(results[1].Out()))
+	if refusals := gates.RefuseUnaccepted(t, host, unread); len(refusals) > 0 {
+		return start{}, refusals
 	}
 	s.sent, s.pinned = parseNotes(results[1].Out())
 	return s, nil

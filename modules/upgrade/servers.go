@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -29,6 +30,7 @@ type serverLocator struct {
 	locations []infra.Location
 	complete  bool // at least one node has answered
 	failure   error
+	unread    unreadByNode
 }
 
 // connect returns a connection that asks for the servers in the round trip of another read.
@@ -37,16 +39,18 @@ func (l *serverLocator) connect(ctx context.Context, node string) (transport.Con
 	return gates.LocatingConn{Conn: conn, Node: node, Found: l.add}, err
 }
 
-func (l *serverLocator) add(found []infra.Location, err error) {
+func (l *serverLocator) add(node string, found []infra.Location, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.locations = append(l.locations, found...)
 	l.complete = l.complete || err == nil
 	l.failure = err
+	l.unread.add(node, forms.In(err))
 }
 
 // findServers finds the running guests that the cluster depends on.
 func (w *world) findServers(l *serverLocator) {
+	w.unreadQueries = l.unread
 	if !l.complete && l.failure != nil {
 		w.Unread["the neighbour tables"] = l.failure.Error()
 	}

@@ -38,6 +38,10 @@ type world struct {
 	ceph  *ceph.Cluster // nil without Ceph
 	// silence is why Ceph, which is there, says nothing.
 	silence string
+	// cephUnread has the refusals for Ceph's answers that are not understood.
+	cephUnread module.Refusals
+	// unreadQueries is the unread output of the server locator, the list of VMs and the migration checks.
+	unreadQueries unreadByNode
 	// ledgers are those of the nodes that are out of service; only lookWithLedgers reads them.
 	ledgers map[string]*ledger
 	// latest also has the last closed ledger of the other nodes.
@@ -184,7 +188,12 @@ func (w *world) askCeph(ctx context.Context, t module.Target, nodes []string) bo
 	if len(nodes) == 0 {
 		return false
 	}
-	switch c, err := ceph.ReadAny(ctx, nodes, t.Conn); {
+	c, err := ceph.ReadAny(ctx, nodes, t.Conn)
+	w.cephUnread = nil
+	if err == nil {
+		w.cephUnread = refuseOutput(c.From, c.NotUnderstood)
+	}
+	switch {
 	case err != nil:
 		w.silence = err.Error()
 	case c.Conf == nil && len(c.Unread) == 0:
@@ -229,6 +238,7 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 			defer mu.Unlock()
 			for _, id := range all {
 				if p, answered := said[id]; answered {
+					w.unreadQueries.add(node, forms.In(p.NotUnderstood))
 					if managed[id] {
 						p.Not = nil // whom its rules keep it apart from moves too: where it may go then is foretold by the rules
 					}

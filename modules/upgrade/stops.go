@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -137,6 +138,9 @@ func (w *world) awaitCeph(ctx context.Context, t module.Target, node string, wai
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	if len(w.cephUnread) > 0 {
+		return w.cephUnread
+	}
 	return module.Refusals{{
 		Host: node, Gate: "drain " + node, Saw: "cannot query Ceph: " + why, Want: "a response from Ceph, to verify that it is safe to continue",
 		Look: "ceph -s; ceph health detail", Fix: "bring the Ceph monitors back online", Problem: ceph.UnavailableProblem().Name(),
@@ -166,7 +170,7 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 		line = strings.TrimSpace(line)
 		var i int
 		var said string
-		if n, _ := fmt.Sscanf(line, "%d %s", &i, &said); n == 2 && i < len(asked) {
+		if n, _ := fmt.Sscanf(line, "%d %s", &i, &said); n == 2 && i >= 0 && i < len(asked) {
 			_, why, _ := strings.Cut(strings.TrimPrefix(line, fmt.Sprintf("%d %s", i, said)), " ")
 			answers[i] = append(answers[i], rolling.StopAnswer{Nodes: asked[i], OK: said == "yes", Said: strings.TrimSpace(why)})
 		}
@@ -190,5 +194,6 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 	}
 	if !ended {
 		c.Unknown = "Ceph did not respond to all queries"
+		w.cephUnread = refuseOutput(w.ceph.From, forms.In(forms.CephStops(r.Out())))
 	}
 }

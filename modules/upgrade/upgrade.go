@@ -137,7 +137,9 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	c := upgradeChange(t, args, s)
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
 		forecast.Add(&c, args.demand(ctx, t, s, installsOnlyShownPackages(c, s)))
-		describeRollback(ctx, t, s, args.limits(), &c.Impact)
+		if refusals := describeRollback(ctx, t, s, args.limits(), &c.Impact); len(refusals) > 0 {
+			return nil, refusals
+		}
 		changes = append(changes, c)
 	}
 	if s.RolledBack() {

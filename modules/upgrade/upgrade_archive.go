@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -67,15 +69,19 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	return r.Err(repack)
 }
 
-// describeRollback adds to an upgrade's plan which packages can be rolled back.
-func describeRollback(ctx context.Context, t module.Target, s packages.State, limits packages.Limits, impact *module.Impact) {
+// describeRollback adds to an upgrade's plan which packages can be rolled back. It refuses the upgrade if the
+// rollback records are not understood, unless that problem is accepted.
+func describeRollback(ctx context.Context, t module.Target, s packages.State, limits packages.Limits, impact *module.Impact) module.Refusals {
 	if module.Performing(t) {
-		return
+		return nil
 	}
 	archive, err := readRollbackArchive(ctx, t, t.Host().Name, wayback.Probe())
 	if err != nil {
 		impact.Permanent = "package upgrades (" + err.Error() + ")"
-		return
+		return gates.RefuseUnaccepted(t, t.Host().Name, forms.NeededIn(err))
+	}
+	if refusals := gates.RefuseUnaccepted(t, t.Host().Name, forms.NeededIn(archive.Damage)); len(refusals) > 0 {
+		return refusals
 	}
 	plan := archive.Secure(s, s.Needs(limits))
 	lost := plan.Lost.Texts()
@@ -86,10 +92,11 @@ func describeRollback(ctx context.Context, t module.Target, s packages.State, li
 		impact.Permanent = plan.Caveat
 	}
 	if !plan.Any() {
-		return
+		return nil
 	}
 	impact.WayBack = "the old versions are kept on each node: pxrun apply rollback"
 	if t.Cluster() == nil {
 		impact.WayBack = "the old versions are kept for the downgrade module"
 	}
+	return nil
 }

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -119,6 +120,9 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 		others.Go(func() { o = inBlock(ctx, t, host, o) })
 		drainRecord, err := readLedger(ctx, t, host)
 		others.Wait()
+		if unread, found := errors.AsType[*module.Refusal](err); found {
+			return module.Refusals{unread}
+		}
 		if err != nil {
 			return module.Refusals{{
 				Host: host, Gate: gate, Saw: "cannot read the drain record: " + err.Error(),

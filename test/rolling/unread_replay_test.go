@@ -20,6 +20,7 @@ func withUnknownAnswer(report doctor.Report, index int) doctor.Report {
 	read.Answers = lists.Map(read.Answers, func(a readings.Answer) readings.Answer {
 		if a.Host == "pve1" {
 			a.Exit = 0
+			a.Withheld = false
 			a.Output = strings.Split(embedded[read.Name]+unknownLine, "\n")
 		}
 		return a
@@ -33,7 +34,11 @@ var unframed = regexp.MustCompile(`^(GET /nodes/\w+/(storage|qemu|qemu/\d+/migra
 	`^ date \+|/var/lib/pxrun/(runs|reboot|rolling.json)|ceph --connect-timeout|/etc/pve/ceph.conf`)
 
 // replayedReads has one read for each way in which unread output reaches the user. A replay of all reads would be slow.
-var replayedReads = strings.Fields("boot_packages users ha_manager joining subscription h_update")
+var replayedReads = strings.Fields("boot_packages users ha_manager joining subscription h_update records ceph")
+
+// replayedCommands finds the replayed reads that are not part of a frame.
+var replayedCommands = regexp.MustCompile(`^GET /nodes/pve1/qemu(/100/migrate)? |^# (locate the servers|the record of)|` +
+	`(?s:^ .*(/var/lib/pxrun/(reboot|rolling.json)|ok-to-stop))`)
 
 func TestScenarioUnreadAnswersBecomeNoOtherProblem(t *testing.T) {
 	file := t.TempDir() + "/report.json"
@@ -48,13 +53,13 @@ func TestScenarioUnreadAnswersBecomeNoOtherProblem(t *testing.T) {
 		if read.Name == "" || strings.Contains(read.Name, " ") {
 			assert.Regexp(t, unframed, read.Name+" "+read.Command, "make this command a frame.Read, and give it a form")
 		}
-		if !slices.Contains(replayedReads, read.Name) {
+		if !slices.Contains(replayedReads, read.Name) && !replayedCommands.MatchString(read.Name+" "+read.Command) {
 			continue
 		}
 		replayed = append(replayed, read.Name)
 		problems := reportkit.Replay(t, withUnknownAnswer(report, i), "").Problems
 		added := lists.Filter(problems.Names(), isNew)
-		assert.NotEmpty(t, added, read.Name)
+		assert.NotEmpty(t, added, read.Question)
 		for _, name := range added {
 			assert.Regexp(t, "^read:pve1:", name, read.Name)
 			assert.Contains(t, problems[name], strings.TrimSpace(unknownLine), read.Name)

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -103,6 +104,9 @@ func (c *Controller) planReadiness(
 		}
 		if running, found := errors.AsType[runningError](context.Cause(ctx)); found {
 			return unknownReadiness(requests, running), true
+		}
+		if cause := context.Cause(ctx); forms.In(cause) != nil {
+			return unknownReadiness(requests, cause), false
 		}
 		if err != nil {
 			answers[i].Reason = cmp.Or(context.Cause(ctx), err).Error()

@@ -2,9 +2,11 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -18,8 +20,8 @@ type runningError struct{ run string }
 // Error implements error.
 func (e runningError) Error() string { return "run " + e.run + " has not finished" }
 
-// connectUnlessLeased reads each host's lease before it lends the first connection. If a run holds the lease, it calls
-// cancel, which must end planning.
+// connectUnlessLeased reads each host's lease before it lends the first connection. If a run holds the lease, or the
+// lease is not understood, it calls cancel, which must end planning.
 func connectUnlessLeased(planning context.Context, cancel context.CancelCauseFunc, connect engine.Connect) engine.Connect {
 	var checked sync.Map // of channels that are closed after the check, by host
 	return func(ctx context.Context, host string) (transport.Conn, error) {
@@ -30,7 +32,10 @@ func connectUnlessLeased(planning context.Context, cancel context.CancelCauseFun
 		stored, begun := checked.LoadOrStore(host, make(chan struct{}))
 		done, _ := stored.(chan struct{})
 		if !begun {
-			if holder := lease.New(lease.Config{}).Holder(planning, host, connect); holder != nil {
+			holder, err := lease.New(lease.Config{}).Holder(planning, host, connect)
+			if unknown := forms.In(err).Err(); unknown != nil {
+				cancel(fmt.Errorf("cannot read the lease on %s: %w", host, unknown))
+			} else if holder != nil {
 				cancel(runningError{holder.Owner.Run})
 			}
 			close(done)

@@ -26,3 +26,14 @@ func TestReadinessGetsNoConnectionDuringARun(t *testing.T) {
 		}
 	})
 }
+
+func TestReadinessQuotesADamagedLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 1, nil)
+		target.Must("pve1", "mkdir -p /run/lock/pxrun; echo changed >/run/lock/pxrun/lease.json")
+		planning, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		_, err := connectUnlessLeased(planning, cancel, target.Conn)(t.Context(), "pve1")
+		require.ErrorContains(t, err, `lease.json: "changed"`)
+	})
+}

@@ -25,7 +25,8 @@ func (c *Controller) Gone(o engine.Owner) bool {
 func (c *Controller) Lease(ctx context.Context, net Network, host string) *engine.LockedError {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	return lease.New(lease.Config{}).Holder(ctx, host, net.Conn)
+	holder, _ := lease.New(lease.Config{}).Holder(ctx, host, net.Conn) // a run reports the error when it takes the lease
+	return holder
 }
 
 // awaitStrandedLease lets a rollback wait for the lease of a run that ended while the cluster had no quorum. Nobody can

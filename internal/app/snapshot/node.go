@@ -77,7 +77,7 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 	records, versions := kept.Outline()
 	n.WayBack = records
 	if len(records) > 0 && len(running) > 0 {
-		n.Machines = guest.MachinesOn(ctx, conn, name)
+		n.Machines, _ = guest.MachinesOn(ctx, conn, name) // a snapshot can do without them
 	}
 	maps.Copy(n.Packages, versions)
 	if n.Progress, err = readProgress(ctx, conn); err != nil {

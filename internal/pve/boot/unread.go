@@ -21,7 +21,7 @@ func (s State) unreadFindings() (f findings) {
 		if u.Weight == forms.Minor {
 			kind = major.Note
 		}
-		f.add(kind, unreadPrefix+u.Subject(), u.Saw(), forms.Remedy)
+		f.add(kind, unreadPrefix+u.Subject(), u.Saw(), u.Remedy())
 	}
 	return f
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -31,6 +33,8 @@ type Cluster struct {
 	Map         *OSDMap
 	Rules       []Rule
 	Filesystems []Filesystem
+	// NotUnderstood is the unread output in the answers.
+	NotUnderstood forms.List
 
 	// store is the answer to askStore.
 	store map[string]string
@@ -108,7 +112,7 @@ func ReadAny(
 
 // ParseCluster reads the answers to ProbeCluster.
 func ParseCluster(host string, answers frame.Answers) *Cluster {
-	c := &Cluster{From: host, Unread: answers.Unread("conf", "keyring", "storages")}
+	c := &Cluster{From: host, Unread: answers.Unread("conf", "keyring", "storages"), NotUnderstood: answers.NotUnderstood()}
 	if conf := answers.Get("conf"); conf.RC == 0 {
 		c.Conf = ParseConf(conf.Text)
 	}
@@ -172,6 +176,7 @@ func (c *Cluster) conversation(a frame.Answer) {
 	}
 	if err != nil {
 		c.Silence = "invalid response from the monitors: " + err.Error()
+		c.NotUnderstood = slices.Concat(c.NotUnderstood, forms.In(err))
 		return
 	}
 	c.store = parseStore(parts["store"])

@@ -15,9 +15,10 @@ import (
 
 // The texts that all reports of unread output share.
 const (
-	Check  = "unread"
-	Want   = "output that pxrun understands"
-	Remedy = "check whether the output is damaged. Otherwise update pxrun, or report the output: " + unread.ReportCommand
+	Check         = "unread"
+	Want          = "output that pxrun understands"
+	ReportCommand = unread.ReportCommand
+	remedy        = "check whether the output is damaged. Otherwise update pxrun, or report the output: " + unread.ReportCommand
 )
 
 // Weight says what depends on an answer.
@@ -117,6 +118,14 @@ func (u Unread) LooksLikeError() bool { return errorWord.MatchString(u.Line) }
 // Saw is the text of a finding.
 func (u Unread) Saw() string { return "unread output: " + u.Summary() }
 
+// Remedy tells the user what to do. For essential output, it also says why pxrun cannot go on.
+func (u Unread) Remedy() string {
+	if u.Weight == Essential {
+		return remedy + ". This problem cannot be accepted, because pxrun would have to guess the facts that it acts on"
+	}
+	return remedy
+}
+
 // Look is the command that shows the output.
 func (u Unread) Look() string {
 	if path.IsAbs(u.Program) {
@@ -175,4 +184,13 @@ func In(err error) List {
 		return List{{Error: cause, Weight: Essential}}
 	}
 	return nil
+}
+
+// NeededIn is like In, for a reader that can go on without the output if the user accepts the problem.
+func NeededIn(err error) List {
+	found := In(err)
+	for i := range found {
+		found[i].Weight = Needed
+	}
+	return found
 }

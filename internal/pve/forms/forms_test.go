@@ -94,3 +94,26 @@ func TestASimulationMustListWhatItCounts(t *testing.T) {
 	assert.Error(t, AptSimulation(counted+"Remove a [1]\n"))
 	assert.Error(t, AptSimulation("a new format\n"))
 }
+
+func TestUnframedScriptsHaveForms(t *testing.T) {
+	for _, c := range []struct {
+		judge         func(string) error
+		known, prefix string
+	}{
+		{Locations, "Welcome\ndns - ::2 ::2 dev a FAILED\n::2 dev b FAILED \nserver a ::1  routed\n", "dns - ::2 "},
+		{Locations, "own - 127.0.0.1\nserver a -\ngateway - ::1  \n", "own - "},
+		{RebootNotes, "# /a\nrun 1\n# /b\n", "# /a\n"},
+		{CephStops, "0 yes\n\n1 no why\n{}\nend", "0 "},
+		{CephState, "\n#status\n{}", "#end\n"},
+	} {
+		assert.NoError(t, c.judge(c.known))
+		assert.ErrorContains(t, c.judge("~ changed\n"), "~ changed")
+		assert.ErrorContains(t, c.judge(c.prefix+"~ changed\n"), "~ changed")
+	}
+}
+
+func TestOnlyEssentialOutputExplainsWhyItCannotBeAccepted(t *testing.T) {
+	err := CephStops("changed")
+	assert.Contains(t, In(err)[0].Remedy(), "guess")
+	assert.Equal(t, remedy, NeededIn(err)[0].Remedy())
+}

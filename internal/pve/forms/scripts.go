@@ -78,7 +78,7 @@ func packageScriptForms() []form {
 		{reads: "subscription+installed subscription+selections", program: "ls /etc/subscription", weight: Essential, shape: value(`^yes$`)},
 		{reads: "interrupted+installed", program: "ls /var/lib/dpkg/updates", weight: Essential, shape: value(`^yes$`)},
 		{reads: "jobs+installed", program: "/run/pxrun", weight: Essential, shape: some(detachedJob)},
-		{reads: "nics+installed", program: "/etc/network/interfaces", weight: Essential, shape: keywords("card name conf")},
+		{reads: "nics+installed", program: "/etc/network/interfaces", weight: Minor, shape: keywords("card name conf")},
 		{reads: "busy+installed busy+selections", program: "ps -e", weight: Minor, shape: rows(`^\s*\d+ `)},
 		{reads: "unattended+installed", program: "apt-config dump", weight: Minor, shape: rows(`^(?i:APT::)|^` + packageStates + `$`)},
 		{reads: "offered+installed", program: "find /etc", weight: Minor, shape: rows(`^/etc/`)},

@@ -59,6 +59,7 @@ func storageForms() []form {
 		{reads: "h_ceph", program: "ceph osd dump -f json", weight: Minor, shape: sections("#osdmap", "#", osds), partial: true},
 		{reads: "boot_ceph", program: "ceph versions", shape: some(`"ceph version \d`)},
 		{reads: "osds+well_failed", program: "ceph osd dump -f json", weight: Essential, shape: osds},
+		{reads: "ceph+keyring", program: "ceph -s -f json", weight: Essential, shape: some(`^#`), hides: ofCeph},
 		question("status", "ceph -s -f json", status),
 		question("dump", "ceph osd dump -f json", osds),
 		question("tree", "ceph osd tree -f json", document("nodes.*.id=#", "nodes.*.type")),

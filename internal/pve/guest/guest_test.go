@@ -206,6 +206,7 @@ func TestPreconditionsAsRecorded(t *testing.T) {
 	}, p.Not["pve3"])
 	require.Equal(t, "VM is locked (backup)", ParsePreconditions("VM is locked (backup)", 255).Refused)
 	require.NotEmpty(t, ParsePreconditions("", 0).Refused, "no answer is no consent")
+	require.Error(t, ParsePreconditions(`{"result":{"running":1}}`, 0).NotUnderstood)
 
 	m := Move{Way: Live, Target: "pve3"}
 	m.Add(p, Options{})

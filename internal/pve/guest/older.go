@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -106,9 +107,10 @@ func Older(g Guest, saw string) Reason {
 
 // ReadMachines fills Machines for the VMs of some nodes. That starts Perl, so only a node is asked that is ahead of
 // another, or of versions to come. One that does not answer leaves its types unknown, and its VMs off older nodes.
+// The result has an error for each node whose answer is not understood.
 func (s *Site) ReadMachines(
 	ctx context.Context, connect func(context.Context, string) (transport.Conn, error), nodes []string, coming ...Versions,
-) {
+) (notUnderstood map[string]error) {
 	all := slices.Concat(coming, lists.Map(slices.Collect(maps.Values(s.Nodes)), (*Node).Versions))
 	// A node that stays behind, as after a rollback of it alone, gets its own VMs back from newer ones.
 	staysBehind := slices.ContainsFunc(coming, func(v Versions) bool { return slices.ContainsFunc(all, v.Behind) })
@@ -119,26 +121,44 @@ func (s *Site) ReadMachines(
 		}
 		return staysBehind || slices.ContainsFunc(all, func(v Versions) bool { return v.Behind(n.Versions()) })
 	})
-	s.Machines = map[int]string{}
-	for _, machines := range wait.All(ahead, 64, func(node string) map[int]string {
-		conn, err := connect(ctx, node)
-		if err != nil {
-			return nil
-		}
-		return MachinesOn(ctx, conn, node)
-	}) {
-		maps.Copy(s.Machines, machines)
+	type answer struct {
+		machines map[int]string
+		err      error
 	}
+	answers := wait.All(ahead, 64, func(node string) (a answer) {
+		if conn, err := connect(ctx, node); err == nil {
+			a.machines, a.err = MachinesOn(ctx, conn, node)
+		}
+		return a
+	})
+	s.Machines = map[int]string{}
+	notUnderstood = map[string]error{}
+	for i, a := range answers {
+		maps.Copy(s.Machines, a.machines)
+		if a.err != nil {
+			notUnderstood[ahead[i]] = a.err
+		}
+	}
+	return notUnderstood
 }
 
-// MachinesOn reads the machine types that a node's VMs run with; nil if it does not answer.
-func MachinesOn(ctx context.Context, conn transport.Conn, node string) map[int]string {
+// MachinesOn reads the machine types that a node's VMs run with; nil if it does not answer. Only unread output is an error.
+func MachinesOn(ctx context.Context, conn transport.Conn, node string) (map[int]string, error) {
 	call := api.Get(api.Join("/nodes", node, "qemu"), url.Values{"full": {"1"}})
 	call.Timeout = checkTimeout
-	r, _ := conn.Run(ctx, call.Command()) // a failure prints no list
-	return parseMachines(r.Stdout)
+	r, err := conn.Run(ctx, call.Command())
+	if answered := err == nil && r.Exit == 0 && r.Out() != ""; !answered {
+		return nil, nil
+	}
+	list, _ := call.Answer(r) // it skips warnings before the list
+	machines := parseMachines(list)
+	if machines == nil {
+		return nil, unread.Output("pvesh get /nodes/localhost/qemu --full 1", r.Out())
+	}
+	return machines, nil
 }
 
+// parseMachines returns nil if the text is not a list of VMs.
 func parseMachines(text []byte) map[int]string {
 	var vms []struct {
 		ID      json.Number `json:"vmid"`
@@ -149,6 +169,9 @@ func parseMachines(text []byte) map[int]string {
 	}
 	machines := map[int]string{}
 	for _, vm := range vms {
+		if vm.ID == "" {
+			return nil
+		}
 		machines[number(vm.ID.String(), 0)] = vm.Machine
 	}
 	return machines

@@ -24,6 +24,8 @@ type Preconditions struct {
 	LocalMedia []string
 	// Refused is what the call itself failed with: VM is locked (backup).
 	Refused string
+	// NotUnderstood is set if the answer has an unknown form. Refused then has its message.
+	NotUnderstood error
 }
 
 // Obstacle is why Proxmox VE does not allow a node. Code is set if pxrun looks for the same itself.
@@ -54,12 +56,14 @@ func ParsePreconditions(body string, exit int) Preconditions {
 	if at < 0 {
 		at = strings.IndexByte(body, '{')
 	}
-	if exit != 0 || at < 0 || json.NewDecoder(strings.NewReader(body[at:])).Decode(&raw) != nil {
+	decoded := at >= 0 && json.NewDecoder(strings.NewReader(body[at:])).Decode(&raw) == nil
+	if exit != 0 || !decoded || raw.Running == nil {
 		said := strings.Join(strings.Fields(body), " ")
 		if said == "" {
 			said = fmt.Sprintf("nothing (exit %d)", exit)
 		} else if exit == 0 {
-			said = unread.Output("pvesh get /nodes/NODE/qemu/ID/migrate", body).Error()
+			err := unread.Output("pvesh get /nodes/NODE/qemu/ID/migrate", body)
+			return Preconditions{Refused: err.Error(), NotUnderstood: err}
 		}
 		return Preconditions{Refused: said}
 	}

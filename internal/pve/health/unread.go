@@ -25,7 +25,7 @@ func (r *Report) reportUnread(s Snapshot) {
 		for _, u := range n.NotUnderstood {
 			f := pve.Finding{
 				Severity: pve.Critical, Node: n.Host, Check: forms.Check, Fault: u.Problem(n.Host),
-				Saw: u.Saw(), Look: u.Look(), Remedy: forms.Remedy,
+				Saw: u.Saw(), Look: u.Look(), Remedy: u.Remedy(),
 			}
 			if u.Weight == forms.Minor {
 				f.Severity = pve.Warning

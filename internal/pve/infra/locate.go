@@ -12,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -68,7 +69,8 @@ func Parse(node string, r transport.Result) (all []Location, err error) {
 	for _, path := range disks[manualKind] {
 		all = append(all, Location{node: node, kind: manualKind, host: path})
 	}
-	if r.Exit != 0 {
+	err = forms.Locations(string(r.Stdout))
+	if err == nil && r.Exit != 0 {
 		err = fmt.Errorf("cannot locate the servers that the node depends on: exit %d", r.Exit)
 	}
 	return disks.expandTargets(all), err

@@ -3,9 +3,11 @@ package lease
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -65,9 +67,32 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 			said.later = true
 		}
 	}
-	if said.local == "" {
+	if line := said.unknownLine(lines); line != "" && r.Exit == 0 {
+		return said, fmt.Errorf("%s: lease: %w", host, unread.Output("sh", line))
+	}
+	// If the script ended early, another run may have the cluster's lease.
+	if said.local == "" || (said.cluster == "" && verb == "take") {
 		return said, fmt.Errorf("%s: lease: no response to %s: %w", host, verb,
 			errors.Join(r.Err(transport.Command{Argv: []string{"sh"}}), errors.New(strings.TrimSpace(string(r.Stderr)))))
 	}
 	return said, nil
+}
+
+// grants are the words with which the script lets a run go on.
+var grants = []string{"ok", "new", "none", "away", "later"}
+
+// unknownLine returns the first unknown line of an answer that lacks a known word for one of the two leases.
+// A complete answer may have other lines, such as a login message.
+func (a answer) unknownLine(lines []string) string {
+	if slices.Contains(grants, a.local) && slices.Contains(grants, a.cluster) {
+		return ""
+	}
+	for _, line := range lines {
+		key, word, _ := strings.Cut(strings.TrimSpace(line), " ")
+		isDetail := slices.Contains([]string{"", "boot", "alias", "number"}, key)
+		if !isDetail && !slices.Contains(grants, word) {
+			return line
+		}
+	}
+	return ""
 }

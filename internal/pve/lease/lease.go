@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -110,6 +111,9 @@ func (h *holding) acquire(ctx context.Context, cluster bool) error {
 			return errors.Join(errs...)
 		}
 		refused, _ := errors.AsType[*conflict](errs[i])
+		if refused.damage != nil {
+			return errors.Join(refused.locked, refused.damage)
+		}
 		others := slices.ContainsFunc(errs, func(err error) bool { _, ok := errors.AsType[*conflict](err); return err != nil && !ok })
 		if held += i; held == 0 || others || try == tries || refused.left < h.l.cfg.TTL-moment {
 			return refused.locked
@@ -177,6 +181,8 @@ type conflict struct {
 	locked   *engine.LockedError
 	left     time.Duration
 	inPmxcfs bool // the host has no lease of its own
+	// damage is set if the file is not understood. Such a lease counts as held.
+	damage error
 }
 
 func (c *conflict) Error() string { return c.locked.Error() }
@@ -191,6 +197,9 @@ func (l *Locker) conflict(host, file, left, text string) *conflict {
 	c := &conflict{locked: &engine.LockedError{Host: host, Look: "cat " + file, Owner: engine.Owner{Run: "unknown", Controller: "unknown"}}}
 	seconds, err := strconv.Atoi(left)
 	if err != nil {
+		if strings.TrimSpace(text) != "" && !json.Valid([]byte(text)) {
+			c.damage = unread.Output(file, text)
+		}
 		return c
 	}
 	c.left = time.Duration(seconds) * time.Second

@@ -51,13 +51,14 @@ func (l *Locker) Reclaim(ctx context.Context, hosts []string, connect engine.Con
 	return dead, nil
 }
 
-// Holder is the lease that a run has on a host; nil if there is none, or the host cannot say. Nothing is written.
-func (l *Locker) Holder(ctx context.Context, host string, connect engine.Connect) *engine.LockedError {
+// Holder is the lease that a run has on a host; nil if there is none. The error says why that is not known, or why the
+// holder is not. Nothing is written.
+func (l *Locker) Holder(ctx context.Context, host string, connect engine.Connect) (*engine.LockedError, error) {
 	_, err := l.holding(anybody, []byte("{}"), connect).step(ctx, "look", host)
 	if other, ok := errors.AsType[*conflict](err); ok {
-		return other.locked
+		return other.locked, other.damage
 	}
-	return nil
+	return nil, err
 }
 
 // Stranded returns the run whose lease exists only in pmxcfs, and the time until that lease has expired on all nodes.

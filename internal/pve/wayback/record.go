@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -94,6 +95,8 @@ func (r Record) lastStart() Start {
 
 // Host is what a host has installed and kept.
 type Host struct {
+	// Damage quotes the first record that is not understood. The other records remain usable.
+	Damage error
 	// Records are in the order of their upgrades.
 	Records []Record
 
@@ -160,6 +163,7 @@ func Read(result transport.Result) (Host, error) {
 	h := Host{arch: strings.TrimSpace(text("arch")), zfs: parseZFS(answers), secureBoot: parseSecureBoot(answers)}
 	h.parsePackages(text("packages"), strings.Fields(text("auto")))
 	h.Records = parseRecords(text("records"), text("files"))
+	h.Damage = findDamage(text("records"))
 	for row := range strings.Lines(text("free")) {
 		if f := strings.Fields(row); len(f) > 3 && f[0] != "df:" {
 			h.free = number(f[3])
@@ -255,6 +259,17 @@ func parseRecords(contents, files string) (all []Record) {
 		}
 	}
 	return slices.DeleteFunc(all, func(r Record) bool { return r.Number <= 0 })
+}
+
+// findDamage returns an error for the first record.json that is not JSON. Each line of contents starts with its file.
+func findDamage(contents string) error {
+	for line := range strings.Lines(contents) {
+		_, text, _ := strings.Cut(line, "/record.json:")
+		if strings.TrimSpace(text) != "" && !json.Valid([]byte(text)) {
+			return unread.Output(Dir, line)
+		}
+	}
+	return nil
 }
 
 func number(text string) int64 {

@@ -233,6 +233,9 @@ func ParseCeph(out []byte, exit int) CephFacts {
 			failed = strings.HasPrefix(name, "failed ")
 		}
 	}
+	if err := forms.CephState(string(out)); err != nil && exit == 0 {
+		return CephFacts{Silence: err.Error(), unread: forms.In(err)}
+	}
 	_, known := parts["state"]
 	if _, ended := parts["end"]; exit != 0 || !known || !ended {
 		question := strings.TrimPrefix(last, "failed ")

@@ -100,6 +100,8 @@ const witnesses = 2
 // reader collects facts.
 type reader struct {
 	locations []infra.Location // guarded by mu
+	// unlocated has a harm for each node whose locations are not understood. It is guarded by mu.
+	unlocated []infra.Harm
 
 	t    module.Target
 	o    ReadOptions

@@ -1,6 +1,7 @@
 package gates
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -10,12 +11,13 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Locate asks nodes where their servers are. It fails only if none gives a whole answer.
+// Locate asks nodes where their servers are. It fails if none gives a whole answer, or if an answer is not understood.
 func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Location, error) {
 	found := make([][]infra.Location, len(nodes))
 	errs := wait.All(nodes, 64, func(node string) error {
@@ -30,7 +32,7 @@ func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Locat
 		return err
 	})
 	if slices.Contains(errs, nil) {
-		errs = nil
+		errs = lists.Filter(errs, func(err error) bool { return forms.In(err) != nil })
 	}
 	return slices.Concat(found...), errors.Join(errs...)
 }
@@ -62,7 +64,7 @@ func HarmVerdict(h infra.Harm) Verdict {
 type LocatingConn struct {
 	transport.Conn
 	Node  string
-	Found func([]infra.Location, error)
+	Found func(node string, found []infra.Location, err error)
 }
 
 // Run runs the command, and passes the node's locations to Found.
@@ -71,19 +73,26 @@ func (c LocatingConn) Run(ctx context.Context, command transport.Command) (trans
 	if err != nil {
 		return transport.Result{}, err
 	}
-	c.Found(infra.Parse(c.Node, results[0]))
+	found, err := infra.Parse(c.Node, results[0])
+	c.Found(c.Node, found, err)
 	return results[1], nil
 }
 
 // addLocations also takes an incomplete answer, since a slow DNS server must not prevent a reboot.
-func (r *reader) addLocations(found []infra.Location, _ error) {
+func (r *reader) addLocations(host string, found []infra.Location, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.locations = append(r.locations, found...)
+	for _, u := range forms.In(err) {
+		diagnosis := checks.Diagnosis{Saw: host + ": " + u.Saw(), Want: forms.Want, Look: u.Look(), Fix: u.Remedy()}
+		r.unlocated = append(r.unlocated, infra.Harm{Problem: u.Problem(host), Diagnosis: diagnosis})
+	}
 }
 
 // readClients finds the running guests that need a storage of the node. For a node that serves none, it reads nothing.
 func (r *reader) readClients(ctx context.Context) {
+	slices.SortFunc(r.unlocated, func(a, b infra.Harm) int { return cmp.Compare(a.Problem.Node, b.Problem.Node) })
+	r.f.served.Harms = r.unlocated
 	if len(r.f.States) < 2 || !infra.MayExport(r.node, r.locations) {
 		return
 	}
@@ -99,6 +108,7 @@ func (r *reader) readClients(ctx context.Context) {
 	servers := infra.New(site, nil)
 	servers.Exports = infra.FindExports(site, r.locations)
 	r.f.served = servers.WithNodeDown(infra.Outage{}, r.node, servers.RunsOn)
+	r.f.served.Harms = append(r.f.served.Harms, r.unlocated...)
 	r.o.AllBackups = r.o.AllBackups || r.f.served.Backups
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -22,7 +23,7 @@ func withUnread(verdicts []Verdict, s pve.NodeState, policy checks.Policy) []Ver
 				return !v.OK && v.Gate != forms.Check && forms.List{u}.Explains(s.Host, v.Fault)
 			})
 		}
-		v := closed(forms.Check, s.Host+": "+u.Saw(), forms.Want, u.Look(), forms.Remedy).about(problem)
+		v := closed(forms.Check, s.Host+": "+u.Saw(), forms.Want, u.Look(), u.Remedy()).about(problem)
 		verdicts = append(verdicts, Decide(s.Host, policy, v)...)
 	}
 	return verdicts
@@ -40,8 +41,25 @@ func RefuseUnread(host string, err error) error {
 // UnreadRefusal is the refusal for one unread output.
 func UnreadRefusal(host string, u forms.Unread) *module.Refusal {
 	return &module.Refusal{
-		Host: host, Gate: forms.Check, Saw: u.Saw(), Want: forms.Want, Look: u.Look(), Fix: forms.Remedy, Problem: u.Problem(host).Name(),
+		Host: host, Gate: forms.Check, Saw: u.Saw(), Want: forms.Want, Look: u.Look(), Fix: u.Remedy(), Problem: u.Problem(host).Name(),
 	}
+}
+
+// RefuseUnaccepted returns a refusal for each unread output of a host whose problem the run has not accepted.
+func RefuseUnaccepted(t module.Target, host string, found forms.List) (refusals module.Refusals) {
+	for _, u := range found {
+		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), u.Problem(host), UnreadRefusal(host, u))...)
+	}
+	return refusals
+}
+
+// UnreadRecordRefusal is the refusal for a record that pxrun has written on a host and can no longer parse.
+func UnreadRecordRefusal(host, file string, content []byte) *module.Refusal {
+	r := UnreadRefusal(host, forms.Record(file, content))
+	r.Fix = "check the cluster and the pending undos (pxrun status), then repair or remove the file. " +
+		"This problem cannot be accepted, because pxrun would have to guess what an earlier run has left. " +
+		"If the file looks intact, report it: " + forms.ReportCommand
+	return r
 }
 
 // explainSilence replaces the verdict on a silent Ceph if Ceph has answered in an unknown form. Not even a rollback
@@ -53,7 +71,7 @@ func (c CephFacts) explainSilence(node string, v Verdict) Verdict {
 	u := c.unread[0]
 	problem := u.Problem(node)
 	problem.Repairable = false
-	return closed(v.Gate, u.Saw(), forms.Want, u.Look(), forms.Remedy).about(problem)
+	return closed(v.Gate, u.Saw(), forms.Want, u.Look(), u.Remedy()).about(problem)
 }
 
 // WarnOfUnread reports unread output that stops nothing.

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -92,6 +93,11 @@ func load(ctx context.Context, t module.Target) (*record, error) {
 	text, err := onQuorateNode(ctx, t, transport.Command{Script: frame.ReadIfPresent})
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	if len(bytes.TrimSpace(text)) > 0 && !json.Valid(text) {
+		refusal := gates.UnreadRecordRefusal(present(t)[0], file, text) // all nodes share the file
+		refusal.Code = reasons.Incident
+		return nil, module.Refusals{refusal}
 	}
 	return parse(text)
 }

@@ -1,0 +1,46 @@
+package forms
+
+import "github.com/pxrun/pxrun/internal/base/unread"
+
+// This file has the forms of scripts that do not run in a frame. Their parsers call these functions.
+
+const serverKinds = `(access|gateway|dns|qdevice|server|mount|target)`
+
+var (
+	locations = all(some(`^(own|disk|mounted|`+serverKinds+`) `),
+		where(`^`+serverKinds+` \S+ \S+ +\S`, `^\S+ \S+ \S+ +(routed$|[[:xdigit:].:]+ (.* )?dev \S)`))
+	ownAddresses = where(`^own `, `^own - [[:xdigit:]]*[.:]`)
+	rebootNotes  = all(some(`^# /`), sections("# /", "# /", keywords("run boot_id kernel expect at old new before way tried")))
+	cephStops    = rows(`^(\d+ (yes$|no )|end$)|\{`)
+	cephState    = some(`^#(status|failed)`)
+)
+
+// errorIn returns the error for the first line that does not fit the shape, or nil.
+func (s shape) errorIn(program, text string) error {
+	if _, unknown := s(text); unknown != "" {
+		return unread.Output(program, unknown)
+	}
+	return nil
+}
+
+// Locations judges the output of the script that locates a node's servers.
+func Locations(text string) error {
+	if err := locations.errorIn("ip neigh show", text); err != nil {
+		return err
+	}
+	return ownAddresses.errorIn("ip -o addr", text)
+}
+
+// RebootNotes judges the records of a reboot and of a kernel pin, each of which follows a heading with its path.
+func RebootNotes(text string) error { return rebootNotes.errorIn("/var/lib/pxrun", text) }
+
+// CephStops judges the output of the script that asks Ceph which sets of daemons may stop.
+func CephStops(text string) error { return cephStops.errorIn("ceph osd ok-to-stop", text) }
+
+// CephState judges whether the output of the gates' script has any of Ceph's answers. CephGate judges those answers.
+func CephState(text string) error { return cephState.errorIn("ceph -s -f json", text) }
+
+// Record is the unread content of an essential file that pxrun has written and can no longer parse.
+func Record(file string, content []byte) Unread {
+	return Unread{Error: unread.Output(file, string(content)), Weight: Essential}
+}
