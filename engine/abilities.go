@@ -19,8 +19,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/plan/watch"
@@ -80,7 +80,7 @@ type abilities interface {
 	watch.Watched        // the rolling block's watch for incidents
 	watch.ActivityKeeper // which hosts are being worked on or rebooted
 	expect.Keeper        // the nodes that are upgraded without a drain
-	takeback.Informed    // whether the task is part of a rollback
+	rollbacks.Informed   // whether the task is part of a rollback
 	undo.Keeper          // the undos of scripts
 	salvage.Keeper       // what a recovery has left out
 }

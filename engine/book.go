@@ -39,8 +39,8 @@ type book struct {
 	followUps  *pendingFollowUps
 	past       *pastWork // nil unless the run is resumed
 	identities identity.Digester
-	findings   *findings       // nil in a Series
-	ledger     *salvage.Ledger // nil unless a task keeps going
+	findings   *findings           // nil in a Series
+	ledger     *salvage.SetbackLog // nil unless a task keeps going
 }
 
 // node is one task of the runbook.

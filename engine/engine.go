@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -125,10 +125,10 @@ func (e *Engine) open(ctx context.Context, rb *Runbook) (*book, diag.List) {
 		e.initPackagePins(ctx)
 		last := e.rollbacks.read().Last
 		if b.rb.rescue {
-			last.State, last.Problem = takeback.Started, ""
+			last.State, last.Problem = rollbacks.Started, ""
 			e.reportRollback(ctx, last)
 		} else if last.State != "" { // the upgrade goes on
-			e.reportRollback(ctx, takeback.Report{})
+			e.reportRollback(ctx, rollbacks.Report{})
 		}
 	}
 	return b, problems

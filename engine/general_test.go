@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/runbooks"
@@ -131,7 +131,7 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 		return nil, fmt.Errorf("there is no %s", a.Needs)
 	case have == a.Value:
 	case values["rejected"] == a.Key:
-		takeback.NoteRolledBack(t, t.Host().Name)
+		rollbacks.NoteRolledBack(t, t.Host().Name)
 	case a.Value == "":
 		changes = append(changes, setKey(t, a.Key, "", module.Delete))
 	case have == "":

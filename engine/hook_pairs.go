@@ -14,7 +14,7 @@ import (
 
 // Hooks often come in pairs: one silences the monitoring before a drain, and another enables it afterwards. A run that fails
 // between the two must not forget the second. This file records the after hook as a pending undo (of the kind
-// undo.Counterpart), and drops that undo when the hook has run. It covers both the hooks of a rolling block (HookPoint) and
+// undo.AfterHook), and drops that undo when the hook has run. It covers both the hooks of a rolling block (HookPoint) and
 // the before and after hooks of a single task.
 
 // HookPoint is a point in a rolling block at which the site's hooks run. Points can form pairs of a before hook and an
@@ -60,7 +60,7 @@ func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Cha
 	default:
 		return nil
 	}
-	hook.Origin = new(act.completeOrigin(undo.Origin{Kind: undo.Counterpart}, c.Host, c.Hook))
+	hook.Origin = new(act.completeOrigin(undo.Origin{Kind: undo.AfterHook}, c.Host, c.Hook))
 	return u.registerScriptUndo(ctx, n, hook)
 }
 

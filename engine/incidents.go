@@ -99,7 +99,7 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 	if w := g.watch; w != nil {
 		checking.Go(func() {
 			incidents = w.runCheck(ctx, r.watchTarget(w, ""), func(t module.Target) (err error) {
-				hostsToFinish, err = w.BeforeTurn(ctx, t)
+				hostsToFinish, err = w.BeforeHost(ctx, t)
 				return err
 			})
 		})

@@ -43,7 +43,7 @@ func (w *watcher) Unfinished() bool                                       { retu
 func (w *watcher) Plan(context.Context, module.Target) error              { return w.look() }
 func (w *watcher) Poll(context.Context, module.Target) error              { return w.look() }
 func (w *watcher) End(context.Context, module.Target, watch.Ending) error { return w.look() }
-func (w *watcher) BeforeTurn(context.Context, module.Target) ([]string, error) {
+func (w *watcher) BeforeHost(context.Context, module.Target) ([]string, error) {
 	return w.finish, w.look()
 }
 

@@ -56,12 +56,12 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 // initSetbacks creates the list of setbacks if any task uses keep_going.
 func (b *book) initSetbacks() {
 	if slices.ContainsFunc(b.nodes, (*node).keepsGoing) {
-		b.ledger = &salvage.Ledger{}
+		b.ledger = &salvage.SetbackLog{}
 	}
 }
 
-// Ledger implements salvage.Keeper.
-func (t *target) Ledger() *salvage.Ledger { return t.b.ledger }
+// SetbackLog implements salvage.Keeper.
+func (t *target) SetbackLog() *salvage.SetbackLog { return t.b.ledger }
 
 // partialError is the failure of independent changes, after all others of the task were made.
 type partialError struct{ error }

@@ -84,7 +84,7 @@ func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failedInHook) && !slices.ContainsFunc(w.b.nodes, changedInBeforeHook)
 }
 
-// NoteRolledBack implements takeback.Informed.
+// NoteRolledBack implements rollbacks.Informed.
 func (t *target) NoteRolledBack(host string) {
 	if t.b.past != nil {
 		t.b.past.rolledBack.Store(host, true)

@@ -15,14 +15,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // With on_node_failure = "rollback", a rolling upgrade reinstalls the previous package versions on a host that fails.
 // startForFailedHosts writes that decision to the journal, so that it survives a crash. performSteps then plans and runs the
 // block's rollback steps as a second run, under the same lease. recordEnd records whether the hosts are healthy again, and
-// completeSummary adds the result to the upgrade's summary. Package takeback has the types of those records.
+// completeSummary adds the result to the upgrade's summary. Package rollbacks has the types of those records.
 
 // rollbackNote is shown in the plan of a rolling block that rolls back failed hosts automatically.
 const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without another " +
@@ -32,7 +32,7 @@ const rollbackNote = "If a node fails or has an incident after its installation,
 // rollbackLog records what all processes of the run have installed and rolled back.
 type rollbackLog struct {
 	mu      sync.Mutex
-	history takeback.History
+	history rollbacks.History
 	// upgrade is the run's own runbook.
 	upgrade *Runbook
 	// limit keeps the upgrade's --limit after the rollback has replaced Config.Limit.
@@ -45,13 +45,13 @@ func (l *rollbackLog) add(host string, body any) {
 	l.history = l.history.With(host, body)
 }
 
-func (l *rollbackLog) read() takeback.History {
+func (l *rollbackLog) read() rollbacks.History {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.history
 }
 
-func (e *Engine) reportRollback(ctx context.Context, report takeback.Report) {
+func (e *Engine) reportRollback(ctx context.Context, report rollbacks.Report) {
 	e.rollbacks.add("", report)
 	e.tell(ctx, "", "", report)
 }
@@ -96,7 +96,7 @@ func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *b
 	if w != nil {
 		incidents = w.Suspects()
 	}
-	report := takeback.Report{State: takeback.Started, Block: block.Name}
+	report := rollbacks.Report{State: rollbacks.Started, Block: block.Name}
 	installs := r.e.rollbacks.read().Installs
 	for _, host := range r.b.hosts {
 		_, upgraded := installs[host]
@@ -160,7 +160,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 	if err != nil {
 		report := r.e.rollbacks.read().Last
 		if r.goOn(ctx) == nil {
-			report.State, report.Problem = takeback.Refused, endReason(err)
+			report.State, report.Problem = rollbacks.Refused, endReason(err)
 			if rollbackRun != nil {
 				report.Override = rollbackRun.rollback.firstOverride()
 			}
@@ -220,17 +220,17 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 		return
 	}
 	report := r.e.rollbacks.read().Last
-	report.State, report.Problem = takeback.Healthy, ""
+	report.State, report.Problem = rollbacks.Healthy, ""
 	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) }
 	if failure == nil {
 		failure = k.checkHealth(ctx)
 	} else if !k.blockDone && slices.ContainsFunc(r.plan.Blocks, hasWork) {
-		report.State = takeback.Failed
+		report.State = rollbacks.Failed
 	}
 	if failure != nil {
 		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, k.failureOn), endReason(failure))...)
-		if report.State == takeback.Healthy {
-			report.State = takeback.Done
+		if report.State == rollbacks.Healthy {
+			report.State = rollbacks.Done
 		}
 	}
 	r.e.reportRollback(ctx, report)

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // Tasks such as the drain also run during a rollback, which reinstalls the package versions from before an upgrade. Their
-// modules learn about the rollback through the interface takeback.Informed, which this file implements.
+// modules learn about the rollback through the interface rollbacks.Informed, which this file implements.
 
 // RollsBack reports whether the task's rolling block or built-in runbook rolls packages back.
 func (t *target) RollsBack() bool {
@@ -36,5 +36,5 @@ func (b *book) rollsBack(block *Rolling) bool {
 }
 
 func (n *node) downgrades() bool {
-	return n.spec.Name == takeback.Module && n.spec.Purpose == module.Procedure && n.left == ""
+	return n.spec.Name == rollbacks.Module && n.spec.Purpose == module.Procedure && n.left == ""
 }

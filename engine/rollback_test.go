@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -29,30 +29,30 @@ func doing(refusal error, apply func(t module.Target, host string) error) module
 
 // The order is h01, h00.
 func TestWhatARunRollsBack(t *testing.T) {
-	broken, good := errors.New("broken"), &takeback.Installing{WayBack: true}
-	installed := takeback.History{}.With("h01", *good)
+	broken, good := errors.New("broken"), &rollbacks.Installing{WayBack: true}
+	installed := rollbacks.History{}.With("h01", *good)
 	for name, c := range map[string]struct {
-		installs                             *takeback.Installing
+		installs                             *rollbacks.Installing
 		fails, suspect                       string
 		blocked, refused, failure, remaining error
 		past                                 *event.History
-		state                                takeback.State
+		state                                rollbacks.State
 		back, ahead                          []string
 	}{
-		"the failed host only": {installs: good, fails: "h00", state: takeback.Healthy, back: []string{"h00"}, ahead: []string{"h01"}},
-		"an incident's host":   {installs: good, suspect: "h01", state: takeback.Healthy, back: []string{"h01"}},
+		"the failed host only": {installs: good, fails: "h00", state: rollbacks.Healthy, back: []string{"h00"}, ahead: []string{"h01"}},
+		"an incident's host":   {installs: good, suspect: "h01", state: rollbacks.Healthy, back: []string{"h01"}},
 		"unless it is old":     {installs: good, suspect: "h00", ahead: []string{"h01"}},
 		"nothing is installed": {fails: "h01"},
-		"no way back":          {installs: &takeback.Installing{}, fails: "h01", state: takeback.Refused},
-		"a refusal":            {installs: good, fails: "h01", refused: broken, state: takeback.Refused, ahead: []string{"h01"}},
-		"an open incident":     {installs: good, fails: "h01", remaining: broken, state: takeback.Done, back: []string{"h01"}},
+		"no way back":          {installs: &rollbacks.Installing{}, fails: "h01", state: rollbacks.Refused},
+		"a refusal":            {installs: good, fails: "h01", refused: broken, state: rollbacks.Refused, ahead: []string{"h01"}},
+		"an open incident":     {installs: good, fails: "h01", remaining: broken, state: rollbacks.Done, back: []string{"h01"}},
 		"a failure": {
-			installs: good, fails: "h01", failure: broken, state: takeback.Failed, back: []string{"h01"}, ahead: []string{"h01"},
+			installs: good, fails: "h01", failure: broken, state: rollbacks.Failed, back: []string{"h01"}, ahead: []string{"h01"},
 		},
-		"a cut in the rollback": {state: takeback.Healthy, back: []string{"h01"}, past: &event.History{
-			Rollback: installed.With("", takeback.Report{State: takeback.Started, Block: "nodes", Hosts: []string{"h01"}}),
+		"a cut in the rollback": {state: rollbacks.Healthy, back: []string{"h01"}, past: &event.History{
+			Rollback: installed.With("", rollbacks.Report{State: rollbacks.Started, Block: "nodes", Hosts: []string{"h01"}}),
 		}},
-		"a takeover meets the failure": {blocked: broken, state: takeback.Healthy, back: []string{"h01"}, past: &event.History{
+		"a takeover meets the failure": {blocked: broken, state: rollbacks.Healthy, back: []string{"h01"}, past: &event.History{
 			Rollback: installed,
 			Terms:    event.Terms{Hosts: []event.HostTerms{{Obligation: event.Obligation{Block: "nodes", Host: "h01"}, Open: true}}},
 		}},
@@ -84,7 +84,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 				var back []string
 				b.Rollback = []engine.Step{block("back", &watcher{from: 99, remaining: c.remaining},
 					doing(c.refused, func(target module.Target, host string) error {
-						assert.True(t, takeback.MayBlockVersionsOn(target, "h00") && takeback.MayBlockVersionsOn(target, "h01"))
+						assert.True(t, rollbacks.MayBlockVersionsOn(target, "h00") && rollbacks.MayBlockVersionsOn(target, "h01"))
 						back = append(back, host)
 						return c.failure
 					}))}
@@ -93,7 +93,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 				}).apply(t, f.runbook(b))
 				require.Error(t, err)
 				require.Equal(t, c.back, back)
-				report := cmp.Or(s.Rollback, &takeback.Report{})
+				report := cmp.Or(s.Rollback, &rollbacks.Report{})
 				require.Equal(t, c.state, report.State, report.Problem)
 				require.ElementsMatch(t, c.ahead, report.Ahead)
 			})

@@ -67,7 +67,7 @@ func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
 		t.run.undos.startRenewal(t.n, origin, req)
 	}
 	// The hook has registered its own undo, so its matching after hook is no longer needed as an undo.
-	counterpart := undoID(t.completeOrigin(undo.Origin{Kind: undo.Counterpart}, t.Host().Name, t.side))
+	counterpart := undoID(t.completeOrigin(undo.Origin{Kind: undo.AfterHook}, t.Host().Name, t.side))
 	return t.run.undos.dropWhere(ctx, func(p pendingUndo) bool { return p.ID == counterpart })
 }
 

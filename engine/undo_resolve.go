@@ -60,7 +60,7 @@ func (f undoFacts) decideUndoAction(end workEnding) undoAction {
 		return keepUndo
 	case end == workSucceeded: // a resume has found nothing else to do
 		return runUndo
-	case f.hasLaterChanges, f.kind == undo.Counterpart: // an after hook assumes success, so the user decides
+	case f.hasLaterChanges, f.kind == undo.AfterHook: // an after hook assumes success, so the user decides
 		return keepUndo
 	}
 	return runUndo
@@ -99,7 +99,7 @@ func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, ofRun bool) bool {
 		var blocks bool
 		switch origin := q.Undo.Origin; {
 		case origin != nil: // q also belongs to a hook or script
-			isOrdinary := !origin.Always && origin.Kind != undo.Counterpart
+			isOrdinary := !origin.Always && origin.Kind != undo.AfterHook
 			blocks = isOrdinary && laterInRun && sameHost
 		case ofRun:
 			blocks = laterInRun

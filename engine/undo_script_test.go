@@ -114,7 +114,7 @@ func TestUndoFromARecordMustFitTheSite(t *testing.T) {
 		"refers to both b and a":  {Host: "b", Origin: &undo.Origin{Kind: undo.Function, Host: "a", Task: hook.Path}},
 		"b is not a host of task": {Host: "b", Origin: &undo.Origin{Kind: undo.Function, Host: "b", Task: hook.Path}},
 		"has no task other":       {Host: "a", Origin: &undo.Origin{Kind: undo.Function, Host: "a", Task: "other"}},
-		"no hook follows":         {Host: "a", Origin: &undo.Origin{Kind: undo.Counterpart, Host: "a", Task: hook.Path}},
+		"no hook follows":         {Host: "a", Origin: &undo.Origin{Kind: undo.AfterHook, Host: "a", Task: hook.Path}},
 		"only a newer pxrun":      {Host: "a", Origin: &undo.Origin{Kind: "later", Host: "a", Task: hook.Path}},
 	} {
 		g := w.engine(t, func(c *engine.Config) {

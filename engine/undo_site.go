@@ -15,7 +15,7 @@ import (
 )
 
 // Most undos are commands that the journal stores in full. An undo can also be code in the site's files: a Lua function
-// (undo.Function), or the after hook that matches a before hook (undo.Counterpart). The journal then stores only an
+// (undo.Function), or the after hook that matches a before hook (undo.AfterHook). The journal then stores only an
 // undo.Origin. runSiteUndo finds that task (node) in the runbook again, evaluates its arguments, and runs the code, possibly
 // long after the original run has ended.
 
@@ -56,7 +56,7 @@ func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) 
 			inputs.LoadText = func(name string) string { return string(load(p.Run, undoTextPrefix+name)) }
 		}
 		return s.callFunction(inputs.In(ctx), n, o)
-	case o.Kind != undo.Counterpart:
+	case o.Kind != undo.AfterHook:
 		return fmt.Errorf("only a newer pxrun can run an undo of the kind %q", o.Kind)
 	case o.Hook != "":
 		return s.runAfterHook(ctx, n, o)

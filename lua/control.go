@@ -192,7 +192,7 @@ func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func(
 		return raise
 	}
 	call := s.scopeOf(l).Start([]string{"wait", s.currentLineKey(l)})
-	if s.root.IsTrial() && call.IsRecorded() {
+	if s.root.IsDryRun() && call.IsRecorded() {
 		call.Visit(func() replay.Description { return replay.Description{Work: "wait"} })
 	}
 	if stored, _ := call.Replay(func() string { return "wait" }); stored != "" { // the journal has it, so it cannot be lost

@@ -35,7 +35,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	}
 	awaitTurn := s.keepOrder(l, call.Digest)
 	defer awaitTurn()
-	if scope.IsTrial() {
+	if scope.IsDryRun() {
 		s.visitCall(l, f, name, args, call)
 	}
 	stored, err := call.Replay(line)
@@ -45,7 +45,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	if stored != "" {
 		s.checkReplayedCall(l, name, args, stored)
 		results := s.replayResults(l, name, stored)
-		if scope.IsTrial() && results == 1 {
+		if scope.IsDryRun() && results == 1 {
 			s.watchResult(l, name, call)
 		}
 		return results
@@ -56,7 +56,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		}
 		s.raiseDiverged(l)
 	}
-	if scope.IsTrial() {
+	if scope.IsDryRun() {
 		return s.callInTrial(l, f, name, args, call)
 	}
 	return s.recordCall(l, f, name, args, call)

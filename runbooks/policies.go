@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -15,12 +15,12 @@ import (
 // for rolling_upgrade, in a defaults block or a schedule. This file passes them on to the other built-in runbooks that
 // drain nodes. A runbook's own arguments take precedence, then the schedules, then the upgrade's defaults.
 //
-// takeback.Upgrade and takeback.Runbook are the names of the upgrade and rollback runbooks. A `given` is the value of
+// rollbacks.Upgrade and rollbacks.Runbook are the names of the upgrade and rollback runbooks. A `given` is the value of
 // an argument with its source.
 
 // runbooksInheritingPolicies are the built-in runbooks that inherit the upgrade's guest policies. replace_node does not: a guest that
 // stays on its node would be lost.
-var runbooksInheritingPolicies = []string{"maintenance", takeback.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
+var runbooksInheritingPolicies = []string{"maintenance", rollbacks.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
 
 // inheritPolicies adds the upgrade's values for the arguments that have none, and notes their sources for the plan.
 func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable, runbook string) {
@@ -44,20 +44,20 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 		}
 	}
 	for _, source := range slices.Sorted(maps.Keys(bySource)) {
-		bu.notes = append(bu.notes, takeback.PolicyNote(source, bySource[source]))
+		bu.notes = append(bu.notes, rollbacks.PolicyNote(source, bySource[source]))
 	}
 }
 
 // inheritedBy returns the arguments that a built-in runbook inherits from the defaults block of rolling_upgrade.
 func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 	inherited := map[string]given{}
-	for name, g := range d[takeback.Upgrade] {
+	for name, g := range d[rollbacks.Upgrade] {
 		policy := slices.Contains(runbooksInheritingPolicies, runbook) && stock.Inherited.Includes(name)
 		// The rollback also inherits the upgrade's overrides. Otherwise pxrun would refuse the rollback command that it
 		// suggests.
-		advised := runbook == takeback.Runbook && stock.Advised.Includes(name)
+		advised := runbook == rollbacks.Runbook && stock.Advised.Includes(name)
 		if policy || advised {
-			g.from = fmt.Sprintf("defaults %q", takeback.Upgrade)
+			g.from = fmt.Sprintf("defaults %q", rollbacks.Upgrade)
 			inherited[name] = g
 		}
 	}
@@ -67,7 +67,7 @@ func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 // scheduledPolicies are the guest policies of a cluster's upgrade schedules, if all that set any agree. They are taken
 // as a whole, since one argument may hold the exceptions to another.
 func (l *loader) scheduledPolicies(c *clusterDecl) (policies map[string]given, agreed bool) {
-	if _, own := l.decls.runbooks.get(takeback.Upgrade); own || c == nil {
+	if _, own := l.decls.runbooks.get(rollbacks.Upgrade); own || c == nil {
 		return nil, true
 	}
 	var all []map[string]given
@@ -92,7 +92,7 @@ func (l *loader) policiesOfSchedule(name string, c *clusterDecl) map[string]give
 	if attr := content.Attributes["runbook"]; attr != nil {
 		s.Runbook = l.nameReference(attr.Expr, "runbook", stockNames(), "")
 	}
-	if s.Runbook != takeback.Upgrade {
+	if s.Runbook != rollbacks.Upgrade {
 		return nil
 	}
 	schedules := scheduleLoader{loader: l}

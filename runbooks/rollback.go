@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
@@ -17,14 +17,14 @@ import (
 )
 
 // If a node fails in the built-in rolling_upgrade, pxrun suggests a rollback command or, if on_node_failure asks for
-// it, rolls the node back itself. Both need the upgrade's arguments, such as its guest policies. takeback.Upgrade and
-// takeback.Runbook are the names of the two built-in runbooks.
+// it, rolls the node back itself. Both need the upgrade's arguments, such as its guest policies. rollbacks.Upgrade and
+// rollbacks.Runbook are the names of the two built-in runbooks.
 
 // attachRollback sets r.RollbackFlags for the suggested command, and r.Rollback for an automatic rollback. b and
 // content are the HCL source of the rolling block r.
 func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
-	automatic := r.OnHostFailure == takeback.Runbook
-	isBuiltInUpgrade := bu.hooksOf == takeback.Upgrade && bu.l.isBuiltIn(b.DefRange.Filename)
+	automatic := r.OnHostFailure == rollbacks.Runbook
+	isBuiltInUpgrade := bu.hooksOf == rollbacks.Upgrade && bu.l.isBuiltIn(b.DefRange.Filename)
 	if !isBuiltInUpgrade {
 		if automatic {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
@@ -33,8 +33,8 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 		}
 		return
 	}
-	if own, hides := bu.l.decls.runbooks.get(takeback.Runbook); hides {
-		bu.l.report(diag.Warning("The built-in rollback is hidden", `When an upgrade suggests "`+takeback.Command+
+	if own, hides := bu.l.decls.runbooks.get(rollbacks.Runbook); hides {
+		bu.l.report(diag.Warning("The built-in rollback is hidden", `When an upgrade suggests "`+rollbacks.Command+
 			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`, own.LabelRanges[0]))
 	}
 	given := bu.givenForRollback()
@@ -60,20 +60,20 @@ func (bu *builder) buildRollbackSteps(r *engine.Rolling, b *hcl.Block, given map
 			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
 		}
 	}
-	called, _ := bu.l.stockRunbook(takeback.Runbook)
+	called, _ := bu.l.stockRunbook(rollbacks.Runbook)
 	caller := *bu
 	caller.info = &RunbookInfo{} // the rollback's tasks cannot be selected
 	caller.calls = nil           // so that refusals suggest overrides as --arg flags
 	caller.noDefaults = true     // the rollback gets the upgrade's arguments instead
 	r.Rollback, _ = caller.expand(called, &hcl.Block{
-		Type: "task", Labels: []string{takeback.Runbook, takeback.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
+		Type: "task", Labels: []string{rollbacks.Runbook, rollbacks.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
 		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
 	}, position{})
 	bu.checks = caller.checks
-	delete(bu.env.tasks, takeback.Runbook) // the rollback is not a step, and has no result
+	delete(bu.env.tasks, rollbacks.Runbook) // the rollback is not a step, and has no result
 }
 
-var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(takeback.Runbook) })
+var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(rollbacks.Runbook) })
 
 // givenForRollback are the upgrade's arguments that differ from the rollback's defaults.
 func (bu *builder) givenForRollback() map[string]cty.Value {

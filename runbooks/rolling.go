@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -105,7 +105,7 @@ func (bu *builder) control(a attributes, r *engine.Rolling) {
 	r.Pause = engine.Pause(pause)
 	a.duration("pause_timeout", &r.PauseLimit)
 	a.duration("stop_after", &r.StopAfter)
-	a.oneOf("on_node_failure", &failure, string(engine.StopBlock), string(engine.SkipHost), takeback.Runbook)
+	a.oneOf("on_node_failure", &failure, string(engine.StopBlock), string(engine.SkipHost), rollbacks.Runbook)
 	r.OnHostFailure = engine.OnHostFailure(failure)
 	if v, at, ok := a.value("window"); ok {
 		hours, diags := hoursOf(v, at)

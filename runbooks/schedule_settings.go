@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // The approval of a scheduled run covers the settings that the approver has seen, and many of those are outside the
@@ -82,7 +82,7 @@ func (w *sourceWalk) addScheduledPolicies(cluster string) {
 	const name = "the arguments of the upgrade schedules"
 	var arguments []string
 	for _, s := range w.d.Schedules {
-		if s.Cluster == cluster && s.Runbook == takeback.Upgrade {
+		if s.Cluster == cluster && s.Runbook == rollbacks.Upgrade {
 			arguments = append(arguments, s.Arguments...)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // Event is one thing that happened. Its JSON form is the stable output of --json: see docs/reference/events.md.
@@ -387,7 +387,7 @@ type Summary struct {
 	// Incomplete are the places from which a script may go another way than its plan. Only plans have them.
 	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// Rollback is nil unless the run has failed after an upgrade that can be taken back, or has tried that itself.
-	Rollback *takeback.Report `json:"rollback,omitempty"`
+	Rollback *rollbacks.Report `json:"rollback,omitempty"`
 	// Recovery is nil unless the run is a recovery.
 	Recovery *salvage.Report `json:"recovery,omitempty"`
 	// Offline are the nodes that are skipped because they are off.

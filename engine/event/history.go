@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/replay"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
@@ -96,7 +96,7 @@ type History struct {
 	Censuses []module.Census // which guests ran where, oldest first
 	Packages Packages        // the versions that bind the run
 	Terms    Terms
-	Rollback takeback.History
+	Rollback rollbacks.History
 	InPlace  []expect.InPlace // the nodes that the run must not drain
 	// Addresses are those to which changes may have moved hosts, by host name.
 	Addresses map[string]string

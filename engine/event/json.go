@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/replay"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
@@ -29,8 +29,8 @@ var kinds = []Body{
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
-	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, takeback.Installing{}, takeback.Report{},
-	takeback.Restoring{}, expect.InPlace{}, watch.Alert{},
+	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, rollbacks.Installing{}, rollbacks.Report{},
+	rollbacks.Restoring{}, expect.InPlace{}, watch.Alert{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/replay"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -120,7 +120,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.Names = redactAll(b.Names, redact)
 		b.Saw = redactAll(b.Saw, redact)
 		return b
-	case takeback.Report:
+	case rollbacks.Report:
 		return redactRollback(b, redact)
 	case RunDone:
 		b.Summary, b.Reason = b.Summary.redacted(redact), redact(b.Reason)
@@ -196,7 +196,7 @@ func (s Summary) redacted(redact func(string) string) Summary {
 	return s
 }
 
-func redactRollback(r takeback.Report, redact func(string) string) takeback.Report {
+func redactRollback(r rollbacks.Report, redact func(string) string) rollbacks.Report {
 	r.Cause, r.Problem, r.Flags = redact(r.Cause), redact(r.Problem), redact(r.Flags)
 	r.Override = redact(r.Override)
 	return r

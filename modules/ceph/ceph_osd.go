@@ -254,7 +254,7 @@ func (w *world) unused(host, gate string, d *ceph.Disk) bool {
 		w.fail(err)
 		return false
 	}
-	saw, fix := inuse.Tell(h.OfDisk(d))
+	saw, fix := inuse.Describe(h.OfDisk(d))
 	if group := h.SpanningGroup(d); saw == "" && group != "" && d.IsPartition() {
 		saw = "the disk belongs to the volume group " + group + ", which has other devices"
 		fix = fmt.Sprintf("pvmove %s; vgreduce %s %[1]s", d.Path, group)

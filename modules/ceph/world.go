@@ -55,7 +55,7 @@ type world struct {
 	findings []finding.Finding
 	refusals module.Refusals
 	errs     []error
-	ledger   *salvage.Ledger
+	ledger   *salvage.SetbackLog
 }
 
 type warning struct{ host, text string }

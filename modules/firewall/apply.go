@@ -40,7 +40,7 @@ func (w *world) try(ctx context.Context, t module.Target, want fw.File) error {
 	if len(now.failing()) > 0 {
 		restore = "load_as_before"
 	}
-	return guarded.Run(ctx, t, guarded.Trial{
+	return guarded.Run(ctx, t, guarded.Change{
 		Name: name, Nodes: w.affected(), Files: []guarded.File{file},
 		Activate: daemonScript + "load" + w.untrack(), Rescue: "pve-firewall stop", Restore: daemonScript + restore,
 		Prove: before.Prove, Reverted: before.Reverted,

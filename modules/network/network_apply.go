@@ -29,7 +29,7 @@ func (w *rewiring) apply(ctx context.Context, t module.Target) error {
 	}
 	large := w.largePackets(ctx, t)
 	var joined []string
-	change := guarded.Trial{
+	change := guarded.Change{
 		Name: "network", Nodes: []string{w.host}, Within: w.args.Within,
 		Snapshot: w.snapshot(),
 		Activate: "ifreload -a" + tagBridges(w.New) + "\nsh snapshot announce",

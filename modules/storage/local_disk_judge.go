@@ -141,7 +141,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		return
 	}
 	users, fix := n.users(d), "choose another disk, or stop using this disk first"
-	if saw, ending := inuse.Tell(n.uses.OfDisk(d)); saw != "" {
+	if saw, ending := inuse.Describe(n.uses.OfDisk(d)); saw != "" {
 		users, fix = append(users, saw), fix+": "+ending
 	}
 	for _, other := range slices.Sorted(maps.Keys(reserved)) {

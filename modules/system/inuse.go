@@ -82,7 +82,7 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 		return cleared, nil
 	}
 	r := &module.Refusal{Host: host, Gate: k.gate, Want: "a path that nothing else uses", Look: "findmnt"}
-	r.Saw, r.Fix = inuse.Tell(uses)
+	r.Saw, r.Fix = inuse.Describe(uses)
 	if !slices.ContainsFunc(uses, func(u inuse.Use) bool { return u.Kind == k.firm }) {
 		permit.Offer(r, permit.List("allow_in_use", names...))
 	}

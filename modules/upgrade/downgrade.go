@@ -12,16 +12,16 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 // The module downgrade rolls back a host's upgrade. It needs no repository, because each upgrade first archives the old
-// package versions on the host (package wayback). This file plans the change. downgrade_read.go computes what must be
+// package versions on the host (package pkgarchive). This file plans the change. downgrade_read.go computes what must be
 // installed and removed (type rollback), and downgrade_apply.go performs it.
 
 //go:embed downgrade.md
@@ -71,7 +71,7 @@ func downgrade() module.Module {
 		Purpose:       module.Procedure,
 	}, module.Funcs[downgradeArgs, struct{}]{
 		Probes: func(t module.Target, _ downgradeArgs) []module.Probe {
-			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: wayback.FullProbe()})
+			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: pkgarchive.FullProbe()})
 		},
 		Plan: planDowngrade,
 	})
@@ -89,7 +89,7 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	host := t.Host().Name
 	// A run that rolls back its own upgrade names itself. If it has installed nothing, the default would roll back an
 	// earlier, good upgrade.
-	if takeback.OfOwnRun(t) {
+	if rollbacks.OfOwnRun(t) {
 		a.Run = t.Run()
 	}
 	plan, err := a.readRollback(ctx, t)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/rejected"
@@ -104,7 +104,7 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 	if after.state, err = readPackages(ctx, t); err != nil {
 		return b, err
 	}
-	if after.archivedVersions, err = readRollbackArchive(ctx, t, host, wayback.FullProbe()); err != nil {
+	if after.archivedVersions, err = readRollbackArchive(ctx, t, host, pkgarchive.FullProbe()); err != nil {
 		return b, err
 	}
 	after.Plan = after.archivedVersions.Plan(after.state, b.records, b.request)
@@ -130,7 +130,7 @@ func (b rollback) recordResult(t module.Target, after rollback, r transport.Resu
 			missing = append(missing, c.Name)
 		}
 	}
-	for _, script := range wayback.SetAside(r.Out()) {
+	for _, script := range pkgarchive.SetAside(r.Out()) {
 		t.Warn(host, "skipped "+script+" of the new version, because it fails")
 	}
 	for _, text := range b.StayForSecureBoot().Texts() {

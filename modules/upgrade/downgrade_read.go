@@ -13,24 +13,24 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
 
-// This file computes and checks a rollback for the module downgrade. Each upgrade leaves a wayback.Record on its host,
-// with an archive of the package versions that it replaced. A wayback.Host holds all records of one host.
+// This file computes and checks a rollback for the module downgrade. Each upgrade leaves a pkgarchive.Record on its host,
+// with an archive of the package versions that it replaced. A pkgarchive.Host holds all records of one host.
 
 const rollbackGate = "roll back the upgrade"
 
 // rollback is the rollback plan of one host, with the inputs from which the plan was computed.
 type rollback struct {
-	wayback.Plan
+	pkgarchive.Plan
 	state            packages.State
-	archivedVersions wayback.Host
-	records          []wayback.Record
-	request          wayback.Request
+	archivedVersions pkgarchive.Host
+	records          []pkgarchive.Record
+	request          pkgarchive.Request
 }
 
 // readRollback reads the host's packages and archives, and computes the rollback that the arguments request.
@@ -38,13 +38,13 @@ func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rol
 	if b.state, err = readPackages(ctx, t); err != nil {
 		return b, err
 	}
-	if b.archivedVersions, err = readRollbackArchive(ctx, t, t.Host().Name, wayback.FullProbe()); err != nil {
+	if b.archivedVersions, err = readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.FullProbe()); err != nil {
 		return b, err
 	}
 	if b.records, err = a.findUpgrades(ctx, t, b.archivedVersions); err != nil {
 		return b, err
 	}
-	b.request = wayback.Request{KernelOnly: a.KernelOnly, Packages: a.Packages, UnreadPools: a.UnreadPools}
+	b.request = pkgarchive.Request{KernelOnly: a.KernelOnly, Packages: a.Packages, UnreadPools: a.UnreadPools}
 	b.Plan = b.archivedVersions.Plan(b.state, b.records, b.request)
 	return b, nil
 }
@@ -52,8 +52,8 @@ func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rol
 // findUpgrades returns the records of the host's upgrades that must be rolled back. The default is the cluster's last
 // upgrade, which may not have reached this host. The other nodes are therefore read too, unless the host's own records
 // contain the requested run.
-func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Record, error) {
-	cluster := []wayback.Host{own}
+func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own pkgarchive.Host) ([]pkgarchive.Record, error) {
+	cluster := []pkgarchive.Host{own}
 	foundLocally := a.Run != "" && len(a.objections(cluster)) == 0
 	if !foundLocally {
 		var err error
@@ -68,24 +68,24 @@ func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own wa
 }
 
 // objections reports a requested run or package that the given hosts have no record of.
-func (a downgradeArgs) objections(cluster []wayback.Host) packages.Objections {
-	return wayback.Unknown(cluster, a.Run, a.Packages)
+func (a downgradeArgs) objections(cluster []pkgarchive.Host) packages.Objections {
+	return pkgarchive.Unknown(cluster, a.Run, a.Packages)
 }
 
 // readCluster reads the upgrade history of every node. It skips an unreachable node only if that node is allowed to be
 // down, or if the argument "run" names the upgrade.
-func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own wayback.Host) ([]wayback.Host, error) {
+func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkgarchive.Host) ([]pkgarchive.Host, error) {
 	host := t.Host().Name
 	if t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
-		return []wayback.Host{own}, nil
+		return []pkgarchive.Host{own}, nil
 	}
 	away := t.Block().Out()
 	policy := gatePolicy(t, a.Tolerate, nil, nil)
-	read := func(node *string) (wayback.Host, error) {
+	read := func(node *string) (pkgarchive.Host, error) {
 		if *node == host {
 			return own, nil
 		}
-		h, err := readRollbackArchive(ctx, t, *node, wayback.Probe())
+		h, err := readRollbackArchive(ctx, t, *node, pkgarchive.Probe())
 		if err == nil || a.Run != "" || slices.Contains(away, *node) {
 			return h, nil
 		}
@@ -98,7 +98,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own way
 		}
 		return h, nil
 	}
-	return iter.Mapper[string, wayback.Host]{MaxGoroutines: 64}.MapErr(offline.Without(t, t.Cluster().Nodes), read)
+	return iter.Mapper[string, pkgarchive.Host]{MaxGoroutines: 64}.MapErr(offline.Without(t, t.Cluster().Nodes), read)
 }
 
 // check refuses the rollback if its plan has objections, if a package archive is damaged, or if apt would deviate from

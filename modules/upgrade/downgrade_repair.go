@@ -10,29 +10,29 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // Installing the old packages does not undo everything that a bad update has done. This file deals with the rest during
 // a rollback: daemons that are down, leftover kernel pins and crashed guests. It also records in the journal when an
-// installation or a rollback begins, from which package takeback derives the advice after a failure.
+// installation or a rollback begins, from which package rollbacks derives the advice after a failure.
 
 // recordInstalling records that a node's installation begins, and whether the run's messages may recommend a rollback.
 func recordInstalling(ctx context.Context, t module.Target, host string) {
-	r, err := members.Try(ctx, t, host, transport.Command{Script: wayback.HasArchives, Timeout: askTimeout})
-	t.Record(host, takeback.Installing{WayBack: err == nil && r.Exit == 0 && t.Cluster() != nil})
+	r, err := members.Try(ctx, t, host, transport.Command{Script: pkgarchive.HasArchives, Timeout: askTimeout})
+	t.Record(host, rollbacks.Installing{WayBack: err == nil && r.Exit == 0 && t.Cluster() != nil})
 }
 
 // recordRestoring records the runs whose upgrades are being rolled back on the node.
 func (b rollback) recordRestoring(t module.Target) {
-	r := takeback.Restoring{Partial: b.request.KernelOnly || len(b.request.Packages) > 0}
+	r := rollbacks.Restoring{Partial: b.request.KernelOnly || len(b.request.Packages) > 0}
 	for _, record := range b.records {
 		for _, start := range record.Starts {
 			r.Upgrades = lists.AppendNew(r.Upgrades, start.Run)
@@ -81,21 +81,21 @@ func removeLeftoverFallback(ctx context.Context, t module.Target, host string) e
 
 // hasCrashedSince reports whether a guest has crashed on its node since the given Unix time.
 func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
-	r := incident.Look(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
+	r := incident.Read(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
 	return r.Crashed(strings.ReplaceAll(g.SID(), ":", ""), time.Unix(since, 0))
 }
 
 // warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
 // for the rollback.
 func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
-	if !takeback.In(t) || takeback.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
+	if !rollbacks.In(t) || rollbacks.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
 		return
 	}
 	var nodes []string
 	for _, g := range guests {
 		nodes = lists.AppendNew(nodes, g.Node)
 	}
-	r := incident.Look(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Mark{})
+	r := incident.Read(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
 	down := r.StillDown()
 	for _, g := range guests {
 		if slices.Contains(down, strings.ReplaceAll(g.SID(), ":", "")) {

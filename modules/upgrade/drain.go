@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -189,7 +189,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		changes, err = drainWithoutClusterState(ctx, t, args, err)
 		return changes, false, err
 	}
-	if takeback.Tolerates(t).BrokenNodes {
+	if rollbacks.Tolerates(t).BrokenNodes {
 		w.assumeRejoined([]string{node})
 		if starts := w.planHAAgentStarts(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
 			return starts, false, nil

@@ -21,7 +21,7 @@ import (
 // upgraded, so that a bad update harms only one node.
 //
 // readSoak finds the canary and its guests, as input for the simulation of the drains in package rolling. The
-// simulation returns each required soak as a rolling.Trial, and canarySoaksOf turns that into a wait that the engine
+// simulation returns each required soak as a rolling.CanaryTest, and canarySoaksOf turns that into a wait that the engine
 // performs.
 
 // readSoak returns the duration of the soak, the canary (First), and the guests that already run there (Ran).
@@ -158,7 +158,7 @@ func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 // awaitCanarySoak waits until the canary's guests have run for the soak time. If a guest is gone afterwards, the check
 // for incidents decides whether it crashed or was stopped.
 func (w *world) awaitCanarySoak(
-	ctx context.Context, t module.Target, trial rolling.Trial, sleep func(string, time.Duration) error,
+	ctx context.Context, t module.Target, trial rolling.CanaryTest, sleep func(string, time.Duration) error,
 ) error {
 	guests, err := w.readCanaryGuests(ctx, t, trial.First)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/expect"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
@@ -49,7 +49,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if err != nil {
 		return module.Course{}, err
 	}
-	if takeback.Tolerates(t).UntriedVersions { // the old versions need no trial
+	if rollbacks.Tolerates(t).UntriedVersions { // the old versions need no trial
 		w.prioritizeBrokenCephNodes(&s, nodesAwaitingRollback(t, r))
 	} else if s.Soak, err = w.readSoak(ctx, t, r, s.Nodes); err != nil {
 		return module.Course{}, err
@@ -110,7 +110,7 @@ func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Rol
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
-	if r.Planning && !takeback.Tolerates(t).CostlyPolicies {
+	if r.Planning && !rollbacks.Tolerates(t).CostlyPolicies {
 		p.ReviewPolicies(s)
 		args := blockArgsOf(r.Hosts)
 		p.ReviewMoveLimits(func(node string) time.Duration { return args.byHost[node].Move }, accept.PolicyOf(t))

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -20,7 +20,7 @@ import (
 // file holds the exceptions that the drains of a rollback make for four kinds of damage: a node has dropped out of the
 // cluster, its HA agent has stopped, its Ceph daemons are down, or no node can read /etc/pve.
 //
-// world is the cluster state that the drain has read. takeback.Tolerates says which damage the current task may
+// world is the cluster state that the drain has read. rollbacks.Tolerates says which damage the current task may
 // tolerate.
 
 // assumeRejoined treats drained nodes that have dropped out of the cluster as online, because a rollback is about to
@@ -98,7 +98,7 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 func nodesAwaitingRollback(t module.Target, r module.Roll) (nodes []string) {
 	for _, h := range r.Hosts {
 		begun := slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name)
-		if takeback.Tolerates(t).BrokenNodes && h.Idle == "" && !begun {
+		if rollbacks.Tolerates(t).BrokenNodes && h.Idle == "" && !begun {
 			nodes = append(nodes, h.Name)
 		}
 	}
@@ -156,7 +156,7 @@ func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Ro
 // drainWithoutClusterState plans the drain of a node that courseWithoutClusterState has chosen. It only assigns the
 // existing drain record to this run.
 func drainWithoutClusterState(ctx context.Context, t module.Target, args drainArgs, readErr error) ([]module.Change, error) {
-	if !takeback.Tolerates(t).NoQuorum {
+	if !rollbacks.Tolerates(t).NoQuorum {
 		return nil, readErr
 	}
 	record, err := readLedger(ctx, t, t.Host().Name)

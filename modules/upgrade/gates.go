@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -40,7 +40,7 @@ func inBlock(ctx context.Context, t module.Target, node string, o gateOptions) g
 		if o.Away == nil {
 			o.Away = b.Out() // one that failed may go down at any time, or be down
 		}
-		if takeback.Tolerates(t).BrokenNodes { // the upgrade may have left several nodes out of service
+		if rollbacks.Tolerates(t).BrokenNodes { // the upgrade may have left several nodes out of service
 			o.Away = lists.AppendNew(slices.Clone(o.Away), drainedAmong(ctx, t, b.Later)...)
 		}
 		if o.Ours == nil {

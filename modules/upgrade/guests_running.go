@@ -13,7 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -63,7 +63,7 @@ func guestsRunning() module.Module {
 				c.report(t)
 				warnOfCrashed(ctx, t, c.guests)
 			}
-			if len(changes) == 0 && len(c.lost) > 0 && takeback.OfOwnRun(t) { // the cluster is not whole
+			if len(changes) == 0 && len(c.lost) > 0 && rollbacks.OfOwnRun(t) { // the cluster is not whole
 				if !module.Performing(t) {
 					return []module.Change{guestsLater()}, nil
 				}
@@ -149,7 +149,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 			lost.cause = "the run had stopped or migrated it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):
 			lost.cause = "went down with its node"
-		case h != nil && takeback.OfOwnRun(t) && t.Selected(g.Node) && hasCrashedSince(ctx, t, g, h.since):
+		case h != nil && rollbacks.OfOwnRun(t) && t.Selected(g.Node) && hasCrashedSince(ctx, t, g, h.since):
 			lost.cause = "crashed after the update"
 		}
 		c.lost = append(c.lost, lost)

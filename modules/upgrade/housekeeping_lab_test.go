@@ -19,8 +19,8 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 		tgt := upgradeLab(t, "9.1.8", func(h *lab.HostSpec) {
 			h.Updates, h.Kernels = []string{"kernel", "pve-docs=9.9.2"}, []string{"6.14.8-2-pve"}
 		})
-		upkeep := func() *health.Upkeep {
-			_, u := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, tgt.Conn, health.UpdateCache{}, &health.BackupLists{})
+		upkeep := func() *health.Maintenance {
+			_, u := health.ReadWithMaintenance(t.Context(), []string{"pve1"}, tgt.Conn, health.UpdateCache{}, &health.BackupLists{})
 			return u
 		}
 		tgt.Must("pve1", "apt-get update && apt-get -y dist-upgrade && apt-get -y --allow-downgrades install pve-docs=9.1.1")

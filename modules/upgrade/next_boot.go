@@ -109,7 +109,7 @@ type bootHazard struct {
 }
 
 // rollbackRead prints a line if a rollback has begun to install packages since the node was drained.
-var rollbackRead = frame.Read{Name: "rollback", Seconds: 5, Command: `sh -c 'for f in ` + packages.WayBackDir +
+var rollbackRead = frame.Read{Name: "rollback", Seconds: 5, Command: `sh -c 'for f in ` + packages.ArchiveDir +
 	`/*/back; do if [ -e "$f" ] && [ ! ` + baselineFile + ` -nt "$f" ]; then echo begun; fi; done'`}
 
 var nextBootProbe = sync.OnceValue(func() transport.Command {

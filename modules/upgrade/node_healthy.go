@@ -17,7 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -190,7 +190,7 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 	if err != nil {
 		began = 0 // the phase is not measured
 	}
-	if takeback.Tolerates(t).BrokenNodes { // the downgrade may have been cut off before it did
+	if rollbacks.Tolerates(t).BrokenNodes { // the downgrade may have been cut off before it did
 		startDaemons(ctx, t, host)
 	}
 	w := waiting{t: t, host: host, args: args}

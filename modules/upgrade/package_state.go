@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -124,7 +124,7 @@ func minorStock(
 			if rs := refused(host, gate, judge(s)); len(rs) > 0 {
 				return rs
 			}
-			if wayback.Secured(s) && !s.LacksSpace(l) {
+			if pkgarchive.Secured(s) && !s.LacksSpace(l) {
 				return nil
 			}
 			return prepareRollback(ctx, t, host, s, l)

@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -176,7 +176,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	if err != nil {
 		return nil, err
 	}
-	if takeback.Tolerates(t).PendingReboot && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
+	if rollbacks.Tolerates(t).PendingReboot && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
 		s.sent, s.pinned = nil, nil
 	}
 	var settle []module.Change

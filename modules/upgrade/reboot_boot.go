@@ -6,7 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -27,7 +27,7 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	}
 	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
-	if ahead.Packages && takeback.Tolerates(t).UntriedVersions { // a rollback returns to a kernel that has already run
+	if ahead.Packages && rollbacks.Tolerates(t).UntriedVersions { // a rollback returns to a kernel that has already run
 		ahead.Drivers = true
 		ahead.Unsure = false
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -36,7 +36,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		return nil, err
 	}
 	w, err := readClusterAfterStarts(ctx, t, node, block.Out())
-	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
+	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
 		return nil, nil
 	}
 	if err != nil {
@@ -92,7 +92,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 // checkGuestTools refuses to stop guests if the update has broken a tool that must start them again. A rollback is
 // exempt, because its reboot may be the repair.
 func checkGuestTools(ctx context.Context, t module.Target, node string, stopping []guest.Guest) error {
-	if takeback.Tolerates(t).BrokenTools {
+	if rollbacks.Tolerates(t).BrokenTools {
 		return nil
 	}
 	var tools []string

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -77,7 +77,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	b := t.Block()
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
 	planning := b != nil && b.Planning
-	mendedFirst := planning && drained && takeback.Tolerates(t).BrokenNodes
+	mendedFirst := planning && drained && rollbacks.Tolerates(t).BrokenNodes
 	summary := "return " + node + " to service, and start the guests that were stopped for it" // saved plans digest it
 	shown := "return " + node + " to service, and start any guests that the drain stopped"
 	if forecast.Of(t).Changes(inPlaceID(node)) {

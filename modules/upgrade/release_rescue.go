@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -54,7 +54,7 @@ func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, las
 		// The advice precedes the details, whose commands need the tools that have just failed.
 		return fmt.Errorf("%s is down: it failed while returning to %s\n"+
 			"next: if an update of %[2]s is the cause, the rollback starts the guest: %[3]s\n"+
-			"%w\nIt could not be started on %s either: %w", g, f.node, takeback.Command, failure, last, err)
+			"%w\nIt could not be started on %s either: %w", g, f.node, rollbacks.Command, failure, last, err)
 	}
 	moves.RecordRecovery(t, node, g)
 	return fmt.Errorf("%s failed while returning to %s, and was started again on %s: %s", g, f.node, node, moves.FirstLine(failure))

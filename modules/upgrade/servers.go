@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -107,7 +107,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 		return o, nil
 	}
 	w, err := readClusterWithRecords(ctx, t, node, o.Away)
-	if err != nil && takeback.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
+	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
 		return o, nil
 	}
 	if err != nil {

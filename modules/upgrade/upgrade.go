@@ -13,11 +13,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -91,7 +91,7 @@ func upgradePackages() module.Module {
 			if b := t.Block(); b != nil && !b.Planning {
 				return packageProbes(t)
 			}
-			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: wayback.Probe()})
+			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: pkgarchive.Probe()})
 		},
 		Plan: planUpgrade,
 		Read: readUpgrade,
@@ -143,7 +143,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		changes = append(changes, c)
 	}
 	if s.RolledBack() {
-		takeback.NoteRolledBack(t, host)
+		rollbacks.NoteRolledBack(t, host)
 	}
 	if overtaken := s.Overtaken(); len(overtaken) > 0 {
 		t.Warn(host, "newer versions were installed in the meantime and are kept: "+strings.Join(overtaken, ", "))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -36,8 +36,8 @@ const dropDownloads = `(set --; for f in ` + packages.StockDir + `/archives/*.de
 
 // recordedUpgradeCommand is upgradeCommand from the stock, for a run whose upgrade can be taken back.
 func recordedUpgradeCommand(run string) transport.Command {
-	command := wayback.Begin(run) + "\n" + distUpgrade(apt.FromStock)
-	script := loggedScript("upgrade all packages", command, dropDownloads+"; "+apt.DropStock+"; "+wayback.End)
+	command := pkgarchive.Begin(run) + "\n" + distUpgrade(apt.FromStock)
+	script := loggedScript("upgrade all packages", command, dropDownloads+"; "+apt.DropStock+"; "+pkgarchive.End)
 	return transport.Command{Env: apt.Get().Env, Script: script}
 }
 

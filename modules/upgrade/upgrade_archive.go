@@ -9,24 +9,24 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // A repository may no longer offer the old package versions when a rollback needs them. Before an upgrade, pxrun
-// therefore archives them on the host, and repacks installed files into packages where necessary. In package wayback,
+// therefore archives them on the host, and repacks installed files into packages where necessary. In package pkgarchive,
 // Host.Secure plans this: what is archived, what cannot be (Lost), and which older archives must make space (Evicted).
 
 const repackLimit = 30 * time.Minute
 
-func readRollbackArchive(ctx context.Context, t module.Target, host string, probe transport.Command) (wayback.Host, error) {
+func readRollbackArchive(ctx context.Context, t module.Target, host string, probe transport.Command) (pkgarchive.Host, error) {
 	r, err := members.Try(ctx, t, host, probe)
 	if err != nil {
-		return wayback.Host{}, err
+		return pkgarchive.Host{}, err
 	}
-	return wayback.Read(r)
+	return pkgarchive.Read(r)
 }
 
 // prepareRollback archives the installed package versions that a rollback of the upgrade would need. A failure is only
@@ -44,13 +44,13 @@ func prepareRollback(ctx context.Context, t module.Target, host string, s packag
 }
 
 func keepOldVersions(ctx context.Context, t module.Target, host string, s packages.State, limits packages.Limits) error {
-	archive, err := readRollbackArchive(ctx, t, host, wayback.FullProbe())
+	archive, err := readRollbackArchive(ctx, t, host, pkgarchive.FullProbe())
 	if err != nil {
 		return err
 	}
 	plan := archive.Secure(s, s.Needs(limits))
 	if err := members.Do(ctx, t, host, plan.Prepare()); err != nil {
-		return fmt.Errorf("cannot write to %s: %w", wayback.Dir, err)
+		return fmt.Errorf("cannot write to %s: %w", pkgarchive.Dir, err)
 	}
 	if len(plan.Evicted) > 0 {
 		t.Warn(host, "to free up space, the old versions from before run "+strings.Join(plan.Evicted, ", ")+" were deleted")
@@ -63,7 +63,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	if err != nil {
 		return err
 	}
-	for _, text := range wayback.Failures(r.Out()).Texts() {
+	for _, text := range pkgarchive.Failures(r.Out()).Texts() {
 		t.Warn(host, "no rollback is possible for "+text)
 	}
 	return r.Err(repack)
@@ -75,7 +75,7 @@ func describeRollback(ctx context.Context, t module.Target, s packages.State, li
 	if module.Performing(t) {
 		return nil
 	}
-	archive, err := readRollbackArchive(ctx, t, t.Host().Name, wayback.Probe())
+	archive, err := readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.Probe())
 	if err != nil {
 		impact.Permanent = "package upgrades (" + err.Error() + ")"
 		return gates.RefuseUnaccepted(t, t.Host().Name, forms.NeededIn(err))

@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// renamed maps the former paths of internal packages with exposed types to their present paths.
+var renamed = map[string]string{"internal/plan/takeback": "internal/plan/rollbacks"}
+
 // relocate moves the folders internal/NAME of a release to internal/GROUP/NAME, where the tree now has them. Code
 // outside the module cannot name these paths, so a move breaks nothing, but apidiff would take the types for others.
 func relocate(tree, now, module string) error {
@@ -29,6 +32,13 @@ func relocate(tree, now, module string) error {
 		}
 		from, to := module+"/internal/"+name, module+"/internal/"+group+"/"+name
 		paths = append(paths, from+`"`, to+`"`, from+"/", to+"/")
+	}
+	for from, to := range renamed {
+		err := os.Rename(filepath.Join(tree, from), filepath.Join(tree, to))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		paths = append(paths, module+"/"+from+`"`, module+"/"+to+`"`)
 	}
 	imports := strings.NewReplacer(paths...)
 	return filepath.WalkDir(tree, func(path string, _ fs.DirEntry, err error) error {

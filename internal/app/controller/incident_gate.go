@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -118,8 +118,8 @@ func (g *incidentGate) describeBlocker(ctx context.Context, name, next string) [
 		}
 	case len(open) > 0:
 		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open))
-		if incident.WayBack(open) {
-			lines = append(lines, "If the update is the cause, roll it back: "+takeback.Command+" --cluster "+name+g.flags)
+		if incident.CanRollBack(open) {
+			lines = append(lines, "If the update is the cause, roll it back: "+rollbacks.Command+" --cluster "+name+g.flags)
 		}
 		return append(lines, explain.Acceptance("If the update is not the cause, repeat this command with:", soak.Names(open))...)
 	}

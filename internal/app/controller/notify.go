@@ -29,7 +29,7 @@ func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notif
 	}
 	to, unknown := notifyTargets(doc, only)
 	if len(only) == 0 {
-		to = notify.Recipients(to, m.Moment)
+		to = notify.Recipients(to, m.Event)
 	}
 	m.Body = c.readPages(doc).LinkedBody(m)
 	m.Subject, m.Body = c.Secrets.Redact(m.Subject), c.Secrets.Redact(m.Body)
@@ -121,7 +121,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
 	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
 		body := fmt.Sprintf("This is a test of the \"notify\" block %q, sent by %s. No action needed.\nThis destination receives these messages: %s.",
-			t.Name, c.Owner, cmp.Or(strings.Join(notify.Moments(all, *t), ", "), "none"))
+			t.Name, c.Owner, cmp.Or(strings.Join(notify.EventsFor(all, *t), ", "), "none"))
 		body = c.readPages(doc).LinkedBody(notify.Message{Body: body})
 		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
 	}), nil
@@ -158,7 +158,7 @@ func (n notifier) Close() error { return n.closeOnce() }
 
 func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
 	about := notify.Run{
-		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, Firing: r.Firing, Claim: r.Claim,
+		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, ScheduledRun: r.Firing, Claim: r.Claim,
 		By: m.By(), Lab: r.Lab, Flags: c.Hint(r), SharedFlags: c.Hint(r),
 	}
 	if m.Cluster != "" && !r.Lab { // the cluster has the record, and a colleague does not have this state folder

@@ -91,7 +91,7 @@ func (c *Controller) PostAboutSite(ctx context.Context, r Request, m notify.Mess
 	}
 	box := c.Outbox(doc, r, "", nil)
 	box.Shared = nil
-	box.Post(box.Items(m, notify.Recipients(box.Targets, m.Moment))...)
+	box.Post(box.Items(m, notify.Recipients(box.Targets, m.Event))...)
 	box.Flush(ctx)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/modules/upgrade"
@@ -151,7 +151,7 @@ func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n un
 	if record, err := store.Load(f.Upgrade.Run); err == nil {
 		arguments = RollbackArguments(record)
 	}
-	command := takeback.Command + " --arg " + strings.Join(lists.Map(arguments, shellescape.Quote), " --arg ")
+	command := rollbacks.Command + " --arg " + strings.Join(lists.Map(arguments, shellescape.Quote), " --arg ")
 	if len(s.doc.Site.Clusters) > 1 {
 		host, _ := s.doc.Site.Host(n.name)
 		command += " --cluster " + host.Cluster

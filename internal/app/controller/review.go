@@ -111,7 +111,7 @@ func (v review) message(news []string) notify.Message {
 		subject = "[lab] " + subject
 	}
 	body := strings.Join(news, "\n\n") + "\n\nSee: pxrun status" + v.c.Hint(v.req)
-	return notify.Message{ID: "conditions/" + rand.Text(), Moment: event.MomentAttention, Subject: subject, Body: body}
+	return notify.Message{ID: "conditions/" + rand.Text(), Event: event.MomentAttention, Subject: subject, Body: body}
 }
 
 // activeConditions returns the names of the true conditions that have a prefix, with the prefix removed.

@@ -90,7 +90,7 @@ func (v review) readMissingFixes(ctx context.Context) (all []health.MissingFix, 
 		err   error
 	}
 	complete = true
-	for _, a := range wait.All(report.Upkeep.Nodes, nodesAtOnce, func(n health.NodeUpkeep) answer {
+	for _, a := range wait.All(report.Upkeep.Nodes, nodesAtOnce, func(n health.NodeMaintenance) answer {
 		fixes, err := health.ReadMissingFixes(ctx, v.net.Conn, n, report.Upkeep.Rejected)
 		return answer{fixes, err}
 	}) {

@@ -9,11 +9,11 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // A rollback can fail after it has installed the old packages on a node, for example at the reboot. A second rollback
-// then finishes that node without changing a package. Its journal must still name the node, in a takeback.Restoring
+// then finishes that node without changing a package. Its journal must still name the node, in a rollbacks.Restoring
 // event, or the node's rollback would count as unfinished for ever.
 
 // adoptRollback records that this run continues the unfinished rollback of another run. The module downgrade records
@@ -30,7 +30,7 @@ func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
 	if upgrade == nil {
 		return
 	}
-	restoring := takeback.Restoring{Upgrades: []string{upgrade.ID}, Partial: slices.ContainsFunc(s.req.Arguments, narrowsRollback)}
+	restoring := rollbacks.Restoring{Upgrades: []string{upgrade.ID}, Partial: slices.ContainsFunc(s.req.Arguments, narrowsRollback)}
 	for _, host := range rollbackHosts(plan) {
 		if hasUnfinishedRollback(upgrade, host) {
 			_ = s.bus.Emit(ctx, "", host, restoring) // the run's next event reports a journal that cannot be written
@@ -39,7 +39,7 @@ func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
 }
 
 func (s *session) isRollback() bool {
-	return s.book.Name == takeback.Runbook && runbookInfo(s.doc, takeback.Runbook).BuiltIn && s.book.Cluster != nil
+	return s.book.Name == rollbacks.Runbook && runbookInfo(s.doc, rollbacks.Runbook).BuiltIn && s.book.Cluster != nil
 }
 
 // narrowsRollback reports whether an argument limits a rollback to a part of the update.
@@ -64,6 +64,6 @@ func hasUnfinishedRollback(upgrade *journal.Record, host string) bool {
 	if last := upgrade.Rollbacks.On(host); last.Run != "" {
 		return !last.Finished
 	}
-	own := takeback.RollbacksIn(upgrade.History.Rollback)[upgrade.ID]
+	own := rollbacks.RollbacksIn(upgrade.History.Rollback)[upgrade.ID]
 	return slices.Contains(own.Hosts, host)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
@@ -16,7 +16,7 @@ import (
 // guest policies and its overrides.
 func RollbackArguments(upgrade *journal.Record) []string {
 	given := advisedArguments(upgrade)
-	if upgrade.Runbook == takeback.Upgrade { // an interrupted run has no summary
+	if upgrade.Runbook == rollbacks.Upgrade { // an interrupted run has no summary
 		given = append(given, upgrade.Arguments...)
 	}
 	byName := map[string]string{}

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -41,21 +41,21 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 	s.book = reloaded.book
 	names := lists.AppendNew([]string(nil), lists.Map(inherited, assignedName)...)
 	for _, block := range engine.RollingBlocks(s.book.Steps) {
-		block.Notes = append(block.Notes, takeback.PolicyNote("run "+upgrade.ID, names))
+		block.Notes = append(block.Notes, rollbacks.PolicyNote("run "+upgrade.ID, names))
 	}
 	return nil
 }
 
 // policiesOf returns the guest policies of an upgrade that neither the request nor the site sets for the rollback.
 func (s *session) policiesOf(upgrade *journal.Record) []string {
-	if upgrade == nil || upgrade.Runbook != takeback.Upgrade { // the arguments of another runbook may mean something else
+	if upgrade == nil || upgrade.Runbook != rollbacks.Upgrade { // the arguments of another runbook may mean something else
 		return nil
 	}
-	own, _ := s.doc.ClusterDefaults(takeback.Runbook, upgrade.Cluster)
+	own, _ := s.doc.ClusterDefaults(rollbacks.Runbook, upgrade.Cluster)
 	own = append(own, lists.Map(s.req.Arguments, assignedName)...)
 	return lists.Filter(upgrade.Arguments, func(argument string) bool {
 		name := assignedName(argument)
-		return stock.Inherited.Includes(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(takeback.Runbook, name)
+		return stock.Inherited.Includes(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(rollbacks.Runbook, name)
 	})
 }
 
@@ -64,7 +64,7 @@ func (s *session) policiesOf(upgrade *journal.Record) []string {
 func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Document, r Request, last string) []string {
 	s := &session{c: c, doc: doc, req: r}
 	id := cmp.Or(s.namedUpgrade(), last)
-	if r.Runbook != takeback.Runbook || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
+	if r.Runbook != rollbacks.Runbook || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
 		return nil
 	}
 	var upgrade *journal.Record

@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/stretchr/testify/require"
 )
@@ -36,7 +36,7 @@ func TestARollbackWarnsOfRecordsThatItCannotFetch(t *testing.T) {
 }
 
 func TestRollbackArgumentsAreThoseOfTheAdvisedCommand(t *testing.T) {
-	advised := &takeback.Report{Flags: ` --cluster a --arg guests='{"it'\''s":"leave"}' --arg policy=shutdown --arg tagged=/etc`}
+	advised := &rollbacks.Report{Flags: ` --cluster a --arg guests='{"it'\''s":"leave"}' --arg policy=shutdown --arg tagged=/etc`}
 	run := &journal.Record{Events: []event.Event{{Body: event.RunDone{Summary: event.Summary{Rollback: advised}}}}}
 	run.Meta = journal.Meta{ID: "01A", Runbook: "own", Holder: "imported", Arguments: []string{"reserve=1"}}
 	require.Equal(t, []string{"run=01A", `guests={"it's":"leave"}`, "policy=shutdown"}, RollbackArguments(run))
@@ -44,7 +44,7 @@ func TestRollbackArgumentsAreThoseOfTheAdvisedCommand(t *testing.T) {
 
 func TestARunThatWasRolledBackIsNotResumed(t *testing.T) {
 	run := journal.Info{Meta: journal.Meta{ID: "01A"}, State: journal.Interrupted}
-	run.Rollbacks = takeback.Fate{{Run: "01B", Hosts: []string{"pve1"}, Partial: true, Finished: true}}
+	run.Rollbacks = rollbacks.Fate{{Run: "01B", Hosts: []string{"pve1"}, Partial: true, Finished: true}}
 	require.ErrorContains(t, new(Controller).rejectUnresumable(run, Request{}), "run 01B rolled back a part of the update on pve1")
 	require.False(t, Incomplete(run, true))
 	require.Empty(t, unfinishedRuns([]journal.Info{run}))

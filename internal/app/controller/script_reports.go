@@ -56,7 +56,7 @@ func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only 
 	if len(to) == 0 && !s.c.Sandboxed {
 		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block subscribes to "attention": ` + subject})
 	}
-	m := notify.Message{Moment: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
+	m := notify.Message{Event: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
 	if s.book.Cluster != nil {
 		m.Subject = "pxrun: " + s.book.Cluster.Name + ": " + subject
 	}

@@ -55,7 +55,7 @@ func (s *session) recordAnswers(series *engine.Series) {
 
 // newTrialRunner returns a function that runs a trial: a silent pass through the script that changes nothing. A resume
 // uses trials to compare the script's calls with the recorded calls.
-func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) replay.RunTrial {
+func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) replay.DryRunFunc {
 	began := module.WallTime(series.Target())
 	identities := &identity.Digester{Store: s.run}
 	return func(root *replay.Scope) error {

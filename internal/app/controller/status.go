@@ -237,13 +237,13 @@ func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no response within %s", humanize.Span(m.Timeout)))
 }
 
-func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Upkeep) {
+func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Maintenance) {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
 	kept, _ := s.backups.LoadOrStore(cluster.Name, &health.BackupLists{})
 	lists, _ := kept.(*health.BackupLists)
-	snapshot, upkeep := health.ReadWithUpkeep(ctx, cluster.Nodes, connect, cache, lists)
+	snapshot, upkeep := health.ReadWithMaintenance(ctx, cluster.Nodes, connect, cache, lists)
 	save(cache)
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
 	return snapshot, upkeep

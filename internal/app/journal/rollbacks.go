@@ -10,7 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/safefile"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // rollbacksOf is the folder with one file for each run that has rolled an upgrade back. It is an index of those runs'
@@ -25,7 +25,7 @@ func (s *Store) rollbacksOf(upgrade string) string {
 // indexRollbacks notes what a run has rolled back of other runs.
 func (s *Store) indexRollbacks(id string, h event.History) error {
 	succeeded := h.Ended && (h.Status == event.OK || h.Status == event.Changed)
-	for upgrade, r := range takeback.RollbacksIn(h.Rollback) {
+	for upgrade, r := range rollbacks.RollbacksIn(h.Rollback) {
 		if upgrade == id || !ValidID(upgrade) {
 			continue
 		}
@@ -38,7 +38,7 @@ func (s *Store) indexRollbacks(id string, h event.History) error {
 	return nil
 }
 
-func (s *Store) writeRollback(upgrade string, r takeback.Rollback) error {
+func (s *Store) writeRollback(upgrade string, r rollbacks.Rollback) error {
 	dir := s.rollbacksOf(upgrade)
 	data, err := json.Marshal(r)
 	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
@@ -48,14 +48,14 @@ func (s *Store) writeRollback(upgrade string, r takeback.Rollback) error {
 }
 
 // readFate lists the rollbacks of a run. A file that cannot be read counts as an unfinished rollback.
-func (s *Store) readFate(m Meta) (fate takeback.Fate) {
+func (s *Store) readFate(m Meta) (fate rollbacks.Fate) {
 	if m.Ended != nil && m.Ended.RolledBack {
-		fate = takeback.Fate{{Run: m.ID, Hosts: m.Ended.RolledBackOn, Finished: true}}
+		fate = rollbacks.Fate{{Run: m.ID, Hosts: m.Ended.RolledBackOn, Finished: true}}
 	}
 	dir := s.rollbacksOf(m.ID)
 	files, _ := os.ReadDir(dir) // most runs have no such folder
 	for _, file := range files {
-		r := takeback.Rollback{Run: strings.TrimSuffix(file.Name(), ".json")}
+		r := rollbacks.Rollback{Run: strings.TrimSuffix(file.Name(), ".json")}
 		if !ValidID(r.Run) {
 			continue
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // Run is a run that this process is at. It is an event.Sink and an event.Syncer.
@@ -181,7 +181,7 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 	case event.ChangeStarted, event.UndoRegistered, event.UndoDone:
 		r.before = nil
 	}
-	if _, restoring := e.Body.(takeback.Restoring); restoring {
+	if _, restoring := e.Body.(rollbacks.Restoring); restoring {
 		_ = r.store.indexRollbacks(r.id, r.story.History()) // Close tries again, and reports a failure
 	}
 	if !r.waits.admit(e) {

@@ -18,7 +18,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/safefile"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // Store is the state folder's collection of runs.
@@ -138,7 +138,7 @@ type Info struct {
 	Meta
 	State State `json:"state"`
 	// Rollbacks are those of the run's update, by itself or by later runs.
-	Rollbacks takeback.Fate `json:"rollbacks,omitempty"`
+	Rollbacks rollbacks.Fate `json:"rollbacks,omitempty"`
 	// OldLab marks a run of a lab that has ended, while another lab runs. Nothing of such a run is left to resume or revert.
 	OldLab bool `json:"-"`
 	// Waited marks a run that was approved and then cancelled before its first task: while it waited for its window or for a lease.

@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labceph "github.com/pxrun/pxrun/lab/ceph"
@@ -199,7 +199,7 @@ func (c *copied) packages(h *lab.HostSpec, n snapshot.Node) {
 		}
 	}
 	for _, r := range n.WayBack {
-		files := r.Files(func(e wayback.Entry) string { return "!<arch>\n" + e.Name + " " + e.Old.Version + "\n" })
+		files := r.Files(func(e pkgarchive.Entry) string { return "!<arch>\n" + e.Name + " " + e.Old.Version + "\n" })
 		maps.Copy(files, h.Files)
 		h.Files = files
 		for _, e := range r.Entries { // a rollback expects a reboot for a package that no repository lists

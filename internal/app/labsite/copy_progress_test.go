@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -44,14 +44,14 @@ func TestACopyHasWhatAFailedUpgradeHasLeft(t *testing.T) {
 		Packages: map[string]string{"pve-docs": "unpacked"},
 		Records:  map[string]string{kernel.FallbackNote: "boot_id " + snapshot.CurrentBoot + "\nnew 6.17.4-1-pve\n"},
 	}
-	upgrade := wayback.Note{Entries: []wayback.Entry{{Name: "pve-docs", Old: wayback.Package{Version: "9.1.0"}, To: "9.1.9"}}}
+	upgrade := pkgarchive.Note{Entries: []pkgarchive.Entry{{Name: "pve-docs", Old: pkgarchive.Package{Version: "9.1.0"}, To: "9.1.9"}}}
 	original := &snapshot.Snapshot{
 		Maintenance: []string{"pve1"}, Master: "pve2",
 		Files: map[string]string{"corosync.conf": twoNodes, "ha/resources.cfg": "vm: 100\n\tstate started\n\nvm: 101\n\tstate ignored\n"},
 		Nodes: []snapshot.Node{
 			{
 				Name: "pve1", Address: "192.0.2.11", Online: true, Version: DefaultRelease, Subscribed: true, Progress: progress,
-				Packages: map[string]string{"pve-docs": "9.1.9"}, WayBack: []wayback.Record{{Number: 1, Note: upgrade}},
+				Packages: map[string]string{"pve-docs": "9.1.9"}, WayBack: []pkgarchive.Record{{Number: 1, Note: upgrade}},
 			},
 			{Name: "pve2", Address: "192.0.2.12", Online: true, Version: DefaultRelease},
 		},

@@ -13,7 +13,7 @@ import (
 
 // Message is one notification. Moment decides who gets it.
 type Message struct {
-	Moment, Subject, Body string
+	Event, Subject, Body string
 	// ID is the same whichever controller makes the message. Only an Outbox needs it, Claim and Expires: see outbox.Item.
 	ID, Claim string
 	Expires   time.Time
@@ -57,8 +57,8 @@ func routed(all []Target, moment string) bool {
 	return slices.ContainsFunc(all, func(t Target) bool { return slices.Contains(t.On, moment) })
 }
 
-// Moments are those that t hears of.
-func Moments(all []Target, t Target) []string {
+// EventsFor are those that t hears of.
+func EventsFor(all []Target, t Target) []string {
 	return slices.DeleteFunc(event.Moments(), func(moment string) bool { return !wants(all, t, moment) })
 }
 
@@ -69,7 +69,7 @@ func Deliver(ctx context.Context, send Sender, to []Target, m Message) error {
 	for i, t := range to {
 		sending.Go(func() {
 			if err := t.Deliver(ctx, send, m); err != nil {
-				failed[i] = fmt.Errorf("notify %q: the message (%s) was not sent: %w", t.Name, m.Moment, err)
+				failed[i] = fmt.Errorf("notify %q: the message (%s) was not sent: %w", t.Name, m.Event, err)
 			}
 		})
 	}

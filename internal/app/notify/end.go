@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // ending has the parts of a run's last message that depend on how the run has ended.
@@ -121,7 +121,7 @@ func (t *tracker) stopped(b event.RunDone, run summary.Run) ending {
 		}
 	}
 	action, command := t.next(b)
-	resume := takeback.Way{Lead: strings.ToUpper(action[:1]) + action[1:] + ":", Command: command}
+	resume := rollbacks.Way{Lead: strings.ToUpper(action[:1]) + action[1:] + ":", Command: command}
 	switch {
 	case hasIncident(s) && len(s.Remedy.Offers()) > 0:
 		action = "roll back, or accept the incident"
@@ -130,7 +130,7 @@ func (t *tracker) stopped(b event.RunDone, run summary.Run) ending {
 		resume.Lead = "Or fix the cause, then run:"
 	}
 	ranked, ways := run.Next(s, t.id, t.SharedFlags, resume)
-	next := lists.Map(ways, takeback.Way.String)
+	next := lists.Map(ways, rollbacks.Way.String)
 	if steps := remedy.LinesWith(summary.ForThisRun(ranked), next...); len(steps) > 0 {
 		next = steps[1:] // the numbered steps need no heading
 	}
@@ -219,8 +219,8 @@ func (t *tracker) rolledBack(b event.RunDone, run summary.Run) ending {
 	if back.State.Over() {
 		lines = append(lines, "Later upgrades will skip the versions that were rolled back.")
 	}
-	ways := back.Ways(t.id, t.SharedFlags, takeback.Way{Command: "pxrun resume " + t.id + t.SharedFlags})
-	return ending{"failed: " + outcome, lines, lists.Map(ways, takeback.Way.String)}
+	ways := back.Ways(t.id, t.SharedFlags, rollbacks.Way{Command: "pxrun resume " + t.id + t.SharedFlags})
+	return ending{"failed: " + outcome, lines, lists.Map(ways, rollbacks.Way.String)}
 }
 
 // fixes has one entry for each problem, with its name and its fix. It does not repeat what the causes or the remedy say.
@@ -244,7 +244,7 @@ func fixes(s event.Summary, causes []string) (entries []string) {
 		switch {
 		case s.Remedy.HasFixOf(r):
 		case r.Fix != "" && s.Rollback != nil:
-			lines = append(lines, "Fix: "+summary.Gist(takeback.WithoutCommand(r.Fix)))
+			lines = append(lines, "Fix: "+summary.Gist(rollbacks.WithoutCommand(r.Fix)))
 		case r.Fix != "":
 			lines = append(lines, "Fix: "+summary.Gist(r.Fix))
 		case r.Problem != "":

@@ -68,7 +68,7 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 	var items []outbox.Item
 	for _, t := range to {
 		items = append(items, outbox.Item{
-			ID: m.ID, To: t.Name, Moment: m.Moment, Subject: o.redact(m.Subject),
+			ID: m.ID, To: t.Name, Moment: m.Event, Subject: o.redact(m.Subject),
 			Body:    characters.fit(o.redact(o.Pages.LinkedBody(m)), outbox.MaxBody),
 			Created: o.Now(), Expires: m.Expires, Claim: m.Claim,
 		})
@@ -79,7 +79,7 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 // route gives each target the first of some alternatives that it asks for.
 func (o *Outbox) route(alternatives []Message) (items []outbox.Item) {
 	for _, t := range o.Targets {
-		if i := slices.IndexFunc(alternatives, func(m Message) bool { return wants(o.Targets, t, m.Moment) }); i >= 0 {
+		if i := slices.IndexFunc(alternatives, func(m Message) bool { return wants(o.Targets, t, m.Event) }); i >= 0 {
 			items = append(items, o.Items(alternatives[i], []Target{t})...)
 		}
 	}
@@ -188,7 +188,7 @@ func (o *Outbox) notice(item outbox.Item, cause error) []outbox.Item {
 		return nil
 	}
 	return o.Items(Message{
-		ID: noticePrefix + item.To + "/" + o.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
+		ID: noticePrefix + item.To + "/" + o.Now().UTC().Format(time.DateOnly), Event: event.MomentAttention,
 		Subject: fmt.Sprintf("pxrun: cannot deliver messages to %s, check the service and its URL", item.To),
 		Body: fmt.Sprintf("%s cannot send to notify %q: %v. To test delivery: pxrun notify test %s\nThe oldest undelivered message:\n\n%s\n%s",
 			o.Owner, item.To, cause, item.To, item.Subject, item.Body),
@@ -208,7 +208,7 @@ func (o *Outbox) substitutesFor(name string) []Target {
 func (o *Outbox) ReportUnreadable() {
 	for _, t := range lists.Filter(o.Targets, func(t Target) bool { return t.Unreadable != "" }) {
 		o.Post(o.Items(Message{
-			ID: noticePrefix + t.Name + "/secret/" + o.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
+			ID: noticePrefix + t.Name + "/secret/" + o.Now().UTC().Format(time.DateOnly), Event: event.MomentAttention,
 			Subject: fmt.Sprintf("pxrun: cannot deliver messages to %s, check its secret", t.Name),
 			Body: fmt.Sprintf("%s cannot send to notify %q. %s.\nScheduled runs continue. To test delivery: pxrun notify test %s",
 				o.Owner, t.Name, t.Unreadable, t.Name),

@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,14 +40,14 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 }
 
 func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
-	incident := &module.Refusal{Gate: "any words", Code: reasons.Incident, Problem: "function:pve3:api", Fix: takeback.IncidentFix + ": " + takeback.Command}
+	incident := &module.Refusal{Gate: "any words", Code: reasons.Incident, Problem: "function:pve3:api", Fix: rollbacks.IncidentFix + ": " + rollbacks.Command}
 	s := event.Summary{Refused: module.Refusals{permit.With(incident, permit.Accept(incident.Problem))}}
 	s.Remedy = remedy.Merge(s.Refused, nil, remedy.Invocation{Resume: "pxrun resume R"})
-	for _, s.Rollback = range []*takeback.Report{nil, {Ahead: []string{"pve3"}}} {
+	for _, s.Rollback = range []*rollbacks.Report{nil, {Ahead: []string{"pve3"}}} {
 		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})
 		box := Outbox{Now: time.Now, CommandFlags: " -i /site"}
 		body := box.Items(m, []Target{{}})[0].Body
-		require.Equal(t, 1, strings.Count(body, takeback.Command))
+		require.Equal(t, 1, strings.Count(body, rollbacks.Command))
 		require.Equal(t, 1, strings.Count(body, "pxrun resume"))
 		require.Regexp(t, `pxrun apply rollback.* -i /site\n(?s:.*)--accept`, body)
 	}
@@ -62,10 +62,10 @@ func TestNoReleaseIsAdvisedAfterAnIncidentOrAFailedFunction(t *testing.T) {
 }
 
 func TestTheRollbackComesBeforeTheResumeOfABrokenNode(t *testing.T) {
-	s := event.Summary{Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident}}, Rollback: &takeback.Report{Ahead: []string{"pve3"}}}
+	s := event.Summary{Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident}}, Rollback: &rollbacks.Report{Ahead: []string{"pve3"}}}
 	run := newTracker(Run{Command: "apply"})
 	run.began = true
-	before, after, _ := strings.Cut(run.ended(event.RunDone{Status: event.Failed, Summary: s}).Body, takeback.Command)
+	before, after, _ := strings.Cut(run.ended(event.RunDone{Status: event.Failed, Summary: s}).Body, rollbacks.Command)
 	require.NotContains(t, before, "pxrun ")
 	require.Contains(t, after, "pxrun resume")
 }

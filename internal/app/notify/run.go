@@ -19,8 +19,8 @@ type Run struct {
 	Command string
 	// Schedule is the schedule that drives this process; "" if a person does.
 	Schedule string
-	// Firing identifies the schedule's firing, and Claim this process's claim on it; "" if there is none.
-	Firing, Claim string
+	// ScheduledRun identifies the schedule's firing, and Claim this process's claim on it; "" if there is none.
+	ScheduledRun, Claim string
 	// By names who started the run, and who resumed it.
 	By  string
 	Lab bool
@@ -141,8 +141,8 @@ func (t *tracker) endID(status event.Status) string {
 	if succeeded(status) {
 		status = event.OK
 	}
-	if t.Firing != "" && !t.began {
-		return fmt.Sprintf("%s/end/%s", t.Firing, status)
+	if t.ScheduledRun != "" && !t.began {
+		return fmt.Sprintf("%s/end/%s", t.ScheduledRun, status)
 	}
 	return fmt.Sprintf("%s/end/%d/%s", t.id, t.ends, status)
 }
@@ -249,7 +249,7 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 		m := t.ended(b)
 		var all []Message
 		for _, moment := range t.moments(b, targets) {
-			all = append(all, Message{Moment: moment, Run: m.Run, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim})
+			all = append(all, Message{Event: moment, Run: m.Run, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim})
 		}
 		return all
 	}

@@ -165,7 +165,7 @@ func TestDeliverRetriesAnErrorButNotATimeout(t *testing.T) {
 				return errors.New("503")
 			}
 			return nil
-		}, []notify.Target{{Name: "a", URL: secret.New("hung")}, {Name: "b", URL: secret.New("flaky")}}, notify.Message{Moment: "missed"})
+		}, []notify.Target{{Name: "a", URL: secret.New("hung")}, {Name: "b", URL: secret.New("flaky")}}, notify.Message{Event: "missed"})
 		require.EqualError(t, err, `notify "a": the message (missed) was not sent: context deadline exceeded`)
 		require.Equal(t, []int{1, 2}, []int{hung, flaky})
 	})

@@ -329,7 +329,7 @@ func TestTheOutboxRepeatsAMessageOnlyToWhoLacksIt(t *testing.T) {
 		}
 	}
 	o := process()
-	o.Post(o.Items(notify.Message{ID: "1", Moment: "failed", Subject: "a"}, o.Targets)...)
+	o.Post(o.Items(notify.Message{ID: "1", Event: "failed", Subject: "a"}, o.Targets)...)
 	o.Flush(t.Context())
 	require.Equal(t, []string{"ada"}, got)
 	require.Len(t, o.Waiting(outbox.Box{}), 1)

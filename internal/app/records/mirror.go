@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/replay"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
 )
@@ -187,12 +187,12 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		m.soon()
 		m.barrier = m.due
 		return m.start()
-	case event.StageDone, takeback.Report: // a successor must not repeat it
+	case event.StageDone, rollbacks.Report: // a successor must not repeat it
 		m.soon()
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck, takeback.Installing, takeback.Restoring, expect.InPlace, replay.Batch:
+	case module.PackageSet, module.VersionCheck, rollbacks.Installing, rollbacks.Restoring, expect.InPlace, replay.Batch:
 		m.soon()
 	}
 	return nil
@@ -286,7 +286,7 @@ func (m *Mirror) Close() error {
 		return nil
 	}
 	h := m.cfg.Run.History()
-	rolledBack := len(takeback.RollbacksIn(h.Rollback)) > 0 // every machine that knows the upgrade must learn of it
+	rolledBack := len(rollbacks.RollbacksIn(h.Rollback)) > 0 // every machine that knows the upgrade must learn of it
 	m.settled = h.Ended && !rolledBack && len(h.Pending)+len(h.Undone)+len(h.Terms.Owed()) == 0
 	m.header.Revision++
 	m.header.Final = m.cfg.Run.Size()

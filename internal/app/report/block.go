@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
@@ -66,8 +66,8 @@ func (t transcript) turn(e event.Event) []string {
 			return t.remark(e, dim, "continuing")
 		}
 		return t.remark(e, dim, "approved by "+b.By)
-	case takeback.Report:
-		if b.State == takeback.Started {
+	case rollbacks.Report:
+		if b.State == rollbacks.Started {
 			cause, _, _ := strings.Cut(b.Cause, "\n")
 			return t.remark(e, caution, "Rolling back "+strings.Join(b.Hosts, ", ")+". Reason: "+cause)
 		}
@@ -139,7 +139,7 @@ func (v *planView) idle(b engine.BlockPlan) {
 	var reasons folded[string]
 	for _, host := range slices.Sorted(maps.Keys(b.Idle)) {
 		reason := b.Idle[host]
-		if v.plan.Runbook == takeback.Runbook && reason == "nothing to do" { // it never got the update, or is already rolled back
+		if v.plan.Runbook == rollbacks.Runbook && reason == "nothing to do" { // it never got the update, or is already rolled back
 			reason = "the update is not installed there"
 		}
 		reasons.add(reason, host)

@@ -8,8 +8,8 @@ import (
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
 )
 
 // PageOf is what is known of a run beside its events.
@@ -27,7 +27,7 @@ type PageOf struct {
 	// Released are temporary changes of this run that others have taken back since.
 	Released []event.Undone
 	// Rollbacks are those of the run's update.
-	Rollbacks takeback.Fate
+	Rollbacks rollbacks.Fate
 	// Location is where times are shown in; nil means UTC.
 	Location *time.Location
 	// Flags follow the commands that the report suggests. Site precedes them where one names no run.
@@ -78,10 +78,10 @@ type Page struct {
 
 	// Nodes are the states at the run's end, corrected by later releases and by Rollbacks.
 	Nodes     nodestate.Nodes `json:"node_states,omitempty"`
-	Rollbacks takeback.Fate   `json:"rollbacks,omitempty"`
+	Rollbacks rollbacks.Fate  `json:"rollbacks,omitempty"`
 
 	overall     summary.Run
-	update      takeback.History
+	update      rollbacks.History
 	superseded  bool            // see WithoutAdvice
 	showsRemedy bool            // the server puts the remedy beside the report
 	changed     map[string]bool // hosts on which something was changed
@@ -91,7 +91,7 @@ type Page struct {
 	elapsed     time.Duration // 0 while the run has no end
 	flags, site string
 	refused     module.Refusals // those that ended the last attempt
-	rollback    *takeback.Report
+	rollback    *rollbacks.Report
 	recovery    *salvage.Report
 	hurried     bool // see event.RunStarted.Urgent
 }

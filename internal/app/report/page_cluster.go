@@ -12,8 +12,8 @@ import (
 // ClusterPage is what Status shows, laid out for PageTemplates.
 type ClusterPage struct {
 	// State and Upkeep are pairs of a name and a text.
-	State, Upkeep [][2]string
-	Problems, Due []pve.Finding
+	State, Maintenance [][2]string
+	Problems, Due      []pve.Finding
 	// Accepted are the accepted problems of both, and Stale the acceptances to review.
 	Accepted, Stale []pve.Finding
 	// Verdict stands in place of Problems if there are none.
@@ -34,7 +34,7 @@ const mostGuestsInFailures = 200
 func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
 	r.Cluster = "" // the page has it in its title
-	p := ClusterPage{State: pagePairs(l.statusHead(r)), Upkeep: pagePairs(Look{Whole: true}.upkeepHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
+	p := ClusterPage{State: pagePairs(l.statusHead(r)), Maintenance: pagePairs(Look{Whole: true}.upkeepHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
 	verdict := withoutFindings(r)
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
 	p.Due = dueFindings(r.Upkeep)

@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // This file describes an upgrade that has stopped or was rolled back, and a rollback.
@@ -96,7 +96,7 @@ func (p *Page) dropAdvice() {
 // completeCommands lets the commands in an error work from any folder.
 func (p *Page) completeCommands(text string) string {
 	if p.rollback != nil {
-		text = takeback.WithoutCommand(text)
+		text = rollbacks.WithoutCommand(text)
 	}
 	if p.Remedy != nil && p.Remedy.Command != "" {
 		text = withoutIncidentOverrides(text)
@@ -107,10 +107,10 @@ func (p *Page) completeCommands(text string) string {
 // withoutRollbackCommand copies a refusal for a page that has the rollback command of its own run.
 func withoutRollbackCommand(r *module.Refusal) *module.Refusal {
 	brief := *r
-	brief.Fix = takeback.WithoutCommand(r.Fix)
+	brief.Fix = rollbacks.WithoutCommand(r.Fix)
 	if r.Choices != nil {
 		brief.Choices = new(lists.Map(*r.Choices, func(c module.Choice) module.Choice {
-			c.Text = takeback.WithoutCommand(c.Text)
+			c.Text = rollbacks.WithoutCommand(c.Text)
 			return c
 		}))
 	}
@@ -136,16 +136,16 @@ func isIncident(r *module.Refusal) bool { return r.Code == reasons.Incident }
 
 // wayToResume accepts the run's incidents, since those stay open after their cause is fixed.
 // It is empty if the page has that command elsewhere.
-func (p *Page) wayToResume() takeback.Way {
+func (p *Page) wayToResume() rollbacks.Way {
 	if p.HasIncident() && p.Remedy != nil && p.Remedy.Command != "" {
 		offers := p.Remedy.Offers()
 		if p.showsRemedy || len(offers) == 0 {
-			return takeback.Way{}
+			return rollbacks.Way{}
 		}
 		risks := lists.Map(offers[len(offers)-1].Risks, func(risk string) string { return "Risk of " + risk + " " })
-		return takeback.Way{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
+		return rollbacks.Way{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
 	}
-	return takeback.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
+	return rollbacks.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
 }
 
 func (p *Page) incidents() module.Refusals {
@@ -159,12 +159,12 @@ func (p *Page) isBadNight() bool {
 		return false
 	case len(p.Rollbacks) > 0, p.HasIncident():
 		return true
-	case p.Runbook == takeback.Runbook:
+	case p.Runbook == rollbacks.Runbook:
 		return len(p.Nodes) > 0
 	case p.well(), p.Status == event.Deferred:
 		return false
 	}
-	return len(p.Nodes) > 0 && (len(p.update.Installs) > 0 || p.Runbook == takeback.Upgrade)
+	return len(p.Nodes) > 0 && (len(p.update.Installs) > 0 || p.Runbook == rollbacks.Upgrade)
 }
 
 // upgradeVerdict says in one sentence what happened and where the cluster stands.
@@ -175,7 +175,7 @@ func (p *Page) upgradeVerdict() string {
 		return p.whatHappened() + "; the rollback has started but has not finished."
 	case len(p.Rollbacks) > 0 && len(p.Nodes) == 0:
 		clauses = append(clauses, p.Rollbacks.Text(p.Run))
-	case own.State != "" && own.State != takeback.Healthy && !p.Rollbacks.ByOthers(p.Run):
+	case own.State != "" && own.State != rollbacks.Healthy && !p.Rollbacks.ByOthers(p.Run):
 		clauses = append(clauses, own.Outcome())
 	}
 	clauses = append(clauses, p.whereNodesStand()...)
@@ -188,7 +188,7 @@ func (p *Page) upgradeVerdict() string {
 
 func (p *Page) whatHappened() string {
 	subject := "The upgrade"
-	if p.Runbook == takeback.Runbook {
+	if p.Runbook == rollbacks.Runbook {
 		subject = "The rollback"
 	}
 	switch {
@@ -266,7 +266,7 @@ func (p *Page) standing(n nodestate.Node) string {
 		return "not responding"
 	case n.State == nodestate.Unknown:
 		return "in an unknown state"
-	case n.State == nodestate.InService && !installed && p.Runbook != takeback.Runbook:
+	case n.State == nodestate.InService && !installed && p.Runbook != rollbacks.Runbook:
 		state = "unchanged"
 	case n.State == nodestate.InService:
 		return state

@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
@@ -50,7 +50,7 @@ func withoutIncidentOverrides(text string) string {
 
 // withoutRemedy removes the rollback command and the acceptance from the incidents in a run's log. The summary ranks them.
 func withoutRemedy(text string) string {
-	return withoutIncidentOverrides(takeback.WithoutCommand(text))
+	return withoutIncidentOverrides(rollbacks.WithoutCommand(text))
 }
 
 func withoutRemedies(problems []Problem) []Problem {

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/stretchr/testify/require"
@@ -17,13 +17,13 @@ import (
 
 func TestReadinessHasACommandOnlyIfStatusLacksIt(t *testing.T) {
 	const name = "crash:pve3:vm101"
-	refused := module.Refusals{permit.With(&module.Refusal{Problem: name, Code: reasons.Incident, Fix: takeback.Command}, permit.Accept(name))}
+	refused := module.Refusals{permit.With(&module.Refusal{Problem: name, Code: reasons.Incident, Fix: rollbacks.Command}, permit.Accept(name))}
 	for finding, want := range map[string]int{name: 0, "kernel:pve1": 1} {
 		var r health.Report
-		r.Findings = []pve.Finding{{Name: finding, Remedy: takeback.Command}}
+		r.Findings = []pve.Finding{{Name: finding, Remedy: rollbacks.Command}}
 		r.Readiness = []readiness.Readiness{{Problems: refused, Remedy: remedy.Merge(refused, nil, remedy.Invocation{})}}
 		var out strings.Builder
 		require.NoError(t, Readiness(&out, r, Look{CommandFlags: func() string { return " -i /site" }}))
-		require.Equal(t, want, strings.Count(out.String(), takeback.Command+" -i /site"))
+		require.Equal(t, want, strings.Count(out.String(), rollbacks.Command+" -i /site"))
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
@@ -83,7 +83,7 @@ func (l Look) stoppedNodeLines(stopped nodestate.Nodes) (lines []string) {
 	for _, n := range stopped {
 		offer("Continue:", "pxrun resume "+n.Run)
 		if n.Fits(nodestate.Rollback) {
-			offer("Roll back:", takeback.Command+" --arg run="+n.Rollback)
+			offer("Roll back:", rollbacks.Command+" --arg run="+n.Rollback)
 		}
 		offer("Return to service as it is:", "pxrun release "+n.Name)
 	}

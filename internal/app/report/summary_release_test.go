@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/assert"
 )
@@ -28,9 +28,9 @@ func TestTheRollbackIsAdvisedAboveTheRelease(t *testing.T) {
 	run := transcript{tracker: newTracker()}
 	run.run = "R"
 	run.start.Command = "apply"
-	s := event.Summary{Left: []module.Undo{{}}, Rollback: &takeback.Report{Ahead: []string{"pve1"}}}
+	s := event.Summary{Left: []module.Undo{{}}, Rollback: &rollbacks.Report{Ahead: []string{"pve1"}}}
 	lines := append(run.left(s), run.next(event.RunDone{Status: event.Failed, Summary: s})...)
-	above, below, _ := strings.Cut(strings.Join(lines, "\n"), takeback.Command)
+	above, below, _ := strings.Cut(strings.Join(lines, "\n"), rollbacks.Command)
 	assert.NotContains(t, above, "pxrun release")
 	assert.Contains(t, below, "pxrun release R")
 }

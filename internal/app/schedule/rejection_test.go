@@ -18,8 +18,8 @@ func TestARejectionHoldsUntilAFiringHasRun(t *testing.T) {
 	staging.SettleSkip(Outcome{Status: event.Skipped, Reason: "cluster east cannot be read"})
 	staging.Settle(Outcome{Status: event.Skipped, Reason: "nobody approved the run"})
 	staging.Settle(Outcome{Status: Missed})
-	require.Equal(t, "the upgrade of cluster staging was rejected by ann", r.Turn(r[1], nil).Reason)
+	require.Equal(t, "the upgrade of cluster staging was rejected by ann", r.Admission(r[1], nil).Reason)
 
 	staging.Settle(Outcome{Firing: Firing{Run: "next"}, Status: event.Changed})
-	require.Empty(t, r.Turn(r[1], nil).Reason)
+	require.Empty(t, r.Admission(r[1], nil).Reason)
 }

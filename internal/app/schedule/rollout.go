@@ -167,8 +167,8 @@ func (r Rollout) Before(m Member) Rollout {
 	return r[:slices.IndexFunc(r, func(o Member) bool { return o.Wave == m.Wave })]
 }
 
-// Turn says whether a cluster may start its run.
-type Turn struct {
+// Admission says whether a cluster may start its run.
+type Admission struct {
 	// Reason is why the cluster may not start; "" if it may.
 	Reason string
 	// Round is the number of the round that the cluster would enter.
@@ -180,12 +180,12 @@ type Turn struct {
 }
 
 // Held reports whether a person must act.
-func (t Turn) Held() bool { return t.Hold.Cause != NoHold }
+func (t Admission) Held() bool { return t.Hold.Cause != NoHold }
 
-// Turn decides whether m may start its upgrade. chosen lists the clusters that a person has selected; it is nil for a
+// Admission decides whether m may start its upgrade. chosen lists the clusters that a person has selected; it is nil for a
 // scheduled run.
-func (r Rollout) Turn(m Member, chosen []string) Turn {
-	t := Turn{Round: r.Round()}
+func (r Rollout) Admission(m Member, chosen []string) Admission {
+	t := Admission{Round: r.Round()}
 	if r.First(m) && (t.Round == 0 || (r.Stage(m).Done() && r.Over(chosen))) {
 		t.Round++
 	}
@@ -206,7 +206,7 @@ func (r Rollout) Turn(m Member, chosen []string) Turn {
 
 // setWaitReason records in t the ordinary reasons to wait: an earlier wave, a soak, or the wave's limit of parallel
 // runs.
-func (r Rollout) setWaitReason(m Member, t *Turn) {
+func (r Rollout) setWaitReason(m Member, t *Admission) {
 	running, earlier := 0, r.Before(m)
 	for _, o := range r {
 		if r.stageIn(t.Round, o) == Running && o.Cluster != m.Cluster && o.Wave == m.Wave {

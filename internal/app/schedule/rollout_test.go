@@ -68,14 +68,14 @@ func TestWhatHoldsACluster(t *testing.T) {
 		"behind disabled,,behind":      Disabled,
 	} {
 		r := inRoundTwo(states)
-		turn := r.Turn(r[2], nil)
+		turn := r.Admission(r[2], nil)
 		require.Equal(t, want, turn.Hold.Cause, states)
 		require.Equal(t, want == NoHold, turn.Reason == "", states)
 	}
 }
 
 func TestWhatAClusterWaitsFor(t *testing.T) {
-	for states, want := range map[string]Turn{ // for west
+	for states, want := range map[string]Admission{ // for west
 		"done running":  {Reason: "wave first must be upgraded first", Soon: true},
 		"done, running": {Reason: "other clusters of wave second are being upgraded", Soon: true},
 		"done,, done":   {Reason: "the cluster already has the package versions of wave first"},
@@ -85,7 +85,7 @@ func TestWhatAClusterWaitsFor(t *testing.T) {
 	} {
 		r := inRoundTwo(states)
 		want.Round = 2
-		require.Equal(t, want, r.Turn(r[2], nil), states)
+		require.Equal(t, want, r.Admission(r[2], nil), states)
 	}
 }
 
@@ -122,19 +122,19 @@ func TestOnlyAbsentClustersCanBeLeftOut(t *testing.T) {
 }
 
 func TestEveryWaitEnds(t *testing.T) {
-	silent := Turn{Hold: Hold{Cause: Unreadable}}
+	silent := Admission{Hold: Hold{Cause: Unreadable}}
 	for name, c := range map[string]struct {
 		Patience
-		turn Turn
+		turn Admission
 		want time.Duration
 	}{
-		"a run that never ends":  {turn: Turn{Soon: true}, want: LongestWait},
-		"the same in a window":   {Patience{Window: due.Add(time.Hour)}, Turn{Soon: true}, time.Hour},
-		"no window, in a zone":   {Patience{Window: time.Time{}.Local()}, Turn{Soon: true}, LongestWait},
-		"a long soak":            {turn: Turn{Until: due.Add(2 * time.Hour)}},
+		"a run that never ends":  {turn: Admission{Soon: true}, want: LongestWait},
+		"the same in a window":   {Patience{Window: due.Add(time.Hour)}, Admission{Soon: true}, time.Hour},
+		"no window, in a zone":   {Patience{Window: time.Time{}.Local()}, Admission{Soon: true}, LongestWait},
+		"a long soak":            {turn: Admission{Until: due.Add(2 * time.Hour)}},
 		"a node that may boot":   {Patience{Unattended: true}, silent, bootWithin},
 		"the same with a person": {turn: silent},
-		"an incident":            {Patience{Unattended: true}, Turn{Hold: Hold{Cause: HasIncidents}}, 0},
+		"an incident":            {Patience{Unattended: true}, Admission{Hold: Hold{Cause: HasIncidents}}, 0},
 	} {
 		c.Began = due
 		var waited time.Duration

@@ -28,7 +28,7 @@ type Patience struct {
 }
 
 // Pause returns the time until the next check. It returns 0 if waiting would not let the run start in time.
-func (p *Patience) Pause(t Turn, now time.Time) time.Duration {
+func (p *Patience) Pause(t Admission, now time.Time) time.Duration {
 	if t.Soon {
 		p.busy = now
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -32,7 +32,7 @@ func (s *Scheduler) Advice(rollout schedule.Rollout, hold schedule.Hold) []strin
 	case schedule.HasIncidents:
 		lines := append(soak.Details(hold.Incidents),
 			"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+s.applyCommand(hold.By, hold.By.Cluster))
-		if incident.WayBack(hold.Incidents) {
+		if incident.CanRollBack(hold.Incidents) {
 			lines = append(lines, "Or roll back the update: "+s.rollbackCommand(hold.By))
 		}
 		return append(lines, explain.Acceptance("If the update is not the cause: "+s.continueCommand(hold), soak.Names(hold.Incidents))...)
@@ -119,10 +119,10 @@ func (s *Scheduler) applyCommand(sch schedule.Schedule, clusters ...string) stri
 
 // rollbackCommand returns the command that rolls back a schedule's last upgrade, with the same guest policies.
 func (s *Scheduler) rollbackCommand(sch schedule.Schedule) string {
-	words := []string{"apply", takeback.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
+	words := []string{"apply", rollbacks.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
 	for _, a := range s.Request(sch).Arguments {
 		name, _, _ := strings.Cut(a, "=")
-		if sch.Runbook == takeback.Upgrade && stock.Advised.Includes(name) {
+		if sch.Runbook == rollbacks.Upgrade && stock.Advised.Includes(name) {
 			words = append(words, "--arg", shellescape.Quote(a))
 		}
 	}
@@ -188,7 +188,7 @@ func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
 		name = "schedule " + name
 	}
 	return notify.Message{
-		ID: w.messageIDPrefix(o.Due) + "/held", Moment: event.MomentAttention, Body: w.controller.Secrets.Redact(strings.Join(lines, "\n")),
+		ID: w.messageIDPrefix(o.Due) + "/held", Event: event.MomentAttention, Body: w.controller.Secrets.Redact(strings.Join(lines, "\n")),
 		Subject: "pxrun: the waves of " + name + " are on hold",
 	}
 }

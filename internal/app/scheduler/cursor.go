@@ -27,9 +27,9 @@ type cursor struct {
 	Settled time.Time `json:"settled"`
 	// NotBefore is the time of the next check of the pending run.
 	NotBefore time.Time `json:"not_before,omitzero"`
-	// Terms is the runbook, cluster and arguments at the last check. A change needs a new approval, and so
+	// Description is the runbook, cluster and arguments at the last check. A change needs a new approval, and so
 	// causes a check at once.
-	Terms string `json:"terms,omitempty"`
+	Description string `json:"terms,omitempty"`
 	// Settings is a hash of the settings at the last tick that awaited an approved run. It has the same effect as Terms.
 	Settings string `json:"settings,omitempty"`
 	// Failing is since when the board cannot be reached.
@@ -71,14 +71,14 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 	parsed := json.Unmarshal(text, &c) == nil
 	plausible := max(c.Settled.Sub(now), c.NotBefore.Sub(now)) < maxAhead
 	if parsed && plausible && c.Timing == timing {
-		if c.Terms != sch.Terms() {
-			c.Terms, c.NotBefore = sch.Terms(), time.Time{}
+		if c.Description != sch.Terms() {
+			c.Description, c.NotBefore = sch.Terms(), time.Time{}
 		}
 		return c, nil
 	}
 	wasPending := c.Orphan || !c.NotBefore.IsZero()
 	firstSeenDuringRun := len(text) == 0 && sch.MayBeRunning(now)
-	c = cursor{Timing: timing, Terms: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: wasPending || firstSeenDuringRun}
+	c = cursor{Timing: timing, Description: sch.Terms(), Settled: now.Add(-firstLookBack), Orphan: wasPending || firstSeenDuringRun}
 	return c, c.save(dir, sch.Name)
 }
 

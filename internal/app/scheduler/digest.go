@@ -110,7 +110,7 @@ func digestOf(week []Status, since time.Time, runsCommand string) notify.Message
 		advice = "The reasons are listed below. For details: " + runsCommand
 	}
 	return notify.Message{
-		Moment: event.MomentDigest, Subject: "pxrun: weekly summary" + onClusterSuffix(week[0].Cluster) + ": " + verdict,
+		Event: event.MomentDigest, Subject: "pxrun: weekly summary" + onClusterSuffix(week[0].Cluster) + ": " + verdict,
 		Body: verdict + ". " + advice + "\n" + body.String(),
 	}
 }

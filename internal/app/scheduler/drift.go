@@ -56,7 +56,7 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post postFunc
 	b.SetDrift(w.sch.Name, state.Encode())
 	see := "To see all differences: " + w.command("schedule plan", w.sch.Name)
 	postMessage := func(id, moment, what string, body ...string) {
-		post(notify.Message{ID: w.messageIDPrefix(due) + "/" + id, Moment: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
+		post(notify.Message{ID: w.messageIDPrefix(due) + "/" + id, Event: moment, Subject: w.subject(what), Body: strings.Join(body, "")})
 	}
 	if len(changes.New)+len(changes.NewFindings) > 0 {
 		caveats := formatLines(state.Caveats, func(text string) string { return "Some of these objects may be declared by " + text })

@@ -107,7 +107,7 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, memory schedule.M
 		what = "is disabled or has no future date"
 	}
 	m := notify.Message{
-		ID: name + "/gone/" + s.controller.Now().UTC().Format(time.DateOnly), Moment: event.MomentAttention,
+		ID: name + "/gone/" + s.controller.Now().UTC().Format(time.DateOnly), Event: event.MomentAttention,
 		Subject: "pxrun: schedule " + name + onClusterSuffix(memory.Cluster) + " " + what,
 		Body: fmt.Sprintf("Schedule %s %s, so %s no longer starts its runbook %s.\n"+
 			"If you intended this, no action is needed. Otherwise check the site's files on that machine: %s",

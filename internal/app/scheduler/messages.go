@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// This file words the scheduler's notifications. Message.Moment is the kind of event, to which the site's notify
+// This file words the scheduler's notifications. Message.Event is the kind of event, to which the site's notify
 // blocks subscribe. The outbox drops a message whose ID it already knows, so most IDs are built from the schedule's
 // name and the due time, which are the same on all controllers.
 
@@ -55,8 +55,8 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 		body += "\nThe previous run: " + Status{Schedule: w.sch}.Describe(e.History[n-1])
 	}
 	m := notify.Message{
-		ID:     fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.controller.Now().Unix()), // it may be asked anew
-		Moment: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
+		ID:    fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.controller.Now().Unix()), // it may be asked anew
+		Event: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
 	}
 	if post(m, w.sch.Approval.Ask...) {
 		q.Message = m.ID
@@ -95,7 +95,7 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{
-		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Moment: cmp.Or(moment, defaultMoment), Run: outcome.Run, Subject: w.subject(what), Body: body,
+		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Event: cmp.Or(moment, defaultMoment), Run: outcome.Run, Subject: w.subject(what), Body: body,
 	}
 }
 
@@ -110,7 +110,7 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 		body += "\nThe run can still start if the cluster is reachable before " + w.sch.Stamp(end) + "."
 	}
 	w.postLocally(notify.Message{
-		ID: w.messageIDPrefix(due) + "/unknown", Moment: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
+		ID: w.messageIDPrefix(due) + "/unknown", Event: event.MomentMissed, Subject: w.subject("may have been missed, check the cluster"), Body: body,
 	})
 }
 
@@ -118,12 +118,12 @@ func (w *worker) reportUnknown(due time.Time, cause error) {
 func (w *worker) lateMessage(due time.Time, reason string) notify.Message {
 	body := fmt.Sprintf("%s (due %s) did not finish within its time window: %s. See: %s",
 		w.sch.Runbook, w.sch.Stamp(due), strings.TrimSuffix(oneLine(reason), "."), w.command("schedule list"))
-	return notify.Message{ID: w.messageIDPrefix(due) + "/late", Moment: event.MomentMissed, Subject: w.subject("is late"), Body: body}
+	return notify.Message{ID: w.messageIDPrefix(due) + "/late", Event: event.MomentMissed, Subject: w.subject("is late"), Body: body}
 }
 
 func (w *worker) conflictMessage(due time.Time, c schedule.Conflict) notify.Message {
 	return notify.Message{
-		ID: w.messageIDPrefix(due) + "/differs", Moment: event.MomentAttention, Subject: w.subject("differs between controllers, give all controllers the same files"),
+		ID: w.messageIDPrefix(due) + "/differs", Event: event.MomentAttention, Subject: w.subject("differs between controllers, give all controllers the same files"),
 		Body: "Any controller may start the next run, and that controller uses its own files.\n" + c.Text,
 	}
 }
@@ -138,5 +138,5 @@ func (w *worker) takeoverMessage(dead schedule.Claim) notify.Message {
 		body = fmt.Sprintf("%s could not resume %s, and %s is trying again. Cause: %s", dead.Controller, w.sch.Runbook, w.controller.Owner, dead.Failure)
 	}
 	id := fmt.Sprintf("%s/takeover/%s", w.messageIDPrefix(dead.Due), dead.Token)
-	return notify.Message{ID: id, Moment: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
+	return notify.Message{ID: id, Event: event.MomentTakeover, Subject: w.subject("was taken over"), Body: body}
 }

@@ -64,7 +64,7 @@ func (w *worker) updateAndNotify(ctx context.Context, change func(b *schedule.Bo
 
 // pingSignal returns the ping for an outcome. A skipped run counts as a success if nothing needs the user's attention.
 func (w *worker) pingSignal(outcome schedule.Outcome, posted []notify.Message, check successCheck) string {
-	alerted := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Moment == event.MomentAttention })
+	alerted := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Event == event.MomentAttention })
 	onHold := w.skippedByWave != nil && w.skippedByWave.Held() // a hold counts on every run, although it is notified once
 	needsAttention := alerted || onHold || check.problem != ""
 	if outcome.Succeeded() || (outcome.Status == event.Skipped && !needsAttention) {
@@ -102,7 +102,7 @@ func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
 	if _, err := w.findSchedule(w.sch.Name); err == nil { // internal jobs and removed schedules have no page
 		m.Schedule = w.sch.Name
 	}
-	to := notify.Recipients(w.outbox.Targets, m.Moment)
+	to := notify.Recipients(w.outbox.Targets, m.Event)
 	if len(only) > 0 {
 		to = notify.Approvers(w.outbox.Targets, only)
 	}

@@ -124,7 +124,7 @@ func (w *worker) isLockedOut(failure error) bool {
 func (w *worker) reportUnchecked(ctx context.Context, since time.Time, failure error) {
 	const week = 7 * 24 * time.Hour
 	w.outbox.Post(w.outboxItems(notify.Message{
-		ID: fmt.Sprintf("%s/%d", w.messageIDPrefix(since), w.controller.Now().Sub(since)/week), Moment: event.MomentAttention,
+		ID: fmt.Sprintf("%s/%d", w.messageIDPrefix(since), w.controller.Now().Sub(since)/week), Event: event.MomentAttention,
 		Subject: "pxrun: cluster " + w.sch.Cluster + ": the readiness check cannot run on " + w.controller.Owner,
 		Body: fmt.Sprintf("The check has failed since %s, so the next upgrade may fail too. Run on that machine: %s\n%s",
 			w.sch.Stamp(since), w.command("schedule check"), transport.Explain(failure)),

@@ -72,15 +72,15 @@ func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, mode acc
 	if err != nil || !isOutdated(record) {
 		return record, err
 	}
-	upgrade := soak.Upgrade{Run: lastSuccess.Run, Ended: lastSuccess.Ended, Round: m.Round.Number, Mark: store.MarkAt(ctx, lastSuccess.Ended)}
-	if upgrade.Mark.IsZero() {
+	upgrade := soak.Upgrade{Run: lastSuccess.Run, Ended: lastSuccess.Ended, Round: m.Round.Number, Baseline: store.BaselineAt(ctx, lastSuccess.Ended)}
+	if upgrade.Baseline.IsZero() {
 		return record, errors.New("no node is reachable")
 	}
 	if upgrade.Installed, err = store.Installed(ctx); err != nil {
 		return record, err
 	}
 	record.Follow(upgrade)
-	allNodesRead := len(upgrade.Mark.Nodes) == len(w.hosts(m.Cluster))
+	allNodesRead := len(upgrade.Baseline.Nodes) == len(w.hosts(m.Cluster))
 	if mode == readOnly || !allNodesRead {
 		return record, nil
 	}

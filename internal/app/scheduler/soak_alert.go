@@ -63,11 +63,11 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.Message {
 	r := schedule.Rollout{soaking}
 	if w.sch.Wave != nil {
-		w.skippedByWave = &waveSkip{Turn: schedule.Turn{Hold: hold}, rollout: r}
+		w.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: r}
 		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
 	}
 	lines := append([]string{"Schedule " + w.sch.Name + " is on hold: " + hold.Reason + "."}, w.Advice(r, hold)...)
-	return notify.Message{Moment: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.controller.Secrets.Redact(strings.Join(lines, "\n"))}
+	return notify.Message{Event: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.controller.Secrets.Redact(strings.Join(lines, "\n"))}
 }
 
 // clearSoakAlert removes the alert of a fault that is over from the sent messages, so that the fault is notified again

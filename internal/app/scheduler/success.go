@@ -92,7 +92,7 @@ func (skip *waveSkip) heldUntilDate() bool {
 func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 	body := fmt.Sprintf("%s.\nTo do: %s\nSee: %s\nThis message is repeated every week, until a run succeeds or you accept the problem %s.",
 		f.Saw, f.Remedy, f.Look, f.Name)
-	return notify.Message{ID: w.messageIDPrefix(now) + "/stalled", Moment: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
+	return notify.Message{ID: w.messageIDPrefix(now) + "/stalled", Event: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
 }
 
 // rememberCheck copies the result to this machine, if a timer runs here.

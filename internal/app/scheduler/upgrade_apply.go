@@ -86,7 +86,7 @@ func (u *Upgrade) updateReasons(ctx context.Context, waiting []*controller.Part)
 	u.scheduler.examineClusters(ctx, rollout, readWrite)
 	for _, p := range waiting {
 		m := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })
-		switch verdict := rollout.Turn(m, u.selectedClusters); {
+		switch verdict := rollout.Admission(m, u.selectedClusters); {
 		case m.Pause.Covers(m.Now): // the pause remains the reason
 		case verdict.Held():
 			p.Held = verdict.Reason

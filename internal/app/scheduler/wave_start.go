@@ -12,13 +12,13 @@ import (
 )
 
 // In an upgrade in waves, each cluster has its own worker, and nothing coordinates them centrally. A worker that has
-// claimed its run polls the boards of all clusters (a schedule.Rollout), and Rollout.Turn says whether it may start.
+// claimed its run polls the boards of all clusters (a schedule.Rollout), and Rollout.Admission says whether it may start.
 // It may have to wait for running upgrades (Turn.Soon), for the end of the soak in which an earlier wave is watched
 // (Turn.Until), or for a person to resolve a problem (Turn.Hold).
 
 // waveSkip describes why the waves did not let a claimed run start.
 type waveSkip struct {
-	schedule.Turn
+	schedule.Admission
 	rollout schedule.Rollout
 	// reportsHold is true for the one cluster that notifies the hold.
 	reportsHold bool
@@ -71,16 +71,16 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 // the previous attempt.
 func (w *worker) tryWaveStart(
 	ctx context.Context, rollout schedule.Rollout, windowEnd time.Time, lastReason string,
-) (schedule.Turn, error) {
+) (schedule.Admission, error) {
 	own := rollout[w.memberIndex()]
-	turn := rollout.Turn(own, w.selectedClusters)
+	turn := rollout.Admission(own, w.selectedClusters)
 	finished := !rollout.First(own) && rollout.Stage(own).Done()
 	stillQueued := turn.Reason == lastReason && (turn.Soon || turn.Held())
 	if finished || stillQueued { // examining costs far more than reading
 		return turn, nil
 	}
 	firstWave := w.examineClusters(ctx, rollout, readWrite)
-	turn = rollout.Turn(own, w.selectedClusters)
+	turn = rollout.Admission(own, w.selectedClusters)
 	if turn.Reason != "" {
 		return turn, nil
 	}
@@ -106,22 +106,22 @@ func (w *worker) tryWaveStart(
 
 // newWaveSkip describes a wait that the worker has given up. If that blocks the round, the result
 // has a hold.
-func (w *worker) newWaveSkip(rollout schedule.Rollout, turn schedule.Turn, windowEnd time.Time) *waveSkip {
+func (w *worker) newWaveSkip(rollout schedule.Rollout, turn schedule.Admission, windowEnd time.Time) *waveSkip {
 	own := rollout[w.memberIndex()]
 	switch {
 	case turn.Hold.Cause == schedule.Unapproved:
-		return &waveSkip{Turn: turn, rollout: rollout, reportsHold: true}
+		return &waveSkip{Admission: turn, rollout: rollout, reportsHold: true}
 	case turn.Held():
-		return &waveSkip{Turn: turn, rollout: rollout, reportsHold: rollout.Held().Of.Cluster == own.Cluster}
+		return &waveSkip{Admission: turn, rollout: rollout, reportsHold: rollout.Held().Of.Cluster == own.Cluster}
 	case turn.Soon && windowEnd.IsZero():
 		turn.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
 	case rollout.First(own) && !rollout.Stage(own).Done(): // the whole round waits for its next scheduled run
 		turn.Reason = "the time window of cluster " + own.Cluster + " ended before its upgrade could start"
 	default:
-		return &waveSkip{Turn: turn, rollout: rollout}
+		return &waveSkip{Admission: turn, rollout: rollout}
 	}
 	turn.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: turn.Reason, By: own.Schedule, Of: own.Schedule}
-	return &waveSkip{Turn: turn, rollout: rollout, reportsHold: true}
+	return &waveSkip{Admission: turn, rollout: rollout, reportsHold: true}
 }
 
 // enterRound announces the run on the cluster's board, and then reads the other boards again. If two clusters begin at
@@ -149,7 +149,7 @@ func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round
 		return false, err
 	}
 	again := w.readRollout(ctx, w.members)
-	if turn := again.Turn(again[w.memberIndex()], w.selectedClusters); turn.Reason == "" && turn.Round == round {
+	if turn := again.Admission(again[w.memberIndex()], w.selectedClusters); turn.Reason == "" && turn.Round == round {
 		return true, nil
 	}
 	return false, announce("") // withdraw the announcement

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 )
 
 // Format is the version of the file. A later one may add fields, which earlier readers pass over; it is raised when a field
@@ -79,7 +79,7 @@ type Node struct {
 	Lists   int64    `json:"lists_age,omitempty"`
 	Unknown string   `json:"updates_unknown,omitempty"`
 	// WayBack are the upgrades that can be taken back.
-	WayBack []wayback.Record `json:"way_back,omitempty"`
+	WayBack []pkgarchive.Record `json:"way_back,omitempty"`
 	// Machines are the types that VMs run with. They are read if there is a WayBack, which may lead to an older QEMU.
 	Machines map[int]string `json:"machines,omitempty"`
 	// Sources are the files that apt reads, without credentials. Subscribed says that there is a subscription.

@@ -14,8 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -51,7 +51,7 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 	if r, err := conn.Run(ctx, efiCommand); err == nil {
 		n.EFI = strings.TrimSpace(r.Out()) == "efi"
 	}
-	commands := []transport.Command{packages.Probe(), wayback.Probe()}
+	commands := []transport.Command{packages.Probe(), pkgarchive.Probe()}
 	if len(surveys) > 0 && pve.Major(n.Version) == 8 {
 		commands = append(commands, UpgradeCommands(surveys)...)
 	}
@@ -70,7 +70,7 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 		notes = append(notes, fmt.Sprintf("the packages of %s could not be read: %v", name, err))
 	}
 	n.packages(p)
-	kept, err := wayback.Read(results[1])
+	kept, err := pkgarchive.Read(results[1])
 	if err != nil {
 		notes = append(notes, fmt.Sprintf("%s: %v", name, err))
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/pve/wayback"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -35,7 +35,7 @@ const CurrentBoot = "@current-boot@"
 
 // recordFiles contain only versions, run IDs and boot IDs.
 var recordFiles = []string{
-	packages.RejectedFile, packages.RejectedPins, packages.WayBackDir + "/*/unfinished",
+	packages.RejectedFile, packages.RejectedPins, packages.ArchiveDir + "/*/unfinished",
 	kernel.StayNote, kernel.FallbackNote, pve.HandoverNote,
 }
 
@@ -103,7 +103,7 @@ func parseRecords(text, bootID string) (files map[string]string) {
 
 // LastUpgrade is the run that last installed packages on a node; "" if no node has a record of one.
 func (s *Snapshot) LastUpgrade() string {
-	var last wayback.Start
+	var last pkgarchive.Start
 	for _, n := range s.Nodes {
 		for _, record := range n.WayBack {
 			for _, start := range record.Starts {

@@ -68,31 +68,33 @@ func (c Cluster) connected(ctx context.Context, read func(context.Context, healt
 	}
 }
 
-func (c Cluster) look(ctx context.Context, since incident.Mark) (r incident.Reading) {
+func (c Cluster) look(ctx context.Context, since incident.Baseline) (r incident.Reading) {
 	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
-		trial := incident.Trial{Scope: incident.DuringSoak}
-		r = incident.LookAndTry(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), since, trial)
+		trial := incident.FunctionTests{Scope: incident.DuringSoak}
+		r = incident.ReadAndTest(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), since, trial)
 	})
 	return r
 }
 
-// Mark is the present moment.
-func (c Cluster) Mark(ctx context.Context) incident.Mark { return c.look(ctx, incident.Mark{}).Mark() }
+// Baseline is the present moment.
+func (c Cluster) Baseline(ctx context.Context) incident.Baseline {
+	return c.look(ctx, incident.Baseline{}).Baseline()
+}
 
-// MarkAt is a past moment.
-func (c Cluster) MarkAt(ctx context.Context, at time.Time) (m incident.Mark) {
+// BaselineAt is a past moment.
+func (c Cluster) BaselineAt(ctx context.Context, at time.Time) (m incident.Baseline) {
 	c.connected(ctx, func(ctx context.Context, connect health.Connector) {
-		m = incident.MarkAt(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), at)
+		m = incident.BaselineAt(ctx, c.cluster.Nodes, connect, pve.WantedCluster(c.cluster, c.site), at)
 	})
 	return m
 }
 
 // Since finds the incidents since the mark of a record. With keep, the stored record logs the dismissed events.
 func (c Cluster) Since(ctx context.Context, r Record, policy checks.Policy, keep bool) []incident.Incident {
-	if r.Mark.IsZero() {
+	if r.Baseline.IsZero() {
 		return nil
 	}
-	found, dismissed := incident.Examine(r.Mark, c.look(ctx, r.Mark), incident.Run{Policy: policy})
+	found, dismissed := incident.Examine(r.Baseline, c.look(ctx, r.Baseline), incident.Run{Policy: policy})
 	incident.ReportDismissed(ctx, dismissed)
 	if _, lines := r.Logged.Add(dismissed); keep && len(lines) > 0 {
 		_ = c.Update(ctx, func(stored *Record) { stored.logDismissed(dismissed) }) // the next reading tries again
@@ -163,8 +165,8 @@ func (c Cluster) Installed(ctx context.Context) (Installed, error) {
 
 // Begin stores the mark and the packages of an upgrade that has just ended.
 func (c Cluster) Begin(ctx context.Context, u Upgrade) (stored Record, err error) {
-	u.Mark = c.Mark(ctx)
-	if u.Mark.IsZero() {
+	u.Baseline = c.Baseline(ctx)
+	if u.Baseline.IsZero() {
 		return stored, errors.New("no node is reachable")
 	}
 	if u.Installed, err = c.Installed(ctx); err != nil {

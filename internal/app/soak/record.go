@@ -20,8 +20,8 @@ type Upgrade struct {
 	Round int      `json:"round,omitempty"`
 	For   []string `json:"for,omitempty"`
 
-	Mark      incident.Mark `json:"mark,omitzero"`
-	Installed Installed     `json:"installed,omitzero"`
+	Baseline  incident.Baseline `json:"mark,omitzero"`
+	Installed Installed         `json:"installed,omitzero"`
 	// Fingerprint stands for Installed on the board.
 	Fingerprint string `json:"fingerprint,omitempty"`
 }
@@ -62,9 +62,9 @@ func (r *Record) Follow(next Upgrade) {
 		r.Logged = nil
 		return
 	}
-	sameBoot := func(a, b incident.NodeMark) bool { return a.Boot == b.Boot }
-	if maps.EqualFunc(r.Mark.Nodes, next.Mark.Nodes, sameBoot) {
-		next.Mark = r.Mark
+	sameBoot := func(a, b incident.NodeBaseline) bool { return a.Boot == b.Boot }
+	if maps.EqualFunc(r.Baseline.Nodes, next.Baseline.Nodes, sameBoot) {
+		next.Baseline = r.Baseline
 	}
 	if r.Fingerprint != "" && next.Fingerprint != "" {
 		next.Installed, next.Fingerprint = r.Installed, r.Fingerprint
@@ -73,7 +73,7 @@ func (r *Record) Follow(next Upgrade) {
 }
 
 // End forgets the incidents, once no cluster is left to protect.
-func (r *Record) End() { r.Mark, r.Open, r.Accepted = incident.Mark{}, nil, nil }
+func (r *Record) End() { r.Baseline, r.Open, r.Accepted = incident.Baseline{}, nil, nil }
 
 // With lists the incidents that hold other clusters: the remembered ones and those found now, unless accepted.
 func (r *Record) With(found []incident.Incident) []incident.Incident {

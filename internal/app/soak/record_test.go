@@ -13,7 +13,7 @@ const image = "proxmox-kernel-6.1-pve-signed"
 
 func upgradeAt(second int64, boot, kernel string, versions map[string]string) Upgrade {
 	u := Upgrade{Ended: time.Unix(second, 0)}
-	u.Fingerprint, u.Mark.Nodes = u.Ended.String(), map[string]incident.NodeMark{"pve1": {At: u.Ended, Boot: boot}}
+	u.Fingerprint, u.Baseline.Nodes = u.Ended.String(), map[string]incident.NodeBaseline{"pve1": {At: u.Ended, Boot: boot}}
 	versions[image] = "6.1"
 	u.Installed.Add("pve1", kernel, versions)
 	return u
@@ -37,7 +37,7 @@ func TestWhatTheNextUpgradeLeavesOfASoak(t *testing.T) {
 		r.Follow(first)
 		r.Remember([]incident.Incident{{Name: "boot:pve1@1", Packages: []string{"qemu 1", image + " 6.1"}}}, false)
 		r.Follow(c.next)
-		require.Equal(t, c.mark, r.Mark.Nodes["pve1"].At.Equal(first.Ended), name)
+		require.Equal(t, c.mark, r.Baseline.Nodes["pve1"].At.Equal(first.Ended), name)
 		require.Equal(t, c.soak, r.Fingerprint == first.Fingerprint, name)
 		require.Equal(t, c.incident, len(r.With(nil)) > 0, name)
 	}

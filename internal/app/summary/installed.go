@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 const (
@@ -125,7 +125,7 @@ func (l *packageLog) add(e event.Event) {
 		h.rolledBack = h.restoring
 	case event.StepStarted:
 		l.planning = b.Planning
-	case takeback.Installing:
+	case rollbacks.Installing:
 		h := l.of(e.Host)
 		h.upgraded = true
 		h.unconfirmed[e.Step] = slices.Concat(h.planned, h.unconfirmed[e.Step])
@@ -135,7 +135,7 @@ func (l *packageLog) add(e event.Event) {
 				l.of(host).planned = g.Packages
 			}
 		}
-	case takeback.Restoring:
+	case rollbacks.Restoring:
 		l.of(e.Host).restoring = true
 	case event.ChangeStarted:
 		if b.Change.Action == module.Reboot {

@@ -9,14 +9,14 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // Next is the remedy of a run that has stopped, and the commands that belong to its first step. The rollback is
 // among those commands, and so is resume, unless an incident would refuse it.
-func (r Run) Next(s event.Summary, run, flags string, resume takeback.Way) (*remedy.Remedy, []takeback.Way) {
+func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*remedy.Remedy, []rollbacks.Way) {
 	if slices.ContainsFunc(s.Refused, isIncident) && len(s.Remedy.Offers()) > 0 {
-		resume = takeback.Way{}
+		resume = rollbacks.Way{}
 	}
 	ways := s.Rollback.Ways(run, flags, resume)
 	if r.RollbackFirst(s) {
@@ -36,11 +36,11 @@ func (r Run) RollbackFirst(s event.Summary) bool {
 }
 
 // BesideRollback removes the general rollback command from a remedy if the run has its own.
-func BesideRollback(r *remedy.Remedy, back *takeback.Report) *remedy.Remedy {
+func BesideRollback(r *remedy.Remedy, back *rollbacks.Report) *remedy.Remedy {
 	if back == nil || len(back.Ahead) == 0 {
 		return r
 	}
-	return r.Map(takeback.WithoutCommand)
+	return r.Map(rollbacks.WithoutCommand)
 }
 
 // RulesOutRelease reports whether an incident or a failed function is among the refusals. A release would then be refused,
@@ -79,5 +79,5 @@ func ForThisRun(r *remedy.Remedy) *remedy.Remedy {
 // and an option names its problem.
 func onlyAdvisesRollback(fix remedy.Obstacle, r *remedy.Remedy) bool {
 	named := slices.ContainsFunc(r.Offers(), func(o remedy.Option) bool { return slices.Contains(o.Accept, fix.Problem) })
-	return named && fix.Risk == "" && fix.Fix == takeback.IncidentFix
+	return named && fix.Risk == "" && fix.Fix == rollbacks.IncidentFix
 }

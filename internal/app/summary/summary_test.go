@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -64,10 +64,10 @@ func TestWhatWasInstalled(t *testing.T) {
 	}{
 		"only planned":        {bodies{planned, event.HostDone{Status: event.OK}}, ""},
 		"an earlier attempt":  {bodies{update, event.RunStarted{}}, "2"},
-		"cut off":             {bodies{planned, takeback.Installing{}, event.HostDone{Status: event.Failed}}, ""},
-		"finished unobserved": {bodies{planned, takeback.Installing{}, event.RunStarted{}, event.HostDone{Status: event.OK}}, "2"},
-		"its own rollback":    {bodies{takeback.Installing{}, update, takeback.Restoring{}, downgrade}, ""},
-		"a later rollback":    {bodies{takeback.Restoring{}, downgrade}, "1"},
+		"cut off":             {bodies{planned, rollbacks.Installing{}, event.HostDone{Status: event.Failed}}, ""},
+		"finished unobserved": {bodies{planned, rollbacks.Installing{}, event.RunStarted{}, event.HostDone{Status: event.OK}}, "2"},
+		"its own rollback":    {bodies{rollbacks.Installing{}, update, rollbacks.Restoring{}, downgrade}, ""},
+		"a later rollback":    {bodies{rollbacks.Restoring{}, downgrade}, "1"},
 	} {
 		got := ""
 		for _, i := range summarize(c.events...).Installed {
@@ -85,13 +85,13 @@ func TestASkippedNodeIsNotDone(t *testing.T) {
 
 func TestTheRollbackComesFirstForAGuestThatIsStuck(t *testing.T) {
 	first := func(run summary.Run) string {
-		s := event.Summary{Rollback: &takeback.Report{Ahead: []string{"pve1"}}}
-		_, ways := run.Next(s, "R", "", takeback.Way{Command: "resume"})
+		s := event.Summary{Rollback: &rollbacks.Report{Ahead: []string{"pve1"}}}
+		_, ways := run.Next(s, "R", "", rollbacks.Way{Command: "resume"})
 		require.Len(t, ways, 2)
 		return ways[0].Command
 	}
 	assert.Equal(t, "resume", first(summarize(failedStart)))
-	assert.Contains(t, first(summarize(failedStart, module.Moved{Guest: "ct 200", To: "pve1", Why: "return"})), takeback.Command)
+	assert.Contains(t, first(summarize(failedStart, module.Moved{Guest: "ct 200", To: "pve1", Why: "return"})), rollbacks.Command)
 }
 
 func TestAGistKeepsTheCause(t *testing.T) {

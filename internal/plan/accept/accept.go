@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // Informed is a module.Target that provides the acceptances of its run.
@@ -21,7 +21,7 @@ func PolicyOf(t module.Target) (policy checks.Policy) {
 	if informed, ok := t.(Informed); ok {
 		policy = informed.AcceptPolicy()
 	}
-	if takeback.In(t) {
+	if rollbacks.In(t) {
 		return policy.ForRollback()
 	}
 	return policy

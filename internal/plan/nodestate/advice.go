@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // A run that stops can leave a node drained or half upgraded. This file chooses the commands that messages advise for
@@ -77,7 +77,7 @@ func (n Node) Advice() string {
 	}
 	ways := []string{n.NextStep()}
 	if n.Fits(Rollback) {
-		ways = append(ways, "to roll the update back: "+takeback.Command+" --arg run="+n.Rollback)
+		ways = append(ways, "to roll the update back: "+rollbacks.Command+" --arg run="+n.Rollback)
 	}
 	if n.Fits(Release) {
 		ways = append(ways, "to return the node to service as it is: pxrun release "+n.Name)

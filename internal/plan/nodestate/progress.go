@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // DrainID is the ID of the change that writes a node's drain record, and of its undo.
@@ -37,7 +37,7 @@ func (p Progress) Clone() Progress {
 
 // StartStep notes the module of a step that drains a node or rolls its packages back. It ignores other steps.
 func (p *Progress) StartStep(step, moduleName string) {
-	if moduleName != "drain" && moduleName != takeback.Module {
+	if moduleName != "drain" && moduleName != rollbacks.Module {
 		return
 	}
 	if p.modules == nil {
@@ -94,7 +94,7 @@ func (p *Progress) EndChange(step, host, id string, e Ending) {
 	case e.Failed: // the installation or the reboot may go on
 	case n.phase == Rebooting:
 		n.phase = ""
-	case p.modules[step] == takeback.Module:
+	case p.modules[step] == rollbacks.Module:
 		n.phase, n.result = "", RolledBack
 	default:
 		n.phase, n.result = "", Upgraded

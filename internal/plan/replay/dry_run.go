@@ -11,8 +11,8 @@ import (
 //
 // This file has the data of dry runs, and compares their outcomes. An address identifies a call in all of them.
 
-// RunTrial runs the script in the scope of a dry run, and returns the error that ended the script.
-type RunTrial func(*Scope) error
+// DryRunFunc runs the script in the scope of a dry run, and returns the error that ended the script.
+type DryRunFunc func(*Scope) error
 
 // Answer is the result of a read.
 type Answer struct {

@@ -8,8 +8,8 @@ import "errors"
 // The interpreter announces each call with Visit. If the review needs the call's present answer, which is the result
 // that the host would give now, the interpreter fetches it with a Probe and stores it with SetAnswer.
 
-// IsTrial reports whether the pass is a dry run.
-func (l *Log) IsTrial() bool { return l.dryRun != nil }
+// IsDryRun reports whether the pass is a dry run.
+func (l *Log) IsDryRun() bool { return l.dryRun != nil }
 
 // Visit adds the call to its dry run, and reports whether the review needs the call's present answer.
 func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
@@ -76,15 +76,15 @@ func (c *Call) SetOwnAnswer(a Answer) {
 	c.scope.dryRun.derived[c.visit.address] = a
 }
 
-// ErrTrialEnded ends a dry run that cannot show anything more.
-var ErrTrialEnded = errors.New("the trial has ended")
+// ErrDryRunEnded ends a dry run that cannot show anything more.
+var ErrDryRunEnded = errors.New("the trial has ended")
 
 // maxDryRunRepeats limits how often a dry run makes the same unrecorded call. More repetitions indicate a waiting
 // loop.
 const maxDryRunRepeats = 500
 
 // KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
-// ErrTrialEnded.
+// ErrDryRunEnded.
 func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
@@ -92,7 +92,7 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	dry.repeats[c.Digest]++
 	beyondRecord := dry.atStop && c.recordedCall() == nil && !inParallel
 	if beyondRecord || dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending {
-		return "", ErrTrialEnded
+		return "", ErrDryRunEnded
 	}
 	if value := dry.present[c.Digest].Value; !isEffect(value) {
 		return value, nil

@@ -13,7 +13,7 @@ import (
 // reads are repeated in a dry run, which executes the script with its recorded results and changes nothing.
 
 // RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller.
-func RecordAnswers(ctx context.Context, cfg Config, run RunTrial) error {
+func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 	r := newReviewer(cfg, run)
 	r.selectCallsToRecheck()
 	if len(r.needsAnswer) == 0 {

@@ -24,7 +24,7 @@ type Review struct {
 }
 
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
-func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial) Review {
+func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFunc) Review {
 	r := newReviewer(cfg, run)
 	if len(r.calls) == 0 {
 		return Review{}
@@ -58,7 +58,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run RunTrial)
 type reviewer struct {
 	*findings
 	cfg    Config
-	run    RunTrial
+	run    DryRunFunc
 	choice resume.Choice
 	// afterCrash means that the run crashed and nobody has intervened since. Only a lost result or a changed
 	// file then causes a question.
@@ -77,7 +77,7 @@ type reviewer struct {
 	refusal error
 }
 
-func newReviewer(cfg Config, run RunTrial) *reviewer {
+func newReviewer(cfg Config, run DryRunFunc) *reviewer {
 	log := New(cfg).Log
 	r := &reviewer{cfg: cfg, run: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
 	r.remarks = map[*pastCall]string{}

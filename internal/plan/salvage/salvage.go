@@ -38,9 +38,9 @@ type Setback struct {
 	Node, Storage string
 }
 
-// Ledger collects the setbacks of a recovery. Setbacks are never removed, so the run also skips everything that its
+// SetbackLog collects the setbacks of a recovery. Setbacks are never removed, so the run also skips everything that its
 // plan has skipped. A run that stops at its first failure has a nil Ledger.
-type Ledger struct {
+type SetbackLog struct {
 	// Lifeless says that no guest runs yet, so that a disruptive change harms nobody.
 	Lifeless atomic.Bool
 
@@ -51,18 +51,18 @@ type Ledger struct {
 }
 
 // Keeper is a module.Target that provides the run's Ledger.
-type Keeper interface{ Ledger() *Ledger }
+type Keeper interface{ SetbackLog() *SetbackLog }
 
 // Of returns the ledger of a target's run, or nil.
-func Of(target any) *Ledger {
+func Of(target any) *SetbackLog {
 	if k, ok := target.(Keeper); ok {
-		return k.Ledger()
+		return k.SetbackLog()
 	}
 	return nil
 }
 
 // Add records a setback, unless one with the same Subject, Host and Failed exists.
-func (l *Ledger) Add(s Setback) {
+func (l *SetbackLog) Add(s Setback) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	same := func(o Setback) bool { return o.Subject == s.Subject && o.Host == s.Host && o.Failed == s.Failed }
@@ -72,7 +72,7 @@ func (l *Ledger) Add(s Setback) {
 }
 
 // All are the setbacks in the order in which they were met.
-func (l *Ledger) All() []Setback {
+func (l *SetbackLog) All() []Setback {
 	if l == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (l *Ledger) All() []Setback {
 }
 
 // Find returns the first setback that is wanted, or nil.
-func (l *Ledger) Find(wanted func(Setback) bool) *Setback {
+func (l *SetbackLog) Find(wanted func(Setback) bool) *Setback {
 	all := l.All()
 	if i := slices.IndexFunc(all, wanted); i >= 0 {
 		return &all[i]
@@ -91,18 +91,18 @@ func (l *Ledger) Find(wanted func(Setback) bool) *Setback {
 }
 
 // Guest returns the setback of a guest, or nil. A failure comes before a refusal.
-func (l *Ledger) Guest(id int) *Setback {
+func (l *SetbackLog) Guest(id int) *Setback {
 	own := func(s Setback) bool { return s.Refusal != nil && s.Guest == id }
 	return cmp.Or(l.Find(func(s Setback) bool { return own(s) && s.Failed }), l.Find(own))
 }
 
 // Without reports whether the run goes on without a node.
-func (l *Ledger) Without(node string) bool {
+func (l *SetbackLog) Without(node string) bool {
 	return node != "" && l.Find(func(s Setback) bool { return s.Node == node }) != nil
 }
 
 // Remark records a note about a guest for the final report. A remark is not a failure.
-func (l *Ledger) Remark(guest int, text string) {
+func (l *SetbackLog) Remark(guest int, text string) {
 	if l == nil {
 		return
 	}
@@ -115,7 +115,7 @@ func (l *Ledger) Remark(guest int, text string) {
 }
 
 // RemarkOn returns the last remark on a guest.
-func (l *Ledger) RemarkOn(guest int) string {
+func (l *SetbackLog) RemarkOn(guest int) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.remarks[guest]
@@ -128,7 +128,7 @@ type Incomplete interface {
 }
 
 // Creates notes that a task has created its object.
-func (l *Ledger) Creates(args any) {
+func (l *SetbackLog) Creates(args any) {
 	if object, ok := args.(Incomplete); ok && l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -137,7 +137,7 @@ func (l *Ledger) Creates(args any) {
 }
 
 // Created are the incomplete objects that this run has created.
-func (l *Ledger) Created() []Incomplete {
+func (l *SetbackLog) Created() []Incomplete {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clip(l.created)

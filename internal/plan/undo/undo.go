@@ -18,9 +18,9 @@ type Kind string
 
 // The kinds. Only a Command is stored in full. The code of the other kinds is looked up in the site.
 const (
-	Command     Kind = "command"
-	Function    Kind = "function"    // a function of the script that registered the undo
-	Counterpart Kind = "counterpart" // the matching `after` hook of a hook that has registered no undo
+	Command   Kind = "command"
+	Function  Kind = "function"    // a function of the script that registered the undo
+	AfterHook Kind = "counterpart" // the matching `after` hook of a hook that has registered no undo
 )
 
 // Origin says where in a site an undo comes from. It is stored in the run's records, so it contains no code and no

@@ -28,9 +28,9 @@ type Watch interface {
 	Plan(ctx context.Context, t module.Target) error
 	// Unfinished reports whether the last call found an unfinished update.
 	Unfinished() bool
-	// BeforeTurn is called before a host is chosen. The hosts in finish may go on despite the error: they have the
+	// BeforeHost is called before a host is chosen. The hosts in finish may go on despite the error: they have the
 	// update already, and are out of service.
-	BeforeTurn(ctx context.Context, t module.Target) (finish []string, err error)
+	BeforeHost(ctx context.Context, t module.Target) (finish []string, err error)
 	// BeforeChange is called before a host gets the update.
 	BeforeChange(ctx context.Context, t module.Target, host string) error
 	// Poll is called repeatedly during a soak. Like the methods above, it waits for a temporary fault to clear.

@@ -90,7 +90,7 @@ chmod 755 /usr/local/sbin/ifquery; `
 				require.Contains(t, append(names, ""), c.want, c.edit)
 				require.Equal(t, c.want == "", len(names) == 0, names)
 
-				_, upkeep := health.ReadWithUpkeep(t.Context(), []string{"pve1"}, node.Conn, health.UpdateCache{}, &health.BackupLists{})
+				_, upkeep := health.ReadWithMaintenance(t.Context(), []string{"pve1"}, node.Conn, health.UpdateCache{}, &health.BackupLists{})
 				for _, f := range upkeep.Findings {
 					if f.Check == "next_boot" {
 						polled = append(polled, f.Saw)

@@ -31,11 +31,11 @@ var (
 // stateScript prints lines "KEY VALUE".
 const stateScript = `stat -c 'dpkg %Y' /var/lib/dpkg/status
 last=0
-for f in ` + packages.WayBackDir + `/[0-9]*/begun; do
+for f in ` + packages.ArchiveDir + `/[0-9]*/begun; do
 	n=${f%/begun}
 	if [ -e "$f" ] && [ "${n##*/}" -gt "$last" ]; then last=${n##*/}; fi
 done
-d=` + packages.WayBackDir + `/$last
+d=` + packages.ArchiveDir + `/$last
 [ ! -e "$d/begun" ] || while read -r line || [ -n "$line" ]; do printf 'begun %s\n' "$line"; done <"$d/begun"
 [ ! -e "$d/back" ] || stat -c 'back %Y' "$d/back"
 [ ! -e "$d/unfinished" ] || echo 'restoring yes'

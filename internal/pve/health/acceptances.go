@@ -131,7 +131,7 @@ func (s Snapshot) blindSpots() (all []blindSpot) {
 	return all
 }
 
-func (u *Upkeep) blindSpots() []blindSpot {
+func (u *Maintenance) blindSpots() []blindSpot {
 	switch {
 	case u == nil:
 		return []blindSpot{{check: "certificate"}} // some of them are upkeep

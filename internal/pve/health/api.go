@@ -7,7 +7,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/function"
 )
 
-// deadAPI reports an API that fails although its services run. Only ReadWithUpkeep tries the API: as a gate, this
+// deadAPI reports an API that fails although its services run. Only ReadWithMaintenance tries the API: as a gate, this
 // finding would refuse the update or rollback that repairs it.
 func (r *Report) deadAPI(n Node) {
 	api := function.Named(function.API)

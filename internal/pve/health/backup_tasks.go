@@ -36,7 +36,7 @@ func (t backupTask) failedBefore(log backupLog, logged bool) bool {
 }
 
 // backupTasks gives, for each guest, the last task that was to back it up.
-func (u *Upkeep) backupTasks(s Snapshot, jobs []backupJob) map[string]backupTask {
+func (u *Maintenance) backupTasks(s Snapshot, jobs []backupJob) map[string]backupTask {
 	last := map[string]backupTask{}
 	for _, n := range s.Nodes {
 		text, err := n.text(backupTasksRead.Name)

@@ -57,7 +57,7 @@ type backupLog struct {
 }
 
 // backupLogs gives the newest log of each name, such as "qemu-100", and whether all nodes were read.
-func (u *Upkeep) backupLogs(s Snapshot) (newest map[string]backupLog, complete bool) {
+func (u *Maintenance) backupLogs(s Snapshot) (newest map[string]backupLog, complete bool) {
 	newest, complete = map[string]backupLog{}, true
 	for _, n := range s.Nodes {
 		text, err := n.text(backupLogsRead.Name, 1)
@@ -129,7 +129,7 @@ func backupGaps(jobs []backupJob) map[string]time.Duration {
 	return gaps
 }
 
-func (u *Upkeep) backups(s Snapshot) {
+func (u *Maintenance) backups(s Snapshot) {
 	b := &u.Backups
 	if !s.decided() {
 		b.Error = "no quorate node is reachable"

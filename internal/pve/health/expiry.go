@@ -74,7 +74,7 @@ func (n Node) pemEnd(name string) (time.Time, error) {
 }
 
 // addCertificate records a certificate that was read on n, and reports whether it is due.
-func (u *Upkeep) addCertificate(n Node, e Expiry, err error, warning time.Duration) bool {
+func (u *Maintenance) addCertificate(n Node, e Expiry, err error, warning time.Duration) bool {
 	if err != nil {
 		u.unreadable(n, "certificate", e.Name, err, "pvenode cert info")
 	}
@@ -83,7 +83,7 @@ func (u *Upkeep) addCertificate(n Node, e Expiry, err error, warning time.Durati
 	return e.Due
 }
 
-func (u *Upkeep) certificates(n Node) {
+func (u *Maintenance) certificates(n Node) {
 	end, err := n.certificateEnd()
 	u.addCertificate(n, Expiry{Node: n.Host, Name: "pve-ssl.pem", Ends: end}, err, certWarning) // its end is a finding of health
 	end, err = n.pemEnd(proxyCertRead.Name)
@@ -93,7 +93,7 @@ func (u *Upkeep) certificates(n Node) {
 	}
 }
 
-func (u *Upkeep) rootCertificate(n Node) {
+func (u *Maintenance) rootCertificate(n Node) {
 	end, err := n.pemEnd(rootCertRead.Name)
 	if u.addCertificate(n, Expiry{Name: "pve-root-ca.pem", Ends: end}, err, renewalWarning) {
 		u.warnOf(certificateProblem("", "ca", end, n.Time), "the cluster's CA "+expires(end, n.Time),
@@ -116,7 +116,7 @@ func expires(end, now time.Time) string {
 	return "expires on " + end.Format(time.DateOnly)
 }
 
-func (u *Upkeep) subscription(n Node) {
+func (u *Maintenance) subscription(n Node) {
 	const look, renew = "pvesubscription get", "renew the subscription, then run pvesubscription update --force"
 	text, err := n.text(subscriptionRead.Name, 1)
 	fields := map[string]string{}

@@ -17,7 +17,7 @@ import (
 // maintenance, so they stop no upgrade.
 const CheckFailover = "failover"
 
-func (u *Upkeep) failover(source Node) {
+func (u *Maintenance) failover(source Node) {
 	if source.Conf == nil || len(ha.ParseResources(source.answers.Text("ha_resources"))) == 0 {
 		return
 	}
@@ -48,7 +48,7 @@ func (u *Upkeep) failover(source Node) {
 }
 
 // strandedGuests reports guests whose config is in the directory of a node that was renamed or removed.
-func (u *Upkeep) strandedGuests(source Node) {
+func (u *Maintenance) strandedGuests(source Node) {
 	nodes := []string{source.Hostname}
 	if source.Conf != nil {
 		nodes = source.Conf.Names()

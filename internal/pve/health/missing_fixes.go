@@ -42,7 +42,7 @@ func (f MissingFix) Advice() string {
 
 // ReadMissingFixes adds the rejected security updates, which apt does not list as upgradable, to a node's pending ones.
 // It sends nothing if there is neither.
-func ReadMissingFixes(ctx context.Context, connect Connector, n NodeUpkeep, rejected []Rejected) ([]MissingFix, error) {
+func ReadMissingFixes(ctx context.Context, connect Connector, n NodeMaintenance, rejected []Rejected) ([]MissingFix, error) {
 	if n.Updates == nil {
 		return nil, errors.New("the pending updates are unknown")
 	}
@@ -69,7 +69,7 @@ apt-mark showhold || exit 1
 echo '#'
 [ $# = 0 ] || apt-cache madison "$@"`
 
-func parseMissingFixes(text string, n NodeUpkeep) []MissingFix {
+func parseMissingFixes(text string, n NodeMaintenance) []MissingFix {
 	const madisonColumns = 3
 	versions, rest, _ := strings.Cut(text, "#\n")
 	holds, offers, _ := strings.Cut(rest, "#\n")

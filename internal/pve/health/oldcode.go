@@ -5,7 +5,7 @@ import (
 )
 
 // oldCode reports the services and VMs that run replaced code. u.Nodes are those of the snapshot.
-func (u *Upkeep) oldCode(s Snapshot) {
+func (u *Maintenance) oldCode(s Snapshot) {
 	byNode := map[string]oldcode.Processes{}
 	for i, n := range s.Nodes {
 		old, err := oldcode.Of(n.answers)

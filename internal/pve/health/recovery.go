@@ -61,7 +61,7 @@ var (
 )
 
 // recovery returns the unrecoverable guests by their reason.
-func (u *Upkeep) recovery(s Snapshot, lists *BackupLists) map[loss][]string {
+func (u *Maintenance) recovery(s Snapshot, lists *BackupLists) map[loss][]string {
 	r := &u.Recovery
 	if !s.decided() {
 		r.Error = "no quorate node is reachable"
@@ -150,7 +150,7 @@ func (l *BackupLists) choose(s Snapshot) (chosen map[string][]storage.Backup, lo
 }
 
 // warnOfLosses also names the guests that lack a job or its run, unless their loss has said so.
-func (u *Upkeep) warnOfLosses(by map[loss][]string) {
+func (u *Maintenance) warnOfLosses(by map[loss][]string) {
 	for _, l := range []loss{noKey, damaged, noStorage, noJob} {
 		u.warnOfBackups(by[l], l.fault, pve.Finding{
 			Check: "recovery", Group: "guests that cannot be restored after a disaster because they " + l.why, Remedy: l.remedy,
@@ -177,7 +177,7 @@ func recoveryProblem(subject string) checks.Problem {
 	return checks.Problem{Check: "recovery", Subject: subject}
 }
 
-func (u *Upkeep) openRecovery(n Node) {
+func (u *Maintenance) openRecovery(n Node) {
 	text, why := n.answers.Get("u_recovery").Found()
 	if why != "" {
 		u.warnOf(recoveryProblem(subjectUnread), "cannot check for an unfinished recovery: "+why, "cat "+RecoveryFile, "")

@@ -24,7 +24,7 @@ func snapshotOf(hours int, more string) string {
 
 func listed(backups ...string) string { return "\n@ far 0\n[" + strings.Join(backups, ",") + "]\n" }
 
-func sawAll(u *health.Upkeep) string {
+func sawAll(u *health.Maintenance) string {
 	var saw []string
 	for _, f := range u.Findings {
 		saw = append(saw, f.Saw)
@@ -113,9 +113,9 @@ func TestRecoveryIsJudgedByTheStorages(t *testing.T) {
 		})
 		target.Form()
 		lists := &health.BackupLists{}
-		read := func() (u *health.Upkeep, listings int, took time.Duration) {
+		read := func() (u *health.Maintenance, listings int, took time.Duration) {
 			before, began := target.Lab.PerlStarts()["pvesh"], time.Now()
-			_, u = health.ReadWithUpkeep(t.Context(), []string{"pve1", "pve2"}, target.Conn, health.UpdateCache{}, lists)
+			_, u = health.ReadWithMaintenance(t.Context(), []string{"pve1", "pve2"}, target.Conn, health.UpdateCache{}, lists)
 			return u, target.Lab.PerlStarts()["pvesh"] - before, time.Since(began)
 		}
 		target.Must("pve1", `set -e; for s in a b c; do pvesm add nfs nas-$s --server 192.0.2.9 --export /$s --content backup; done

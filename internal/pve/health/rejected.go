@@ -28,7 +28,7 @@ var versionsRead = frame.Read{Name: "u_versions", Seconds: 10, Pmxcfs: true, Com
 	`dpkg-query -W -f "\${Package} \${Version} \${db:Status-Status}\n"'`}
 
 // rejected adds what is rejected for a node, and warns of a kernel pin that is missing or has done its work.
-func (u *Upkeep) rejected(n Node, b packages.Boot) {
+func (u *Maintenance) rejected(n Node, b packages.Boot) {
 	versions := pve.ParsePresentPackages(n.answers.Text(versionsRead.Name))
 	for _, r := range b.Rejected.Open(versions) {
 		have := versions[r.Package]
@@ -59,7 +59,7 @@ func (u *Upkeep) rejected(n Node, b packages.Boot) {
 }
 
 // esps warns of EFI system partitions that the next kernel would not fit on. They are not mounted, so df misses them.
-func (u *Upkeep) esps(n Node) {
+func (u *Maintenance) esps(n Node) {
 	all, kernel := packages.ParseESPSpace(n.answers)
 	for _, e := range all {
 		if e.Free >= 0 && e.Free < kernel+kernel/10 {

@@ -36,7 +36,7 @@ type Report struct {
 	// Jobs are long commands of pxrun whose files lie on nodes, by node.
 	Jobs map[string][]detach.Left `json:"jobs,omitempty"`
 	// Upkeep is set by those who have read it; Judge leaves it nil.
-	Upkeep *Upkeep `json:"upkeep,omitempty"`
+	Upkeep *Maintenance `json:"upkeep,omitempty"`
 	// Declared is set likewise; nil if no comparison with the runbooks is known.
 	Declared *Declared `json:"declared,omitempty"`
 	// StaleAcceptances are set likewise.

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 )
 
-// nodeStates needs the reads of ReadWithUpkeep. Without them every state is unknown.
+// nodeStates needs the reads of ReadWithMaintenance. Without them every state is unknown.
 func (s Snapshot) nodeStates(work atWork) nodestate.Nodes {
 	facts := lists.Map(s.Nodes, func(n Node) drainrecord.Facts {
 		if n.Err != nil {

@@ -23,7 +23,7 @@ type Totals struct {
 }
 
 // Totals adds up the nodes.
-func (u *Upkeep) Totals() Totals {
+func (u *Maintenance) Totals() Totals {
 	t := Totals{ListsAge: -1, Backups: Tally{u.Backups.Missing(), u.Backups.Error != "" || len(u.Backups.Unknown) > 0}}
 	t.Unrecoverable = Tally{len(u.Recovery.Unrecoverable), u.Recovery.Error != "" || len(u.Recovery.Unknown) > 0}
 	all, security := map[string]bool{}, map[string]bool{}

@@ -28,7 +28,7 @@ type Updates struct {
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
-func (u *Upkeep) updates(n Node, cache UpdateCache, rejected packages.Rejections) *Updates {
+func (u *Maintenance) updates(n Node, cache UpdateCache, rejected packages.Rejections) *Updates {
 	const look = "apt list --upgradable"
 	var found packages.Upgradable
 	var lists packages.Lists

@@ -30,7 +30,7 @@ func (s search) vmUntouched(c candidate) bool {
 	return from == c.Node && !started
 }
 
-func (m Mark) agentOn(guest string) (host string, answered bool) {
+func (m Baseline) agentOn(guest string) (host string, answered bool) {
 	for host, n := range m.Nodes {
 		if slices.Contains(n.Agents, guest) {
 			return host, true

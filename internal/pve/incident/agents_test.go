@@ -22,7 +22,7 @@ func TestAnAgentIsForgottenOnlyWhenItCouldHaveAnswered(t *testing.T) {
 		}},
 	} {
 		w := newWorld()
-		mark := w.read(0).Mark()
+		mark := w.read(0).Baseline()
 		w.pve2.text["i_agents"] = ""
 		c.meanwhile(w)
 		mark = mark.Follow(w.read(100))

@@ -16,7 +16,7 @@ type boot struct {
 }
 
 // bootsFrom lists the boots from that of the mark to the present one. A volatile journal hides those between.
-func (n node) bootsFrom(mark NodeMark) []boot {
+func (n node) bootsFrom(mark NodeBaseline) []boot {
 	all := []boot{{id: mark.Boot}}
 	for _, e := range n.journal {
 		listed := slices.ContainsFunc(all, func(b boot) bool { return b.id == e.Boot })

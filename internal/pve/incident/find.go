@@ -32,18 +32,18 @@ type Run struct {
 // search is a reading with what it is held against.
 type search struct {
 	Reading
-	mark Mark
+	mark Baseline
 	run  Run
 }
 
 // Find lists the incidents between a mark and a reading, oldest first. Repetitions are one incident, with the last time.
-func Find(since Mark, now Reading, run Run) []Incident {
+func Find(since Baseline, now Reading, run Run) []Incident {
 	found, _ := Examine(since, now, run)
 	return found
 }
 
 // Examine is like Find, and also returns the events that a rule has dismissed, for the caller to log.
-func Examine(since Mark, now Reading, run Run) ([]Incident, []Dismissed) {
+func Examine(since Baseline, now Reading, run Run) ([]Incident, []Dismissed) {
 	if since.IsZero() {
 		return nil, nil
 	}
@@ -209,7 +209,7 @@ func (s search) complete(i Incident) Incident {
 	if n, found := s.node(i.Node); found {
 		i.Packages = n.packagesBetween(s.updateBegan(n), i.At)
 	}
-	i.WayBack = i.Kind != Unread && slices.ContainsFunc(s.nodes, func(n node) bool {
+	i.CanRollBack = i.Kind != Unread && slices.ContainsFunc(s.nodes, func(n node) bool {
 		return n.canGoBack(s.updateBegan(n))
 	})
 	return i

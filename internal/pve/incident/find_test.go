@@ -122,7 +122,7 @@ func TestOnlyACrashedGuestThatRunsNowhereIsStillDown(t *testing.T) {
 
 func TestOnlyTheGuestsOfARestartedNodeAreLeftDown(t *testing.T) {
 	w := newWorld()
-	mark := w.read(0).Mark()
+	mark := w.read(0).Baseline()
 	w.pve1.boot(200)
 	w.pve1.text["i_running"], w.pve2.text["i_running"] = "", ""
 	now := w.read(3600)
@@ -319,13 +319,13 @@ func FuzzTraces(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		w := newWorld()
-		mark := w.read(0).Mark()
+		mark := w.read(0).Baseline()
 		answers := map[string]frame.Answer{}
-		for _, read := range reads(NodeMark{At: epoch}, true) {
+		for _, read := range reads(NodeBaseline{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(text)}
 		}
 		r := Reading{nodes: []node{nodeOf(w.pve1.NodeState, frame.Of(answers))}}
-		require.False(t, r.Mark().IsZero())
+		require.False(t, r.Baseline().IsZero())
 		for _, i := range Find(mark, r, Run{}) {
 			require.NoError(t, CheckName(i.Name))
 		}

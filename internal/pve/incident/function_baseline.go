@@ -7,7 +7,7 @@ import (
 
 // WithTested returns a mark in which the named functions of a node last worked at the given time. With the zero time,
 // the next reading tests them, and they must work.
-func (m Mark) WithTested(host string, names []string, at time.Time) Mark {
+func (m Baseline) WithTested(host string, names []string, at time.Time) Baseline {
 	own, marked := m.Nodes[host]
 	if !marked {
 		return m

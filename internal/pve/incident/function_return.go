@@ -17,7 +17,7 @@ var guestTools = []string{"qm", "pct", "ha"}
 
 // SuspectFunctions are the failed functions that must work. These are the functions of the baseline. The baseline of a
 // rollback lacks what the update has broken, and manual work has no baseline, so some functions must then work anyway.
-func SuspectFunctions(results map[string]function.Result, baseline NodeMark, rollback bool) []string {
+func SuspectFunctions(results map[string]function.Result, baseline NodeBaseline, rollback bool) []string {
 	var required []string
 	switch {
 	case rollback:
@@ -67,7 +67,7 @@ func (p Progress) FindBrokenFunctions(ctx context.Context, conn transport.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	suspect := SuspectFunctions(results, p.Mark.Nodes[host], p.RollingBack != nil)
+	suspect := SuspectFunctions(results, p.Baseline.Nodes[host], p.RollingBack != nil)
 	for _, name := range required {
 		if results[name].Failure != "" && !results[name].Unclear {
 			suspect = lists.AppendNew(suspect, name)

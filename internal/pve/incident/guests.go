@@ -103,7 +103,7 @@ func (r Reading) failingStarts() (failing []candidate) {
 }
 
 // LeftDown names the guests that ran at a mark and do not run now, on the nodes that an incident has restarted.
-func (r Reading) LeftDown(since Mark, incidents []Incident) (lines []string) {
+func (r Reading) LeftDown(since Baseline, incidents []Incident) (lines []string) {
 	for _, n := range r.nodes {
 		restarted := slices.ContainsFunc(incidents, func(i Incident) bool { return i.Kind == Boot && i.Node == n.host })
 		if !restarted || n.silent != "" || len(n.unread) > 0 {

@@ -27,7 +27,7 @@ func (i Incident) isHazard() bool {
 
 // Progress is the part of an update's record that decides whether a node may return to service.
 type Progress struct {
-	Mark     Mark       `json:"mark"`
+	Baseline Baseline   `json:"mark"`
 	Open     []Incident `json:"open"`
 	Accepted []string   `json:"accepted"`
 	// RollingBack is set during a rollback, and has the open incidents of the update.
@@ -37,11 +37,11 @@ type Progress struct {
 // FindHazards returns the unaccepted incidents that endanger guests, and that a node has had since its guests left.
 // If left is zero, no guest is waiting to return, and nothing is read.
 func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host string, left time.Time) ([]Incident, error) {
-	baseline, known := p.Mark.Nodes[host]
+	baseline, known := p.Baseline.Nodes[host]
 	if !known || left.IsZero() {
 		return nil, nil
 	}
-	n, err := readFaults(ctx, conn, host, p.Mark)
+	n, err := readFaults(ctx, conn, host, p.Baseline)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host str
 	if rebooted {
 		n.restart.At = n.booted
 	}
-	s := search{Reading: Reading{nodes: []node{n}}, mark: p.Mark, run: Run{Upgrading: true}}.withFaults()
+	s := search{Reading: Reading{nodes: []node{n}}, mark: p.Baseline, run: Run{Upgrading: true}}.withFaults()
 	recorded := p.Open
 	if p.RollingBack != nil {
 		s.run.OfUpdate = func(i Incident) bool { return !rebooted || i.At.Before(n.booted) }
@@ -68,7 +68,7 @@ func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host str
 
 // readFaults reads only what the rules for logged faults need. Unlike Look, it waits for no storage and no guest agent.
 // A log that cannot be read shows no fault; the next full reading reports that log.
-func readFaults(ctx context.Context, conn transport.Conn, host string, since Mark) (node, error) {
+func readFaults(ctx context.Context, conn transport.Conn, host string, since Baseline) (node, error) {
 	unused := []string{"i_agents", "i_backups", "i_backup_jobs", "i_replication", "i_running"}
 	needed := lists.Filter(reads(since.Nodes[host], since.Faults == nil), func(r frame.Read) bool { return !slices.Contains(unused, r.Name) })
 	needed = append(needed, shell("i_boot_id", "cat /proc/sys/kernel/random/boot_id"), shell("i_now", "date +%s"))

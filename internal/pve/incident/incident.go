@@ -57,8 +57,8 @@ type Incident struct {
 	lasting  bool
 	// Packages are those that the node got, as "NAME VERSION", the likeliest causes first.
 	Packages []string `json:"packages,omitempty"`
-	// WayBack says that a rollback could take the update back.
-	WayBack bool `json:"way_back,omitempty"`
+	// CanRollBack says that a rollback could take the update back.
+	CanRollBack bool `json:"way_back,omitempty"`
 	// Former are the names that accept_incidents knows it by, where they differ from Name.
 	Former []string `json:"former,omitempty"`
 	// Causes name the problems that would explain it. Accepting one of them accepts the incident.
@@ -126,9 +126,9 @@ func plain(r rune) rune {
 	return '-'
 }
 
-// WayBack reports whether a rollback could take the update back that some incidents have followed.
-func WayBack(all []Incident) bool {
-	return slices.ContainsFunc(all, func(i Incident) bool { return i.WayBack })
+// CanRollBack reports whether a rollback could take the update back that some incidents have followed.
+func CanRollBack(all []Incident) bool {
+	return slices.ContainsFunc(all, func(i Incident) bool { return i.CanRollBack })
 }
 
 // Open leaves out the incidents that are accepted.

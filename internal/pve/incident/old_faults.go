@@ -45,12 +45,12 @@ func (s search) newLosses(i Incident) []string {
 	return lists.Filter(i.Former, func(name string) bool { return !slices.Contains(s.mark.Known, name) })
 }
 
-func (m Mark) hasFault(trouble, fault string) bool {
+func (m Baseline) hasFault(trouble, fault string) bool {
 	return slices.Contains(m.Faults[trouble], digest(fault))
 }
 
 // hasDiskFault also tries the kernel's name, under which a mark keeps a device that it could not identify.
-func (m Mark) hasDiskFault(prefix string, c candidate) bool {
+func (m Baseline) hasDiskFault(prefix string, c candidate) bool {
 	return m.hasFault(prefix+c.trouble, c.fault) || m.hasFault(prefix+c.series(), c.fault)
 }
 
@@ -119,7 +119,7 @@ func (s search) withFaults() search {
 	if s.mark.Faults != nil {
 		return s
 	}
-	past := search{Reading: s.Reading, mark: Mark{Nodes: s.mark.Nodes}}
+	past := search{Reading: s.Reading, mark: Baseline{Nodes: s.mark.Nodes}}
 	past.nodes = lists.Map(s.nodes, func(n node) node {
 		then := n.asOf(s.mark.Nodes[n.host].At)
 		n.journal = then.journal

@@ -69,7 +69,7 @@ func TestAnOldFaultExcusesOnlyTheSameFault(t *testing.T) {
 
 func findSince(t *testing.T, stored string, events func(*world)) []Incident {
 	t.Helper()
-	var mark Mark
+	var mark Baseline
 	require.NoError(t, json.Unmarshal([]byte(stored), &mark))
 	w := newWorld()
 	events(w)

@@ -90,7 +90,7 @@ func (n node) packagesBetween(since, until time.Time) []string {
 }
 
 // Updated has the nodes that got packages or were restarted by pxrun since a mark, each with its packages.
-func (r Reading) Updated(since Mark) map[string][]string {
+func (r Reading) Updated(since Baseline) map[string][]string {
 	all := map[string][]string{}
 	for _, n := range r.nodes {
 		mark, marked := since.Nodes[n.host]
@@ -115,7 +115,7 @@ func Got(node string, packages []string) string {
 }
 
 // Precedes reports whether an incident came before its node had finished its installations and reboots since a mark.
-func (r Reading) Precedes(since Mark, i Incident) bool {
+func (r Reading) Precedes(since Baseline, i Incident) bool {
 	n, _ := search{Reading: r}.node(i.Node)
 	began := since.Nodes[n.host].At
 	if _, updated := n.updatedAt(began); !updated {
@@ -133,7 +133,7 @@ func (r Reading) Precedes(since Mark, i Incident) bool {
 	return !i.At.After(last) || (i.Seen && r.Report.OutOfService[n.host])
 }
 
-const waysBackScript = `for dir in ` + packages.WayBackDir + `/*; do
+const waysBackScript = `for dir in ` + packages.ArchiveDir + `/*; do
 	set -- "$dir"/*.deb
 	if [ -e "$1" ] && [ ! -e "$dir/back" ]; then while read -r at _; do echo "$at"; done <"$dir/begun"; fi
 done 2>/dev/null; true`

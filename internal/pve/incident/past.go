@@ -9,16 +9,16 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
-// MarkAt makes a mark for a past moment at which nobody took one. A present state whose beginning no trace tells,
+// BaselineAt makes a mark for a past moment at which nobody took one. A present state whose beginning no trace tells,
 // such as a degraded pool, counts as older than it.
-func MarkAt(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, at time.Time) Mark {
-	early := Mark{Nodes: map[string]NodeMark{}}
+func BaselineAt(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, at time.Time) Baseline {
+	early := Baseline{Nodes: map[string]NodeBaseline{}}
 	for _, host := range hosts {
-		early.Nodes[host] = NodeMark{At: at.Add(-lookBack)}
+		early.Nodes[host] = NodeBaseline{At: at.Add(-lookBack)}
 	}
-	r := Look(ctx, hosts, connect, w, early)
+	r := Read(ctx, hosts, connect, w, early)
 	r.nodes = lists.Map(r.nodes, func(n node) node { return n.asOf(at) })
-	return r.Mark()
+	return r.Baseline()
 }
 
 // asOf leaves out what has happened after a time.

@@ -23,8 +23,8 @@ type Reading struct {
 	nodes  []node
 }
 
-// Whole reports whether every node that was asked has told all.
-func (r Reading) Whole() bool {
+// Complete reports whether every node that was asked has told all.
+func (r Reading) Complete() bool {
 	return !slices.ContainsFunc(r.nodes, func(n node) bool { return n.silent != "" || len(n.unread) > 0 })
 }
 
@@ -61,14 +61,14 @@ type node struct {
 // lookBack is how far a reading goes behind its mark: for trouble that was there before, and for tasks under way.
 const lookBack = 24 * time.Hour
 
-// Look reads the health of a cluster and its traces since a mark, each node in one round trip. With the zero Mark it
+// Read reads the health of a cluster and its traces since a mark, each node in one round trip. With the zero Mark it
 // reads what a new mark needs.
-func Look(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Mark) Reading {
+func Read(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Baseline) Reading {
 	return lookWith(ctx, hosts, connect, w, since, func(string) []string { return nil })
 }
 
 // lookWith also tries some functions of each host.
-func lookWith(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Mark, try func(host string) []string) Reading {
+func lookWith(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Baseline, try func(host string) []string) Reading {
 	snapshot := health.ReadWith(ctx, hosts, connect, func(host string) []frame.Read {
 		return append(reads(since.Nodes[host], since.Faults == nil), function.Reads(try(host)...)...)
 	})
@@ -96,7 +96,7 @@ done
 wait`
 
 // reads are those of one node. With oldFaults they include the history from which Mark.Faults is made.
-func reads(since NodeMark, oldFaults bool) []frame.Read {
+func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 	mark := since.At
 	// A new mark reads all tasks, since a weekly backup may have failed days ago.
 	early, tasksFrom := fmt.Sprintf("$(($(date +%%s) - %.0f))", lookBack.Seconds()), int64(0)

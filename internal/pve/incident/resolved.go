@@ -38,11 +38,11 @@ func Resolved(ctx context.Context, hosts []string, connect health.Connector, w p
 		return nil
 	}
 	first := slices.MinFunc(open, func(a, b Incident) int { return a.At.Compare(b.At) })
-	since := Mark{Nodes: map[string]NodeMark{}, Faults: map[string][]string{}}
+	since := Baseline{Nodes: map[string]NodeBaseline{}, Faults: map[string][]string{}}
 	for _, host := range hosts {
-		since.Nodes[host] = NodeMark{At: first.At}
+		since.Nodes[host] = NodeBaseline{At: first.At}
 	}
-	r := LookAndTry(ctx, hosts, connect, w, since, Trial{Pending: open})
+	r := ReadAndTest(ctx, hosts, connect, w, since, FunctionTests{Pending: open})
 	found := Find(since, r, Run{})
 	return lists.Filter(open, func(i Incident) bool {
 		failedAgain := slices.ContainsFunc(found, func(f Incident) bool { return f.Repeats(i) && f.Attempt == i.Attempt })

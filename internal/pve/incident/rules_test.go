@@ -166,7 +166,7 @@ func TestTheManualListsTheRulesInOrder(t *testing.T) {
 
 func TestEachDismissedEventIsLoggedOnce(t *testing.T) {
 	w := newWorld()
-	mark := w.read(0).Mark()
+	mark := w.read(0).Baseline()
 	var logged Logged
 	check := func(at int) (lines []string) {
 		_, dismissed := Examine(mark, w.read(at), w.run)

@@ -53,7 +53,7 @@ func (w *world) read(at int) Reading {
 	for _, p := range []*printer{w.pve1, w.pve2} {
 		p.Time, p.text["i_uptime"] = second(at), fmt.Sprintf("%d.00 1.00\n", at-p.booted)
 		answers := map[string]frame.Answer{}
-		for _, read := range reads(NodeMark{At: epoch}, true) {
+		for _, read := range reads(NodeBaseline{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(p.text[read.Name]), RC: p.exit[read.Name]}
 		}
 		n := nodeOf(p.NodeState, frame.Of(answers))
@@ -75,11 +75,11 @@ func play(before, after func(*world)) (search, error) {
 	if before != nil {
 		before(w)
 	}
-	stored, err := json.Marshal(w.read(0).Mark())
+	stored, err := json.Marshal(w.read(0).Baseline())
 	if err != nil {
 		return search{}, err
 	}
-	var mark Mark
+	var mark Baseline
 	err = json.Unmarshal(stored, &mark)
 	w.pve1.text["i_packages"] += "2026-03-01 03:01:00 upgrade bash:amd64 5.2-1 5.2-2\n" +
 		"2026-03-01 03:01:02 upgrade pve-qemu-kvm:amd64 10.0.2-4 10.1.2-1\n"

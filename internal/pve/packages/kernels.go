@@ -85,7 +85,7 @@ func (s State) unusedKernels() OldKernels {
 	old := OldKernels{}
 	for _, kernel := range b.Kernels {
 		newest := len(good) > 0 && kernel == good[len(good)-1]
-		if newest || b.Stay.Trial || b.Needs(kernel) != "" || slices.Contains(b.Selected, kernel) {
+		if newest || b.Stay.FallbackReboot || b.Needs(kernel) != "" || slices.Contains(b.Selected, kernel) {
 			continue
 		}
 		own := RejectKernel("", kernel)

@@ -102,7 +102,7 @@ func (b Boot) Overriding(version string) (kernel.Choice, bool) {
 // repair. proxmox-boot-tool reinit, which follows each update of a boot loader, resets systemd-boot's default.
 func (b Boot) LoaderOutdated() bool {
 	intended := b.Intended()
-	if b.Stay.Trial || b.Rejected.HasKernel(intended) || !slices.Contains(b.Initramfs, intended) {
+	if b.Stay.FallbackReboot || b.Rejected.HasKernel(intended) || !slices.Contains(b.Initramfs, intended) {
 		return false
 	}
 	pinned := b.OneShotPin != "" || b.Pin != ""

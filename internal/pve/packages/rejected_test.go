@@ -91,12 +91,12 @@ func TestNoTermsBringARejectedVersion(t *testing.T) {
 	set := []Change{{Name: "app", From: "1", To: "2"}, {Name: "lib", From: "1.0", To: "3.0"}}
 	tested := &Tested{Versions: map[string]string{"lib": "3.0", image(badKernel): "6.17.4-1"}}
 	for name, c := range map[string]struct {
-		terms   Terms
+		terms   Constraints
 		offered string
 	}{
-		"apt does not know": {Terms{}, "2.5"},
-		"a resumed run":     {Terms{Pinned: true, Set: set}, "4.0"},
-		"another has it":    {Terms{Tested: tested}, "4.0"},
+		"apt does not know": {Constraints{}, "2.5"},
+		"a resumed run":     {Constraints{Pinned: true, Set: set}, "4.0"},
+		"another has it":    {Constraints{Tested: tested}, "4.0"},
 	} {
 		s := State{Versions: map[string]string{"app": "1", "lib": "1.0"}, Boot: Boot{Rejected: rolledBack()}}
 		s.Upgrade.Installs = []Change{set[0], {Name: "lib", From: "1.0", To: c.offered}}
@@ -162,7 +162,7 @@ func TestTheLastingPin(t *testing.T) {
 		"the admin's pin returns": {Boot{Pin: goodKernel, Stay: displaced, Rejected: allowed}, badKernel, false},
 		"the admin's pin":         {Boot{Pin: goodKernel, Kernels: fixed, Initramfs: fixed}, goodKernel, false},
 		"the admin has moved it":  {Boot{Pin: oldKernel, Stay: stays}, oldKernel, false},
-		"a fallback is armed":     {Boot{Running: goodKernel, Stay: Stay{Trial: true}}, "", false},
+		"a fallback is armed":     {Boot{Running: goodKernel, Stay: Stay{FallbackReboot: true}}, "", false},
 	} {
 		b := c.boot
 		b.Kernels = append([]string{oldKernel, goodKernel, badKernel}, b.Kernels...)

@@ -15,8 +15,8 @@ const (
 	StockFile = StockDir + "/set"
 )
 
-// Terms are what binds the upgrade of one host.
-type Terms struct {
+// Constraints are what binds the upgrade of one host.
+type Constraints struct {
 	// Pinned says that the run installs Set and nothing else.
 	Pinned bool
 	Set    []Change
@@ -26,7 +26,7 @@ type Terms struct {
 
 // Under returns the state as a run with these terms sees it: Upgrade is what is left of the pinned set, or an estimate of the
 // upgrade to the tested versions. Offer keeps what apt would do.
-func (s State) Under(t Terms) State {
+func (s State) Under(t Constraints) State {
 	offered := len(s.Upgrade.Installs)
 	s.Upgrade = s.Boot.Rejected.leaveOut(s.Upgrade)
 	s.Terms, s.Offer = t, s.Upgrade

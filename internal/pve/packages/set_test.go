@@ -15,7 +15,7 @@ func TestWhatIsLeftOfAPinnedSet(t *testing.T) {
 		Versions: map[string]string{"done": "2", "due": "1.5", "old": "1", "other": "1", "overtaken": "1:10"},
 		Upgrade:  Simulation{Installs: []Change{{Name: "due", From: "1.5", To: "3"}, {Name: "other", From: "1", To: "2"}}},
 		ListAge:  neverFetched,
-	}.Under(Terms{Pinned: true, Set: set})
+	}.Under(Constraints{Pinned: true, Set: set})
 	require.Equal(t, []Change{{Name: "due", From: "1.5", To: "2"}, {Name: "new", To: "2"}}, s.Upgrade.Installs)
 	require.Equal(t, []Change{{Name: "old", From: "1"}}, s.Upgrade.Removes)
 	require.Zero(t, s.ListAge, "new lists would change nothing")
@@ -26,7 +26,7 @@ func TestWhatIsLeftOfAPinnedSet(t *testing.T) {
 
 func TestDeviationsFromAPinnedSet(t *testing.T) {
 	a := Change{Name: "a", From: "1", To: "2"}
-	s := State{Versions: map[string]string{"a": "1", "b": "1"}}.Under(Terms{Pinned: true, Set: []Change{a}})
+	s := State{Versions: map[string]string{"a": "1", "b": "1"}}.Under(Constraints{Pinned: true, Set: []Change{a}})
 	for name, c := range map[string]struct {
 		sim  Simulation
 		hold []string
@@ -57,7 +57,7 @@ func TestPinsOfAnUpgradeToTestedVersions(t *testing.T) {
 			{Name: "ahead", From: "2", To: "3"}, {Name: "image-3", To: "3"}, {Name: "meta", From: "1", To: "3"},
 			{Name: "raid-tool", From: "1", To: "7"}, {Name: "same", From: "1", To: "3"},
 		}},
-	}.Under(Terms{Tested: tested})
+	}.Under(Constraints{Tested: tested})
 	require.True(t, s.Estimated())
 	require.Equal(t, Pins{"ahead": "2", "behind": "1", "image-2": "2", "meta": "2", "raid-tool": "7", "same": "1"}, s.Pins(nil))
 	require.Equal(t, []string{"behind"}, s.NotOffered())
@@ -65,7 +65,7 @@ func TestPinsOfAnUpgradeToTestedVersions(t *testing.T) {
 }
 
 func TestAHostIsRolledBackIfItLacksARejectedVersionOfItsSet(t *testing.T) {
-	s := State{Versions: map[string]string{"bad": "1"}, Terms: Terms{Set: []Change{{Name: "bad", From: "1", To: "2"}}}}
+	s := State{Versions: map[string]string{"bad": "1"}, Terms: Constraints{Set: []Change{{Name: "bad", From: "1", To: "2"}}}}
 	require.False(t, s.RolledBack(), "it has not been upgraded yet")
 	s.Boot.Rejected = Rejections{Reject("bad", "1", "2")}
 	require.True(t, s.RolledBack())

@@ -41,7 +41,7 @@ type State struct {
 	// NotUnderstood is unread output that an upgrade can do without.
 	NotUnderstood forms.List
 	// Terms and Offer are set by Under. Stock is the content of StockFile.
-	Terms Terms
+	Terms Constraints
 	Offer Simulation
 	Stock string
 	// Missing are archives that would have to be fetched for it.
@@ -69,7 +69,7 @@ type State struct {
 	// Summary is the content of SummaryFile; empty without one.
 	Summary  []byte
 	Boot     Boot
-	WayBack  WayBack
+	WayBack  RollbackArchive
 	Exposure Exposure
 
 	// preferences is the content of RejectedPins.

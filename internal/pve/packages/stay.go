@@ -20,13 +20,13 @@ type Stay struct {
 	Before string
 	// Done says that the boot loader has the pin.
 	Done bool
-	// Trial says that a reboot with a fallback kernel has the pins for now.
-	Trial bool
+	// FallbackReboot says that a reboot with a fallback kernel has the pins for now.
+	FallbackReboot bool
 }
 
 const (
 	selectedFile = "/etc/kernel/proxmox-boot-manual-kernels"
-	// beginnings have a line "TIME KERNEL RUN" for each upgrade that can be taken back: see package wayback.
+	// beginnings have a line "TIME KERNEL RUN" for each upgrade that can be taken back: see package pkgarchive.
 	beginnings = "/var/lib/pxrun/wayback/*/begun"
 	noteFiles  = StayFile + " " + kernel.FallbackNote + " " + selectedFile + " " + beginnings
 )
@@ -39,7 +39,7 @@ func (b *Boot) parseNotes(text []byte) {
 		switch f := strings.Fields(rest); {
 		case len(f) == 0:
 		case file == kernel.FallbackNote:
-			b.Stay.Trial = true
+			b.Stay.FallbackReboot = true
 		case file == selectedFile:
 			b.Selected = append(b.Selected, f...)
 		case f[0] == "done":
@@ -94,7 +94,7 @@ func (b Boot) Settled() Boot {
 // withLastingPin keeps a node off a rejected kernel that it would boot, on the newest other one. A node that runs the
 // rejected kernel already is left there until it is rolled back.
 func (b Boot) withLastingPin() Boot {
-	if b.Stay.Trial {
+	if b.Stay.FallbackReboot {
 		return b
 	}
 	if b.Pin != "" && !b.Stays() {

@@ -78,7 +78,7 @@ func TestTestedVersionsOnAnUnlikeHost(t *testing.T) {
 		},
 	} {
 		tested := &Tested{Versions: c.tested, Sources: c.sources, Repositories: c.repositories, Kernels: []string{"6.17"}}
-		s := c.host.Under(Terms{Tested: tested})
+		s := c.host.Under(Constraints{Tested: tested})
 		require.Equal(t, c.want, s.Pins(nil), name)
 		notes := strings.Join(s.Terms.Tested.Notes, "\n")
 		require.Contains(t, notes, c.note, name)

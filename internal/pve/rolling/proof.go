@@ -22,7 +22,7 @@ type Proof struct {
 	// Packed says that guests had to be packed rather than spread for all of them to fit.
 	Packed bool `json:"packed,omitempty"`
 	// Trials prove the first node with guests. Favor is set if that needs other targets than the usual ones.
-	Trials []Trial           `json:"trials,omitempty"`
+	Trials []CanaryTest      `json:"trials,omitempty"`
 	Favor  map[string]string `json:"-"`
 	// thrifty is that of the Situation.
 	thrifty bool

@@ -7,7 +7,7 @@ import (
 )
 
 func TestOnlyTheFirstNodeIsCalledCanary(t *testing.T) {
-	p := Proof{Trials: []Trial{
+	p := Proof{Trials: []CanaryTest{
 		{First: "pve3", Second: "pve2", Guests: []string{"vm 101"}, Soak: 60},
 		{First: "pve2", Second: "pve1", Guests: []string{"vm 100"}, Soak: 60},
 	}}

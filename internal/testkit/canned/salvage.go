@@ -5,7 +5,7 @@ import "github.com/pxrun/pxrun/internal/plan/salvage"
 // KeepsGoing says that the run goes on after failures, and has met these so far.
 func KeepsGoing(setbacks ...salvage.Setback) Fact {
 	return func(c *Cluster) {
-		c.Target.ledger = &salvage.Ledger{}
+		c.Target.ledger = &salvage.SetbackLog{}
 		for _, s := range setbacks {
 			c.Target.ledger.Add(s)
 		}
@@ -13,4 +13,4 @@ func KeepsGoing(setbacks ...salvage.Setback) Fact {
 }
 
 // Ledger implements salvage.Keeper.
-func (t *Target) Ledger() *salvage.Ledger { return t.ledger }
+func (t *Target) Ledger() *salvage.SetbackLog { return t.ledger }

@@ -26,7 +26,7 @@ type Target struct {
 	gates     map[string]error
 	key       transport.HostKey
 	confirms  bool
-	ledger    *salvage.Ledger
+	ledger    *salvage.SetbackLog
 }
 
 func newTarget(c *Cluster) *Target {

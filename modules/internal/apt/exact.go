@@ -22,7 +22,7 @@ type Installer string
 
 // Bind returns the state of a host under the terms of the run.
 func (in Installer) Bind(t module.Target, host string, s packages.State) packages.State {
-	var terms packages.Terms
+	var terms packages.Constraints
 	if keeper, ok := t.(module.PackageKeeper); ok {
 		var set []module.Version
 		set, terms.Pinned = keeper.PinnedPackages(string(in), host)
@@ -62,7 +62,7 @@ func (in Installer) Follow(t module.Target, host string, s packages.State) packa
 	if !ahead {
 		return bound
 	}
-	return s.Under(packages.Terms{Tested: peers})
+	return s.Under(packages.Constraints{Tested: peers})
 }
 
 // Pin makes the upgrades of some hosts terms of the run. Those that are pinned already, or not known exactly, are left out.

@@ -70,25 +70,25 @@ func (b *bench) armWatchdog() {
 }
 
 // network is a trial that edits the first node's interfaces with sed.
-func (b *bench) network(sed string) Trial {
+func (b *bench) network(sed string) Change {
 	f := File{Path: interfaces, Old: []byte(b.Must("pve1", "cat "+interfaces)), New: []byte(b.Must("pve1", "sed '"+sed+"' "+interfaces))}
 	require.NotEqual(b.t, f.Old, f.New)
-	return Trial{Name: "network", Nodes: []string{"pve1"}, Files: []File{f}, Activate: "ifreload -a", Restore: "ifreload -a"}
+	return Change{Name: "network", Nodes: []string{"pve1"}, Files: []File{f}, Activate: "ifreload -a", Restore: "ifreload -a"}
 }
 
 // firewall is a trial that turns the cluster's firewall on.
-func (b *bench) firewall(rule string) Trial {
+func (b *bench) firewall(rule string) Change {
 	const load = "systemctl restart pve-firewall; sleep 1" // it also ends corosync's established flows
 	f := File{Path: clusterFW, New: []byte("[OPTIONS]\nenable: 1\n[RULES]\n" + rule + "\n")}
-	return Trial{Name: "firewall", Nodes: b.nodes(), Files: []File{f}, Activate: load, Rescue: "pve-firewall stop", Restore: load}
+	return Change{Name: "firewall", Nodes: b.nodes(), Files: []File{f}, Activate: load, Rescue: "pve-firewall stop", Restore: load}
 }
 
 // try runs a trial with the usual proofs.
-func (b *bench) try(trial Trial) error {
+func (b *bench) try(trial Change) error {
 	return b.apply(func(ctx context.Context, t module.Target) error { return proved(ctx, t, trial) })
 }
 
-func proved(ctx context.Context, t module.Target, trial Trial) error {
+func proved(ctx context.Context, t module.Target, trial Change) error {
 	before, err := Baseline(ctx, t, trial.Nodes...)
 	if err != nil {
 		return err
@@ -159,9 +159,9 @@ func (b *bench) dieAfter(host, verb string) {
 }
 
 // isBack demands the state before a trial: the old files, a login to each node, all votes, and no trace of a guard.
-func (b *bench) isBack(trial Trial) { b.has(trial, trial.Files[0].Old) }
+func (b *bench) isBack(trial Change) { b.has(trial, trial.Files[0].Old) }
 
-func (b *bench) has(trial Trial, content []byte) {
+func (b *bench) has(trial Change, content []byte) {
 	b.t.Helper()
 	for _, h := range b.All {
 		if slices.Contains(trial.Nodes, h.Name) {

@@ -49,7 +49,7 @@ WantedBy=multi-user.target
 )
 
 // stage returns the commands that fill the trial's folder on a node. They change nothing else.
-func (t Trial) stage(id, run, node string) []transport.Command {
+func (t Change) stage(id, run, node string) []transport.Command {
 	order := localBoot
 	if t.shared() || t.Make != nil {
 		order = sharedBoot
@@ -85,7 +85,7 @@ func (t Trial) stage(id, run, node string) []transport.Command {
 }
 
 // settings is the shell text that the guard reads first.
-func (t Trial) settings(id, run, node string) string {
+func (t Change) settings(id, run, node string) string {
 	flag := map[bool]string{true: "1"}
 	calls := make([]string, len(t.Files))
 	for i, f := range t.Files {

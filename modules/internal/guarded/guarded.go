@@ -30,8 +30,8 @@ type File struct {
 // it returns a module.Fatal error.
 type Proof func(ctx context.Context, fresh map[string]transport.Conn) error
 
-// Trial is one guarded change.
-type Trial struct {
+// Change is one guarded change.
+type Change struct {
 	// Name is a word of lower-case letters: "network".
 	Name string
 	// Nodes get a guard. Files outside /etc/pve belong to one node. Those in /etc/pve are written by the first, and every
@@ -65,7 +65,7 @@ type Trial struct {
 
 // Run makes the change, proves it and confirms it. If the change was reverted and the old state is proved, the error is a
 // *module.RevertedError. If it was never made, it is a *module.UntouchedError.
-func Run(ctx context.Context, t module.Target, trial Trial) error {
+func Run(ctx context.Context, t module.Target, trial Change) error {
 	trial.Within = cmp.Or(trial.Within, DefaultWithin)
 	if err := trial.check(); err != nil {
 		return module.Untouched(err)
@@ -87,7 +87,7 @@ func Run(ctx context.Context, t module.Target, trial Trial) error {
 
 var word = lazy.Compile(`^[a-z]+$`)
 
-func (t Trial) check() error {
+func (t Change) check() error {
 	switch {
 	case !word.MatchString(t.Name) || len(t.Nodes) == 0 || (len(t.Files) == 0) == (t.Make == nil):
 		return errors.New("a guarded change needs a name, a node, and either files or a function")
@@ -104,6 +104,6 @@ func (t Trial) check() error {
 	return nil
 }
 
-func (t Trial) shared() bool { return len(t.Files) > 0 && inPmxcfs(t.Files[0].Path) }
+func (t Change) shared() bool { return len(t.Files) > 0 && inPmxcfs(t.Files[0].Path) }
 
 func inPmxcfs(file string) bool { return strings.HasPrefix(file, "/etc/pve/") }

@@ -35,7 +35,7 @@ func isReverted(t *testing.T, err error, why string) {
 func TestAGoodChangeStaysAndIsQuick(t *testing.T) {
 	for name, nodes := range map[string]int{"alone": 1, "cluster": 3} {
 		onLab(t, name, nodes, func(b *bench) {
-			for _, trial := range []Trial{b.network(harmless), b.firewall(allowWeb)} {
+			for _, trial := range []Change{b.network(harmless), b.firewall(allowWeb)} {
 				began := time.Now()
 				require.NoError(b.t, b.try(trial))
 				require.Less(b.t, time.Since(began), 10*time.Second)
@@ -49,26 +49,26 @@ func TestAGoodChangeStaysAndIsQuick(t *testing.T) {
 func TestABadChangeIsRevertedBeforeTheWatchdogFires(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes int
-		trial func(*bench) Trial
+		trial func(*bench) Change
 		why   string
 	}{
-		"address":          {3, func(b *bench) Trial { return b.network(wrongAddress) }, "no confirmation arrived within 60 s"},
-		"one link":         {3, func(b *bench) Trial { return b.network(oneLinkDown) }, "corosync link 1 to node 2 (10.0.2.2) is down"},
-		"all links":        {2, func(b *bench) Trial { return b.network(noLinks) }, "the cluster lost votes"},
-		"SSH dropped":      {3, func(b *bench) Trial { return b.firewall(dropSSH) }, "new SSH connection"},
-		"corosync dropped": {3, func(b *bench) Trial { return b.firewall(dropCorosync) }, "the cluster lost votes"},
-		"one node dropped": {3, func(b *bench) Trial { return b.firewall(dropFirst) }, "lost votes"},
-		"reload fails": {2, func(b *bench) Trial {
+		"address":          {3, func(b *bench) Change { return b.network(wrongAddress) }, "no confirmation arrived within 60 s"},
+		"one link":         {3, func(b *bench) Change { return b.network(oneLinkDown) }, "corosync link 1 to node 2 (10.0.2.2) is down"},
+		"all links":        {2, func(b *bench) Change { return b.network(noLinks) }, "the cluster lost votes"},
+		"SSH dropped":      {3, func(b *bench) Change { return b.firewall(dropSSH) }, "new SSH connection"},
+		"corosync dropped": {3, func(b *bench) Change { return b.firewall(dropCorosync) }, "the cluster lost votes"},
+		"one node dropped": {3, func(b *bench) Change { return b.firewall(dropFirst) }, "lost votes"},
+		"reload fails": {2, func(b *bench) Change {
 			trial := b.network(noLinks)
 			trial.Activate += "; echo half-way; exit 3"
 			return trial
 		}, "exit status 3 (half-way)"},
-		"slow revert": {1, func(b *bench) Trial {
+		"slow revert": {1, func(b *bench) Change {
 			trial := b.network(wrongAddress)
 			trial.Restore += "; sleep 200"
 			return trial
 		}, "no confirmation arrived"},
-		"reload hangs": {2, func(b *bench) Trial {
+		"reload hangs": {2, func(b *bench) Change {
 			trial := b.network(noLinks)
 			trial.Activate += "; sleep 100; touch /root/late"
 			return trial
@@ -117,9 +117,9 @@ func TestTheGuardsNeedNoController(t *testing.T) {
 }
 
 func TestARestartBringsTheOldStateBack(t *testing.T) {
-	for name, trial := range map[string]func(*bench) Trial{
-		"network":  func(b *bench) Trial { return b.network(wrongAddress + ";" + noLinks) },
-		"firewall": func(b *bench) Trial { return b.firewall(dropCorosync) },
+	for name, trial := range map[string]func(*bench) Change{
+		"network":  func(b *bench) Change { return b.network(wrongAddress + ";" + noLinks) },
+		"firewall": func(b *bench) Change { return b.firewall(dropCorosync) },
 	} {
 		onLab(t, name, 2, func(b *bench) {
 			b.dieAfter("pve1", "go")
@@ -171,7 +171,7 @@ func TestALateConfirmationDoesNotCount(t *testing.T) {
 
 func TestOthersAtWork(t *testing.T) {
 	onLab(t, "an edit before the change stays", 1, func(b *bench) {
-		for _, trial := range []Trial{b.network(harmless), b.firewall(allowWeb)} {
+		for _, trial := range []Change{b.network(harmless), b.firewall(allowWeb)} {
 			edited := b.Must("pve1", "f="+trial.Files[0].Path+"; mkdir -p ${f%/*}; echo '# mine' >>$f; cat $f")
 			err := b.try(trial)
 			require.ErrorAs(b.t, err, new(*module.UntouchedError))
@@ -279,7 +279,7 @@ func TestFilesKeepTheirLinksAndPermissions(t *testing.T) {
 			"ln -s a to-a; ln -s b to-b; ln -s d to-d")
 		const look = "cd /srv/t; for f in $(ls -A); do echo $f $(readlink $f) $(stat -c '%a %u %g' $f) $(cat $f 2>/dev/null); done"
 		before, was, now := b.Must("pve1", look), []byte("old\n"), []byte("new\n")
-		trial := Trial{Name: "files", Nodes: []string{"pve1"}, Files: []File{
+		trial := Change{Name: "files", Nodes: []string{"pve1"}, Files: []File{
 			{"/srv/t/to-a", was, now}, {"/srv/t/to-b", was, nil}, {"/srv/t/c", was, nil}, {"/srv/t/to-d", nil, now},
 		}}
 		trial.Prove = func(context.Context, map[string]transport.Conn) error {

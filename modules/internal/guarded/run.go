@@ -27,7 +27,7 @@ const (
 
 // run is a trial under way.
 type run struct {
-	Trial
+	Change
 	t     module.Target
 	id    string
 	nodes []*node
@@ -37,12 +37,12 @@ type run struct {
 	doubt     error // what the proof last found wrong
 }
 
-func newRun(t module.Target, trial Trial) (*run, error) {
+func newRun(t module.Target, trial Change) (*run, error) {
 	dials, ok := t.(module.Redialer)
 	if !ok {
 		return nil, errors.New("this run cannot open the new connection that confirms the change")
 	}
-	r := &run{Trial: trial, t: t, id: trial.Name + "-" + strings.ToLower(rand.Text()[:10])}
+	r := &run{Change: trial, t: t, id: trial.Name + "-" + strings.ToLower(rand.Text()[:10])}
 	for _, name := range trial.Nodes {
 		r.nodes = append(r.nodes, &node{t: t, dials: dials, name: name, moved: trial.Address[name]})
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -56,7 +56,7 @@ func CheckNode(ctx context.Context, t module.Target, node string, left time.Time
 		w = New(nil, nil)
 	}
 	failing := lists.Filter(function.All(), func(name string) bool { return results[name].Failure != "" && !results[name].Unclear })
-	suspect := incident.SuspectFunctions(results, progress.Mark.Nodes[node], takeback.Tolerates(t).BrokenBaseline)
+	suspect := incident.SuspectFunctions(results, progress.Baseline.Nodes[node], rollbacks.Tolerates(t).BrokenBaseline)
 	policy := accept.PolicyOf(t).WithIncidents(w.accept)
 	hazards = slices.DeleteFunc(hazards, func(i incident.Incident) bool { return policy.WouldAllow(i.Problem()) })
 	if len(suspect) == 0 && len(hazards) == 0 {
@@ -75,7 +75,7 @@ func (w *Watch) adoptTestedTools(t module.Target) {
 	for _, node := range t.Cluster().Nodes {
 		value, _ := w.tested.LoadAndDelete(node)
 		if tools, ok := value.(testedTools); ok {
-			w.record.Mark = w.record.Mark.WithTested(node, tools.names, tools.at)
+			w.record.Baseline = w.record.Baseline.WithTested(node, tools.names, tools.at)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (w *Watch) confirmFailures(
 			return nil, err
 		}
 	}
-	w.record.Mark = w.record.Mark.WithTested(node, names, time.Time{})
+	w.record.Baseline = w.record.Baseline.WithTested(node, names, time.Time{})
 	concerns := func(i incident.Incident) bool {
 		ofFunctions := i.Node == node && (i.Function != "" || i.Kind == incident.Unread)
 		return ofFunctions || slices.ContainsFunc(hazards, i.Repeats)

@@ -48,8 +48,8 @@ func TestFunctionsThatMustWorkWithoutABaseline(t *testing.T) {
 	results := map[string]function.Result{
 		"api": {Failure: "500"}, "web": {Failure: "denied", Unclear: true}, "pct": {Failure: "broken"}, "firewall": {Failure: "bad rule"},
 	}
-	require.Equal(t, []string{"api", "pct"}, incident.SuspectFunctions(results, incident.NodeMark{}, false))
-	require.Equal(t, []string{"pct"}, incident.SuspectFunctions(results, incident.NodeMark{}, true))
+	require.Equal(t, []string{"api", "pct"}, incident.SuspectFunctions(results, incident.NodeBaseline{}, false))
+	require.Equal(t, []string{"pct"}, incident.SuspectFunctions(results, incident.NodeBaseline{}, true))
 }
 
 func TestHazardsBeforeANodeReturns(t *testing.T) {

@@ -12,7 +12,7 @@ func (w *Watch) find(r *record, run incident.Run) []incident.Incident {
 	if r.Update != nil {
 		run.OfUpdate = r.Update.explains
 	}
-	found, dismissed := incident.Examine(r.Mark, w.reading, run)
+	found, dismissed := incident.Examine(r.Baseline, w.reading, run)
 	if r.Update != nil {
 		r.Update.adopt(dismissed)
 	}

@@ -38,10 +38,10 @@ func TestARunLogsWhatWasDismissedOnAnEarlierWave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := labkit.New(t, 3, nil)
 		tgt.Form()
-		look := func(since incident.Mark) incident.Reading {
-			return incident.Look(t.Context(), tgt.In.Nodes, tgt.Conn, pve.WantedCluster(tgt.In, tgt.Whole), since)
+		look := func(since incident.Baseline) incident.Reading {
+			return incident.Read(t.Context(), tgt.In.Nodes, tgt.Conn, pve.WantedCluster(tgt.In, tgt.Whole), since)
 		}
-		mark := look(incident.Mark{}).Mark()
+		mark := look(incident.Baseline{}).Baseline()
 		tgt.Must("pve1", emptyDrive+"; sleep 2")
 		_, dismissed := incident.Examine(mark, look(mark), incident.Run{})
 		ctx := incident.WithElsewhere(t.Context(), func(ctx context.Context) ([]incident.Incident, error) {

@@ -10,8 +10,8 @@ import (
 )
 
 // trial selects the functions that the next reading tries.
-func (w *Watch) trial(t module.Target) incident.Trial {
-	trial := incident.Trial{Scope: w.scope}
+func (w *Watch) trial(t module.Target) incident.FunctionTests {
+	trial := incident.FunctionTests{Scope: w.scope}
 	if w.record != nil {
 		trial.Pending = slices.Concat(w.record.Open, w.doubts)
 	}

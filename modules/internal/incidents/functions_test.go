@@ -120,7 +120,7 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		for _, node := range tgt.In.Nodes {
 			require.NoError(t, w.BeforeChange(t.Context(), tgt, node))
 			tgt.Must(node, logUpdate)
-			_, err := w.BeforeTurn(t.Context(), tgt)
+			_, err := w.BeforeHost(t.Context(), tgt)
 			require.NoError(t, err)
 		}
 		require.Empty(t, tgt.Warnings())
@@ -131,9 +131,9 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 	onCluster(t, "a node that waits for days gets a new baseline", 2, func(t *testing.T, tgt *labkit.Target) {
 		w := New(nil, nil)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve2"))
-		old := w.record.Mark.Nodes["pve1"]
+		old := w.record.Baseline.Nodes["pve1"]
 		old.Tried = old.Tried.Add(-48 * time.Hour)
-		w.record.Mark.Nodes["pve1"] = old
+		w.record.Baseline.Nodes["pve1"] = old
 		failing("^qm ")(tgt)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate)
@@ -141,14 +141,14 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 	})
 	onCluster(t, "status and the soak of a wave see a dead API", 2, func(t *testing.T, tgt *labkit.Target) {
 		wanted := pve.WantedCluster(tgt.In, tgt.Whole)
-		look := func(since incident.Mark) incident.Reading {
-			return incident.LookAndTry(t.Context(), tgt.In.Nodes, tgt.Conn, wanted, since, incident.Trial{Scope: incident.DuringSoak})
+		look := func(since incident.Baseline) incident.Reading {
+			return incident.ReadAndTest(t.Context(), tgt.In.Nodes, tgt.Conn, wanted, since, incident.FunctionTests{Scope: incident.DuringSoak})
 		}
-		mark := look(incident.Mark{}).Mark()
+		mark := look(incident.Baseline{}).Baseline()
 		failing("^pvesh ")(tgt)
 		tgt.Must("pve2", "systemctl stop pveproxy")
 		require.Equal(t, []string{"function:pve1:api"}, names(incident.Find(mark, look(mark), incident.Run{})))
-		snapshot, _ := health.ReadWithUpkeep(t.Context(), tgt.In.Nodes, tgt.Conn, health.UpdateCache{}, &health.BackupLists{})
+		snapshot, _ := health.ReadWithMaintenance(t.Context(), tgt.In.Nodes, tgt.Conn, health.UpdateCache{}, &health.BackupLists{})
 		findings := fmt.Sprint(health.Judge(snapshot, wanted).Findings)
 		require.Contains(t, findings, "critical pve1 function the API does not work: GET /api2/json/version: HTTP 500")
 		require.NotContains(t, findings, "pve2 function")
@@ -159,6 +159,6 @@ func TestStoredFunctionsOpen(t *testing.T) {
 	r, err := parse([]byte(`{"format":1,"mark":{"nodes":{"a":{"tried":"1970-01-01T00:00:05Z","works":{"api":7}}}},` +
 		`"open":[{"name":"function:a:api","kind":"function","function":"api"}]}`))
 	require.NoError(t, err)
-	require.Equal(t, incident.NodeMark{Tried: time.Unix(5, 0).UTC(), Works: map[string]int64{"api": 7}}, r.Mark.Nodes["a"])
+	require.Equal(t, incident.NodeBaseline{Tried: time.Unix(5, 0).UTC(), Works: map[string]int64{"api": 7}}, r.Baseline.Nodes["a"])
 	require.Equal(t, []incident.Incident{{Name: "function:a:api", Kind: incident.Function, Function: "api"}}, r.Open)
 }

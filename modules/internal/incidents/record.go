@@ -28,9 +28,9 @@ const file = health.UpdateFile
 const format = 1
 
 type record struct {
-	Format int           `json:"format"`
-	Run    string        `json:"run"`
-	Mark   incident.Mark `json:"mark"`
+	Format   int               `json:"format"`
+	Run      string            `json:"run"`
+	Baseline incident.Baseline `json:"mark"`
 	// Open outlasts the traces, and states that have healed. Accepted has whole names.
 	Open     []incident.Incident `json:"open,omitempty"`
 	Accepted []string            `json:"accepted,omitempty"`
@@ -41,7 +41,7 @@ type record struct {
 }
 
 func (r record) progress() incident.Progress {
-	p := incident.Progress{Mark: r.Mark, Open: r.Open, Accepted: r.Accepted}
+	p := incident.Progress{Baseline: r.Baseline, Open: r.Open, Accepted: r.Accepted}
 	if r.Update != nil {
 		p.RollingBack = &incident.Progress{Open: r.Update.Open}
 	}
@@ -116,7 +116,7 @@ func parse(text []byte) (*record, error) {
 		refusal.Saw, refusal.Fix = file+" is from a newer pxrun", "use the newer pxrun version"
 	case err != nil:
 		refusal.Saw = file + " is damaged: " + err.Error()
-	case r.Mark.IsZero():
+	case r.Baseline.IsZero():
 		refusal.Saw = file + " is damaged: it has no baseline"
 	default:
 		return &r, nil

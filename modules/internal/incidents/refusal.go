@@ -12,7 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
@@ -22,7 +22,7 @@ const gate = watch.Gate
 const (
 	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and start a new run: " +
 		"a resumed run would install the same version"
-	fixBack     = takeback.IncidentFix + ": "
+	fixBack     = rollbacks.IncidentFix + ": "
 	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain this incident"
 )
 

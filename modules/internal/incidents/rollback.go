@@ -41,22 +41,22 @@ func (u update) remaining(back func(node string) bool) []incident.Incident {
 func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *record) {
 	u := &update{Ahead: t.Cluster().Nodes}
 	if earlier != nil {
-		w.read(ctx, t, earlier.Mark)
+		w.read(ctx, t, earlier.Baseline)
 		found := w.find(earlier, incident.Run{Upgrading: true})
 		judged, _ := earlier.judge(found, checks.Policy{}, false)
-		u.Open, u.Ahead = judged.Open, slices.Sorted(maps.Keys(w.reading.Updated(earlier.Mark)))
+		u.Open, u.Ahead = judged.Open, slices.Sorted(maps.Keys(w.reading.Updated(earlier.Baseline)))
 		for _, i := range u.Open {
 			if len(i.Packages) > 0 {
 				u.Ahead = lists.AppendNew(u.Ahead, i.Node)
 			}
 		}
 	}
-	w.read(ctx, t, incident.Mark{})
+	w.read(ctx, t, incident.Baseline{})
 	u.Out = lists.Filter(t.Cluster().Nodes, func(node string) bool { return w.reading.Report.OutOfService[node] })
 	for _, i := range slices.Concat(u.Open, w.reading.Recent()) {
 		u.Kinds = lists.AppendNew(u.Kinds, i.Kind)
 	}
-	w.record = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark(), Update: u}
+	w.record = &record{Format: format, Run: t.Run(), Baseline: w.reading.Baseline(), Update: u}
 	w.stored, w.outdated, w.finish = false, true, u.Out
 }
 
@@ -71,7 +71,7 @@ func (u *update) adopt(dismissed []incident.Dismissed) {
 
 // endRollback lets the incidents go that the rollback has settled. Those of nodes that keep the update stay.
 func (w *Watch) endRollback(ctx context.Context, t module.Target) error {
-	changed := w.reading.Updated(w.record.Mark)
+	changed := w.reading.Updated(w.record.Baseline)
 	if len(changed) == 0 && !w.stored {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (w *Watch) endRollback(ctx context.Context, t module.Target) error {
 	for _, i := range left {
 		t.Warn("", "the incident "+i.Problem().Name()+" stays open, because not all nodes were rolled back: "+i.Event())
 	}
-	w.record = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark(), Open: left}
+	w.record = &record{Format: format, Run: t.Run(), Baseline: w.reading.Baseline(), Open: left}
 	return w.store(ctx, t)
 }
 

@@ -19,7 +19,7 @@ func storedUpdate(t *testing.T) update {
 
 func TestStoredRollback(t *testing.T) {
 	u := storedUpdate(t)
-	require.True(t, incident.WayBack(u.Open))
+	require.True(t, incident.CanRollBack(u.Open))
 	left := func(back ...string) []string {
 		return names(u.remaining(func(node string) bool { return slices.Contains(back, node) }))
 	}

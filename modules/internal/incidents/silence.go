@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -26,7 +26,7 @@ const (
 
 // mayBeSilent reports whether a node's silence is expected. A rollback repairs what it can, beside nodes that have failed.
 func (w *Watch) mayBeSilent(t module.Target, node string) bool {
-	if takeback.Tolerates(t).BrokenNodes {
+	if rollbacks.Tolerates(t).BrokenNodes {
 		return slices.Contains(w.out(t), node)
 	}
 	off := slices.Contains(w.tolerated, node) || slices.Contains(offline.Nodes(t), node)

@@ -46,7 +46,7 @@ func TestOnlyARebootExcusesASilentNode(t *testing.T) {
 				tgt.Must("pve1", "systemctl reboot")
 				require.NoError(t, tgt.Sleep(t.Context(), 20*time.Second))
 
-				_, err := w.BeforeTurn(t.Context(), activeTarget{Target: tgt, activity: map[string]watch.Activity{"pve1": c.activity}})
+				_, err := w.BeforeHost(t.Context(), activeTarget{Target: tgt, activity: map[string]watch.Activity{"pve1": c.activity}})
 				require.Equal(t, c.refused, err != nil, err)
 				require.WithinRange(t, time.Now(), began.Add(c.waits), began.Add(c.waits+3*time.Minute))
 			})

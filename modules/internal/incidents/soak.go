@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
@@ -45,7 +45,7 @@ func (w *Watch) announceIncidents(t module.Target) {
 
 // announceDoubts alerts the run to each unusual doubt once. Outside a soak, a node's own task reports its silence.
 func (w *Watch) announceDoubts(t module.Target) {
-	if takeback.Tolerates(t).DistantTrouble {
+	if rollbacks.Tolerates(t).DistantTrouble {
 		return
 	}
 	news := lists.Filter(newAmong(w.doubts, w.announcedDoubts), func(i incident.Incident) bool {

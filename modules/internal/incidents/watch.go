@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -119,8 +119,8 @@ func (w *Watch) blockingNextNode(t module.Target) []incident.Incident {
 	return slices.Concat(w.record.Open, lists.Filter(w.doubts, func(i incident.Incident) bool { return i.Kind != incident.Unread }))
 }
 
-// BeforeTurn implements watch.Watch.
-func (w *Watch) BeforeTurn(ctx context.Context, t module.Target) ([]string, error) {
+// BeforeHost implements watch.Watch.
+func (w *Watch) BeforeHost(ctx context.Context, t module.Target) ([]string, error) {
 	defer w.lock()()
 	if err := w.look(ctx, t); err != nil {
 		return nil, err
@@ -180,8 +180,8 @@ func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) erro
 
 // over reports whether no node is left to protect: all have the update, or none has.
 func (w *Watch) over(t module.Target, how watch.Ending) bool {
-	updated := w.reading.Updated(w.record.Mark)
-	if len(updated) == 0 && w.reading.Whole() && len(w.reading.Report.OutOfService) == 0 {
+	updated := w.reading.Updated(w.record.Baseline)
+	if len(updated) == 0 && w.reading.Complete() && len(w.reading.Report.OutOfService) == 0 {
 		return true
 	}
 	return how == watch.Complete && !slices.ContainsFunc(t.Cluster().Nodes, func(node string) bool {
@@ -193,7 +193,7 @@ func (w *Watch) over(t module.Target, how watch.Ending) bool {
 // begin makes the first reading: against the mark of an unfinished update, or for a new mark.
 func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 	rollingBack := earlier != nil && earlier.Update != nil
-	inRollback := takeback.In(t)
+	inRollback := rollbacks.In(t)
 	if inRollback && !rollingBack {
 		w.beginRollback(ctx, t, earlier)
 		return
@@ -204,33 +204,33 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 	w.record, w.stored = earlier, earlier != nil
 	if earlier != nil {
 		w.closeResolvedElsewhere(ctx, t)
-		w.read(ctx, t, earlier.Mark)
-		updated := w.reading.Updated(earlier.Mark)
+		w.read(ctx, t, earlier.Baseline)
+		updated := w.reading.Updated(earlier.Baseline)
 		w.finish = lists.Filter(w.halfDone(t), func(node string) bool {
 			_, has := updated[node]
 			return has || (earlier.Update != nil && slices.Contains(earlier.Update.Out, node))
 		})
-		if len(earlier.Open) > 0 || earlier.Update != nil || earlier.Mark.Age(w.reading) < abandonedAfter {
+		if len(earlier.Open) > 0 || earlier.Update != nil || earlier.Baseline.Age(w.reading) < abandonedAfter {
 			return
 		}
 		w.find(earlier, incident.Run{Upgrading: true, Abandoned: true})
 	}
-	w.read(ctx, t, incident.Mark{})
-	w.record, w.outdated = &record{Format: format, Run: t.Run(), Mark: w.reading.Mark()}, true
+	w.read(ctx, t, incident.Baseline{})
+	w.record, w.outdated = &record{Format: format, Run: t.Run(), Baseline: w.reading.Baseline()}, true
 }
 
-func (w *Watch) read(ctx context.Context, t module.Target, since incident.Mark) {
+func (w *Watch) read(ctx context.Context, t module.Target, since incident.Baseline) {
 	nodes, connect := w.readable(ctx, t)
-	w.reading = incident.LookAndTry(ctx, nodes, connect, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
+	w.reading = incident.ReadAndTest(ctx, nodes, connect, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
 }
 
 func (w *Watch) look(ctx context.Context, t module.Target) error {
-	if w.record != nil && !w.record.Mark.IsZero() {
+	if w.record != nil && !w.record.Baseline.IsZero() {
 		w.adoptTestedTools(t)
-		w.read(ctx, t, w.record.Mark)
+		w.read(ctx, t, w.record.Baseline)
 	} else {
 		earlier, err := load(ctx, t)
-		if err != nil && !takeback.Tolerates(t).NoQuorum { // the update may have cost the quorum
+		if err != nil && !rollbacks.Tolerates(t).NoQuorum { // the update may have cost the quorum
 			return err
 		}
 		w.begin(ctx, t, earlier)
@@ -238,7 +238,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if w.record.Mark.IsZero() {
+	if w.record.Baseline.IsZero() {
 		return errors.New("cannot check for incidents: no node is reachable")
 	}
 	w.judge(t, false)
@@ -259,7 +259,7 @@ func (w *Watch) halfDone(t module.Target) []string {
 
 // lookElsewhere asks the other clusters of a round. A silent one does not stop a run: no cluster needs another.
 func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
-	if takeback.Tolerates(t).DistantTrouble {
+	if rollbacks.Tolerates(t).DistantTrouble {
 		return
 	}
 	found, dismissed, err := incident.Elsewhere(ctx)
@@ -285,9 +285,9 @@ func (w *Watch) judge(t module.Target, lasted bool) {
 	}
 	w.outdated = w.outdated || w.reading.HasBaselines()
 	if len(doubts) == 0 {
-		next.Mark = next.Mark.Follow(w.reading)
+		next.Baseline = next.Baseline.Follow(w.reading)
 	}
-	next.Mark = next.Mark.WithResults(w.reading, slices.Concat(next.Open, doubts))
+	next.Baseline = next.Baseline.WithResults(w.reading, slices.Concat(next.Open, doubts))
 	w.outdated = w.outdated || !next.sameIncidents(*w.record)
 	if len(newAmong(doubts, w.doubts)) == len(doubts) {
 		w.waited = 0
@@ -347,13 +347,13 @@ func (w *Watch) store(ctx context.Context, t module.Target) error {
 func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
 	fix := fixForward
 	switch {
-	case takeback.In(t):
+	case rollbacks.In(t):
 		fix = fixRollback
-	case incident.WayBack(open) && len(t.Site().Clusters) > 1:
-		fix = fixBack + takeback.Command + " --cluster " + t.Cluster().Name
-	case incident.WayBack(open):
-		fix = fixBack + takeback.Command
+	case incident.CanRollBack(open) && len(t.Site().Clusters) > 1:
+		fix = fixBack + rollbacks.Command + " --cluster " + t.Cluster().Name
+	case incident.CanRollBack(open):
+		fix = fixBack + rollbacks.Command
 	}
-	mark := w.record.Mark
+	mark := w.record.Baseline
 	return refusal(open, w.reading.LeftDown(mark, open), w.reading.Updated(mark), fix)
 }

@@ -61,8 +61,8 @@ func TestFormatOneOpensAndDamageIsRefused(t *testing.T) {
 	at, guests := time.Date(2026, 3, 1, 2, 0, 0, 0, time.UTC), []string{"vm100"}
 	require.Equal(t, &record{
 		Format: 1, Run: "r", Accepted: []string{"boot:a@1"},
-		Mark: incident.Mark{
-			Nodes: map[string]incident.NodeMark{"a": {At: at, Boot: "b", Running: guests, Agents: guests}},
+		Baseline: incident.Baseline{
+			Nodes: map[string]incident.NodeBaseline{"a": {At: at, Boot: "b", Running: guests, Agents: guests}},
 			Known: []string{"backup:100"},
 		},
 		Open: []incident.Incident{{
@@ -90,7 +90,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		tgt.Lab.Machine("pve3").PowerOn()
 		require.NoError(t, tgt.Sleep(ctx, 3*time.Minute))
 
-		_, turn := New(nil, nil).BeforeTurn(ctx, tgt)
+		_, turn := New(nil, nil).BeforeHost(ctx, tgt)
 		for _, err := range []error{
 			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).End(ctx, tgt, watch.Complete),
 		} {

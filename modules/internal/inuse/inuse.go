@@ -47,8 +47,8 @@ var endings = map[string]string{
 	"storage-key": "manage the key of %s with a \"storage\" task",
 }
 
-// Tell says what the uses are, and how to end them.
-func Tell(uses []Use) (saw, fix string) {
+// Describe says what the uses are, and how to end them.
+func Describe(uses []Use) (saw, fix string) {
 	var seen, fixes []string
 	for _, u := range uses {
 		seen = append(seen, u.Saw)

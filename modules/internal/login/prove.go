@@ -78,7 +78,7 @@ func (g *Guard) try(ctx context.Context, f *facts, way wayBack, change func(cont
 	}
 	var failed error
 	tries := 0
-	err = guarded.Run(ctx, g.t, guarded.Trial{
+	err = guarded.Run(ctx, g.t, guarded.Change{
 		Name: "login", Nodes: []string{g.host()}, Save: way.save, Activate: way.activate, Restore: way.undo + "\n" + way.reactivate,
 		Make: func(ctx context.Context) error { failed = change(ctx, g.t); return failed },
 		Prove: func(ctx context.Context, fresh map[string]transport.Conn) error {

@@ -73,7 +73,7 @@ func RefuseBoot(host string, b packages.Boot) module.Refusals {
 	_, overridden := b.Overriding(bad)
 	pinned := bad == b.OneShotPin || (bad == b.Pin && !b.Stays())
 	byAdmin := overridden || pinned || bad != b.Intended()
-	if bad == "" || b.Stay.Trial || !byAdmin {
+	if bad == "" || b.Stay.FallbackReboot || !byAdmin {
 		return nil
 	}
 	return module.Refusals{BootRefusal(host, "reboot "+host, b, bad)}

@@ -22,7 +22,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/fleet/fleettest"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/assert"
@@ -94,7 +94,7 @@ func TestEveryOperationAnswersAsTheSchemaSays(t *testing.T) {
 		}
 		operateSchedule(t, c)
 		upgrade := c.Begin()
-		upgrade.Emit("", "pve1", takeback.Installing{WayBack: true})
+		upgrade.Emit("", "pve1", rollbacks.Installing{WayBack: true})
 		c.call("POST /runs/"+upgrade.ID()+"/rollback", "", 409)
 		upgrade.End(event.Failed)
 		c.call("POST /runs/"+upgrade.ID()+"/rollback", "", 202)

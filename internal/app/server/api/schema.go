@@ -83,7 +83,15 @@ func (s *schemas) reference(t reflect.Type) object {
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
+// releasedNames keeps the component names of renamed types, because generated clients depend on them.
+var releasedNames = map[string]string{
+	"health.Maintenance": "HealthUpkeep", "health.NodeMaintenance": "HealthNodeUpkeep", "rollbacks.Rollback": "TakebackRollback",
+}
+
 func componentName(t reflect.Type) string {
+	if name, ok := releasedNames[t.String()]; ok {
+		return name
+	}
 	capital := func(word string) string { return strings.ToUpper(word[:1]) + word[1:] }
 	owner, name := capital(path.Base(t.PkgPath())), capital(t.Name())
 	if owner == "Api" || owner == "Fleet" || owner == name {

@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 const (
@@ -52,7 +52,7 @@ type follower struct {
 	next        int64
 	live        *report.Live
 	hasPackages bool
-	update      takeback.History
+	update      rollbacks.History
 	reason      string
 	damaged     int
 	// latest has all events. They are only appended to, so subscribers share them without a lock.
@@ -133,7 +133,7 @@ func (w *follower) readJournal() (grown bool, err error) {
 	}
 	if anew {
 		w.live, w.latest.Events, w.damaged = report.NewLive(), nil, 0
-		w.update = takeback.History{}
+		w.update = rollbacks.History{}
 	} else if w.latest.Run.Remote && len(tail.Events) > 0 {
 		return false, nil // it is being replaced, and the revision follows
 	}

@@ -3,13 +3,13 @@ package fleet
 import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // canRollBack is false while a rollback is unfinished: the way on is to resume that one.
-func (f *Fleet) canRollBack(run Run, update takeback.History) bool {
+func (f *Fleet) canRollBack(run Run, update rollbacks.History) bool {
 	site, _ := f.Site(run.Site) // an unknown site has no runbook
-	book, _ := site.Runbook(takeback.Runbook)
+	book, _ := site.Runbook(rollbacks.Runbook)
 	own := update.Last.State
 	switch {
 	case !book.BuiltIn, run.State == journal.Running, run.Command == "rehearse", run.OldLab:
@@ -38,7 +38,7 @@ func (f *Fleet) PlanRollback(person, id string) (Plan, error) {
 		return Plan{}, f.public(err)
 	}
 	return f.StartPlan(person, PlanRequest{
-		Site: run.Site, Cluster: run.Cluster, Runbook: takeback.Runbook,
+		Site: run.Site, Cluster: run.Cluster, Runbook: rollbacks.Runbook,
 		Arguments: controller.RollbackArguments(record), Accept: record.Accept,
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/rights"
-	"github.com/pxrun/pxrun/internal/plan/takeback"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -138,8 +138,8 @@ type Run struct {
 	Remote   bool      `json:"remote,omitempty"`
 	Question *Question `json:"question,omitempty"`
 	// Rollbacks are those of its update. Rollback sums them up: rolled back, partly rolled back or rollback unfinished.
-	Rollbacks takeback.Fate `json:"rollbacks,omitempty"`
-	Rollback  string        `json:"rollback,omitempty"`
+	Rollbacks rollbacks.Fate `json:"rollbacks,omitempty"`
+	Rollback  string         `json:"rollback,omitempty"`
 	// Upgraded are the nodes that still have the update of a run that has ended, and can roll it back.
 	Upgraded []string `json:"upgraded,omitempty"`
 }

@@ -104,7 +104,7 @@ func (s *site) rolloutOf(state rolloutState, now time.Time) Rollout {
 }
 
 func memberOf(r schedule.Rollout, m schedule.Member, status scheduler.Status, now time.Time) Member {
-	stage, turn := r.Stage(m), r.Turn(m, nil)
+	stage, turn := r.Stage(m), r.Admission(m, nil)
 	v := Member{Cluster: m.Cluster, Schedule: m.Name, Stage: string(stage), Problem: cmp.Or(m.Unread, m.Unwell, m.Stale)}
 	v.State, _ = status.State()
 	if open := slices.Concat(m.Incidents, m.Stopped); len(open) > 0 {

@@ -197,7 +197,7 @@ func (w *worker) reportFailure(ctx context.Context, d Delivery) {
 		effect = "Schedules use the new files. Runbook " + w.hook.Runbook + " was not applied."
 	}
 	w.cfg.Fleet.Notify(ctx, w.hook.Site, notify.Message{
-		ID: fmt.Sprintf("push/%s/%.8x", d.Commit, sha256.Sum256([]byte(d.Reason))), Moment: event.MomentAttention,
+		ID: fmt.Sprintf("push/%s/%.8x", d.Commit, sha256.Sum256([]byte(d.Reason))), Event: event.MomentAttention,
 		Subject: "pxrun: site " + w.hook.Site + " " + what,
 		Body:    fmt.Sprintf("The push of commit %.12s failed: %s\n%s", d.Commit, d.Reason, effect),
 	})

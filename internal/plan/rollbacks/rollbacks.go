@@ -1,0 +1,171 @@
+// Package rollbacks holds what the engine, the modules and the reports share about the rollback of an upgrade (ADR
+// 111).
+//
+// A rollback installs the package versions from before the upgrade. Either the user starts it as a separate run, or an
+// upgrade rolls a failed node back automatically. The functions of this file tell a module which case its task is in.
+package rollbacks
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+const (
+	// Runbook is the built-in runbook, and the value of on_node_failure that runs it.
+	Runbook = "rollback"
+	// Upgrade is the built-in runbook that has the argument on_node_failure.
+	Upgrade = "rolling_upgrade"
+	// Module installs the older versions.
+	Module = "downgrade"
+)
+
+// Informed is a target that knows whether its task is part of a rollback.
+type Informed interface {
+	// RollsBack reports whether the task is part of any rollback.
+	RollsBack() bool
+	// RollsItselfBack reports whether the task is part of the rollback of the run's own upgrade.
+	RollsItselfBack() bool
+	// InRun reports whether the run's limit allowed a host before its rollback began.
+	InRun(host string) bool
+	// NoteRolledBack says that a host no longer has the run's upgrade.
+	NoteRolledBack(host string)
+}
+
+// NoteRolledBack tells the engine that a host no longer has the run's upgrade, so that no hook has to test it there.
+func NoteRolledBack(t module.Target, host string) {
+	if part, ok := t.(Informed); ok {
+		part.NoteRolledBack(host)
+	}
+}
+
+// In reports whether a task is part of a rollback. A node's problems may then be the very reason for the run.
+func In(t module.Target) bool {
+	part, ok := t.(Informed)
+	return ok && part.RollsBack()
+}
+
+// Tolerances are the conditions in which a rollback continues, while any other run would stop, wait or warn.
+type Tolerances struct {
+	NoQuorum        bool // the cluster's state cannot be read
+	BrokenNodes     bool // nodes are unreachable, out of service or without their daemons, until the run repairs them
+	BrokenTools     bool // a node's tools, such as qm, fail
+	BrokenBaseline  bool // the baseline includes the update's damage, so it does not show which tools must work
+	DistantTrouble  bool // an incident is unconfirmed, or in another cluster
+	UntriedVersions bool // the versions have run before, so they need no new test
+	PendingReboot   bool // the upgrade has left the records of a reboot
+	CostlyPolicies  bool // guest policies and time limits may cause more downtime than necessary
+}
+
+// Tolerates returns the tolerances of a task. Outside a rollback it has none.
+func Tolerates(t module.Target) Tolerances {
+	if !In(t) {
+		return Tolerances{}
+	}
+	return Tolerances{
+		NoQuorum: true, BrokenNodes: true, BrokenTools: true, BrokenBaseline: true, DistantTrouble: true,
+		UntriedVersions: true, PendingReboot: true, CostlyPolicies: true,
+	}
+}
+
+// OfOwnRun reports whether a task is part of a run's automatic rollback of its own upgrade.
+func OfOwnRun(t module.Target) bool {
+	part, ok := t.(Informed)
+	return ok && part.RollsItselfBack()
+}
+
+// MayBlockVersionsOn reports whether the run may write blocked versions to a host. An automatic rollback selects only
+// the failed hosts, but may write to all hosts of the original run.
+func MayBlockVersionsOn(t module.Target, host string) bool {
+	if part, ok := t.(Informed); ok {
+		return part.InRun(host)
+	}
+	return t.Selected(host)
+}
+
+// Command rolls back the last upgrade.
+const Command = "pxrun apply " + Runbook
+
+// Installing is recorded when a host begins to install an upgrade.
+type Installing struct {
+	// WayBack means that the old versions are archived, so that a rollback is possible.
+	WayBack bool `json:"way_back"`
+}
+
+// Kind names the record.
+func (Installing) Kind() string { return "installing" }
+
+// State is the progress of a run's automatic rollback.
+type State string
+
+const (
+	// Started means that the rollback is running or was interrupted.
+	Started State = "started"
+	// Refused means that the rollback was refused before it changed anything.
+	Refused State = "refused"
+	// Failed means that the rollback stopped before its nodes were back in service.
+	Failed State = "failed"
+	// Done means that the nodes are back in service, but the cluster has other problems.
+	Done State = "done"
+	// Healthy means that the nodes are back in service, and the cluster has passed all checks.
+	Healthy State = "whole"
+)
+
+// Binds reports whether a resume goes on with the rollback, and not with the upgrade.
+func (s State) Binds() bool { return s != "" && s != Refused }
+
+// Over reports whether the nodes were rolled back.
+func (s State) Over() bool { return s == Done || s == Healthy }
+
+// Report is the event that describes a run's automatic rollback of failed nodes. The summary of a failed upgrade
+// contains the last Report.
+type Report struct {
+	// State is "" if the run has not tried.
+	State State    `json:"state,omitempty"`
+	Block string   `json:"block,omitempty"`
+	Hosts []string `json:"hosts,omitempty"`
+	// Cause is the failure of the upgrade, and Problem is the failure of the rollback.
+	Cause   string `json:"cause,omitempty"`
+	Problem string `json:"problem,omitempty"`
+	// Override is the override that a refused rollback offers.
+	Override string `json:"override,omitempty"`
+	// Ahead lists the hosts that still have the run's upgrade and can be rolled back.
+	Ahead []string `json:"ahead,omitempty"`
+	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
+	Flags string `json:"flags,omitempty"`
+}
+
+// Kind names the event.
+func (Report) Kind() string { return "rollback" }
+
+// History holds the installations and rollbacks found in the events of a run.
+type History struct {
+	Installs  map[string]Installing // by host
+	Last      Report
+	rollbacks map[string]Rollback
+}
+
+// With is the history after an event.
+func (h History) With(host string, body any) History {
+	switch b := body.(type) {
+	case Installing:
+		all := map[string]Installing{}
+		maps.Copy(all, h.Installs)
+		all[host] = Installing{WayBack: b.WayBack || all[host].WayBack}
+		h.Installs = all
+	case Restoring:
+		return h.withRestoring(host, b)
+	case Report:
+		h.Last = b
+	}
+	return h
+}
+
+// Ahead returns the hosts that still have the run's upgrade and can be rolled back.
+func (h History) Ahead() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.Installs)), func(host string) bool {
+		back := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)
+		return back || !h.Installs[host].WayBack
+	})
+}
