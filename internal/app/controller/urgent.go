@@ -27,8 +27,10 @@ const urgentDial = 8 * time.Second
 // no lease and writes no record to nodes, so nothing can delay it, and no controller resumes it when the power
 // returns.
 func (s *session) markUrgent(began time.Time) {
-	s.began, s.urgent = began, len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0 && s.book.Urgent()
-	if s.urgent && len(s.book.Steps) == 1 {
+	runsAllTasks := len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+	s.began = began
+	s.urgent = runsAllTasks && s.book.Urgent()
+	if s.urgent && len(s.book.Steps) == 1 { // the runbook has only the urgent task; further steps would need an approval
 		s.req.AutoApprove = true
 	}
 }
@@ -84,14 +86,15 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	if err != nil {
 		return nil, err
 	}
-	if problems.HasErrors() && r.Runbook != "" && c.Prompter == nil {
+	unattended := c.Prompter == nil
+	if problems.HasErrors() && r.Runbook != "" && unattended {
 		r.optionalNotify = true
 		for _, lost := range []string{"some notifications", "the site's gates, and perhaps some notifications"} {
 			if reduced := c.loadUrgent(ctx, r); reduced != nil {
 				c.View.Warn("continuing without " + lost + ": " + problems.Error())
 				return reduced, nil
 			}
-			r.withoutGates = true
+			r.withoutGates = true // for the second try
 		}
 	}
 	if !problems.HasErrors() { // the warnings are shown by the loads for each cluster

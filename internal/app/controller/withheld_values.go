@@ -17,8 +17,11 @@ import (
 
 // askForWithheldValues asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
 func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (Request, error) {
+	// Arguments from a schedule (SpareArguments) or the environment only fill gaps, and never replace recorded values.
+	missing := slices.Concat(m.Withheld, m.Unconfirmed)
 	for _, arg := range slices.Concat(r.SpareArguments, c.environmentArguments()) {
-		if slices.ContainsFunc(slices.Concat(m.Withheld, m.Unconfirmed), Request{Arguments: []string{arg}}.hasValueFor) {
+		onlyThisArg := Request{Arguments: []string{arg}}
+		if slices.ContainsFunc(missing, onlyThisArg.hasValueFor) {
 			r.Arguments = append([]string{arg}, r.Arguments...)
 		}
 	}

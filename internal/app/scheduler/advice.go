@@ -66,7 +66,7 @@ func (s *Scheduler) acceptanceAdvice(hold schedule.Hold) []string {
 		return nil
 	}
 	lines := explain.Acceptance("To continue without a fix: "+s.continueCommand(hold), hold.Accept)
-	if slices.ContainsFunc(hold.Accept, checks.RisksOutage) {
+	if slices.ContainsFunc(hold.Accept, checks.RisksOutage) { // do not suggest accepting that permanently
 		return lines
 	}
 	lines = append(lines, "For later runs, add this to the site:")
@@ -76,9 +76,9 @@ func (s *Scheduler) acceptanceAdvice(hold schedule.Hold) []string {
 // continueCommand returns the command that continues the round, including the cluster that causes the hold.
 func (s *Scheduler) continueCommand(hold schedule.Hold) string {
 	switch {
-	case s.applying != nil:
+	case s.applying != nil: // the user has run `pxrun apply` on these clusters
 		return s.applyCommand(hold.Of, lists.AppendNew(slices.Clone(s.applying), hold.By.Cluster)...)
-	case hold.Of.Wave == nil:
+	case hold.Of.Wave == nil: // the hold comes from an after block
 		return s.commandWithOptions("schedule run", hold.Of.Name)
 	}
 	return s.commandWithOptions("schedule run", hold.Of.Family)
@@ -93,8 +93,10 @@ func (s *Scheduler) skipClusterAdvice(rollout schedule.Rollout, hold schedule.Ho
 			others = append(others, m.Cluster)
 		}
 	}
+	// The cluster is needed if, for example, no other cluster of the first wave could test the update.
 	needed := slices.ContainsFunc(rollout.Without(others), func(m schedule.Member) bool { return m.Cluster == hold.By.Cluster })
-	if needed || len(others) == 0 || hold.By.Cluster == hold.Of.Cluster {
+	holdsItself := hold.By.Cluster == hold.Of.Cluster
+	if needed || len(others) == 0 || holdsItself {
 		return s.untestedUpgradeAdvice(hold.Of)
 	}
 	return "To continue without that cluster: " + s.applyCommand(hold.Of, append(others, "!"+hold.By.Cluster)...)

@@ -17,6 +17,8 @@ import (
 // checkAfterBlock returns the reason why the schedule's after block prevents a run, or "", and the notification event
 // for it. An unfinished waiting period is an ordinary skip. Any other reason needs attention, because the cluster
 // would silently miss its updates.
+//
+// It also sets w.afterHold and w.inWaitingPeriod, which explain a skip, and w.tested, the versions to install.
 func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent string) {
 	w.tested, w.afterHold = nil, schedule.Hold{}
 	w.inWaitingPeriod = false
@@ -31,7 +33,7 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	defer predecessor.board.Close()
 	state := predecessor.readMember(ctx)
 	switch {
-	case state.Unread != "":
+	case state.Unread != "": // its board cannot be read
 		return "schedule " + state.Name + ": " + state.Unread, event.MomentAttention
 	case state.Claim != nil:
 		return "the last run of schedule " + state.Name + " has not finished", event.MomentAttention
@@ -75,7 +77,9 @@ func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state
 		current = soak.Record{Accepted: record.Accepted}
 	}
 	policy := w.incidentPolicy(state.Cluster, w.sch)
-	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().Holding(ctx, current, predecessor.incidentsSinceUpgrade(ctx, state, current, readWrite), policy, true)
+	found := predecessor.incidentsSinceUpgrade(ctx, state, current, readWrite)
+	const storeOnCluster = true
+	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().Holding(ctx, current, found, policy, storeOnCluster)
 	if open := slices.Concat(sinceUpgrade, duringUpgrade); len(open) > 0 {
 		w.afterHold = schedule.IncidentsOf(state.Cluster, open)
 		w.afterHold.By, w.afterHold.Of = predecessor.sch, w.sch

@@ -71,7 +71,10 @@ func (s *Scheduler) withRejections(
 func (all blockedByCluster) inherited(cluster string, own packages.Rejections, ahead []string) packages.Rejections {
 	for _, other := range ahead {
 		own = own.Inherit(other, lists.Filter(all[other], func(r packages.Rejection) bool {
-			return r.Cluster != cluster && all[r.Cluster] == nil
+			// r.Cluster is where other has inherited the entry from, or "" for other's own rollback.
+			originatedHere := r.Cluster == cluster
+			originWasRead := all[r.Cluster] != nil
+			return !originatedHere && !originWasRead
 		}))
 	}
 	return own
@@ -99,7 +102,8 @@ func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluste
 func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 	for i, o := range r {
 		notLater := i < len(r.Before(m)) || o.Wave == m.Wave
-		if notLater && o.Cluster != m.Cluster && o.Unread == "" {
+		readable := o.Unread == ""
+		if notLater && o.Cluster != m.Cluster && readable {
 			clusters = append(clusters, o.Cluster)
 		}
 	}

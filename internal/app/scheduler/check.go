@@ -115,7 +115,7 @@ func (s *Scheduler) appendClusterChecks(ctx context.Context, all []Finding, enab
 
 // checkState verifies that the state folder is writable.
 func (s *Scheduler) checkState() Finding {
-	state, _ := s.controller.StateDir() // s.folder returns the same error
+	state, _ := s.controller.StateDir() // createStateFolder returns the same error
 	own, err := s.createStateFolder()
 	for _, dir := range []string{state, own} {
 		if err == nil {

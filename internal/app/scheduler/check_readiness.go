@@ -60,7 +60,9 @@ func describeRefusals(plan *engine.Plan, explained []string) string {
 	}
 	for _, t := range plan.Tasks {
 		for _, h := range t.Hosts {
-			if !t.Continue && h.Follows == "" {
+			failureStopsRun := !t.Continue
+			repeatsEarlierTask := h.Follows != ""
+			if failureStopsRun && !repeatsEarlierTask {
 				add(h.Error, h.Refused)
 			}
 		}

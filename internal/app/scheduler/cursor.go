@@ -30,7 +30,8 @@ type cursor struct {
 	// Description is the runbook, cluster and arguments at the last check. A change needs a new approval, and so
 	// causes a check at once.
 	Description string `json:"terms,omitempty"`
-	// Settings is a hash of the settings at the last tick that awaited an approved run. It has the same effect as Terms.
+	// Settings is a hash of the settings at the last tick that awaited an approved run. A change also causes
+	// a check at once.
 	Settings string `json:"settings,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`

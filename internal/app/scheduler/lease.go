@@ -26,8 +26,10 @@ func (w *worker) findOtherLease(ctx context.Context, claim schedule.Claim) *engi
 	if w.sch.Cluster != "" {
 		return w.controller.Lease(ctx, w.net, w.board.Hosts()[0])
 	}
-	if o := b.Entry(w.sch.Name).Obstacle; o != nil && o.Due.Equal(claim.Due) && o.Locked != "" {
-		return w.controller.Lease(ctx, w.net, o.Locked)
+	obstacle := b.Entry(w.sch.Name).Obstacle
+	wasPostponed := obstacle != nil && obstacle.Due.Equal(claim.Due)
+	if wasPostponed && obstacle.Locked != "" { // Locked names the host with the lease
+		return w.controller.Lease(ctx, w.net, obstacle.Locked)
 	}
 	return nil
 }
@@ -43,7 +45,7 @@ func (w *worker) postponeForLease(ctx context.Context, claim schedule.Claim, oth
 			return err
 		}
 		e.Claim, e.Obstacle = nil, &schedule.Obstacle{Due: claim.Due, Reason: reason, Locked: other.Host}
-		if w.sch.CatchUp && !now.Before(w.sch.LatestStart(claim.Due)) {
+		if w.sch.CatchUp && !now.Before(w.sch.LatestStart(claim.Due)) { // without catch-up, a later tick reports the run as missed
 			post(w.lateMessage(claim.Due, reason))
 		}
 		return nil

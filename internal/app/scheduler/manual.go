@@ -40,7 +40,7 @@ func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (e
 	for _, sch := range all {
 		status, failed := edit(sch.Name)
 		switch {
-		case sch.Name == name && failed != nil:
+		case sch.Name == name && failed != nil: // name is a single schedule, not a block with several clusters
 			return nil, failed
 		case failed == nil:
 			edited = append(edited, status)
@@ -114,7 +114,7 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", request.Terms, sch.Terms(), request.AskedBy)
 		case yes && !now.Before(request.Until):
 			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(request.Until), s.command("schedule run", name))
-		case request.By != "" && !request.Yes && request.By != s.controller.Owner:
+		case isRejectedByOther(request, s.controller.Owner):
 			if !yes {
 				return nil // only the person who rejected first may withdraw the rejection
 			}
@@ -133,4 +133,9 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 			status.Question.AskedBy, strings.Join(changed, ", ")))
 	}
 	return status, nil
+}
+
+func isRejectedByOther(request *schedule.Question, user string) bool {
+	answered := request.By != ""
+	return answered && !request.Yes && request.By != user
 }

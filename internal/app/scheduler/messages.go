@@ -77,16 +77,9 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 	if outcome.Reason != "" {
 		body += ": " + strings.TrimSuffix(oneLine(outcome.Reason), ".")
 	}
-	if outcome.Run == "" {
+	if neverStarted := outcome.Run == ""; neverStarted {
 		what += ", nothing was changed"
-		switch {
-		case moment == event.MomentAttention && w.afterHold.Cause != schedule.NoHold:
-			body += ".\n" + w.controller.Secrets.Redact(strings.Join(w.Advice(nil, w.afterHold), "\n"))
-		case outcome.Status == event.Skipped:
-			body += ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
-		case w.removalReason == "":
-			body += ". To run it now: " + w.command("schedule run", w.sch.Name)
-		}
+		body += w.adviceToStart(outcome, moment)
 	} else {
 		what += ", resume it"
 		body += fmt.Sprintf(". To finish the run: %s\nA node may be out of service. See: %s", w.command("resume", outcome.Run), w.command("runs show", outcome.Run))
@@ -97,6 +90,21 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 	return notify.Message{
 		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Event: cmp.Or(moment, defaultMoment), Run: outcome.Run, Subject: w.subject(what), Body: body,
 	}
+}
+
+// adviceToStart ends the sentence about a run that has not started, and says how to start it.
+func (w *worker) adviceToStart(outcome schedule.Outcome, moment string) string {
+	heldByOtherCluster := w.afterHold.Cause != schedule.NoHold // the schedule follows a cluster that has incidents
+	stillInSite := w.removalReason == ""
+	switch {
+	case moment == event.MomentAttention && heldByOtherCluster:
+		return ".\n" + w.controller.Secrets.Redact(strings.Join(w.Advice(nil, w.afterHold), "\n"))
+	case outcome.Status == event.Skipped:
+		return ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")
+	case stillInSite:
+		return ". To run it now: " + w.command("schedule run", w.sch.Name)
+	}
+	return ""
 }
 
 // reportUnknown reports, once, a scheduled run that is due while this controller cannot read the board.

@@ -96,13 +96,14 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	names := w.removedClaims(b)
 	for _, name := range names {
 		if claim := b.Entry(name).Claim; claim.Abandoned(now) {
-			gone := *w
+			gone := *w // acts for the removed schedule; with a removalReason, takeOver only records the outcome
 			gone.sch.Name, gone.removalReason = name, "the site of "+w.controller.Owner+" does not have this schedule any more"
 			_, failed := gone.takeOver(ctx, *claim)
 			err = errors.Join(err, failed)
 		}
 	}
-	if w.outbox.Shared == nil && len(names)+len(b.Outbox.Waiting) > 0 {
+	onlyLocalOutbox := w.outbox.Shared == nil // a flush would not see the messages on the board
+	if onlyLocalOutbox && len(names)+len(b.Outbox.Waiting) > 0 {
 		err = errors.Join(err, w.collectMessages(ctx))
 	}
 	if err != nil || len(names) > 0 {

@@ -63,6 +63,7 @@ func (w *worker) examineCluster(
 ) map[string]packages.State {
 	sameOrLaterWaves := r[len(r.Before(*m)):]
 	needsUpgrade := func(other schedule.Member) bool { return other.Cluster != m.Cluster && !r.Stage(other).Done() }
+	// Incidents block the same and later waves, so they only matter while one of those clusters needs the upgrade.
 	if m.Unread != "" || !slices.ContainsFunc(sameOrLaterWaves, needsUpgrade) {
 		return nil
 	}
@@ -71,11 +72,15 @@ func (w *worker) examineCluster(
 		m.Unread, m.Began = oneLine(w.controller.Secrets.Redact(transport.Explain(err))), nil
 		return nil
 	}
+
+	// Health only blocks later waves, once this cluster is upgraded.
 	waitsInLaterWave := func(other schedule.Member) bool { return other.Wave != m.Wave && needsUpgrade(other) }
 	if !r.Stage(*m).Done() || !slices.ContainsFunc(sameOrLaterWaves, waitsInLaterWave) {
 		return nil
 	}
 	m.Unwell, m.Accept = w.checkHealth(ctx, m.Schedule)
+
+	// Only the first wave decides which versions the others install. Green describes its successful run.
 	if !r.First(*m) {
 		return nil
 	}
@@ -98,7 +103,7 @@ func (w *worker) findIncidents(
 		return record, err
 	}
 	var found []incident.Incident
-	if r.Awaited(*m, record.Round) {
+	if r.Awaited(*m, record.Round) { // another cluster still lacks that update
 		found = w.incidentsSinceUpgrade(ctx, *m, record, mode)
 	}
 	m.Soak = record.Round
@@ -130,7 +135,7 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 		other := w.newWorker(m.Schedule, nil)
 		defer other.board.Close()
 		_, err := other.findIncidents(ctx, r, &m, readWrite)
-		return result{m.Against(own), err}
+		return result{m.Against(own), err} // the incidents that block the worker's cluster
 	})
 	var found []incident.Incident
 	errs := []error{w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)} // the remaining nodes skip versions that were rolled back meanwhile

@@ -38,33 +38,39 @@ func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	if locked, ok := errors.AsType[*leaseHeldError](runErr); ok {
 		return w.postponeForLease(ctx, claim, locked.LockedError)
 	}
-	handedOver := w.signals.HandingOver() && w.localRunStatus(outcome.Run) == ""
-	if handedOver || outcome.Status == "" {
-		stopRenewing()
-		renewer.Wait() // a renewal in progress would bring the claim back
+	handedOver := w.signals.HandingOver() && w.localRunStatus(outcome.Run) == "" // a shutdown has cut the run short
+	hasEnded := outcome.Status != ""
+	if hasEnded && !handedOver {
+		return cmp.Or(runErr, w.recordOutcome(ctx, claim, outcome, notifyEvent))
 	}
-	if handedOver { // this machine shuts down, so let another controller take over at once
-		w.restarting = controller.ExitCode(runErr) == engine.ExitRestarting
-		err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
-			e.Claim.Expires = now
-			e.Claim.HandedOver = true
-			e.Claim.Restart = w.restarting
-		})
-		if w.restarting && !startedByTimer(claim) {
-			return runErr
-		}
-		return err
+
+	// The run is unfinished, so its claim must expire for another try.
+	stopRenewing()
+	renewer.Wait() // a renewal in progress would bring the claim back
+	if handedOver {
+		return w.handOverClaim(ctx, claim, runErr)
 	}
-	if outcome.Status == "" { // the run has not ended, so let the claim expire for another try
-		if runErr == nil {
-			return nil
-		}
-		return errors.Join(runErr, w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
-			e.Claim.Expires = now
-			e.Claim.Failure = w.controller.Secrets.Redact(transport.Explain(runErr))
-		}))
+	if runErr == nil {
+		return nil
 	}
-	return cmp.Or(runErr, w.recordOutcome(ctx, claim, outcome, notifyEvent))
+	return errors.Join(runErr, w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
+		e.Claim.Expires = now
+		e.Claim.Failure = w.controller.Secrets.Redact(transport.Explain(runErr))
+	}))
+}
+
+// handOverClaim lets another controller take over at once, because this machine shuts down.
+func (w *worker) handOverClaim(ctx context.Context, claim schedule.Claim, runErr error) error {
+	w.restarting = controller.ExitCode(runErr) == engine.ExitRestarting // the run itself reboots this machine
+	err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) {
+		e.Claim.Expires = now
+		e.Claim.HandedOver = true
+		e.Claim.Restart = w.restarting
+	})
+	if w.restarting && !startedByTimer(claim) { // the person's command exits with that code
+		return runErr
+	}
+	return err
 }
 
 // recordOutcome replaces the claim on the board with the outcome of its run, and stores the notifications about it.
@@ -83,12 +89,8 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 			return err
 		}
 		outcome.Ended = now
-		if w.skippedByWave != nil { // the run had to wait for other clusters; each reason is notified once
-			isNewReason := e.SettleSkip(outcome) && !hasMessage(b, soakAlertID(w.skippedByWave.Hold))
-			unattended := startedByTimer(claim) || w.skippedByWave.endedSoak
-			if isNewReason && w.skippedByWave.reportsHold && unattended {
-				post(w.heldMessage(outcome))
-			}
+		if w.skippedByWave != nil {
+			w.recordWaveSkip(b, claim, outcome, post)
 		} else {
 			e.Settle(outcome)
 			if shouldNotify {
@@ -100,13 +102,27 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 		}
 		return nil
 	})
-	if shouldNotify && err != nil && !errors.Is(err, errClaimLost) {
+	if shouldNotify && err != nil && !errors.Is(err, errClaimLost) { // the board has not stored the message
 		w.postLocally(w.outcomeMessage(outcome, notifyEvent))
 	}
-	if w.skippedByWave != nil && w.skippedByWave.endedSoak {
+	if w.skippedByWave != nil && w.skippedByWave.endedSoak { // there may be no timer to send the message
 		w.outbox.Flush(ctx)
 	}
 	return err
+}
+
+// recordWaveSkip records that the run was skipped because it had to wait for other clusters. If a person must end
+// that wait (a hold), one cluster notifies it, once for each reason.
+func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome schedule.Outcome, post postFunc) {
+	skip := w.skippedByWave
+	isNewReason := b.Entry(w.sch.Name).SettleSkip(outcome)
+	if !isNewReason || hasMessage(b, soakAlertID(skip.Hold)) { // the soak monitor may have been quicker
+		return
+	}
+	unattended := startedByTimer(claim) || skip.endedSoak // nobody watches a command that waits for a soak
+	if skip.reportsHold && unattended {
+		post(w.heldMessage(outcome))
+	}
 }
 
 // renewClaim renews the claim until ctx ends. Losing the claim does not stop the run: a run cannot start without its

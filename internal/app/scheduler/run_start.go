@@ -26,36 +26,58 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (outco
 	w.driftReport, w.skippedByWave = nil, nil
 	request := w.requestForClaim(claim)
 	if w.sch.Wave != nil && !w.forced {
-		ctx = incident.WithElsewhere(ctx, w.incidentsElsewhere)
+		ctx = incident.WithElsewhere(ctx, w.incidentsElsewhere) // lets the run notice incidents on the other clusters
 	}
-
-	// The controller calls Starting once the plan is approved. The claim then gets the ID that a takeover would resume.
-	started := false
-	request.Starting = func(ctx context.Context, id string) error {
-		windowOver := !claim.Deadline.IsZero() && !w.controller.Now().Before(claim.Deadline)
-		if claim.Run == "" && windowOver { // Request.BeginBy stops only rolling blocks
-			return errWindowOver
-		}
-		started = true
-		return w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
-	}
-	var locked *engine.LockedError // another run took the lease while this one was planned
-	request.Superseded = func(ctx context.Context) bool {
-		return locked != nil || errors.Is(w.updateClaimedEntry(ctx, func(*schedule.Entry, time.Time) {}), errClaimLost)
-	}
+	start := w.trackStart(&request, claim)
 	if err := w.inheritBlockedFromPredecessor(ctx); err != nil {
 		return outcome, "", err
 	}
 	if claim.Run != "" {
 		return w.resumeClaimedRun(ctx, claim, request)
 	}
+	return w.startNewRun(ctx, claim, request, start)
+}
 
-	// A new run must wait for other runs, for the schedule that its after block names, and for earlier waves.
+// startProgress is what the controller's callbacks have reported about the start of a run.
+type startProgress struct {
+	started    bool                // the plan was approved in time
+	otherLease *engine.LockedError // set if another run took the lease while this one was planned
+}
+
+// trackStart sets the callbacks that tie a run to its claim. They fill in the result while the controller works.
+func (w *worker) trackStart(request *controller.Request, claim schedule.Claim) *startProgress {
+	start := &startProgress{}
+	// The controller calls Starting once the plan is approved. The claim then gets the ID that a takeover would resume.
+	request.Starting = func(ctx context.Context, id string) error {
+		windowOver := !claim.Deadline.IsZero() && !w.controller.Now().Before(claim.Deadline)
+		if claim.Run == "" && windowOver { // Request.BeginBy stops only rolling blocks
+			return errWindowOver
+		}
+		start.started = true
+		return w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Claim.Run, e.Claim.Expires = id, now.Add(schedule.ClaimTTL) })
+	}
+	// A superseded run does not notify its failure, because it is tried again or another controller has it.
+	request.Superseded = func(ctx context.Context) bool {
+		if start.otherLease != nil {
+			return true
+		}
+		err := w.updateClaimedEntry(ctx, func(*schedule.Entry, time.Time) {}) // only tests who has the claim
+		return errors.Is(err, errClaimLost)
+	}
+	return start
+}
+
+// startNewRun starts a run, unless it must wait for another run, for the schedule that its after block names, or for
+// earlier waves. Its results are those of startOrResume.
+func (w *worker) startNewRun(
+	ctx context.Context, claim schedule.Claim, request controller.Request, start *startProgress,
+) (outcome schedule.Outcome, notifyEvent string, err error) {
+	outcome.Firing = claim.Firing
 	if startedByTimer(claim) {
 		if other := w.findOtherLease(ctx, claim); other != nil {
 			return outcome, "", &leaseHeldError{other}
 		}
-		request.Locked = func(other *engine.LockedError) { locked = other }
+		request.Locked = func(other *engine.LockedError) { start.otherLease = other }
 		if claim.AfterFailure && w.refreshOutcome(ctx) == nil { // a person may have finished the failed run
 			_ = w.updateClaimedEntry(ctx, func(e *schedule.Entry, _ time.Time) { request.FailedBefore = e.Claim.AfterFailure }) // Starting reports a lost claim
 		}
@@ -73,7 +95,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (outco
 	if err := w.inheritBlockedFromWaves(ctx); err != nil {
 		return outcome, "", err
 	}
-	if w.skippedByWave != nil {
+	if w.skippedByWave != nil { // set by prepareNewRun
 		outcome.Status, outcome.Reason = event.Skipped, w.skippedByWave.Reason
 		return outcome, "", nil
 	}
@@ -85,10 +107,18 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (outco
 		outcome, err = w.checkDrift(ctx, claim)
 		return outcome, "", err
 	}
-	request.Tested = w.tested
+	request.Tested = w.tested // the package versions that the checks above have selected
+	return w.applyClaimedRun(ctx, claim, request, start)
+}
+
+// applyClaimedRun plans and applies the runbook. Its results are those of startOrResume.
+func (w *worker) applyClaimedRun(
+	ctx context.Context, claim schedule.Claim, request controller.Request, start *startProgress,
+) (outcome schedule.Outcome, notifyEvent string, err error) {
+	outcome.Firing = claim.Firing
 	outcome.Run, err = w.controller.Apply(ctx, request, w.signals)
-	if locked != nil {
-		return outcome, "", &leaseHeldError{locked}
+	if start.otherLease != nil {
+		return outcome, "", &leaseHeldError{start.otherLease}
 	}
 	switch outcome.Status = w.localRunStatus(outcome.Run); {
 	case errors.Is(err, errWindowOver):
@@ -96,7 +126,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (outco
 	case outcome.Run == "" && err != nil:
 		outcome.Status, outcome.Reason = event.Failed, "the run could not start: "+transport.Explain(err)
 		notifyEvent = string(event.Failed)
-	case !started && !startedByTimer(claim):
+	case !start.started && !startedByTimer(claim):
 		outcome.Status, outcome.Reason = event.Skipped, "the plan was not applied"
 	}
 	return outcome, notifyEvent, err
@@ -126,7 +156,7 @@ func (w *worker) resumeClaimedRun(
 // requestForClaim builds the controller request for a claimed run.
 func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 	r := w.Request(w.sch)
-	if w.approved != nil && claim.Run == "" {
+	if w.approved != nil && claim.Run == "" { // a person has already approved the plan of this new run
 		r = *w.approved
 	}
 	r.BeginBy = claim.Deadline.In(w.sch.Location)

@@ -103,18 +103,20 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return err
 	}
 	lacksUpdate := func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) }
+	// A cluster that was omitted from r, such as an unreachable one, may also still lack the update.
 	awaitedByWaves := w.sch.Wave != nil && (w.omitsClusters || r.Awaited(m, record.Round))
 	if !awaitedByWaves && !slices.ContainsFunc(w.followers(), lacksUpdate) {
 		return w.soakStore().Update(ctx, (*soak.Record).End)
 	}
 	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
-	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(found, true) })
+	const includeTemporary = true // the next baseline would treat these faults as older than the update
+	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(found, includeTemporary) })
 }
 
 // incidentsSinceUpgrade returns the incidents since the record's baseline. It returns nil once another run has begun,
 // because that run causes expected changes and watches for incidents itself.
 func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, record soak.Record, mode accessMode) []incident.Incident {
-	if m.Green == nil {
+	if m.Green == nil { // the last run is not a success
 		return nil
 	}
 	return w.soakStore().Since(ctx, record, w.policy(m.Cluster), mode == readWrite)

@@ -23,10 +23,12 @@ import (
 // updateSoakAlert notifies the first fault of a soak, and the first permanent fault. A crash loop thus sends one
 // message.
 func (w *worker) updateSoakAlert(ctx context.Context, soaking schedule.Member, state *soakMonitorState) {
+	alerted := state.Message != ""
+	becamePermanent := hasPermanentFault(soaking) && !state.Final
 	switch {
 	case !hasFault(soaking):
 		w.clearSoakAlert(ctx, state)
-	case state.Message == "", hasPermanentFault(soaking) && !state.Final:
+	case !alerted, becamePermanent:
 		w.sendSoakAlert(ctx, soaking, state)
 	}
 }
@@ -63,7 +65,7 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.Message {
 	r := schedule.Rollout{soaking}
 	if w.sch.Wave != nil {
-		w.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: r}
+		w.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: r} // the input of heldMessage
 		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
 	}
 	lines := append([]string{"Schedule " + w.sch.Name + " is on hold: " + hold.Reason + "."}, w.Advice(r, hold)...)

@@ -82,7 +82,8 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 // reads only the board, and finds no fault.
 func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedule.Member {
 	m := w.readMember(ctx)
-	if end := w.soakEnd(m); m.Unread == "" && !end.Equal(state.Until) { // a soak has begun or was cut short
+	reachable := m.Unread == ""
+	if end := w.soakEnd(m); reachable && !end.Equal(state.Until) { // a soak has begun or was cut short
 		w.clearSoakAlert(ctx, state)
 		*state = soakMonitorState{Until: end}
 	}
@@ -90,7 +91,7 @@ func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedul
 		m.Unread = ""
 		return m
 	}
-	if m.Unread != "" {
+	if !reachable {
 		return m
 	}
 	open, err := w.openIncidents(ctx, m)
@@ -98,14 +99,19 @@ func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedul
 		m.Unread = oneLine(transport.Explain(err))
 		return m
 	}
+	m.Incidents = state.dropBriefFaults(open, m.Now)
+	return m
+}
+
+// dropBriefFaults updates RoutineSince, and omits the routine faults from open until they have lasted for routineFor.
+func (state *soakMonitorState) dropBriefFaults(open []incident.Incident, now time.Time) []incident.Incident {
 	if !slices.ContainsFunc(open, incident.Incident.Routine) {
 		state.RoutineSince = time.Time{}
 	} else if state.RoutineSince.IsZero() {
-		state.RoutineSince = m.Now
+		state.RoutineSince = now
 	}
-	lasted := m.Now.Sub(state.RoutineSince) >= routineFor
-	m.Incidents = lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
-	return m
+	lasted := now.Sub(state.RoutineSince) >= routineFor
+	return lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
 }
 
 // openIncidents returns the cluster's open incidents. It also stores them on the cluster, so that the hold remains
@@ -120,7 +126,7 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 	record.Open = incident.Without(record.Open, resolved)
 	if len(found)+len(resolved) > 0 {
 		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
-			if stored.Run == record.Run {
+			if stored.Run == record.Run { // else a newer upgrade has replaced the record meanwhile
 				stored.Open = incident.Without(stored.Open, resolved)
 				stored.Remember(found, false)
 			}
@@ -171,7 +177,9 @@ func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule
 
 // soakEnd is when the last schedule that waits for a cluster may start; zero if the cluster has nothing to soak.
 func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
-	if m.Green == nil || (m.Claim != nil && m.Claim.Run != "") {
+	lastRunSucceeded := m.Green != nil
+	nextRunHasBegun := m.Claim != nil && m.Claim.Run != ""
+	if !lastRunSucceeded || nextRunHasBegun {
 		return time.Time{}
 	}
 	ends := []time.Time{{}}

@@ -33,8 +33,9 @@ func (w *worker) readSoakedPackages(
 	if record.Fingerprint != lastSuccess.Versions { // the record describes another upgrade
 		return nil, stale, nil
 	}
-	maps.DeleteFunc(states, func(node string, _ packages.State) bool { // it has missed the upgrade, and catches up later
-		return record.Installed.Kernels[node] == "" && w.mayBeOffline(w.sch.Cluster, node)
+	maps.DeleteFunc(states, func(node string, _ packages.State) bool { // such a node catches up later
+		missedUpgrade := record.Installed.Kernels[node] == ""
+		return missedUpgrade && w.mayBeOffline(w.sch.Cluster, node)
 	})
 	if len(states) == 0 {
 		return nil, stale, nil
@@ -42,6 +43,7 @@ func (w *worker) readSoakedPackages(
 	var current soak.Installed
 	for node, s := range states {
 		current.Add(node, s.Boot.Running, s.Versions)
+		// Packages that were added after the upgrade are removed from the result, so that they do not count as tested.
 		maps.DeleteFunc(s.Versions, func(name, _ string) bool { return record.Installed.Packages[name] == nil })
 	}
 	const maxListed = 3

@@ -43,7 +43,8 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 			w.reportUnstartable(b, due, now, reason, post)
 			return nil
 		})
-		if err != nil && now.Sub(sch.LatestStart(due)) < tickEvery {
+		firstTickAfterWindow := now.Sub(sch.LatestStart(due)) < tickEvery
+		if err != nil && firstTickAfterWindow {
 			w.reportUnknown(due, errors.Join(cause, err))
 		}
 		w.outbox.Flush(ctx)
@@ -60,7 +61,8 @@ func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason
 		return
 	}
 	e.Obstacle = &schedule.Obstacle{Due: due, Reason: reason}
-	if e.Claim != nil || !w.sch.TooLate(due, now) {
+	mayStillRun := e.Claim != nil || !w.sch.TooLate(due, now) // by a takeover, or by catching up
+	if mayStillRun {
 		post(w.lateMessage(due, reason))
 	} else if d := w.sch.Decide(b, due, now, w.claimant); d.Action == schedule.Drop {
 		post(w.outcomeMessage(d.Outcome, ""))

@@ -18,20 +18,22 @@ import (
 
 // successCheck is the result of the check of a schedule's last success.
 type successCheck struct {
-	count schedule.Success
-	pause *schedule.Pause
+	count schedule.Success // the last success, and the lost runs since
+	pause *schedule.Pause  // the schedule's pause on the board, or nil
 	// problem describes the lost runs; "" if there is no problem, or if it is accepted.
 	problem string
 	// notified says that this check has posted the problem.
 	notified bool
 }
 
-// checkSuccess calls change, and counts the lost runs (due, but not successful) before and after it. It posts a
-// notification if too many runs in a row are lost.
+// checkSuccess wraps change, an edit of the board that may record the outcome of a run. It brings the count of lost
+// runs up to date, and posts a notification if the schedule is stalled.
 func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, change func() error) (successCheck, error) {
-	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled {
+	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled { // internal jobs, removed and disabled schedules have no count
 		return successCheck{}, change()
 	}
+	// CountLost counts each run once, and its last argument says how to count skipped runs. This worker only knows the
+	// cause of its own skip, so earlier runs are counted before the change, with their skips taken as planned.
 	memory := w.controller.ScheduleMemory(w.site, w.sch.Name)
 	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, memory, now, schedule.SkipPlanned))
 	if err := change(); err != nil {
@@ -39,7 +41,7 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, c
 	}
 	e := b.Entry(w.sch.Name)
 	check := successCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: e.Pause}
-	if stalled := w.stalledFinding(w.sch, check.count, e); stalled != nil && stalled.Accepted == "" {
+	if stalled := w.stalledFinding(w.sch, check.count, e); isUnaccepted(stalled) {
 		check.problem = stalled.Saw
 		check.notified = check.count.NeedsNotice(e, now)
 		if check.notified {
@@ -61,25 +63,36 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 	return &f
 }
 
-// classifySkip decides whether the run that the worker has skipped counts as lost. Waiting for another wave does not
-// count, because that wave's schedule has its own check.
+// isUnaccepted reports whether there is a finding, and the user has not accepted its problem.
+func isUnaccepted(f *pve.Finding) bool { return f != nil && f.Accepted == "" }
+
+// classifySkip decides how to count the run, in case the worker has skipped it.
 func (w *worker) classifySkip() schedule.Skip {
-	skip := w.skippedByWave
-	switch {
-	case w.inWaitingPeriod:
-		return schedule.SkipWaiting
-	case skip == nil:
-		return schedule.SkipLost
-	case skip.heldUntilDate(): // the user has planned this wait
-	case skip.Held() && skip.rollout.First(schedule.Member{Schedule: w.sch}):
-		return schedule.SkipLost
-	case skip.Held(): // a later wave may have many start times on one day
-		return schedule.SkipWaiting
+	if w.inWaitingPeriod { // the schedule follows another one, whose last success is too recent
+		return schedule.SkipWaiting // lost only if the wait lasts too long
 	}
-	if slices.ContainsFunc(skip.rollout, func(m schedule.Member) bool { return m.Name == w.sch.Name && skip.rollout.Stage(m).Done() }) {
+	if w.skippedByWave != nil {
+		return w.skippedByWave.classify(w.sch)
+	}
+	return schedule.SkipLost
+}
+
+// classify decides how to count a run of sch that the waves of an upgrade did not let start.
+func (skip *waveSkip) classify(sch schedule.Schedule) schedule.Skip {
+	clusters := skip.rollout
+	waitsForPerson := !skip.heldUntilDate() && skip.Held()
+	if waitsForPerson {
+		inFirstWave := clusters.First(schedule.Member{Schedule: sch})
+		if inFirstWave {
+			return schedule.SkipLost
+		}
+		return schedule.SkipWaiting // a later wave may have many start times on one day, which must not all count
+	}
+	alreadyUpgraded := slices.ContainsFunc(clusters, func(m schedule.Member) bool { return m.Name == sch.Name && clusters.Stage(m).Done() })
+	if alreadyUpgraded {
 		return schedule.SkipUpToDate
 	}
-	return schedule.SkipPlanned
+	return schedule.SkipPlanned // the user has planned the wait, or it is for another wave, which has its own count
 }
 
 // heldUntilDate reports whether the hold is a pause with an end.
@@ -98,7 +111,9 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 // rememberCheck copies the result to this machine, if a timer runs here.
 func (w *worker) rememberCheck(name string, check successCheck) {
 	memory := w.controller.ScheduleMemory(w.site, name)
-	if memory.Timing == "" || memory.Timing != check.count.Timing {
+	timerRunsHere := memory.Timing != "" // a tick stores the cron expression and time zone
+	sameDueTimes := memory.Timing == check.count.Timing
+	if !timerRunsHere || !sameDueTimes {
 		return
 	}
 	memory.Success = check.count
@@ -117,7 +132,8 @@ func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 			continue
 		}
 		memory := w.controller.ScheduleMemory(w.site, d.Name)
-		if b.Success(d.Name).Timing == "" {
+		neverCounted := b.Success(d.Name).Timing == ""
+		if neverCounted {
 			b.SetSuccess(d.Name, d.CountLost(b, memory, now, schedule.SkipPlanned))
 		}
 		w.rememberCheck(d.Name, successCheck{count: memory.Success, pause: b.Entry(d.Name).Pause})

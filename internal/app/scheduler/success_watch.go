@@ -58,13 +58,13 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	w := s.newWorker(sch, nil)
 	defer w.board.Close()
 	began := s.controller.Now()
-	ended := sch.LastEnded(s.controller.ScheduleMemory(s.site, sch.Name), began)
-	boardErr := w.checkOnBoard(ctx, ended)
+	closedDue := sch.LastEnded(s.controller.ScheduleMemory(s.site, sch.Name), began)
+	boardErr := w.checkOnBoard(ctx, closedDue)
 	for boardErr != nil && s.controller.Now().Sub(began) < pollLimit { // this machine may have just started
 		if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 			return err
 		}
-		boardErr = w.checkOnBoard(ctx, ended)
+		boardErr = w.checkOnBoard(ctx, closedDue)
 	}
 	memory := s.controller.ScheduleMemory(s.site, sch.Name)
 	if boardErr != nil {
@@ -79,13 +79,13 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 }
 
 // checkOnBoard updates the board, which counts the lost runs as every updateAndNotify does, and reports a run that
-// overruns. ended is the due time whose window has just ended, or zero.
-func (w *worker) checkOnBoard(ctx context.Context, ended time.Time) error {
+// overruns. closedDue is the due time whose window has just ended, or zero.
+func (w *worker) checkOnBoard(ctx context.Context, closedDue time.Time) error {
 	if err := w.refreshOutcome(ctx); err != nil {
 		return err
 	}
 	return w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-		w.reportOverrun(b.Entry(w.sch.Name), ended, now, post)
+		w.reportOverrun(b.Entry(w.sch.Name), closedDue, now, post)
 		return nil
 	})
 }
@@ -96,7 +96,7 @@ func (w *worker) checkFromMemory(memory schedule.Memory, cause error) schedule.S
 	now := w.controller.Now()
 	b := memory.Board(w.sch.Name)
 	count := w.sch.CountLost(b, memory, now, schedule.SkipPlanned)
-	if stalled := w.stalledFinding(w.sch, count, nil); stalled != nil && stalled.Accepted == "" && count.NeedsNotice(b.Entry(w.sch.Name), now) {
+	if stalled := w.stalledFinding(w.sch, count, nil); isUnaccepted(stalled) && count.NeedsNotice(b.Entry(w.sch.Name), now) {
 		count.Notified = now.UTC()
 		m := w.stalledMessage(*stalled, now)
 		m.Body += "\n" + transport.Explain(cause)
@@ -107,26 +107,27 @@ func (w *worker) checkFromMemory(memory schedule.Memory, cause error) schedule.S
 
 // reportOverrun posts that a run is still in progress at the end of its own window, or of the window of a later run.
 // The later run gets its outcome when the schedule's process is free again; the outbox then drops the repeated message.
-func (w *worker) reportOverrun(e *schedule.Entry, ended, now time.Time, post postFunc) {
+func (w *worker) reportOverrun(e *schedule.Entry, closedDue, now time.Time, post postFunc) {
 	claim := e.Claim
 	runsUnattended := claim.Live(now) && startedByTimer(*claim)
-	if ended.IsZero() || !runsUnattended || w.sch.Drift {
+	windowJustEnded := !closedDue.IsZero()
+	if !windowJustEnded || !runsUnattended || w.sch.Drift {
 		return
 	}
 	reason := "the run that was due " + w.sch.Stamp(claim.Due) + " is still in progress on " + claim.Controller
 	pastDeadline := !claim.Deadline.IsZero() && now.After(claim.Deadline)
 	switch {
-	case !ended.After(claim.Due): // the run's own window has ended
+	case !closedDue.After(claim.Due): // the run's own window has ended
 		if pastDeadline {
 			post(w.lateMessage(claim.Due, "it is still in progress on "+claim.Controller))
 		}
-	case w.sch.Blocked(e, ended) != "": // the later run would not have started anyway
+	case w.sch.Blocked(e, closedDue) != "": // the later run would not have started anyway
 	case w.sch.Wave != nil && !pastDeadline: // the further start times of a wave are only chances to begin
-	case w.sch.TooLate(ended, now):
-		m := w.outcomeMessage(schedule.Outcome{Firing: schedule.Firing{Due: ended}, Status: schedule.LeftOut}, "")
-		m.Body = w.sch.Runbook + " (due " + w.sch.Stamp(ended) + ") was left out: " + reason + ". See: " + w.command("schedule list")
+	case w.sch.TooLate(closedDue, now):
+		m := w.outcomeMessage(schedule.Outcome{Firing: schedule.Firing{Due: closedDue}, Status: schedule.LeftOut}, "")
+		m.Body = w.sch.Runbook + " (due " + w.sch.Stamp(closedDue) + ") was left out: " + reason + ". See: " + w.command("schedule list")
 		post(m)
 	default:
-		post(w.lateMessage(ended, reason))
+		post(w.lateMessage(closedDue, reason))
 	}
 }

@@ -24,32 +24,23 @@ func (w *worker) takeOver(ctx context.Context, expired schedule.Claim) (taken *s
 	if record != nil && record.State == journal.Running {
 		return nil, nil
 	}
-	versions := w.fingerprintAfter(ctx, record)
-	replaced := w.describeReplacement(record)
-	mayHaveBegun := record != nil || readErr != nil
-	var lateErr error
+	run := abandonedRun{
+		claim: expired, record: record, mayHaveBegun: record != nil || readErr != nil,
+		versions: w.fingerprintAfter(ctx, record), replaced: w.describeReplacement(record),
+	}
+	var lateErr error // returned after the update, because a failed update would not store its message
 	err = w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-		var outcome *schedule.Outcome
 		taken, lateErr = nil, nil // the update is repeated after a conflict
 		entry := b.Entry(w.sch.Name)
 		sameClaim := entry.Claim != nil && entry.Claim.Token == expired.Token && entry.Claim.Run == expired.Run
 		if !sameClaim || entry.Claim.Live(now) {
 			return nil
 		}
-		whyNotResume := cmp.Or(replaced, w.removalReason, w.sch.NoTakeover(b, now, mayHaveBegun))
+		if outcome := w.finalOutcome(b, run, now); outcome != nil {
+			w.closeAbandonedRun(b, run, *outcome, now, post)
+			return nil
+		}
 		switch {
-		case record != nil && record.State == journal.Over:
-			outcome = &schedule.Outcome{Firing: expired.Firing, Ended: now, Status: record.History.Status, Versions: versions}
-			b.Outbox.Add(w.controller.OwedBy(record, w.requestForClaim(expired), w.outbox)...) // its controller may have died before it sent the messages
-		case isRolledBack(record):
-			outcome = new(rolledBackOutcome(record))
-			outcome.Firing = expired.Firing
-		case whyNotResume != "":
-			stopped := expired.Controller
-			if expired.Failure != "" { // the claim belongs to a successor, which is still alive
-				stopped = "its controller"
-			}
-			outcome = &schedule.Outcome{Firing: expired.Firing, Ended: now, Status: schedule.Interrupted, Reason: stopped + " stopped, and " + whyNotResume}
 		case readErr != nil && now.Before(w.sch.LatestStart(expired.Due)):
 			return readErr // a later tick tries again
 		case readErr != nil:
@@ -63,24 +54,61 @@ func (w *worker) takeOver(ctx context.Context, expired schedule.Claim) (taken *s
 				next.Run = ""
 			}
 			taken = new(entry.Take(next, now, w.claimant))
-			b.Outbox.Supersede(expired.Token, now)
+			b.Outbox.Supersede(expired.Token, now) // if the old holder returns, it must not notify a failure
 			post(w.takeoverMessage(expired))
-			return nil
 		}
-		if !mayHaveBegun {
-			outcome.Run = ""
-		}
-		entry.Settle(*outcome)
-		if outcome.Status == schedule.Interrupted {
-			post(w.outcomeMessage(*outcome, ""))
-		}
-		b.Outbox.Withdraw(notify.QuestionsOf(expired.Run), now)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	return taken, lateErr
+}
+
+// abandonedRun is what takeOver has read about the run of an expired claim.
+type abandonedRun struct {
+	claim        schedule.Claim
+	record       *journal.Record // nil if there is none, or it cannot be read
+	mayHaveBegun bool            // false only if the run is known to have left no record
+	versions     string          // the package fingerprint, if the run has succeeded
+	replaced     string          // says which later run has done the work, or ""
+}
+
+func (r abandonedRun) hasEnded() bool { return r.record != nil && r.record.State == journal.Over }
+
+// finalOutcome returns the outcome to record for a run, or nil if the run should be continued.
+func (w *worker) finalOutcome(b *schedule.Board, run abandonedRun, now time.Time) *schedule.Outcome {
+	whyNotResume := cmp.Or(run.replaced, w.removalReason, w.sch.NoTakeover(b, now, run.mayHaveBegun))
+	switch {
+	case run.hasEnded():
+		return &schedule.Outcome{Firing: run.claim.Firing, Ended: now, Status: run.record.History.Status, Versions: run.versions}
+	case isRolledBack(run.record):
+		outcome := rolledBackOutcome(run.record)
+		outcome.Firing = run.claim.Firing
+		return &outcome
+	case whyNotResume != "":
+		stopped := run.claim.Controller
+		if run.claim.Failure != "" { // the claim belongs to a successor, which is still alive
+			stopped = "its controller"
+		}
+		return &schedule.Outcome{Firing: run.claim.Firing, Ended: now, Status: schedule.Interrupted, Reason: stopped + " stopped, and " + whyNotResume}
+	}
+	return nil
+}
+
+// closeAbandonedRun replaces the claim with the outcome, and brings the run's notifications up to date.
+func (w *worker) closeAbandonedRun(b *schedule.Board, run abandonedRun, outcome schedule.Outcome, now time.Time, post postFunc) {
+	if run.hasEnded() { // its controller may have died before it sent the messages
+		b.Outbox.Add(w.controller.OwedBy(run.record, w.requestForClaim(run.claim), w.outbox)...)
+	}
+	if !run.mayHaveBegun { // there is no run to show or resume
+		outcome.Run = ""
+	}
+	b.Entry(w.sch.Name).Settle(outcome)
+	if outcome.Status == schedule.Interrupted {
+		post(w.outcomeMessage(outcome, ""))
+	}
+	b.Outbox.Withdraw(notify.QuestionsOf(run.claim.Run), now)
 }
 
 // fingerprintAfter returns the package fingerprint of a successful run whose controller died before it recorded the

@@ -27,27 +27,29 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 	}
 	fan := signals.Fan()    // passes an interrupt on to all parallel runs
 	var stopped atomic.Bool // no further cluster starts after one has failed or had to wait
+	runGroup := func(group []*controller.Part, maxParallel int) {
+		runs := pool.New().WithMaxGoroutines(maxParallel)
+		for _, p := range group {
+			runs.Go(func() {
+				if stopped.Load() || fan.Interrupted() {
+					p.Held = "not started"
+					return
+				}
+				p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.runCluster(ctx, p, own) })
+				if p.Err != nil || p.Held != "" {
+					stopped.Store(true)
+				}
+			})
+		}
+		runs.Wait()
+	}
 	for _, wave := range u.scheduler.doc.Waves {
 		runnable := u.partsToRun(wave)
 		begun := lists.Filter(runnable, func(p *controller.Part) bool { return u.begun[p.Request.Cluster] })
 		fresh := lists.Filter(runnable, func(p *controller.Part) bool { return !u.begun[p.Request.Cluster] })
 		// Unfinished clusters go first, because a cluster that has failed puts the rest of its wave on hold.
-		for _, group := range [][]*controller.Part{begun, fresh} {
-			runs := pool.New().WithMaxGoroutines(wave.MaxParallel)
-			for _, p := range group {
-				runs.Go(func() {
-					if stopped.Load() || fan.Interrupted() {
-						p.Held = "not started"
-						return
-					}
-					p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.runCluster(ctx, p, own) })
-					if p.Err != nil || p.Held != "" {
-						stopped.Store(true)
-					}
-				})
-			}
-			runs.Wait()
-		}
+		runGroup(begun, wave.MaxParallel)
+		runGroup(fresh, wave.MaxParallel)
 	}
 	fan.Close()
 	return u.reportOutcome(ctx, fan.Interrupted())
@@ -56,7 +58,7 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 // partsToRun returns the parts of a wave that need a run and may start.
 func (u *Upgrade) partsToRun(wave schedule.Wave) []*controller.Part {
 	return lists.Filter(u.parts, func(p *controller.Part) bool {
-		wanted := !p.Skip || p.Later
+		wanted := !p.Skip || p.Later // Skip: it has no plan now; Later: it runs nevertheless
 		unblocked := p.Held == "" && p.Code() == engine.ExitDone
 		return wanted && unblocked && slices.Contains(wave.Clusters, p.Request.Cluster)
 	})
