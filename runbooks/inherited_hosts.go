@@ -32,7 +32,7 @@ func (bu *builder) limitHosts(inherited inheritedSettings, own hostSelector, at 
 		switch {
 		case unknown != nil || diags.HasErrors():
 			return nil, unknown, diags
-		case names == nil || slices.Equal(names, outer):
+		case names == nil || slices.Equal(names, outer): // nil means that the step has no list of its own
 			return outer, nil, diags
 		}
 		return slices.DeleteFunc(slices.Clone(names), func(host string) bool { return !slices.Contains(outer, host) }), nil, diags
@@ -49,9 +49,10 @@ func (bu *builder) limitHosts(inherited inheritedSettings, own hostSelector, at 
 // limitRolling restricts a rolling block to the inherited hosts, and drops the hosts on which the inherited condition
 // is false before the run.
 func (bu *builder) limitRolling(r *engine.Rolling, inherited inheritedSettings) {
+	// If the runbook is called in a loop over results, a host without an item for this call is dropped too.
 	over := bu.hostsWithItem(inherited.hasItem, bu.limitHosts(inherited, r.Over, r.Range))
 	r.Over = over
-	if inherited.when.evaluate == nil {
+	if inherited.when.evaluate == nil { // no condition is inherited
 		return
 	}
 	r.Over = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
@@ -74,7 +75,11 @@ func emptyWhereSkipped[T any](
 	return func(s engine.Scope) ([]T, *engine.Unknown, diag.List) {
 		all, unknown, diags := list(s)
 		beforeRun := engine.Scope{Host: s.Host}
-		if (diags.HasErrors() && inherited.isFalse(s)) || (unknown != nil && inherited.isFalse(beforeRun)) {
+		if diags.HasErrors() && inherited.isFalse(s) {
+			return []T{}, nil, nil
+		}
+		// An unknown list may still become known, so it is dropped only if no task result can change the condition.
+		if unknown != nil && inherited.isFalse(beforeRun) {
 			return []T{}, nil, nil
 		}
 		return all, unknown, diags

@@ -10,8 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
-// Inputs fingerprints what shaped a document besides the sources of its Digest: the arguments given to the runbook, as "--arg NAME", and
-// the environment variables that env() found, as "$NAME". The key is that of Digest. The result is never nil.
+// Inputs fingerprints the values that shaped a document but are not in its files: the runbook's arguments, as "--arg NAME",
+// and the environment variables that env() found, as "$NAME". key is the HMAC key, as for Digest. The result is never nil.
 func (d *Document) Inputs(key []byte) map[string]string {
 	prints := make(map[string]string, len(d.inputs))
 	for name, sum := range d.inputs {
@@ -29,10 +29,12 @@ func (l *loader) reportReads() {
 	for _, name := range l.src.order {
 		reads.File(l.src.open(name), l.src.files[name].Bytes)
 	}
+	// The loader tracks files in seen, and arguments and environment variables in inputs. Both pass new entries to also.
 	l.around.seen.also = reads.File
 	l.around.inputs.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
 }
 
+// reportVariable registers a variable's value with the same recorder, if the context has one.
 func (l *loader) reportVariable(v *Variable) {
 	reads := checkout.Of(l.ctx)
 	if reads == nil {
@@ -55,8 +57,8 @@ func (d *Document) SensitiveArgument(runbook, name string) bool {
 // givenArguments returns the command line's arguments as NAME=VALUE, without duplicates and sensitive arguments.
 func (l *loader) givenArguments(declared []*Variable) (given []string) {
 	values := map[string]string{}
-	for _, taskArguments := range l.opts.Arguments {
-		values[taskArguments.Name] = taskArguments.Value
+	for _, argument := range l.opts.Arguments {
+		values[argument.Name] = argument.Value
 	}
 	for _, v := range declared {
 		if value, ok := values[v.Name]; ok && !v.Sensitive {

@@ -53,6 +53,7 @@ func (bu *builder) buildTaskPerItem(b *hcl.Block, body *hclsyntax.Body, common *
 		t := bu.conditionalTask(&itemBlock, pos, each)
 		combined.path = t.Path
 		restrictToItem(t, item)
+		// Building the task has registered the description of its result under NAME. Collect it before the next item overwrites it.
 		shape := bu.env.tasks[name]
 		shape.name = t.Name
 		combined.parts = append(combined.parts, shape)
@@ -81,7 +82,7 @@ func restrictToItem(t *engine.Task, item *engine.Item) {
 func (bu *builder) buildFixedItems(attr *hclsyntax.Attribute, pos position, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
 	sc, deps := bu.scope(pos, ""), bu.env.usesOf(attr.Expr.Variables())
-	sc.self = true
+	sc.self = true // allowed here, so that a use of the host gets the more helpful error below
 	items, _, diags := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, pos)(engine.Scope{})
 	l.report(diags)
 	if !diags.HasErrors() && (deps.self || deps.facts) {
@@ -103,7 +104,8 @@ func (bu *builder) buildFixedItems(attr *hclsyntax.Attribute, pos position, buil
 // the checks that build defers in bu.checks, and skips all further work after the first error.
 func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, build func(item *engine.Item, each cty.Value)) {
 	l := bu.l
-	if l.taskCount += len(items); l.taskCount > maxExpandedTasks && len(items) > 0 {
+	l.taskCount += len(items)
+	if l.taskCount > maxExpandedTasks && len(items) > 0 {
 		items = nil
 		l.report(diag.Error("Too many tasks", fmt.Sprintf("The for_each items add more than %d tasks to the site. "+
 			"Use each.key and each.value only in the module's arguments and in the \"when\" condition.", maxExpandedTasks), attr.Expr.Range()))
@@ -113,10 +115,12 @@ func (bu *builder) buildEach(items []engine.Item, attr *hclsyntax.Attribute, bui
 	}
 	failed := false
 	runForItem := func(item engine.Item, do func()) {
-		if first := len(l.diags); !failed {
-			do()
-			failed = annotateErrors(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
+		if failed {
+			return
 		}
+		first := len(l.diags)
+		do()
+		failed = annotateErrors(l.diags[first:], fmt.Sprintf("the item %q", item.Key)).HasErrors()
 	}
 	for _, item := range items {
 		first := len(bu.checks)
@@ -140,14 +144,15 @@ func rewriteSettings(
 			return attr.Expr
 		})
 	}
-	task := bodyPlace{schema: common}
+	settingNames := valuesOf(common.Attributes, func(a hcl.AttributeSchema) string { return a.Name })
+	settingBlocks := valuesOf(common.Blocks, func(b hcl.BlockHeaderSchema) string { return b.Type })
 	nestedSettings := []string{"timeout", "attempts", "delay"}
-	rewritten := rewriteNamed(body, task.known(false))
+	rewritten := rewriteNamed(body, settingNames)
 	rewritten.Blocks = valuesOf(body.Blocks, func(b *hclsyntax.Block) *hclsyntax.Block {
 		switch {
-		case slices.Contains(task.known(true), b.Type):
+		case slices.Contains(settingBlocks, b.Type): // such as retry { … }
 			return withBody(b, rewriteNamed(b.Body, nestedSettings))
-		case slices.Contains(task.known(true), generatedBlockType(b)):
+		case slices.Contains(settingBlocks, generatedBlockType(b)): // such as dynamic "retry" { content { … } }
 			inner := rewriteAttributes(b.Body, expr)
 			if iteratorOf(b) != "each" { // an iterator of that name shadows the task's `each`
 				inner.Blocks = valuesOf(inner.Blocks, func(c *hclsyntax.Block) *hclsyntax.Block {

@@ -17,10 +17,11 @@ import (
 // depend on that task (ADR 117).
 func (l *loader) keepGoing(steps []engine.Step) {
 	for _, t := range tasksIn(steps...) {
-		if !traits.Of(t.Module).CarriesAll && t.OnFailure != engine.Ignore {
+		essential := traits.Of(t.Module).CarriesAll
+		if !essential && t.OnFailure != engine.Ignore {
 			t.OnFailure = engine.KeepGoing
 		}
-		if len(l.unread) > 0 {
+		if len(l.unread) > 0 { // some secrets could not be read
 			l.failWithoutSecret(t)
 		}
 	}
@@ -39,7 +40,9 @@ func (l *loader) failWithoutSecret(t *engine.Task) {
 		problems = append(problems, l.unread[name]...)
 	}
 	knownBeforeRun := len(taskArguments.uses.tasks) == 0 && !taskArguments.uses.facts
-	if len(problems) == 0 && knownBeforeRun { // a local value may bring the secret
+	// A task can also get a secret through a local value. If it waits for no result or fact, an unknown argument
+	// points to such a secret, so all unread secrets are named.
+	if len(problems) == 0 && knownBeforeRun {
 		for _, name := range slices.Sorted(maps.Keys(l.unread)) {
 			problems = append(problems, l.unread[name]...)
 		}

@@ -24,10 +24,11 @@ func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent
 	passed = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: refersToObject(attr.Expr)}
 	if bu.env.usesOf(attr.Expr.Variables()).constant() {
 		passed.value, _, ok = bu.attributes(content).value(attr.Name)
-		// A runbook that is only checked does not know its own arguments, but it does pass them on.
-		return passed, ok || (!passed.value.IsKnown() && declared.Default == cty.NilVal)
+		// If the caller is only validated, its own arguments are unknown. Passing one on still satisfies a required argument.
+		required := declared.Default == cty.NilVal
+		return passed, ok || (required && !passed.value.IsKnown())
 	}
-	sc.self = true
+	sc.self = true // the argument is late, and may refer to the current host
 	diags := bu.l.check(attr.Expr, sc)
 	bu.l.report(diags)
 	if !diags.HasErrors() {
@@ -57,9 +58,9 @@ func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[
 // lateArgument applies the declaration of an argument to the value of each host.
 type lateArgument struct {
 	declared  Variable
-	given     given
+	given     given // where the calling task sets the argument
 	functions map[string]function.Function
-	hidden    *hiddenTexts
+	hidden    *hiddenTexts // collects sensitive values, to mask them in output
 	libraries libraries
 }
 
@@ -67,6 +68,7 @@ type lateArgument struct {
 // concurrent use.
 func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
 	v := &a.declared
+	// A library's runbook may read the files whose paths the site passes to it.
 	a.libraries.grantPaths(v, given{value: value, at: a.given.at})
 	if value.IsNull() {
 		if v.Default == cty.NilVal {

@@ -59,7 +59,7 @@ func (l *loader) readLibrary(source library.Source) error {
 	if lib.Files, err = l.src.readLibraryFiles(dir); err != nil {
 		return err
 	}
-	l.around.seen.add(lib.Root, lib.Digest)
+	l.around.seen.add(lib.Root, lib.Digest) // the whole library counts as one file that the site has read
 	var bodies []hcl.Body
 	for _, name := range lib.Files {
 		l.libraries.byFile[name] = lib
@@ -141,6 +141,7 @@ func (s *sources) readLibraryFiles(dir string) ([]string, error) {
 	if err != nil || !slices.ContainsFunc(entries, IsSource) {
 		return nil, err
 	}
+	// s.read appends to s.order, the list of the site's files. Give it an empty list, and restore the site's afterwards.
 	site := s.order
 	defer func() { s.order = site }()
 	s.order = nil
@@ -160,7 +161,7 @@ func dropForbiddenBlocks(lib *library.Library, body *hclsyntax.Body) (diags diag
 		switch b.Type {
 		case "runbook", "module", "gate", "locals":
 			return false
-		case "pxrun":
+		case "pxrun": // its attributes are allowed, but its nested blocks are checked too
 			diags = append(diags, dropForbiddenBlocks(lib, b.Body)...)
 			return false
 		case "variable", "secret":

@@ -24,7 +24,8 @@ func (l *loader) adoptDeclarations(lib *library.Library, own *declarations) {
 	lib.Tasks = map[string]bool{}
 	for _, name := range slices.Concat(own.runbooks.order, own.modules.order) {
 		_, isModule := l.opts.Modules.Get(name)
-		lib.Tasks[name] = !isModule || !isReserved(name) // a reserved built-in module takes precedence
+		hiddenByBuiltIn := isModule && isReserved(name)
+		lib.Tasks[name] = !hiddenByBuiltIn // lib.Qualify adds the prefix only if this is true
 	}
 	adopt := func(into *named, b *hcl.Block) {
 		b.Labels[0] = lib.Name + "." + b.Labels[0] // the syntax tree has the same labels, for fingerprints and editors
@@ -102,15 +103,15 @@ func (l *loader) explainLibraryTask(task *hcl.Block) bool {
 	qualified := l.qualifiedName(name)
 	var detail string
 	switch lib := l.libraries.byName[prefix]; {
-	case l.inUnusableLibrary(name):
+	case l.inUnusableLibrary(name): // the error in the library block has been reported
 		return true
 	case declared && l.refersOutsideLibrary(task):
 		detail = fmt.Sprintf("%q is not part of this library. A library can use only built-in runbooks and modules, and the ones that it defines.", name)
-	case !declared && lib != nil && short != "":
+	case !declared && lib != nil && short != "": // "ops.missing"
 		detail = fmt.Sprintf("The library %q has no runbook or module %q.%s", prefix, short, suggestion(short, slices.Sorted(maps.Keys(lib.Tasks))))
-	case !declared && short != "" && !strings.Contains(short, "."):
+	case !declared && short != "" && !strings.Contains(short, "."): // "missing.backup"
 		detail = fmt.Sprintf("%q is not a module, and there is no library %q.%s", name, prefix, diag.DidYouMean(prefix, l.decls.libraries.order))
-	case !declared && qualified != "" && !l.refersOutsideLibrary(task):
+	case !declared && qualified != "" && !l.refersOutsideLibrary(task): // "backup", written in the site
 		detail = fmt.Sprintf("%q is not a module. Did you mean %q?", name, qualified)
 	default:
 		return false

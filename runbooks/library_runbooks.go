@@ -20,7 +20,7 @@ func (l *loader) describeLibraryRunbooks() {
 		l.report(diags)
 		info := RunbookInfo{Name: name, Range: b.DefRange, Arguments: argumentsOf(l.declareArguments(content))}
 		l.attributes(content, constantScope).text("description", &info.Description)
-		l.scriptOf(b)
+		l.scriptOf(b) // compiles the script, if there is one, and reports its errors
 		l.libraryInfos = append(l.libraryInfos, info)
 	}
 }
@@ -43,7 +43,9 @@ func (l *loader) checkScheduledLibraries() {
 func (l *loader) scheduledRunbook(expr hcl.Expression) string {
 	known := slices.Concat(l.decls.runbooks.order, l.libraries.runbooks, stockNames())
 	t, _ := hcl.AbsTraversalForExpr(expr) // nameReference reports it
-	if prefix, _ := step(t, 1); len(t) == 3 && l.decls.libraries.byName[prefix] != nil {
+	prefix, _ := step(t, 1)               // the name after "runbook."
+	namesLibrary := len(t) == 3 && l.decls.libraries.byName[prefix] != nil
+	if namesLibrary {
 		short, _ := step(t, 2)
 		name := hcl.TraverseAttr{Name: prefix + "." + short, SrcRange: t[1:].SourceRange()}
 		if l.inUnusableLibrary(name.Name) {

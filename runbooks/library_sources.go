@@ -21,7 +21,7 @@ func (w *sourceWalk) reachLibrary(name string) {
 		}
 		w.found[part] = lib.Digest
 		for _, locals := range w.parts[part] {
-			w.appendNode(nil, locals) // they may refer to the inventory
+			w.appendNode(nil, locals) // only to follow the references of the library's locals to the inventory
 		}
 	}
 }
@@ -51,7 +51,12 @@ func (w *sourceWalk) reachLibraryOf(kind, label string) {
 // that has one, or that the runbook does not use. named says that the runbook has the file's name in its text.
 func (w *sourceWalk) isCoveredByLibrary(path string, named bool) bool {
 	lib := w.d.Libraries.Holding(path)
-	return lib != nil && (w.found["library."+lib.Name] != nil || path == lib.Root || !named)
+	if lib == nil {
+		return false
+	}
+	hasDigest := w.found["library."+lib.Name] != nil
+	isLibraryItself := path == lib.Root // loading a library records its folder as a file that was read
+	return hasDigest || isLibraryItself || !named
 }
 
 // filesWithLibraries are the site's HCL files, and then those of its libraries.

@@ -25,7 +25,9 @@ import (
 func Shared(ctx context.Context) func(paths []string, o Options) (*Document, diag.List) {
 	s := &siteCache{sites: map[string][]*sharedSite{}}
 	return func(paths []string, o Options) (*Document, diag.List) {
-		if o.Cluster != "" && !o.CheckUnused && len(o.Unsaved) == 0 {
+		// Checks of the whole site, and an editor's unsaved files, need a load of their own.
+		cacheable := o.Cluster != "" && !o.CheckUnused && len(o.Unsaved) == 0
+		if cacheable {
 			if doc, problems := s.load(ctx, paths, o); doc != nil {
 				return doc, problems
 			}
@@ -46,12 +48,13 @@ func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Docum
 	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
 		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
 	for _, site := range s.sites[key] {
+		// A load reads only the secrets that its runbook needs. Reuse a site only if it lacks the same ones for both loads.
 		if slices.Equal(site.missingSecrets(o), site.missingSecrets(site.base.opts)) {
 			return site.document(o)
 		}
 	}
 	l := newLoader(ctx, o, readSources(ctx, paths, o.BaseDir, nil))
-	defer l.src.budget.Loaded()
+	defer l.src.budget.Loaded() // after the load, an evaluation that exceeds a limit fails alone
 	site := newSharedSite(l)
 	s.sites[key] = append(s.sites[key], site)
 	return site.document(o)
@@ -128,10 +131,11 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 // build returns the cached build of a runbook other than Options.Runbook, and creates it on first use.
 func (s *sharedSite) build(name string, o Options) *cachedBuild {
 	key := buildKey{runbook: name}
-	if many := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); many != nil {
+	if clusters := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); clusters != nil {
 		key.cluster = o.Cluster
-		if s.base.skeleton.clusterBy[o.Cluster] != nil && !slices.Contains(many, o.Cluster) {
-			key.cluster = many[0] // as in loadForClusters, if the runbook is not for the chosen cluster
+		clusterExists := s.base.skeleton.clusterBy[o.Cluster] != nil
+		if clusterExists && !slices.Contains(clusters, o.Cluster) {
+			key.cluster = clusters[0] // as in loadForClusters, if the runbook is not for the chosen cluster
 		}
 	}
 	if s.builds[key] == nil {
@@ -162,14 +166,14 @@ func (l *loader) copyForBuild(o Options) *loader {
 func (l *loader) mergeBuild(b *cachedBuild) {
 	l.mergeDiagnosticsAndInputs(b.diags, &b.files, &b.inputs)
 	l.runbooks, l.infos = append(l.runbooks, b.runbooks...), append(l.infos, b.infos...)
-	maps.Copy(l.further, b.further)
-	for _, block := range b.stock {
+	maps.Copy(l.further, b.further) // the builds for the runbook's other clusters
+	for _, block := range b.stock { // the built-in runbooks that the build has parsed
 		l.src.files[block.DefRange.Filename] = b.src.files[block.DefRange.Filename]
 	}
 	// Count toward maxExpandedTasks as builder.expand does: only the first call of each runbook is free.
 	l.taskCount += b.taskCount
 	for used, tasks := range b.usedOnce {
-		l.taskCount += l.usedOnce[used]
+		l.taskCount += l.usedOnce[used] // zero, unless an earlier build has had the free call
 		l.usedOnce[used] = tasks
 	}
 }

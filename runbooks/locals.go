@@ -32,6 +32,7 @@ func (bu *builder) declareLocals(content *hcl.BodyContent) {
 	for _, b := range all {
 		walk.visit(b)
 	}
+	// These checks run after all tasks of the runbook are built.
 	bu.checks = append(bu.checks, func() {
 		for _, b := range all {
 			bu.checkTaskNames(b)
@@ -44,7 +45,7 @@ type localsWalk struct {
 	l     *loader
 	scope scope
 	done  map[*binding]bool
-	path  []ref
+	path  []ref // the values that are being visited, to detect cycles
 }
 
 func (w *localsWalk) visit(b *binding) {
@@ -86,7 +87,10 @@ func (w *localsWalk) visitUsed(b *binding) diag.List {
 // checkTaskNames reports the tasks in a local value that the runbook does not have.
 func (bu *builder) checkTaskNames(b *binding) {
 	for _, t := range b.uses.tasks {
-		if _, defined := bu.defined[t.name]; defined || t.indirect || t.name == "" || bu.l.hasTooManyErrors() {
+		_, defined := bu.defined[t.name]
+		computedName := t.name == ""   // task[…]
+		checkedElsewhere := t.indirect // the reference is written in another value, which b uses
+		if defined || checkedElsewhere || computedName || bu.l.hasTooManyErrors() {
 			continue
 		}
 		b.invalid = true
@@ -99,13 +103,14 @@ func (bu *builder) checkTaskNames(b *binding) {
 // are checked here, on first use, because the tasks are not built yet when the value is declared.
 func (c *attributeCheck) localShape(name string) *shape {
 	b := c.sc.bindings["local"][name]
-	if b == nil || b.invalid || c.sc.tasks == nil || c.sc.tasks.unordered {
+	tasksAreBuilt := c.sc.tasks != nil && !c.sc.tasks.unordered
+	if b == nil || b.invalid || !tasksAreBuilt {
 		return nil
 	}
 	if !b.hasShape {
 		b.hasShape = true
 		sc := c.sc
-		sc.iterators = nil
+		sc.iterators = nil // the value cannot see the loop variables around its use
 		var diags diag.List
 		b.shape, diags = c.l.shapeIn(b.expr, sc)
 		c.diags = append(c.diags, diags...)

@@ -29,10 +29,18 @@ func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 			l.report(rejectOtherCluster(name, l.clustersToBuildFor(b), chosen, "this run", b.DefRange))
 		}
 	}
-	first, taskCountBefore, usedOnceBefore := len(l.runbooks), l.taskCount, l.usedOnce
+	l.buildOncePerCluster(b, clusters)
+}
+
+// buildOncePerCluster builds a runbook for each of the clusters, but lists it only once, with the tags of all builds.
+func (l *loader) buildOncePerCluster(b *hcl.Block, clusters []string) {
+	name, first := b.Labels[0], len(l.runbooks)
+	taskCountBefore, usedOnceBefore := l.taskCount, l.usedOnce
 	l.forClusters(clusters, func(c *clusterDecl) {
-		l.taskCount, l.usedOnce = taskCountBefore, maps.Clone(usedOnceBefore) // the limit is that of one run
-		l.loadRunbook(b, c)                                                   // appends to l.runbooks and l.infos, where only the first build may stay
+		// The limit on tasks applies to one run, so each build starts with the same counters.
+		l.taskCount, l.usedOnce = taskCountBefore, maps.Clone(usedOnceBefore)
+		l.loadRunbook(b, c)
+		// That has appended to l.runbooks and l.infos. Move any build but the first to l.further.
 		l.infos[first].Tags = lists.AppendNew(l.infos[first].Tags, l.infos[len(l.infos)-1].Tags...)
 		l.further[name] = append(l.further[name], l.runbooks[first+1:]...)
 		l.runbooks, l.infos = l.runbooks[:first+1], l.infos[:first+1]
@@ -40,7 +48,7 @@ func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 }
 
 // clustersToBuildFor lists the clusters that a runbook is built for, one at a time: those of its attribute clusters, or else
-// those of the runbooks that it uses. It is nil for a runbook that is built once.
+// those of the runbooks that it uses. It is nil for a runbook that is built once. l.many caches the results.
 func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 	if clusters, known := l.many[b]; known {
 		return clusters
@@ -55,7 +63,12 @@ func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 	if len(l.skeleton.clusters) < 2 || content.Attributes["cluster"] != nil || content.Attributes["hosts"] != nil {
 		return nil
 	}
-	var clusters []string
+	l.many[b] = l.clustersOfCallees(b)
+	return l.many[b]
+}
+
+// clustersOfCallees lists the clusters of the runbooks that b calls, or nil if one run can serve all of them.
+func (l *loader) clustersOfCallees(b *hcl.Block) (clusters []string) {
 	needed := false // runbooks whose tasks all name their hosts can share one run
 	for _, task := range taskBlocksIn(b) {
 		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
@@ -65,10 +78,10 @@ func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 			needed = needed || (allowed != nil && usesCallersTargets(called, inner))
 		}
 	}
-	if needed {
-		l.many[b] = clusters
+	if !needed {
+		return nil
 	}
-	return l.many[b]
+	return clusters
 }
 
 // selectClusters reads an attribute clusters: a cluster, a pattern, or a list of these. Each comes once, in the
@@ -83,7 +96,7 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 	}
 	for _, item := range items {
 		if t := item.Type(); !item.IsNull() && t.IsObjectType() && t.HasAttribute("nodes") && t.HasAttribute("name") {
-			item = item.GetAttr("name")
+			item = item.GetAttr("name") // the item is a reference such as cluster.lab
 		}
 		if !item.IsKnown() {
 			continue // reported where it comes from
@@ -148,7 +161,8 @@ func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 		cluster = bu.cluster.name
 	}
 	allowed := l.allowedClusters(called)
-	if !slices.Contains(allowed, cluster) && slices.ContainsFunc(allowed, func(c string) bool { return slices.Contains(bu.many, c) }) {
+	isClusterOfCaller := func(c string) bool { return slices.Contains(bu.many, c) }
+	if !slices.Contains(allowed, cluster) && slices.ContainsFunc(allowed, isClusterOfCaller) {
 		bu.info.Uses = append(bu.info.Uses, called.Labels[0])
 		return true
 	}
@@ -171,7 +185,7 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 			}
 			clustersByProblem[d.Error()] = lists.AppendNew(clustersByProblem[d.Error()], name)
 		}
-		l.diags, l.errors = l.diags[:diagsBefore], errorsBefore
+		l.diags, l.errors = l.diags[:diagsBefore], errorsBefore // withdrawn here, and reported once below
 	}
 	for _, d := range found {
 		if affected := clustersByProblem[d.Error()]; len(affected) < len(clusters) {

@@ -30,7 +30,7 @@ var notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url
 // loadNotifies reads the notify blocks. A URL usually comes from a secret, which this machine may be unable to read.
 // Such problems are collected instead of reported at once, because one usable destination is enough.
 func (l *loader) loadNotifies() {
-	l.optional = l.opts.notifyIsOptional()
+	l.optional = l.opts.notifyIsOptional() // while this is set, a missing secret is not an error
 	defer func() { l.optional = false }()
 	var unread diag.List
 	for _, name := range l.decls.notifies.order {
@@ -62,6 +62,7 @@ func (l *loader) loadNotifies() {
 // readMessageURL reads the URL of a notify block or a monitor. It returns the problems of the secrets that it was the
 // first to use, and does not report them.
 func (l *loader) readMessageURL(a attributes, name string, into *secret.String) (problems diag.List) {
+	// With forMessages set, the problem of a secret goes to l.unread. That map is copied on write, so before stays as it is.
 	before := l.unread
 	l.forMessages = true
 	a.secretText(name, into)

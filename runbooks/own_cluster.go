@@ -69,7 +69,7 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 		return
 	}
 	spec := t.Module.Spec()
-	oncePerCluster := spec.Scope == module.PerCluster && spec.Name != "pause"
+	oncePerCluster := spec.Scope == module.PerCluster && spec.Name != "pause" // a pause changes nothing
 	usesCluster := oncePerCluster || slices.Contains(clusterBoundModules, spec.Name)
 	if usesCluster || spec.Name == "lua" { // a script gets the cluster as a global
 		bu.l.report(bu.own.requireSameCluster(bu.cluster.name, "its caller", t.Range))
@@ -85,9 +85,10 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 func (bu *builder) requireHostsInCluster(t *engine.Task, block *engine.Rolling, oncePerCluster bool) {
 	spec, hosts := t.Module.Spec(), t.Hosts
 	checkHosts := func(s engine.Scope, names []string) diag.List {
-		if names == nil && block != nil {
+		if names == nil && block != nil { // the task runs on the hosts of its rolling block
 			names, _, _ = block.Over(s)
 		}
+		// A delegated task acts on its delegate, which is either the same for all hosts or set for each.
 		if t.DelegateTo != "" {
 			names = []string{t.DelegateTo}
 		}
@@ -134,15 +135,18 @@ func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos
 	var intended []string                       // the clusters that the runbook names, in `cluster` or `hosts`
 	if inner.hasOwnHosts() {
 		intended = bu.l.clustersOf(inner.knownHosts())
+		// The runbook does not inherit the caller's hosts, so only the run's cluster still matters.
 		targets = slices.DeleteFunc(targets, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
 	}
-	if bu.cluster != nil && (own.name != "" || bu.hosts == nil) {
+	namesCluster := own.name != ""
+	callerUsesAllNodes := bu.hosts == nil
+	if bu.cluster != nil && (namesCluster || callerUsesAllNodes) {
 		targets = append(targets, bu.cluster.name)
 	}
-	if own.name != "" {
-		inner.own = own
+	if namesCluster {
+		inner.own = own // for the checks of the called runbook's tasks
 		intended = append(intended, own.name)
-	} else if len(intended) > 0 {
+	} else if len(intended) > 0 { // its hosts imply a cluster, so the message points to them
 		own = ownCluster{called.Labels[0], intended[0], content.Attributes["hosts"].Range}
 	}
 	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(intended, c) })

@@ -24,7 +24,8 @@ var runbooksInheritingPolicies = []string{"maintenance", rollbacks.Runbook, "rol
 
 // inheritPolicies adds the upgrade's values for the arguments that have none, and notes their sources for the plan.
 func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable, runbook string) {
-	if _, own := bu.l.decls.runbooks.get(runbook); own || !slices.Contains(runbooksInheritingPolicies, runbook) {
+	_, redefinedBySite := bu.l.decls.runbooks.get(runbook)
+	if redefinedBySite || !slices.Contains(runbooksInheritingPolicies, runbook) {
 		return
 	}
 	inherited := bu.effectiveDefaults().inheritedBy(runbook)
@@ -39,7 +40,7 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 			continue
 		}
 		values[name] = g
-		if stock.Inherited.Includes(name) {
+		if stock.Inherited.Includes(name) { // a guest policy, and not one of the rollback's overrides
 			bySource[g.from] = append(bySource[g.from], name)
 		}
 	}
@@ -110,7 +111,7 @@ func (l *loader) policiesOfSchedule(name string, c *clusterDecl) map[string]give
 	a.object("arguments", &values)
 	policies := map[string]given{}
 	for argument, v := range values {
-		usable := v.IsWhollyKnown() && !v.IsNull() && !v.ContainsMarked()
+		usable := v.IsWhollyKnown() && !v.IsNull() && !v.ContainsMarked() // secrets are marked
 		if enabled && usable && stock.Inherited.Includes(argument) {
 			policies[argument] = given{value: v, from: fmt.Sprintf("schedule %q", name), at: a.from["arguments"].Expr.Range()}
 		}

@@ -24,7 +24,9 @@ var namedBy = map[string]string{
 // warnOfPrefix warns that objects named after the tasks of a called runbook get the calling task's name as a prefix. It
 // is silent if the caller sets plain_names.
 func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
-	if bu.plainNames != nil || strings.HasSuffix(call.Labels[1], "]") { // items need their prefix
+	callerHasChosen := bu.plainNames != nil
+	isLoopItem := strings.HasSuffix(call.Labels[1], "]") // NAME[KEY]: without the prefix, the items would collide
+	if callerHasChosen || isLoopItem {
 		return
 	}
 	var named []*engine.Task
@@ -40,11 +42,12 @@ func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
 	if len(named) > 1 {
 		more = fmt.Sprintf(" The same applies to %d more.", len(named)-1)
 	}
+	callingRunbook := bu.hooksOf
 	unprefixed := strings.TrimPrefix(first.Label, bu.objectPrefix+call.Labels[1]+".")
 	bu.l.report(diag.Warning("Names get a prefix", fmt.Sprintf(
 		"The %s %q of the runbook %q is named %q when it is used here.%s To omit the prefix, write "+
 			"plain_names = true in the runbook %q. To keep the prefix, for example for existing objects, write plain_names = false.",
-		first.Module.Spec().Name, unprefixed, call.Labels[0], first.Label, more, bu.hooksOf), call.DefRange))
+		first.Module.Spec().Name, unprefixed, call.Labels[0], first.Label, more, callingRunbook), call.DefRange))
 }
 
 // namedAfterTask reports whether the object that the task manages, such as a VM, gets the task's name by default.
@@ -63,6 +66,7 @@ func (a *arguments) namedAfterTask() bool {
 
 // nameArgument is the argument of a module whose default is the task's name; "" if it has none.
 func nameArgument(m module.Module) string {
+	// Look for an optional field that identifies the object in Proxmox VE, which the option "key" of its pve tag says.
 	if t := reflect.TypeOf(m.NewArgs()); t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
 		for _, f := range reflect.VisibleFields(t.Elem()) {
 			name, optional := strings.CutSuffix(f.Tag.Get("hcl"), ",optional")

@@ -100,12 +100,12 @@ func poolOf(t *engine.Task) (pool string) {
 // postponeLateSteps moves steps with the trait Late behind the start of the guests, because they may need a guest, such
 // as a directory or metric server. It works backwards, and stops where an earlier phase may need such a step.
 func postponeLateSteps(steps []engine.Step, parts []traits.Part, dependencies [][]int) {
-	needed := map[int]bool{}
+	needed := map[int]bool{} // the dependencies of the steps that stay in an early phase
 	for i, step := range slices.Backward(steps) {
-		allLate := !hasTrait(step, func(t traits.Traits) bool { return t.Part != traits.Late })
+		allLate := allHaveTrait(step, func(t traits.Traits) bool { return t.Part == traits.Late })
 		mayNeedAnything := hasTrait(step, func(t traits.Traits) bool { return t.NeedsAny || t.Effects&traits.Opaque != 0 })
 		switch {
-		case parts[i] == traits.AfterStart:
+		case parts[i] == traits.AfterStart: // already in the last phase
 		case mayNeedAnything, allLate && needed[i]:
 			return
 		case allLate:
@@ -124,13 +124,14 @@ func networkFirst(steps []engine.Step, dependencies [][]int) []int {
 	var front, back []int
 	stuck := false // a network step could not move, so later ones must not either
 	for i, step := range steps {
-		makes := !hasTrait(step, func(t traits.Traits) bool { return !t.MakesNetwork })
+		makes := allHaveTrait(step, func(t traits.Traits) bool { return t.MakesNetwork })
 		needs := hasTrait(step, func(t traits.Traits) bool { return t.NeedsNetwork })
 		if makes && slices.ContainsFunc(dependencies[i], func(used int) bool { return slices.Contains(back, used) }) {
 			stuck = true
 		}
+		beforeFirstNeed := len(back) == 0 && !needs // such steps keep their place
 		switch {
-		case makes && !stuck, len(back) == 0 && !needs:
+		case makes && !stuck, beforeFirstNeed:
 			front = append(front, i)
 		default:
 			back = append(back, i)
@@ -139,6 +140,11 @@ func networkFirst(steps []engine.Step, dependencies [][]int) []int {
 	return append(front, back...)
 }
 
+func allHaveTrait(step engine.Step, is func(traits.Traits) bool) bool {
+	return !hasTrait(step, func(t traits.Traits) bool { return !is(t) })
+}
+
+// hasTrait reports whether any task of the step has the trait.
 func hasTrait(step engine.Step, is func(traits.Traits) bool) bool {
 	return slices.ContainsFunc(tasksIn(step), func(t *engine.Task) bool { return is(traits.Of(t.Module)) })
 }
@@ -150,14 +156,19 @@ func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
 		own, _, _ := t.Hosts(engine.Scope{}) // hosts that are unknown before the run are assumed to be nodes
 		hosts = slices.Concat(own, possibleDelegates(t, own))
 	}
-	if slices.ContainsFunc(hosts, func(name string) bool { h, _ := l.site.Host(name); return h.Guest != nil }) {
+	isGuest := func(name string) bool {
+		h, _ := l.site.Host(name)
+		return h.Guest != nil
+	}
+	if slices.ContainsFunc(hosts, isGuest) {
 		return traits.AfterStart, true
 	}
 	declared := traits.Of(t.Module)
 	if declared.GuestArgument != "" && l.argumentsOf[t].has(declared.GuestArgument) {
-		return traits.BeforeStart, true
+		return traits.BeforeStart, true // the task names guests, which must have been restored
 	}
-	return declared.Part, declared.Part != traits.ByPlace && declared.Part != traits.Late
+	dependsOnOtherSteps := declared.Part == traits.ByPlace || declared.Part == traits.Late
+	return declared.Part, !dependsOnOtherSteps
 }
 
 // has reports whether one of the attributes is written in the task.

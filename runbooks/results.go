@@ -17,16 +17,17 @@ import (
 //	task.NAME.results[HOST]               the result on another host
 //	task.NAME.items[KEY]                  the result of one for_each item (results_items.go)
 //
-// The taskShape describes the task; s.once means that it runs once for all its hosts. current has the host and the
-// results so far, and usage says which attributes the reading expression uses. The outcome is unknown while a result is
-// only the plan's forecast. A missing output is omitted, so that using it is an error: see explainMissingOutputs.
+// The taskShape describes the task; s.once means that it runs once for all its hosts, and s.items that it has for_each.
+// current has the host and the results so far, and usage says which attributes the reading expression uses.
+// The outcome is unknown while a result is only the plan's forecast.
+// A missing output is omitted, so that using it is an error: see explainMissingOutputs.
 
 // value returns task.NAME. It includes the attribute `results` only if withHostResults is set.
 func (s *taskShape) value(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
 	if s.usesRunbook {
 		return s.runbookCallValue(current, usage, withHostResults)
 	}
-	if s.parts != nil {
+	if s.parts != nil { // the block became one engine task per item
 		return s.joinedValue(current, usage, withHostResults)
 	}
 	result, ran := current.Results[s.name]
@@ -39,13 +40,13 @@ func (s *taskShape) value(current engine.Scope, usage resultUsage, withHostResul
 	outcome := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}
 	attrs["any_changed"] = knownUnless(outcome.Forecast, cty.BoolVal(outcome.Changed))
 	attrs["any_failed"] = knownUnless(outcome.Forecast, cty.BoolVal(outcome.Failed))
-	own := s.hasOwnResult(current)
-	if own {
+	ranHere := s.hasOwnResult(current)
+	if ranHere {
 		outcome = *visible
 	}
 	addStatus(attrs, outcome)
 	switch {
-	case s.items && (own || s.once):
+	case s.items && (ranHere || s.once):
 		attrs["items"] = usage.itemsValue(itemResults(visible, s.outputs, usage))
 	case s.items:
 		attrs["items"] = usage.itemsValue(s.itemsOfAll(result, visible, usage))
@@ -72,7 +73,7 @@ func (s *taskShape) hasOwnResult(current engine.Scope) bool {
 // visibleResult is the result whose outputs the current host sees; nil if the task has run on several other hosts, or on none.
 func (s *taskShape) visibleResult(current engine.Scope) *engine.HostResult {
 	hosts := current.Results[s.name].Hosts
-	if s.once {
+	if s.once { // all hosts see the outputs of the host that did the work
 		for _, name := range slices.Sorted(maps.Keys(hosts)) {
 			if r := hosts[name]; r.Outputs != cty.NilVal {
 				return &r
@@ -84,8 +85,8 @@ func (s *taskShape) visibleResult(current engine.Scope) *engine.HostResult {
 			return &r
 		}
 	}
-	for _, r := range hosts {
-		if len(hosts) == 1 || s.once {
+	if len(hosts) == 1 || s.once { // there is only one execution, so any entry will do
+		for _, r := range hosts {
 			return &r
 		}
 	}

@@ -125,7 +125,9 @@ func (usage resultUsage) inOrder(object cty.Value) cty.Value {
 		return object
 	}
 	last, _ := strconv.Atoi(keys[len(keys)-1]) // it is numeric
-	if gaps := last != len(keys)-1; last < firstMisplaced || (gaps && usage.usesItemKeys) {
+	alreadyInOrder := last < firstMisplaced
+	wouldRenumber := last != len(keys)-1
+	if alreadyInOrder || (wouldRenumber && usage.usesItemKeys) {
 		return object
 	}
 	return cty.TupleVal(valuesOf(keys, func(key string) cty.Value { return byKey[key] }))

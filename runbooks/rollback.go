@@ -24,7 +24,8 @@ import (
 // content are the HCL source of the rolling block r.
 func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
 	automatic := r.OnHostFailure == rollbacks.Runbook
-	isBuiltInUpgrade := bu.hooksOf == rollbacks.Upgrade && bu.l.isBuiltIn(b.DefRange.Filename)
+	runbook := bu.hooksOf // the runbook that contains the block
+	isBuiltInUpgrade := runbook == rollbacks.Upgrade && bu.l.isBuiltIn(b.DefRange.Filename)
 	if !isBuiltInUpgrade {
 		if automatic {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
@@ -40,7 +41,7 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 	given := bu.givenForRollback()
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		text, err := ctyjson.SimpleJSONValue{Value: given[name]}.MarshalJSON() // fails for a secret or unknown value
-		if err == nil && stock.Advised.Includes(name) {
+		if err == nil && stock.Advised.Includes(name) {                        // the rollback may be refused without this argument
 			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
 		}
 	}
@@ -55,7 +56,7 @@ func (bu *builder) buildRollbackSteps(r *engine.Rolling, b *hcl.Block, given map
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		value := &hclsyntax.LiteralValueExpr{Val: given[name], SrcRange: b.DefRange}
 		attributes[name] = &hclsyntax.Attribute{Name: name, Expr: value, SrcRange: b.DefRange, NameRange: b.DefRange}
-		if bu.env.bindings["arg"][name] != nil { // each host keeps its own value
+		if bu.env.bindings["arg"][name] != nil { // the value depends on the host or on a result, so pass arg.NAME itself
 			reference := hcl.Traversal{hcl.TraverseRoot{Name: "arg", SrcRange: b.DefRange}, hcl.TraverseAttr{Name: name, SrcRange: b.DefRange}}
 			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
 		}
@@ -69,7 +70,7 @@ func (bu *builder) buildRollbackSteps(r *engine.Rolling, b *hcl.Block, given map
 		Type: "task", Labels: []string{rollbacks.Runbook, rollbacks.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
 		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
 	}, position{})
-	bu.checks = caller.checks
+	bu.checks = caller.checks               // keep the deferred checks that the copy has added
 	delete(bu.env.tasks, rollbacks.Runbook) // the rollback is not a step, and has no result
 }
 

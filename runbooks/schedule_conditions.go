@@ -104,6 +104,7 @@ func (l scheduleLoader) checkAfter() {
 		if s.After == nil || s.After.Schedule == "" {
 			continue
 		}
+		// A block with several clusters has become one schedule per cluster, each with the block's name as its Family.
 		if slices.ContainsFunc(l.schedules, func(o Schedule) bool { return o.Family == s.After.Schedule }) {
 			l.report(diag.Error("Invalid schedule", fmt.Sprintf(
 				"An \"after\" block requires a schedule with a single cluster, but %q has several clusters. "+
@@ -116,12 +117,19 @@ func (l scheduleLoader) checkAfter() {
 			l.report(diag.Error("Versions cannot be compared", fmt.Sprintf("Versions can be compared only if %q and %q run on two different clusters. "+
 				"Set same_versions = false in the \"after\" block.", s.Name, first.Name), s.Range))
 		}
-		chain := []string{s.Name}
-		for next := s; next.After != nil && len(chain) <= len(l.schedules); next = byName[next.After.Schedule] {
-			if chain = append(chain, next.After.Schedule); next.After.Schedule == s.Name {
-				l.report(diag.Error("Schedules wait for each other", "The after blocks form a cycle: "+strings.Join(chain, " → ")+".", s.Range))
-				break
-			}
+		l.rejectAfterCycle(s, byName)
+	}
+}
+
+// rejectAfterCycle reports a chain of after blocks that leads back to s. The bound on its length ends the search in a
+// cycle that s is not part of.
+func (l scheduleLoader) rejectAfterCycle(s Schedule, byName map[string]Schedule) {
+	chain := []string{s.Name}
+	for next := s; next.After != nil && len(chain) <= len(l.schedules); next = byName[next.After.Schedule] {
+		chain = append(chain, next.After.Schedule)
+		if next.After.Schedule == s.Name {
+			l.report(diag.Error("Schedules wait for each other", "The after blocks form a cycle: "+strings.Join(chain, " → ")+".", s.Range))
+			return
 		}
 	}
 }

@@ -28,18 +28,9 @@ func (d *Document) ScheduleSettings(s Schedule) map[string]string {
 	for name, nodes := range parts { // defaults count by value, and only if they apply to this run
 		parts[name] = slices.DeleteFunc(nodes, isDefaultsBlock)
 	}
-	rb, built := lists.Find(d.built, func(rb *engine.Runbook) bool { return rb.Name == s.Runbook })
-	if !built {
-		rb = &engine.Runbook{Name: s.Runbook}
-	}
-	for _, other := range d.further[s.Runbook] {
-		if other.Cluster != nil && other.Cluster.Name == s.Cluster {
-			rb = other
-		}
-	}
 	w := d.newSourceWalk(parts)
 	w.reach("cluster." + s.Cluster)
-	w.reachRun(rb)
+	w.reachRun(d.buildForSchedule(s))
 	w.addDefaults(s)
 	for _, a := range d.Acceptances {
 		if a.Cluster == "" || a.Cluster == s.Cluster {
@@ -51,6 +42,21 @@ func (d *Document) ScheduleSettings(s Schedule) map[string]string {
 		prints[name] = fmt.Sprintf("%.6x", sha256.Sum256(content))
 	}
 	return prints
+}
+
+// buildForSchedule returns the schedule's runbook as it was built for the schedule's cluster. d.built has the first build
+// of each runbook, and d.further those for other clusters. A runbook that was not built has only its name.
+func (d *Document) buildForSchedule(s Schedule) *engine.Runbook {
+	rb, built := lists.Find(d.built, func(rb *engine.Runbook) bool { return rb.Name == s.Runbook })
+	if !built {
+		rb = &engine.Runbook{Name: s.Runbook}
+	}
+	for _, other := range d.further[s.Runbook] {
+		if other.Cluster != nil && other.Cluster.Name == s.Cluster {
+			rb = other
+		}
+	}
+	return rb
 }
 
 func isDefaultsBlock(node hclsyntax.Node) bool {
@@ -67,7 +73,8 @@ func (w *sourceWalk) addDefaults(s Schedule) {
 		maps.Copy(values, defaults[runbook])
 		for name, g := range values {
 			overrides := func(argument string) bool { return strings.HasPrefix(argument, name+"=") }
-			if runbook != s.Runbook || !slices.ContainsFunc(s.Arguments, overrides) {
+			setBySchedule := runbook == s.Runbook && slices.ContainsFunc(s.Arguments, overrides)
+			if !setBySchedule {
 				w.found[fmt.Sprintf("argument %s of %s", name, runbook)] = w.stableValue(g)
 			}
 		}
@@ -92,15 +99,15 @@ func (w *sourceWalk) addScheduledPolicies(cluster string) {
 // stableValue encodes a default. A value that depends on a secret or on the clock is represented by its sources.
 func (w *sourceWalk) stableValue(g given) []byte {
 	sources := w.d.newSourceWalk(w.parts)
+	// Only the place of the expression is known, so parse it again. The parentheses let it span lines.
 	text := fmt.Appendf(nil, "(%s\n)", w.d.text(g.at))
 	if expr, problems := hclsyntax.ParseExpression(text, g.at.Filename, hcl.InitialPos); !problems.HasErrors() {
 		sources.reachReferences(expr)
 	}
 	text = fmt.Appendf(text, "%s", sources.found)
-	if !g.value.IsWhollyKnown() || g.value.ContainsMarked() {
-		return text
-	}
-	if bytes.Contains(text, []byte("timestamp")) {
+	usesSecret := !g.value.IsWhollyKnown() || g.value.ContainsMarked() // an unread secret is unknown
+	usesClock := bytes.Contains(text, []byte("timestamp"))
+	if usesSecret || usesClock {
 		return text
 	}
 	return canonical(g.value)

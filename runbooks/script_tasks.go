@@ -25,8 +25,8 @@ func (l *loader) guard(t *engine.Task, cluster string) diag.List {
 		namesakes: namesakes{},
 	}
 	bu.restrictToCluster(t, nil)
-	bu.gated(t, position{})
-	for _, check := range bu.checks {
+	bu.gated(t, position{})           // sets t.Gates if the task's module needs the site's gates
+	for _, check := range bu.checks { // a builder defers some checks until all its tasks are built
 		check()
 	}
 	return later.diags

@@ -25,21 +25,29 @@ func (d *Document) Tasks(running ...string) rights.Site {
 			runs := slices.Contains(running, first.Name)
 			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) { // one build for each cluster
 				search := taskSearch{d: d, rb: rb, hosts: hosts, modules: modules}
-				found := search.findInScheduledRuns()
-				scheduled := len(found)
-				if runs || !d.dependsOnCaller(rb) {
-					found = append(found, search.findTasks()...)
-				}
-				for i, t := range found {
-					fromSchedule := i < scheduled
-					t.Runbook = rb.Name
-					t.Running = runs && !fromSchedule && !t.Off
-					all = append(all, t)
-				}
+				all = append(all, search.findInAllRuns(runs)...)
 			}
 		}
 		return all
 	}
+}
+
+// findInAllRuns returns the runbook's tasks with the arguments of its schedules, and then as it was loaded. planned says
+// that the current command plans the runbook.
+func (s taskSearch) findInAllRuns(planned bool) (all rights.Tasks) {
+	for _, t := range s.findInScheduledRuns() {
+		t.Runbook = s.rb.Name
+		all = append(all, t)
+	}
+	if !planned && s.d.dependsOnCaller(s.rb) {
+		return all
+	}
+	for _, t := range s.findTasks() {
+		t.Runbook = s.rb.Name
+		t.Running = planned && !t.Off
+		all = append(all, t)
+	}
+	return all
 }
 
 func (d *Document) infoOf(runbook string) RunbookInfo {
@@ -105,7 +113,7 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 	}
 	hosts := s.matchingHosts(own)
 	if t.Module.Spec().Scope == module.PerCluster && t.When == nil {
-		return hosts[:min(1, len(hosts))]
+		return hosts[:min(1, len(hosts))] // the task runs once, and no condition can exclude the first host
 	}
 	return hosts
 }

@@ -31,13 +31,13 @@ type conditionCheck struct {
 
 // validateArguments validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
 func (c conditionCheck) validateArguments(a *arguments, s engine.Scope) diag.List {
-	diags := a.preview(s)
+	diags := a.preview(s) // validates the values that are known in this scope
 	switch {
 	case !diags.HasErrors():
 		return diags
 	case !c.mayRun(s, a.uses):
 		return a.withUnknownValues().preview(engine.Scope{})
-	case c.awaitsFacts(s):
+	case c.awaitsFacts(s): // this host may skip the task, so check only what does not depend on the host
 		return a.preview(engine.Scope{Item: s.Item})
 	}
 	return diags
@@ -50,7 +50,8 @@ func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 		return true
 	}
 	items := []*engine.Item{s.Item}
-	if c.when.each && (s.Item == nil || !u.each) {
+	standsForAllItems := s.Item == nil || !u.each
+	if c.when.each && standsForAllItems {
 		items = c.items
 	}
 	mayRunOn := func(host *inventory.Host) bool {
@@ -58,7 +59,8 @@ func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 			return c.mayBeTrue(engine.Scope{Host: host, Item: item})
 		})
 	}
-	if !c.when.self || s.Host != nil || len(c.hosts) == 0 {
+	standsForAllHosts := s.Host == nil && len(c.hosts) > 0
+	if !c.when.self || !standsForAllHosts {
 		return mayRunOn(s.Host)
 	}
 	return slices.ContainsFunc(c.hosts, func(name string) bool {

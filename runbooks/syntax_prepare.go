@@ -21,6 +21,8 @@ func prepareBody(body *hclsyntax.Body, src []byte) {
 	}
 }
 
+// prepareExpression rewrites the expression in slot and its subexpressions. loops lists the variables of the enclosing
+// loops, innermost first. Their role says what they hold, so that h.facts is recognized in a loop over hosts.
 func prepareExpression(slot *hclsyntax.Expression, src []byte, loops *loopVariable) {
 	switch e := (*slot).(type) {
 	case *hclsyntax.LiteralValueExpr:
@@ -36,7 +38,8 @@ func prepareExpression(slot *hclsyntax.Expression, src []byte, loops *loopVariab
 		}
 	case *hclsyntax.ForExpr:
 		prepareExpression(&e.CollExpr, src, loops)
-		loops = &loopVariable{name: e.ValVar, role: loops.roleOf(e.CollExpr).element(), outer: &loopVariable{name: e.KeyVar, outer: loops}}
+		withKey := &loopVariable{name: e.KeyVar, outer: loops}
+		loops = &loopVariable{name: e.ValVar, role: loops.roleOf(e.CollExpr).element(), outer: withKey}
 	case *hclsyntax.SplatExpr:
 		prepareExpression(&e.Source, src, loops)
 		loops = &loopVariable{name: splatItem, role: loops.roleOf(e.Source).element(), outer: loops}

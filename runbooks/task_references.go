@@ -96,15 +96,15 @@ func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
 // refs returns the references to the task's item with this key, or to the whole task if key is "".
 func (s *taskShape) refs(key string) (refs []engine.Ref) {
 	if s.loop != nil && s.loop.numbered {
-		key = "" // any of the reserved calls may get the item; see call_loops.go
+		key = "" // in a loop over results, only the run decides which call gets an item (call_loops.go)
 	}
-	if s.usesRunbook && key != "" {
+	if s.usesRunbook && key != "" { // all tasks of that item's call, or of all calls if no call has the key
 		return cmp.Or(s.byItem[key], s).refs("")
 	}
-	if s.items {
+	if s.items { // one engine task runs all items
 		return []engine.Ref{{Path: s.task.Path, Key: key}}
 	}
-	for _, part := range s.engineTasks() {
+	for _, part := range s.engineTasks() { // a plain task, the tasks of a called runbook, or one task NAME[KEY] per item
 		if key == "" || !part.items || strings.HasSuffix(part.name, "["+key+"]") {
 			refs = append(refs, engine.Ref{Path: part.task.Path})
 		}
@@ -126,7 +126,7 @@ func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engin
 		return "", true
 	}
 	v := cty.DynamicVal
-	if len(t) > 3 {
+	if len(t) > 3 { // a literal key follows task.NAME.items, either a string or a number
 		if key, ok := step(t, 3); ok {
 			return key, true
 		}
@@ -155,10 +155,14 @@ func (bu *builder) itemsSource(forEach hcl.Expression) string {
 		return ""
 	}
 	name, _ := step(t, 1)
-	if part, _ := step(t, 2); part == "items" && bu.env.tasks[name] != nil {
-		if shape := bu.env.tasks[name]; !shape.usesRunbook && shape.engineTasks()[0].items {
-			return cmp.Or(shape.path, shape.engineTasks()[0].task.Path)
-		}
+	attribute, _ := step(t, 2)
+	source := bu.env.tasks[name]
+	if attribute != "items" || source == nil || source.usesRunbook {
+		return ""
 	}
-	return ""
+	first := source.engineTasks()[0]
+	if !first.items { // the task has no for_each
+		return ""
+	}
+	return cmp.Or(source.path, first.task.Path) // source.path is set if there is one engine task per item
 }

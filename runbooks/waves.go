@@ -48,7 +48,9 @@ func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyCon
 		s.Name, s.Family, s.Cluster = block.Name+"."+c.name, block.Name, c.name
 		all = append(all, l.evaluate(s, content))
 	})
-	if len(all) == 0 || len(l.waves) == 0 || all[0].Drift || !l.installsUpdates(block.Runbook) {
+	// Waves order only the installation of updates. A drift check installs nothing.
+	runsInWaves := len(all) > 0 && len(l.waves) > 0 && !all[0].Drift && l.installsUpdates(block.Runbook)
+	if !runsInWaves {
 		l.rejectLaterWaves(content)
 		return all
 	}

@@ -11,14 +11,14 @@ import (
 // Trait is a property of an argument of the rolling upgrade. A comment declares it: `argument "hold" { # @remedy`.
 type Trait string
 
-// The traits are explained in docs/internals/recipes.md. List follows from the argument's type.
+// docs/internals/recipes.md says how to choose the traits of a new argument.
 const (
-	Inherited   Trait = "@inherited"
-	Advised     Trait = "@advised"
-	UpgradeOnly Trait = "@upgrade_only"
-	Remedy      Trait = "@remedy"
-	Policy      Trait = "@policy"
-	List        Trait = "list"
+	Inherited   Trait = "@inherited"    // other runbooks that drain nodes take it from the upgrade's defaults and schedules
+	Advised     Trait = "@advised"      // the suggested rollback command repeats it
+	UpgradeOnly Trait = "@upgrade_only" // an automatic rollback does not get it
+	Remedy      Trait = "@remedy"       // a suggested command may set it
+	Policy      Trait = "@policy"       // a suggested command sets it only to a guest policy, such as shutdown
+	List        Trait = "list"          // its type is a list; no comment declares this
 )
 
 // Includes reports whether an argument has the trait.
@@ -35,8 +35,9 @@ var argumentsByTrait = sync.OnceValue(func() map[Trait][]string {
 	text, _ := files.ReadFile("rolling_upgrade.hcl") // it is embedded
 	names := map[Trait][]string{}
 	for _, found := range declaration.FindAllStringSubmatch(string(text), -1) {
-		for word := range strings.FieldsSeq(found[2] + " " + found[3]) {
-			names[Trait(word)] = append(names[Trait(word)], found[1])
+		argument, comment, listType := found[1], found[2], found[3]
+		for word := range strings.FieldsSeq(comment + " " + listType) {
+			names[Trait(word)] = append(names[Trait(word)], argument)
 		}
 	}
 	return names
