@@ -39,6 +39,7 @@ func (n *node) rewriteAdvice(err error) error {
 		return err
 	}
 	text := err.Error()
+	// The refusals are part of the message, so their old texts are replaced with the new ones there too.
 	var pairs []string
 	for _, r := range all {
 		before := r.Error()
@@ -97,6 +98,7 @@ func (n *node) rewriteTableAdvice(s *module.Showing) {
 	if s == nil || !n.rewritesAdvice() {
 		return
 	}
+	// A cell has only text. The table's data may have the structured advice from which that text was made.
 	values := map[string]permit.Permission{}
 	if data, ok := s.Data.(permit.Tabulated); ok {
 		for _, advice := range data.AdviceInTables() {

@@ -16,9 +16,9 @@ func (t *target) OutOfTime() string {
 		return "the schedule's window has ended"
 	}
 	for _, block := range RollingBlocks(t.b.rb.Steps) {
-		value, _ := t.run.passed.Load(block)
-		began, passed := value.(time.Time)
-		if why := block.timeLimitReason(began, now); passed && why != "" {
+		value, _ := t.run.passed.Load(block) // the start time, which is stored when the block is over
+		began, isOver := value.(time.Time)
+		if why := block.timeLimitReason(began, now); isOver && why != "" {
 			return why
 		}
 	}

@@ -44,11 +44,11 @@ func (h *HostPlan) hasCertainValues() bool {
 // contentOf returns the script or the file content of a change, or "". Both may come from a local file.
 func (h *HostPlan) contentOf(c module.Change) string {
 	switch {
-	case c.Hook != "" || c.Predicted != "" || c.Varies:
+	case c.Hook != "" || c.Predicted != "" || c.Varies: // The content may legitimately differ from the plan.
 		return ""
-	case c.Impact.Opaque:
+	case c.Impact.Opaque: // a command or script
 		return c.Text()
-	case h.footprint.Writes == traits.Listed:
+	case h.footprint.Writes == traits.Listed: // a task that writes the files which it names
 		content, _ := fieldsOf(actual(c).After)["content"].(string)
 		return content
 	}

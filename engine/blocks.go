@@ -70,9 +70,12 @@ func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 	}
 }
 
+// addEnclosingBlock records a block around the task. rolling is the rolling block around that block, or nil.
 func (n *node) addEnclosingBlock(outer flow.Frame, rolling *Rolling) {
 	n.enclosing = slices.Insert(n.enclosing, 0, outer)
-	if n.block == rolling && (rolling != nil || n.task.Procedure == "") {
+	inNestedRolling := n.block != rolling
+	inBuiltInRunbook := rolling == nil && n.task.Procedure != ""
+	if !inNestedRolling && !inBuiltInRunbook {
 		n.place = slices.Insert(n.place, 0, outer)
 	}
 }
@@ -133,6 +136,7 @@ func (n *node) handlesError(err error) bool {
 	if n.handledStatus() == "" || !isFailure(statusOf(err)) {
 		return false
 	}
+	// These errors concern the connection or the safety of the run, so a runbook cannot handle them.
 	for _, kind := range []any{
 		new(*transport.UnreachableError), new(*transport.LostError), new(*StaleError), new(*LockedError), new(*PanicError), new(safeguardError),
 	} {
@@ -140,7 +144,8 @@ func (n *node) handlesError(err error) bool {
 			return false
 		}
 	}
-	return len(n.task.Gates) == 0 || !isRefusal(err)
+	refusedBySafetyCheck := len(n.task.Gates) > 0 && isRefusal(err)
+	return !refusedBySafetyCheck
 }
 
 // blockFailure is a failure of a task in a block.

@@ -68,6 +68,7 @@ func (p *planner) withRescueCondition(n *node, c *call) *call {
 	if block == nil || c.skip != "" {
 		return c
 	}
+	// A plan without conditional changes treats a rescue task as an ordinary one if its block is certain to fail.
 	if !p.showsLikelyChanges() && p.failures.certain.decide(n, c.host) == flow.Runs {
 		return c
 	}
@@ -90,7 +91,7 @@ func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
 	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || replaysInBlock) {
 		p.deferFailure(n, hp)
 	}
-	hp.cause = nil
+	hp.cause = nil // Only deferFailure needs these two fields.
 	hp.failedOutputs = cty.NilVal
 	failure, mayBeBypassed := lists.Find(p.failures.possible.failuresBefore(n, hp.Host), func(f flow.Failure) bool { return f.Bypasses(n.place) })
 	if !mayBeBypassed || hp.Skipped != "" || hp.Error != "" {
@@ -99,6 +100,7 @@ func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
 	if len(hp.Changes) > 0 {
 		hp.Condition = cmp.Or(hp.Condition, "unless block "+cmp.Or(failure.Rescuer, failure.Place.Outermost()).Name+" has failed")
 	}
+	// The task may be skipped, so later tasks must not take its result as certain.
 	if hp.result != nil && !hp.result.Forecast {
 		hp.found = hp.result
 		hp.result = nil
@@ -109,8 +111,8 @@ func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
 func (p *planner) deferFailure(n *node, hp *HostPlan) {
 	hp.failureDeferred = true
 	hp.handled = n.handlesError(hp.cause)
-	concurrent := !p.weighs && (n.block != nil || n.branches != nil)
-	mayPassInRun := concurrent || hp.guessed || p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host)) != nil
+	// A failure gets a result only if it is certain (see failsForCertain). A replayed failure already has one.
+	mayPassInRun := p.mayPassInRun(n, hp)
 	if !hp.replaysFailure && !mayPassInRun {
 		hp.result = &HostResult{Status: hp.status(), Failed: true, Error: hp.Error, Outputs: hp.failedOutputs}
 	}
@@ -133,12 +135,23 @@ func (p *planner) deferFailure(n *node, hp *HostPlan) {
 	hp.args = nil
 }
 
+// mayPassInRun reports whether a task that fails now may find another state, or get other arguments, in the run.
+func (p *planner) mayPassInRun(n *node, hp *HostPlan) bool {
+	onlyLooksForWork := p.weighs
+	inRollingOrParallel := n.block != nil || n.branches != nil
+	if inRollingOrParallel && !onlyLooksForWork { // Another host or branch may go first.
+		return true
+	}
+	return hp.guessed || p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host)) != nil
+}
+
 // noteBlockFailures records how a task may fail, for the later tasks of its block.
 func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 	if len(n.place) == 0 || n.task.OnFailure == Ignore {
 		return
 	}
 	for _, h := range plans {
+		// A failure matters to later tasks only if the run survives it, through on_failure or a rescue section.
 		goesOn := n.task.OnFailure == Continue || n.keepsGoing()
 		certain := h.failsForCertain() || (h.Error != "" && goesOn)
 		mayAct := len(h.Changes) > 0 || h.Deferred != "" || h.Condition != ""
@@ -146,7 +159,7 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 		possible := mayFail && (n.handledStatus() != "" || goesOn)
 		dropsHost := h.failsForCertain() && !h.handled && !n.keepsGoing()
 		concerned := []string{h.Host}
-		if (n.whole() || n.once()) && !h.Unreachable {
+		if (n.whole() || n.once()) && !h.Unreachable { // One plan stands for all hosts of a cluster-wide or run_once task.
 			concerned = hosts
 		}
 		for _, host := range concerned {
@@ -179,7 +192,7 @@ func (p *planner) droppedByTask(n *node, host string) string {
 	return step
 }
 
-// callIfItRuns is callOf. With assume, a condition that only the run knows is taken to hold.
+// callIfItRuns evaluates a task. With assume, a condition that only the run knows is taken to hold.
 func (n *node) callIfItRuns(s Scope, assume bool) *call {
 	c := n.callOf(s)
 	if c.unknownCondition && assume {

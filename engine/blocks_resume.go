@@ -19,6 +19,9 @@ import (
 // A block is a group of tasks (nodes) as in Ansible: rescue runs if the body fails, and always runs in either case.
 // node.place lists the blocks around a task. There are two entry points. withoutFailedBlocks prepares the journal once, so
 // that the blocks to retry look unfinished. resumeInBlock then decides for each task, host and item.
+//
+// End and LastChange of a progress.Task are positions in the journal, and 0 means never. A superseded task keeps its
+// recorded result, and is not planned again.
 
 // tasksByBlock groups the selected tasks by their outermost block.
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
@@ -40,24 +43,38 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 	for _, entry := range entries {
 		if entry.Kind == progress.RunEnded {
 			stops++
-			index := progress.NewIndex(kept)
-			retries := w.findRetries(index)
-			for key, reverted := range retries {
-				if reverted {
-					w.cleanedUp[key] = w.cleanedUp[key] || len(index.Tasks[key].Made) > 0
-					w.awaitsRetry[key] = stops
-				}
-			}
-			kept = progress.Rewind(kept, retries)
+			kept = w.rewindFailedBlocks(kept, stops)
 		}
-		if w.awaitsRetry[progress.Key{Step: entry.Step, Host: entry.Host}] > 0 && entry.Kind == progress.Began {
-			for _, n := range w.blocks[w.b.byPath(entry.Step).place.Outermost()] {
-				delete(w.awaitsRetry, progress.Key{Step: n.task.Path, Host: entry.Host})
-			}
+		if entry.Kind == progress.Began {
+			w.noteRetryBegan(entry)
 		}
 		kept = append(kept, entry)
 	}
 	return kept
+}
+
+// rewindFailedBlocks handles one end of the run: it returns the entries up to there, without the work to retry. stops
+// counts the ends so far.
+func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stops int) []progress.Entry {
+	index := progress.NewIndex(entries)
+	retries := w.findRetries(index)
+	for key, reverted := range retries {
+		if reverted {
+			w.cleanedUp[key] = w.cleanedUp[key] || len(index.Tasks[key].Made) > 0
+			w.awaitsRetry[key] = stops
+		}
+	}
+	return progress.Rewind(entries, retries)
+}
+
+// noteRetryBegan records that a block no longer awaits its retry on a host, because one of its tasks has begun a change.
+func (w *pastWork) noteRetryBegan(entry progress.Entry) {
+	if w.awaitsRetry[progress.Key{Step: entry.Step, Host: entry.Host}] == 0 {
+		return
+	}
+	for _, n := range w.blocks[w.b.byPath(entry.Step).place.Outermost()] {
+		delete(w.awaitsRetry, progress.Key{Step: n.task.Path, Host: entry.Host})
+	}
 }
 
 // findRetries returns the tasks to retry after the run has ended. The value is true if even the task's completed work
@@ -84,7 +101,7 @@ func (w *pastWork) retriesOnHost(x progress.Index, block []*node, host string, c
 	if len(tasks) == 0 || (failed < 0 && !cutShort) {
 		return nil, false
 	}
-	cause := tasks[max(failed, 0)]
+	cause := tasks[max(failed, 0)] // the first task, if the block was cut short without a failed task
 	last := recorded(tasks[len(tasks)-1])
 	reachedEnd := last.End >= recorded(cause).End && (last.IsDone() || last.Failure != "")
 	if !reachedEnd { // The host continues where it was interrupted.
@@ -158,13 +175,15 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 	failedOn, hasFailed := lists.Find(w.hostsOf[n.task.Path], func(h string) bool { return (h == host || n.whole()) && w.shouldReplayInBlock(n, h) })
 	isDueAgain := fresh.requiresRerun(w.b, n, host, s) || !w.isStillValid(n, host, t.End)
 	switch {
-	case hasFailed && (n.task.OnFailure != Ignore || !isDueAgain):
+	case hasFailed && (n.task.OnFailure != Ignore || !isDueAgain): // An ignored failure is retried after a new change.
 		return w.replayFailure(n, c, failedOn)
 	case t.Ending == progress.Skipped && t.LastChange == 0: // the block decides anew
 		return resumption{}, len(n.place) > 0 && !n.task.NeedsFacts && !n.once()
 	case !t.IsDone() || isDueAgain || !w.mayBeReverted(n, host):
 		return resumption{}, false
 	}
+	// The task is done, and planning it again would redo what the cleanup has reverted. Keep its result, unless later
+	// tasks need outputs that are lost.
 	result := w.itemResult(n, host, c, t)
 	isComplete := !n.outputsUsed() || result.Outputs != cty.NilVal
 	return resumption{superseded: isComplete, result: result}, isComplete
@@ -182,14 +201,14 @@ func (w *pastWork) mayBeReverted(n *node, host string) bool {
 func (w *pastWork) replayFailure(n *node, c *call, host string) (resumption, bool) {
 	t := w.progressOf(n, host)
 	f := w.loadFailure(n, c.host, c.item)
-	if f == nil && n.task.Items != nil {
+	if f == nil && n.task.Items != nil { // This item may be one that did not fail.
 		anotherHasFailed := w.loadFailure(n, c.host, "") != nil
 		if anotherHasFailed || t.ChangedItems[c.item] || c.skip != "" {
 			return resumption{superseded: true, result: w.itemResult(n, host, c, t)}, true
 		}
 	}
 	if f == nil {
-		if w.needsOutputOfFailure(n, host) {
+		if w.needsOutputOfFailure(n, host) { // The journal has no outputs, so the failure cannot be replayed.
 			return resumption{}, false
 		}
 		f = &replayedError{Status: event.Failed, Text: t.Failure}

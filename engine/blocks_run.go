@@ -18,7 +18,7 @@ import (
 
 // performBlock runs the body, rescue and always sections of a block, and reports whether the run may continue. A
 // failed task ends the run only after the outermost block. If anything else ends the run, such as a rolling block,
-// only the always section still runs. If the parameter only is not nil, it restricts the hosts.
+// only the always section still runs. Within a rolling block, only lists the hosts at work. Elsewhere it is nil.
 func (r *run) performBlock(ctx context.Context, s *Parallel, only []string) bool {
 	if !s.hasSections() {
 		return r.steps(ctx, s.Steps, only)
@@ -55,7 +55,9 @@ func (r *run) mayBeginInBlock(step Step, only []string) bool {
 	}
 	for _, n := range r.b.nodesOf(step) {
 		outside := n.enclosing.Outermost()
-		if n.left == "" && outside != n.place.Outermost() {
+		isSelected := n.left == ""
+		inRollingOrBuiltIn := outside != n.place.Outermost() // place omits the blocks around those
+		if isSelected && inRollingOrBuiltIn {
 			return r.stopForFailures(outside, func(failed *node) bool { return failed.task.OnFailure != Continue })
 		}
 	}
@@ -94,6 +96,7 @@ func (r *run) leaveBlock(s *Parallel, only []string) bool {
 	if only == nil {
 		return r.stopForFailures(block, func(n *node) bool { return n.task.OnFailure != Continue && !n.keepsGoing() })
 	}
+	// In a rolling block, a failure ends the work on its host, unless a later task handles (repairs) it.
 	return !slices.ContainsFunc(r.failures.failuresIn(block), func(f blockFailure) bool {
 		return !f.rescued && !f.n.repaired && slices.Contains(only, f.host)
 	})
@@ -155,6 +158,7 @@ func (r *run) skipInBlock(n *node, host string) *outcome {
 		return nil
 	}
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}, bypassed: verdict == flow.Bypassed}
+	// If the host has left the run, the summary lists its planned changes as not done.
 	if _, out := r.droppedAt(host); out && o.bypassed && n.place.RescueOf() == nil {
 		items, _ := n.fixedItems()
 		for _, item := range items {
@@ -194,8 +198,9 @@ func (r *run) recordBlockFailures(n *node, ended map[string]*outcome) {
 		if cause.status != event.Unreachable && n.handlesError(cause.err) {
 			o.handled = n.handledStatus()
 		}
-		goesOn := o.handled == event.Ignored || (o.handled == "" && n.block == nil && isPartial(cause.err))
-		if !goesOn {
+		// In a partial failure, only changes on which nothing depends have failed.
+		continuesAfterPartial := o.handled == "" && n.block == nil && isPartial(cause.err)
+		if o.handled != event.Ignored && !continuesAfterPartial {
 			r.failures.add(blockFailure{n: n, host: host, status: cause.status, rescued: o.handled == event.Rescued})
 		}
 	}

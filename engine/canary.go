@@ -18,7 +18,7 @@ import (
 //
 // The first half of this file fits the test into the run's time limits. The second half performs it: the drain task of the
 // second host waits in activeCanaryTest.await. There, look is the task's read-only target, and act is the target that may
-// write.
+// write. A rollingSnapshot has the inputs for deciding whether the next host, the candidate, may start.
 
 // canaryTestBefore returns the canary test that a host must wait for, or the zero value.
 func canaryTestBefore(trials []module.Trial, host string) module.Trial {
@@ -35,7 +35,8 @@ func canaryTestOf(trials []module.Trial, host string) module.Trial {
 // before the drain.
 func (b *Rolling) overlapsSoak(t module.Trial) bool {
 	pauses := b.Pause == BeforeHost || b.Pause == AfterFirst
-	return t.Loads && len(b.Between) == 0 && !pauses
+	needsGuestsOfSecond := t.Loads
+	return needsGuestsOfSecond && len(b.Between) == 0 && !pauses
 }
 
 // canaryTestTime returns how much time the canary tests add to the soaks of the given hosts.
@@ -85,6 +86,7 @@ func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	if withoutTest := p.checkTimeLimits(); withoutTest.action != proceed {
 		return withoutTest
 	}
+	// The test gets the time between the end of the work and the earliest of the time limits.
 	done := p.now.Add(p.estimate)
 	end := WithinWindow(done.Add(p.canaryTest.Wait), p.beginBy)
 	if p.block.Hours != nil {
@@ -114,8 +116,8 @@ func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.D
 		return
 	}
 	g.trial = &activeCanaryTest{Trial: t, rolling: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
-	n, _ := g.r.b.roller(g.b)
-	g.r.records[n.index].trial.Store(g.trial)
+	drainTask, _ := g.r.b.roller(g.b)
+	g.r.records[drainTask.index].trial.Store(g.trial) // for pendingCanaryTest
 }
 
 // canaryPassed returns a channel that is closed when the active canary test passes, or nil if no test is active.
@@ -151,6 +153,7 @@ func (t *activeCanaryTest) await(ctx context.Context, look *target) error {
 	if err := cmp.Or(err, r.stopped()); err != nil {
 		return err
 	}
+	// The test has passed. Drop the reads from before the wait, and only then let further hosts start.
 	r.e.links.forget(everyHost)
 	r.records[look.n.index].trial.Store(nil)
 	look.block.InTrial = false

@@ -28,15 +28,17 @@ const SecondPlan = "gets a plan and an approval of its own when the tasks before
 // deferAfterCheckpoint reports whether the plan ends at c, and if so lists the remaining tasks as deferred. An
 // unattended takeover (Config.FinishBegun) always ends its plan there, because nobody would review those tasks.
 func (p *planner) deferAfterCheckpoint(c *Checkpoint, rest []Step) bool {
-	if p.e.cfg.Compare || (p.isEmptySoFar() && !p.e.cfg.FinishBegun) {
+	if p.e.cfg.Compare { // A drift comparison changes nothing, so it can plan all steps.
 		return false
 	}
-	later := &book{byTask: map[*Task]*node{}}
-	later.flatten(rest, nil)
-	for _, n := range later.nodes {
+	if p.isEmptySoFar() && !p.e.cfg.FinishBegun {
+		return false
+	}
+	for _, task := range (&Runbook{Steps: rest}).Tasks() {
+		n := p.b.byTask[task]
 		tp := TaskPlan{Step: n.task.Path, Module: n.spec.Name, Deferred: SecondPlan, Code: reasons.SecondPlan}
-		if own := p.b.byTask[n.task]; own.left != "" {
-			tp.Deferred, tp.Skipped, tp.Code = "", own.left, own.leftCode
+		if whyExcluded := n.left; whyExcluded != "" { // by tags or the selection
+			tp.Deferred, tp.Skipped, tp.Code = "", whyExcluded, n.leftCode
 		}
 		p.plan.Tasks = append(p.plan.Tasks, tp)
 	}
@@ -46,12 +48,15 @@ func (p *planner) deferAfterCheckpoint(c *Checkpoint, rest []Step) bool {
 
 // passCheckpoint plans the steps after c and asks for their approval. It reports whether the run may continue.
 func (r *run) passCheckpoint(ctx context.Context, c *Checkpoint) bool {
-	if r.plan == nil || r.plan.until != c {
+	if r.plan == nil || r.plan.until != c { // The plan did not end here, so no steps await a second plan.
 		return true
 	}
 	err := r.planAfterCheckpoint(ctx, c)
-	if err == nil || r.stopped() != nil {
-		return err == nil
+	if err == nil {
+		return true
+	}
+	if r.stopped() != nil { // An interrupted run has not failed.
+		return false
 	}
 	status := event.Refused
 	if blocked, ok := errors.AsType[*BlockedError](err); ok {
@@ -63,47 +68,65 @@ func (r *run) passCheckpoint(ctx context.Context, c *Checkpoint) bool {
 
 // planAfterCheckpoint reconnects to the hosts, plans the remaining steps, and has that second plan approved.
 func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
-	e, steps := r.e, r.b.rb.Steps
-	for _, n := range r.b.nodes { // cached arguments may use the facts of a machine that has been replaced
-		n.mu.Lock()
-		clear(n.calls)
-		n.mu.Unlock()
-	}
-	e.links.anew()
-	e.reach(ctx, r.b)
-	e.excludeUnreachableNodes(ctx, r.b)
-	retakeLease := r.unlock()
-	if err := retakeLease(); err != nil { // hosts that answer again join the lease
+	if err := r.reconnectAtCheckpoint(ctx); err != nil {
 		return err
 	}
-	plan := &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
-	p := e.newPlanner(r.b, plan, r.results.view())
-	p.crew = r.crew
-	p.quiet = true
-	p.steps(ctx, steps[slices.Index(steps, Step(c))+1:], nil, nil)
+	steps := r.b.rb.Steps
+	plan, err := r.makeSecondPlan(ctx, steps[slices.Index(steps, Step(c))+1:])
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(r.goOn(ctx), r.approveSecondPlan(ctx, c, plan)); err != nil {
+		return err
+	}
+	r.adoptSecondPlan(ctx, plan)
+	return nil
+}
+
+// reconnectAtCheckpoint forgets what is known of the hosts, because the earlier steps may have replaced or started a machine.
+func (r *run) reconnectAtCheckpoint(ctx context.Context) error {
+	for _, task := range r.b.nodes {
+		task.mu.Lock()
+		clear(task.calls) // The cached arguments may use the old machine's facts.
+		task.mu.Unlock()
+	}
+	r.e.links.anew() // drops cached reads and connection failures
+	r.e.reach(ctx, r.b)
+	r.e.excludeUnreachableNodes(ctx, r.b)
+	// Release the lease and take it again, so that it includes the hosts that now answer.
+	retakeLease := r.unlock()
+	return retakeLease()
+}
+
+// makeSecondPlan plans steps with the results that the run has so far.
+func (r *run) makeSecondPlan(ctx context.Context, steps []Step) (*Plan, error) {
+	plan := &Plan{Format: PlanFormat, Created: r.e.cfg.Clock.Now(), Runbook: r.plan.Runbook, Cluster: r.plan.Cluster, Source: r.plan.Source}
+	p := r.e.newPlanner(r.b, plan, r.results.view())
+	p.crew = r.crew // Share the run's worker pool.
+	p.quiet = true  // Events would show the steps as begun.
+	p.steps(ctx, steps, nil, nil)
+	// These checks need the plans of all tasks.
 	p.runLateChecks(ctx)
 	p.warnOfDuplicateKeys(ctx)
 	p.recordFinalSetbacks()
 	if p.problems.HasErrors() {
-		return p.problems
+		return nil, p.problems
 	}
-	if err := errors.Join(r.goOn(ctx), r.approveSecondPlan(ctx, c, p.plan)); err != nil {
-		return err
-	}
-	r.adoptSecondPlan(ctx, p.plan)
-	return nil
+	return p.plan, nil
 }
 
 // adoptSecondPlan replaces the deferred tasks at the end of the run's plan with their approved plan.
 func (r *run) adoptSecondPlan(ctx context.Context, plan *Plan) {
 	r.e.approvePackages(ctx, r.b)
+	// The run must not reuse what the plan has selected or read.
 	forgetPlannedHosts(r.b.nodes[len(r.b.nodes)-len(plan.Tasks):])
 	r.e.links.anew()
+	// Replace the placeholders of deferAfterCheckpoint.
 	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Code == reasons.SecondPlan })
 	maps.Copy(r.approved, approve(plan))
-	r.courses = plan.Blocks
+	r.courses = plan.Blocks // the approved plans of the rolling blocks
 	copy(r.plan.Tasks[len(r.plan.Tasks)-len(plan.Tasks):], plan.Tasks)
-	r.plan.until = plan.until
+	r.plan.until = plan.until // the next checkpoint that needs a plan, or nil
 }
 
 // approveSecondPlan shows a second plan, and asks unless it is approved already.
@@ -117,7 +140,11 @@ func (r *run) approveSecondPlan(ctx context.Context, c *Checkpoint, p *Plan) (er
 	if err := p.Blocked(); err != nil || approved || p.Empty() {
 		return err
 	}
-	// The question includes the plan, because a person who answers from another terminal sees only the question.
+	return r.askConfirmation(ctx, PausePoint{Host: r.b.hosts[0], Question: c.approvalQuestion(p)})
+}
+
+// approvalQuestion includes the plan, because a person who answers from another terminal sees only the question.
+func (c *Checkpoint) approvalQuestion(p *Plan) string {
 	var lines []string
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {
@@ -132,8 +159,7 @@ func (r *run) approveSecondPlan(ctx context.Context, c *Checkpoint, p *Plan) (er
 			}
 		}
 	}
-	text := fmt.Sprintf("Apply %s with these changes?\n- %s\n", c.Name, strings.Join(lines, "\n- "))
-	return r.askConfirmation(ctx, PausePoint{Host: r.b.hosts[0], Question: text})
+	return fmt.Sprintf("Apply %s with these changes?\n- %s\n", c.Name, strings.Join(lines, "\n- "))
 }
 
 func withRisk(c module.Change) string {

@@ -58,6 +58,7 @@ func (p *planner) comesBefore(n *node, host string) func(*certainty.Change) bool
 func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change) {
 	earlier := p.b.nodes[cause.Task]
 	hp.Condition = "if needed after task " + earlier.task.Name
+	// Only the run knows the task's result, and the value that a debug task prints.
 	hp.result = nil
 	hp.Printed = ""
 	if len(hp.Changes) > 0 {
@@ -81,7 +82,9 @@ func (p *planner) isProbablyAffected(n *node, hp *HostPlan, cause *certainty.Cha
 	if hp.footprint.Reads == traits.Anything {
 		return true
 	}
-	return cause.Reach == traits.Listed || p.b.nodes[cause.Task].spec.Name == n.spec.Name
+	writesNamedPaths := cause.Reach == traits.Listed
+	sameModule := p.b.nodes[cause.Task].spec.Name == n.spec.Name
+	return writesNamedPaths || sameModule
 }
 
 // followsOnlyFiles reports whether all earlier changes that may affect a task only write files.
@@ -116,12 +119,13 @@ func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item 
 		return
 	}
 	if len(acts(hp.Changes)) > 0 || hp.Deferred != "" {
-		p.fresh.add(n, s.name)
+		p.fresh.add(n, s.name) // A resume may have to repeat completed tasks after this one.
 	}
 	if !p.plan.Conditional || len(s.on) == 0 {
 		return
 	}
-	if hp.Deferred != "" || (hp.Skipped != "" && hp.Condition != "") {
+	skippedForNow := hp.Skipped != "" && hp.Condition != ""
+	if hp.Deferred != "" || skippedForNow { // Derive the footprint from the arguments that are known.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(s.name), item, p.results.view()))
 		hp.footprint = n.footprint(args)
 		hp.reader = n.readerOf(s.on[0].Name, hp.footprint)
@@ -140,10 +144,11 @@ func (p *planner) addChanges(n *node, hp *HostPlan) {
 	for _, c := range acts(hp.Changes) {
 		change := p.b.changeOf(n, hp.Host, c.Host, hp.footprint)
 		change.InPlace = c.Action == module.Update && !hp.footprint.Link
+		// Reach is how much of the host a change may alter. Some changes know that better than their task's footprint.
 		switch {
-		case c.Impact.Opaque || c.Hook != "":
+		case c.Impact.Opaque || c.Hook != "": // a command or script
 			change.Reach = traits.Anything
-		case c.Setting:
+		case c.Setting: // only configuration
 			change.Reach = traits.Objects
 		case c.CacheOnly:
 			change.Reach = traits.Listed

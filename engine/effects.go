@@ -30,8 +30,9 @@ func (p *planner) recordDeferredEffects(n *node, tp TaskPlan) {
 	}
 	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isUnpredictable) {
 		p.deferred = p.deferred.with(n.task.Module)
-		p.unsure = p.unsure || n.whole()
+		p.unsure = p.unsure || n.whole() // A cluster-wide task is deferred.
 	}
+	// The second list omits the tasks that write only the paths which they name.
 	writesMore := func(h HostPlan) bool {
 		return h.isUnpredictable() && (h.footprint.Writes != traits.Listed || h.footprint.Parents)
 	}

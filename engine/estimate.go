@@ -54,7 +54,7 @@ func (r *run) estimateFromTask(n *node) time.Duration {
 // so the sum is 0 unless the run has a block with one.
 func (r *run) estimateOutsideBlock(from *node) (sum time.Duration) {
 	blocks := map[string]time.Duration{}
-	for _, b := range r.courses {
+	for _, b := range r.courses { // the approved plans of the rolling blocks
 		if b.estimate() > 0 {
 			blocks[b.Name] = b.estimate()
 		}
@@ -74,7 +74,7 @@ func (r *run) estimateOutsideBlock(from *node) (sum time.Duration) {
 			sum += t.estimate()
 		}
 		sum += blocks[t.Block]
-		delete(blocks, t.Block)
+		delete(blocks, t.Block) // A block counts once, at its first task.
 	}
 	return sum
 }

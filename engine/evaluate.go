@@ -37,10 +37,11 @@ func (c *call) known() bool { return c.unknown == "" && !c.problems.HasErrors() 
 // callOf evaluates the task for a host and item.
 func (n *node) callOf(s Scope) *call {
 	_, fixedItems := n.fixedItems()
+	// Tasks of rolling blocks, follow-up tasks and tasks whose items vary bypass the cache.
 	if n.block != nil || len(n.task.Follows) > 0 || !fixedItems {
 		return n.evaluate(s, n.task.When)
 	}
-	if n.task.NeedsFacts && len(n.factHostsOf(s.Host.Name)) > 0 {
+	if n.task.NeedsFacts && len(n.factHostsOf(s.Host.Name)) > 0 { // The cache would miss a change in other hosts' facts.
 		return n.evaluate(s, n.task.When)
 	}
 	key := keyOf(s)
@@ -198,7 +199,7 @@ func (b *book) visibleResults(n *node, host string, results map[string]TaskResul
 			all.Hosts = map[string]HostResult{host: mine}
 			own[name] = all
 		} else if ok && len(all.Hosts) > 0 && other.includes(host) {
-			delete(own, name)
+			delete(own, name) // The task has run on other hosts, and has yet to run on this one.
 		}
 	}
 	return own

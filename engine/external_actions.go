@@ -14,10 +14,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/preview"
 )
 
+// Modules and scripts reach other systems through an outside.Door, which this file implements. It writes each action that
+// may change something to the journal, and keeps plans and rehearsals from performing it.
+
 // outsideLog lists the run's external actions, such as HTTP requests and messages, which do not go to its hosts. sent
 // has the actions that were performed, and leftOut those that a rehearsal has skipped.
 type outsideLog struct {
-	begun atomic.Int64
+	begun atomic.Int64 // numbers the actions, to make their change IDs unique
 
 	mu            sync.Mutex
 	sent, leftOut []outside.Entry
@@ -116,7 +119,7 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, look L
 	if a.Kind == outside.Request {
 		task.Module = "http"
 	}
-	if s.previews {
+	if s.previews { // The script is only being planned.
 		s.AddPlanned(task)
 		if !a.Kind.Informs() {
 			preview.Skip(ctx, preview.Effect{})

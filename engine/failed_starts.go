@@ -24,7 +24,7 @@ func guestKey(guest string) string {
 
 // update stores a report, and reports whether the guest's state has changed.
 func (f *failedStarts) update(r gueststart.Report) bool {
-	if r.Cause == "" {
+	if r.Cause == "" { // The guest has started.
 		_, hadFailed := f.reports.LoadAndDelete(guestKey(r.Guest))
 		return hadFailed
 	}

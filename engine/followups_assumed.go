@@ -22,7 +22,8 @@ func (d *dueFollowUps) assumedScope(n *node) Scope {
 	changes := d.changesFor(n, "")
 	for _, change := range changes {
 		source := d.b.byPath(change.Step)
-		if _, has := s.Results[source.task.Name]; has || slices.Contains(n.task.Handles, change.Step) {
+		testsForFailure := slices.Contains(n.task.Handles, change.Step) // Success must not be assumed then.
+		if _, has := s.Results[source.task.Name]; has || testsForFailure {
 			continue
 		}
 		if result, known := d.b.unchangedResult(source); known {
@@ -74,7 +75,7 @@ func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
 	for _, h := range b.rb.Site.Hosts {
 		hosts = append(hosts, h.Name)
 	}
-	var own, over []string
+	var own, over []string // the hosts of the task and of its rolling block; nil allows all
 	if t := cmp.Or(b.followUps.declared[n], n.task); t.Hosts != nil {
 		own, _, _ = t.Hosts(s)
 	} else if n.block == nil && b.rb.Cluster != nil {

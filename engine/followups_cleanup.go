@@ -24,6 +24,7 @@ func (r *run) clearFollowUpNotes(ctx context.Context) {
 	hosts := slices.DeleteFunc(slices.Sorted(maps.Keys(tokensByHost)), func(host string) bool {
 		return !slices.ContainsFunc(tokensByHost[host], func(token string) bool { return slices.Contains(tokens, token) })
 	})
+	// Remove the changes from all hosts before any completion, or the follow-ups would become pending again.
 	for _, ending := range []string{followup.ChangesSuffix, followup.CompletionsSuffix} {
 		_, err := iter.Mapper[string, bool]{MaxGoroutines: r.e.cfg.Parallelism}.MapErr(hosts, func(host *string) (bool, error) {
 			asked, err := r.runIfConnected(ctx, *host, followup.Remove(ending, tokens))
@@ -41,10 +42,16 @@ func (r *run) clearFollowUpNotes(ctx context.Context) {
 
 // completedTokens returns the tokens whose notes can be removed, because the task and all its follow-ups have
 // succeeded.
-func (r *run) completedTokens() (tokens []string) {
+func (r *run) completedTokens() []string {
 	followUps := r.b.followUps
 	followUps.mu.Lock()
 	defer followUps.mu.Unlock()
+	return append(r.tokensFollowedUp(), r.orphanedTokens()...)
+}
+
+// tokensFollowedUp returns the tokens of the changes that need no more work. The caller holds followUps.mu.
+func (r *run) tokensFollowedUp() (tokens []string) {
+	followUps := r.b.followUps
 	checked := map[string]bool{}
 	for _, change := range slices.Concat(followUps.earlier, followUps.own) {
 		source := r.b.byPath(change.Step)
@@ -53,6 +60,7 @@ func (r *run) completedTokens() (tokens []string) {
 		}
 		checked[change.Token] = true
 		isUnfinished := func(n *node) bool {
+			// The task that made the change may be excluded from this run, unless it has an after hook to run.
 			isExcludedSource := n == source && n.left != "" && n.task.After == nil
 			return !r.hasSucceeded(n) && !isExcludedSource
 		}
@@ -61,10 +69,17 @@ func (r *run) completedTokens() (tokens []string) {
 			tokens = append(tokens, change.Token)
 		}
 	}
+	return tokens
+}
+
+// orphanedTokens returns the tokens that have completions but no change, because a run was interrupted while it removed
+// their notes. The caller holds followUps.mu.
+func (r *run) orphanedTokens() (tokens []string) {
 	if len(r.e.cfg.Limit) > 0 || slices.ContainsFunc(r.b.hosts, r.e.links.failed) {
-		return tokens // a host that was not read may have a change
+		return nil // a host that was not read may have a change
 	}
-	for _, note := range followUps.completions { // a run was cut between removing its changes and its completions
+	followUps := r.b.followUps
+	for _, note := range followUps.completions {
 		pending := slices.ContainsFunc(slices.Concat(followUps.earlier, followUps.own), func(change followup.Note) bool { return change.Token == note.Token })
 		if source := r.b.byPath(note.Step); source != nil && source.left == "" && !pending {
 			tokens = append(tokens, note.Token)
@@ -78,11 +93,16 @@ func (r *run) hasSucceeded(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts
 	n.mu.Unlock()
-	if n.left != "" || n.narrowed || hosts == nil || (len(hosts) == 0 && len(r.e.cfg.Limit) > 0) {
+	hostsUnknown := hosts == nil
+	excludedByLimit := len(hosts) == 0 && len(r.e.cfg.Limit) > 0
+	if !n.isWhollySelected() || hostsUnknown || excludedByLimit {
 		return false
 	}
 	return !slices.ContainsFunc(hosts, func(host string) bool { return !r.hasSucceededOn(n, host) })
 }
+
+// isWhollySelected reports whether tags and the selection exclude neither the task nor any of its items.
+func (n *node) isWhollySelected() bool { return n.left == "" && !n.narrowed }
 
 func (r *run) hasSucceededOn(n *node, host string) bool {
 	o := r.records[n.index].outcomeOf(host)
@@ -124,12 +144,12 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 		succeeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)
 		return !succeeded || !change.Within(r.e.cfg.Limit)
 	}
-	if source == nil || source.left != "" || source.narrowed {
+	if source == nil || !source.isWhollySelected() {
 		return nil
 	}
 	for _, n := range r.b.followUps.followers[first.Step] {
 		relevant := lists.Filter(changes, func(change followup.Note) bool { return n.seesChange(source, change, host) })
-		ranWhole := n.left == "" && !n.narrowed && n.includes(host)
+		ranWhole := n.isWhollySelected() && n.includes(host)
 		if n == source || !ranWhole || slices.ContainsFunc(relevant, wasHidden) {
 			continue
 		}

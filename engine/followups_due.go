@@ -14,6 +14,9 @@ import (
 //
 // A follow-up is pending on a host if it has work left there. It is repeated if it is complete, but a pending follow-up
 // needs it. It is due if it is either. The host "" stands for all hosts.
+//
+// There are two kinds of completion. If Note.Finished is empty, the follow-up has run for one item. Otherwise it had no
+// work left on the host when a run ended, possibly because it was skipped. Later processes use a higher Note.Sequence.
 
 // dueFollowUps lists the follow-up tasks that are due. It depends only on the runbook and on the notes of other processes,
 // so the plan and the run reach the same decisions.
@@ -52,27 +55,33 @@ func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollow
 		key := followUpOn{b.byPath(cmp.Or(note.Finished, note.By)), note.Host}
 		d.completions[key] = append(d.completions[key], note)
 	}
+	// The order matters: whether a follow-up is pending depends on the follow-ups before it.
 	for _, n := range b.nodes {
 		if len(d.changesFor(n, "")) == 0 {
 			continue
 		}
-		s := d.assumedScope(n)
-		d.hosts[n] = lists.Filter(b.possibleHosts(n, s), func(host string) bool { return len(d.changesFor(n, host)) > 0 })
-		if n.runsForAllHosts() {
-			d.hosts[n] = []string{""}
-		}
-		for _, host := range d.hosts[n] {
-			selected := n.left == "" && (host == "" || b.followUps.limitAllows(host))
-			if f := (followUpOn{n, host}); selected && d.hasWorkLeft(f, s) {
-				d.pending[f] = true
-			}
-		}
+		d.markPendingHosts(n)
 	}
 	expanded := map[followUpOn]bool{}
 	for f := range d.pending {
 		d.markDependenciesRepeated(f, true, expanded)
 	}
 	return d
+}
+
+// markPendingHosts records the hosts on which a follow-up may run, and on which of them it is pending.
+func (d *dueFollowUps) markPendingHosts(n *node) {
+	s := d.assumedScope(n)
+	d.hosts[n] = lists.Filter(d.b.possibleHosts(n, s), func(host string) bool { return len(d.changesFor(n, host)) > 0 })
+	if n.runsForAllHosts() {
+		d.hosts[n] = []string{""}
+	}
+	for _, host := range d.hosts[n] {
+		selected := n.left == "" && (host == "" || d.b.followUps.limitAllows(host))
+		if f := (followUpOn{n, host}); selected && d.hasWorkLeft(f, s) {
+			d.pending[f] = true
+		}
+	}
 }
 
 // changesFor lists the earlier changes of the tasks that n follows up.
@@ -90,7 +99,7 @@ func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
 	changes := d.changesFor(f.n, f.host)
 	if slices.ContainsFunc(changes, func(change followup.Note) bool { return f.n.isBuiltInAfter(d.b.byPath(change.Step)) }) {
-		d.repeated[f] = true
+		d.repeated[f] = true // A built-in runbook runs whole, so its completed tasks run again too.
 		return true
 	}
 	blockHasRerun := d.hasBlockRerunSince(f)

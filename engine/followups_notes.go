@@ -40,15 +40,7 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
 	}
 	notes := b.renumberCalls(followup.Parse(result.Out()))
-	for i, note := range notes {
-		firstOfToken := i == 0 || notes[i-1].Token != note.Token
-		isChangeOfRunbook := note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/")
-		if firstOfToken && isChangeOfRunbook && b.byPath(note.Step) == nil {
-			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
-				"now, so its follow-up tasks will not run. To run them, restore the task's old name and apply once. Alternatively, do their work "+
-				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
-		}
-	}
+	e.warnOfRenamedSources(ctx, b, k, notes)
 	current, removed := b.renumberItems(followup.WithoutWithdrawn(notes))
 	for _, note := range removed {
 		e.tell(ctx, note.Step, k.host.Name, event.Warning{Text: fmt.Sprintf("item %q of %s made a change in run %s, and for_each no longer "+
@@ -62,18 +54,37 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 	followUps.limitAllows = e.limitAllows
 	followUps.outputsOfRun = e.cfg.OutputsOfRun
 	for _, note := range current {
-		switch {
-		case note.Token == followUps.tokens[note.Step], followUps.completedNow[completionOf(note)]: // a host is read again after a checkpoint
-			continue
-		case note.By == "":
-			followUps.earlier = append(followUps.earlier, note)
-		default:
-			followUps.completed[completionOf(note)] = true
-			followUps.completions = append(followUps.completions, note)
-			followUps.sequence = max(followUps.sequence, note.Sequence)
-		}
-		followUps.due = nil
+		followUps.addNote(note)
 	}
+}
+
+// warnOfRenamedSources warns once of each noted change whose task is no longer in the runbook.
+func (e *Engine) warnOfRenamedSources(ctx context.Context, b *book, k *link, notes []followup.Note) {
+	for i, note := range notes {
+		firstOfToken := i == 0 || notes[i-1].Token != note.Token
+		isChangeOfRunbook := note.By == "" && strings.HasPrefix(note.Step, b.rb.Name+"/")
+		if firstOfToken && isChangeOfRunbook && b.byPath(note.Step) == nil {
+			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
+				"now, so its follow-up tasks will not run. To run them, restore the task's old name and apply once. Alternatively, do their work "+
+				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
+		}
+	}
+}
+
+// addNote stores a note that was read from a host. The caller holds f.mu.
+func (f *pendingFollowUps) addNote(note followup.Note) {
+	isOfThisProcess := note.Token == f.tokens[note.Step] || f.completedNow[completionOf(note)]
+	if isOfThisProcess { // a host is read again after a checkpoint
+		return
+	}
+	if isChange := note.By == ""; isChange {
+		f.earlier = append(f.earlier, note)
+	} else {
+		f.completed[completionOf(note)] = true
+		f.completions = append(f.completions, note)
+		f.sequence = max(f.sequence, note.Sequence)
+	}
+	f.due = nil // The due follow-ups must be computed again.
 }
 
 // isAfterHookPending reports whether another process has changed a host, and has not run the task's after hook there.

@@ -10,8 +10,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// withChangesAndOutputs extends withChanges by restoring outputs. A command that ran in an earlier run may be skipped
-// now because of its creates or unless condition, but its pending follow-up task still needs the command's output.
+// A follow-up task (a handler) may use the output of the command that triggers it. Suppose that an earlier run executed the
+// command, and stopped before the follow-up. This run skips the command because of its creates or unless condition, and so
+// has no output. This file loads the output that the earlier run has stored. Each followup.Note describes a change of such a
+// run; its Host is "" if the task ran once for all hosts.
+
+// withChangesAndOutputs returns a copy of the scope in which the tasks of the notes count as changed, and have their outputs.
 func (b *book) withChangesAndOutputs(s Scope, changes []followup.Note) Scope {
 	for _, change := range changes {
 		task := b.byPath(change.Step).task.Name
@@ -20,49 +24,69 @@ func (b *book) withChangesAndOutputs(s Scope, changes []followup.Note) Scope {
 		if !ran || outputs == cty.NilVal {
 			continue
 		}
-		result.Hosts = maps.Clone(result.Hosts)
-		for name, h := range result.Hosts {
-			if hostsOverlap(change.Host, name) && h.Status == event.OK && h.Outputs == cty.NilVal {
-				h.Outputs = outputs
-				result.Hosts[name] = h
-			}
-		}
 		s.Results = maps.Clone(s.Results)
-		s.Results[task] = result
+		s.Results[task] = withRestoredOutputs(result, change.Host, outputs)
 	}
 	return b.withChanges(s, changes)
+}
+
+// withRestoredOutputs returns a copy of a result in which host has the outputs, if this run had no need to run the command.
+func withRestoredOutputs(result TaskResult, host string, outputs cty.Value) TaskResult {
+	result.Hosts = maps.Clone(result.Hosts)
+	for name, h := range result.Hosts {
+		commandSkipped := h.Status == event.OK && h.Outputs == cty.NilVal
+		if hostsOverlap(host, name) && commandSkipped {
+			h.Outputs = outputs
+			result.Hosts[name] = h
+		}
+	}
+	return result
 }
 
 // loadEarlierOutput returns the stored output of the command that made a pending change. It returns cty.NilVal if
 // several runs made the change, if the task's arguments have changed, or if this controller does not have the output.
 func (b *book) loadEarlierOutput(change followup.Note, s Scope) cty.Value {
 	source := b.byPath(change.Step)
-	if source.task.Items != nil || !source.outputsUsed() || !source.footprint(nil).OutputsOfChange {
+	hasForEach := source.task.Items != nil
+	if hasForEach || !source.outputsUsed() {
 		return cty.NilVal
 	}
-	d := b.followUps
-	d.mu.Lock()
-	load := d.outputsOfRun
-	ranTwice := slices.ContainsFunc(d.earlier, func(other followup.Note) bool {
-		return other.Step == change.Step && other.Host == change.Host && other.Run != change.Run
-	})
-	d.mu.Unlock()
-	if load == nil || ranTwice {
+	if !source.footprint(nil).OutputsOfChange { // Unlike a command, the task has outputs even without a change.
 		return cty.NilVal
 	}
-	var stored storedOutputs
-	if json.Unmarshal(load(change.Run, source.outputsKey(approvedKey{change.Step, change.Host, ""})), &stored) != nil {
-		return cty.NilVal
-	}
-	if change.Host != "" {
-		s.Host = b.host(change.Host)
-	}
-	if s.Host == nil {
-		return cty.NilVal
-	}
-	s.Item = nil
-	if args, _ := source.argumentsOf(s); args == nil || valueDigest(args) != stored.Arguments {
+	stored, found := b.followUps.loadStoredOutputs(source, change)
+	if !found || !b.argumentsMatchDigest(source, change.Host, s, stored.Arguments) {
 		return cty.NilVal
 	}
 	return decodeOutputs(stored.Outputs)
+}
+
+// loadStoredOutputs reads what the run that made a change has stored for the task source.
+func (f *pendingFollowUps) loadStoredOutputs(source *node, change followup.Note) (stored storedOutputs, found bool) {
+	f.mu.Lock()
+	load := f.outputsOfRun
+	isAmbiguous := slices.ContainsFunc(f.earlier, func(other followup.Note) bool {
+		return other.Step == change.Step && other.Host == change.Host && other.Run != change.Run
+	})
+	f.mu.Unlock()
+	if load == nil || isAmbiguous {
+		return stored, false
+	}
+	key := source.outputsKey(approvedKey{step: change.Step, host: change.Host})
+	err := json.Unmarshal(load(change.Run, key), &stored)
+	return stored, err == nil
+}
+
+// argumentsMatchDigest reports whether the arguments of the task source still have a digest. s is the scope of the
+// follow-up, whose host is used if host is "".
+func (b *book) argumentsMatchDigest(source *node, host string, s Scope, digest string) bool {
+	if host != "" {
+		s.Host = b.host(host)
+	}
+	if s.Host == nil {
+		return false
+	}
+	s.Item = nil // The item belongs to the follow-up.
+	args, _ := source.argumentsOf(s)
+	return args != nil && valueDigest(args) == digest
 }

@@ -25,6 +25,8 @@ func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, withBlock bool, ex
 		if skipsBlock := together && !withBlock && !usesOutput; skipsBlock || !d.b.needsFollowUp(f.n, other) {
 			continue
 		}
+		// Usually the other task is repeated only on f's host. It is repeated on all of its hosts if the two tasks have
+		// no host in common, or if f uses its outputs from other hosts.
 		sharesHost := slices.ContainsFunc(hosts, func(host string) bool { return slices.Contains(d.hosts[f.n], host) })
 		everywhere := !sharesHost || (usesOutput && d.usesOtherHosts(f, other))
 		needsItsBlock := !d.b.onlyReads(other) || (usesOutput && !together)
@@ -51,6 +53,7 @@ func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
 		return !inCondition.HasErrors() && !inArguments.HasErrors()
 	}
 	validWithAll := isValid()
+	// The scope shares this map, so the second evaluation sees the other hosts as skipped.
 	for host := range result.Hosts {
 		if host != f.host {
 			result.Hosts[host] = HostResult{Status: event.Skipped}

@@ -22,6 +22,7 @@ func (n *node) forecast(t *target, args any) *HostResult {
 	if known == nil {
 		return nil
 	}
+	// The module leaves the outputs that it cannot predict at their zero value. Mark those as unknown.
 	outputs := attributes(n.encode(known))
 	for name, zero := range attributes(n.encode(reflect.Zero(reflect.TypeOf(known)).Interface())) {
 		if outputs[name].RawEquals(zero) {
@@ -46,12 +47,12 @@ func attributes(outputs cty.Value) map[string]cty.Value {
 
 // joinResults combines the results of a task's for_each items on one host. Outputs comes from the last item that ran.
 func joinResults(items []*Item, results []HostResult) HostResult {
-	if len(items) == 1 && items[0] == nil {
+	if len(items) == 1 && items[0] == nil { // a task without for_each
 		return results[0]
 	}
 	all := HostResult{Status: event.Skipped}
 	ran := make(map[string]cty.Value, len(items))
-	others := map[string]cty.Value{}
+	others := map[string]cty.Value{} // the items that were skipped, did not run, or failed
 	for i, r := range results {
 		if r.Outputs != cty.NilVal {
 			all.Outputs = r.Outputs

@@ -26,19 +26,23 @@ func (f *Folding) addCalls(e Event) {
 		}
 	case UndoDone:
 		p, known := f.pending[undoKey{e.Host, b.ID}]
-		if ownRun := b.Of == "" || b.Of == e.Run; !known || !ownRun || b.Error != "" {
-			return
-		}
-		if b.ByChange {
-			h.addCall(replay.Entry{Kind: replay.Dropped, Key: p.callKey()})
-		} else {
-			reverted := replay.Entry{Kind: replay.Reverted, Key: p.callKey()}
-			if p.isOfScript() && p.Undo.Origin.Always {
-				reverted.Value = replay.Always
-			}
-			h.addCall(reverted)
+		ownRun := b.Of == "" || b.Of == e.Run
+		if known && ownRun && b.Error == "" {
+			h.addCall(p.completionEntry(b))
 		}
 	}
+}
+
+// completionEntry returns the log entry for an undo that is no longer pending.
+func (p Pending) completionEntry(done UndoDone) replay.Entry {
+	if done.ByChange { // A later change has made the undo unnecessary.
+		return replay.Entry{Kind: replay.Dropped, Key: p.callKey()}
+	}
+	reverted := replay.Entry{Kind: replay.Reverted, Key: p.callKey()}
+	if p.isOfScript() && p.Undo.Origin.Always {
+		reverted.Value = replay.Always
+	}
+	return reverted
 }
 
 // addCall appends an entry that was derived from an event. It does nothing unless a script has already recorded a

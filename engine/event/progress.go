@@ -24,6 +24,7 @@ func (f *Folding) addProgress(e Event) {
 		entry.Kind = progress.Temporary
 	case ChangeStarted:
 		entry = progress.Entry{Kind: progress.Began, Step: e.Step, Host: cmp.Or(b.For, e.Host), Change: b.Change.ID, Identities: b.Identities}
+		// Progress belongs to the host for which the task runs (For). ChangeDone lacks that host, so remember it.
 		if f.subjects == nil {
 			f.subjects = map[changeKey]string{}
 		}

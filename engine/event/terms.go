@@ -130,7 +130,9 @@ func (t *Terms) Add(e Event) {
 			t.recordSoak(e.Host, b.Code, time.Time{})
 		}
 	case Paused:
-		if b.Answer != "" && e.Host != "" && !b.Overdue && !b.Again {
+		asksAboutHost := b.Answer != "" && e.Host != ""
+		isRepetition := b.Overdue || b.Again
+		if asksAboutHost && !isRepetition {
 			t.Questions++
 			a := &t.ensureHost(b.Block, e.Host).Attempt
 			a.Question, a.AskedAt = &b, e.Time
