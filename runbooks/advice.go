@@ -41,9 +41,10 @@ type advice struct {
 // attachAdvice sets the task's Advise functions and Choices. A task or hook in the site's own files gets no Advise
 // functions, because the user can edit its attributes.
 func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
+	isOutermost := len(bu.calls) == 1
 	a := advice{
 		arguments: map[string]string{}, passed: bu.passed,
-		flags: bu.l.opts.CommandLine && len(bu.calls) == 1, values: bu.env.base.Variables["arg"],
+		flags: bu.l.opts.CommandLine && isOutermost, values: bu.env.base.Variables["arg"],
 	}
 	body, ok := task.Body.(*hclsyntax.Body)
 	if !ok || !strings.HasPrefix(task.DefRange.Filename, builtInFolder) {
@@ -52,7 +53,8 @@ func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
 		}
 		return
 	}
-	a.runbook = bu.hooksOf
+	a.runbook = bu.hooksOf // the name of the runbook that contains the task
+	// Fill a.arguments from the least to the most specific source, so that the module's own attributes win.
 	if p.rolling != nil {
 		for _, attr := range rollingSchema.Attributes {
 			a.arguments[attr.Name] = ""
@@ -195,15 +197,18 @@ func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, 
 	all := []module.Choice{{Text: a.translate(advised, settings), Override: overrides}}
 	for _, s := range a.knownSettings(settings) {
 		argument := a.arguments[s.Attribute]
-		c := module.Choice{Text: outermostArgument(a.passed, argument), Override: overrides, Kind: s.Attribute}
-		c.Preferred = slices.Contains(preferred, s)
-		if remedy.IsGuestPolicy(s.Word) {
+		userArgument := outermostArgument(a.passed, argument)
+		if userArgument == "" {
+			continue // the user cannot make this setting with an argument
+		}
+		c := module.Choice{
+			Text: userArgument, Override: overrides, Kind: s.Attribute, Preferred: slices.Contains(preferred, s),
+			Arguments: userArgument + "=" + argumentValue(a.withCurrentElements(argument, s.Value)),
+		}
+		if remedy.IsGuestPolicy(s.Word) { // such as "shutdown", which says more than the attribute's name
 			c.Kind = s.Word
 		}
-		if c.Text != "" {
-			c.Arguments = c.Text + "=" + argumentValue(a.withCurrentElements(argument, s.Value))
-			all = append(all, c)
-		}
+		all = append(all, c)
 	}
 	return all
 }

@@ -81,13 +81,14 @@ func (b *binding) String() string {
 	return b.ref.String()
 }
 
-// collectUses sets b.uses and b.results. It must already have run for the bindings that the expression refers to.
+// collectUses sets b.uses and b.taskResults. It must already have run for the bindings that the expression refers to.
 func (b *binding) collectUses() {
 	b.uses = b.env.usesIn("", nil, b.expr)
 	syntax, ok := b.expr.(hclsyntax.Expression)
 	if !ok || len(b.uses.tasks) == 0 {
 		return
 	}
+	// A task that uses the binding inherits its tests of task.NAME.changed and task.NAME.failed (see follow_ups.go).
 	asksChange := changeAttributes.areReadBy(syntax)
 	asksFailure := failureAttributes.areReadBy(syntax)
 	seen := map[taskUse]bool{}

@@ -112,7 +112,7 @@ func (b *binding) value(current engine.Scope, consumer resultUsage, evaluated ma
 		evaluated[b] = b.compute(current)
 		return evaluated[b]
 	}
-	host := ""
+	host := "" // the cache key of a value that is the same for all hosts
 	if b.uses.self && current.Host != nil {
 		host = current.Host.Name
 	}
@@ -122,11 +122,12 @@ func (b *binding) value(current engine.Scope, consumer resultUsage, evaluated ma
 	if cached, found := b.cache.Load(host); found && !mayChange {
 		return cached.(bindingResult)
 	}
+	// The binding reads task results on behalf of the consumer's task and rolling block.
 	deps := b.uses
 	deps.reading.task = consumer.task
 	deps.reading.block = consumer.block
 	deps.reading.selectsItems = consumer.selectsItems
-	if seesResults && b.isAlias() {
+	if seesResults && b.isAlias() { // the value depends on the consumer, so it is not cached
 		deps.reading = deps.reading.throughAlias(consumer, b.name)
 		return b.evaluate(current, deps, evaluated)
 	}
@@ -157,6 +158,7 @@ func (usage resultUsage) throughAlias(consumer resultUsage, alias string) result
 }
 
 func (b *binding) evaluate(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) bindingResult {
+	// withBindings supplies `local` and `arg`. withMoment adds `self`, `each` and `task`.
 	ctx := b.env.withMoment(b.env.withBindings(current, deps, evaluated), current, deps)
 	value, diags := b.expr.Value(ctx)
 	v := bindingResult{value: value, rejection: failuresIn(ctx).rejection}

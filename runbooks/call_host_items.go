@@ -14,10 +14,10 @@ import (
 
 // A task that calls a runbook can have a for_each that differs between hosts, such as self.vars.disks. But all hosts of
 // a run share one list of steps. So the builder makes one call for each key that any host has, and adds a condition by
-// which the other hosts skip that call. If pve1 has the keys a and call, and pve2 has only call, there are two calls, and
+// which the other hosts skip that call. If pve1 has the keys a and b, and pve2 has only b, there are two calls, and
 // pve2 skips the first.
 //
-// buildRunbookCalls collects the keys with itemsByHost, and then uses bindEach and onlyHostsWith for each key.
+// buildCallPerItem collects the keys with itemsByHost, and then uses bindEach and onlyHostsWith for each key.
 
 // hostItems are the items of such a task.
 type hostItems struct {
@@ -46,6 +46,7 @@ func (bu *builder) itemsByHost(called, call *hcl.Block, body *hclsyntax.Body, po
 		host, _ := bu.l.site.Host(name)
 		onHost := engine.Scope{Host: &host}
 		mayRun := func(t *engine.Task) bool { return !switchedOff(t, onHost) }
+		// One error is enough. And for_each need not be valid on a host that skips all tasks of the call.
 		if bu.l.errors > errorsBefore || !slices.ContainsFunc(tasksIn(steps...), mayRun) {
 			continue
 		}
@@ -56,19 +57,27 @@ func (bu *builder) itemsByHost(called, call *hcl.Block, body *hclsyntax.Body, po
 		} else {
 			collected.invalid[name] = diags
 		}
-		for _, item := range items {
-			if collected.each[item.Key] == nil {
-				collected.each[item.Key] = map[string]cty.Value{}
-			}
-			collected.each[item.Key][name] = eachOf(&item)
-		}
+		collected.add(name, items)
 	}
+	if len(collected.each) > 0 {
+		return collected
+	}
+	// Without items, no step could report an invalid for_each during the run. So report the first error now.
 	for _, name := range hosts {
-		if len(collected.each) == 0 && bu.l.errors == errorsBefore { // there is no step that could fail in the run
+		if bu.l.errors == errorsBefore {
 			bu.l.report(collected.invalid[name])
 		}
 	}
 	return collected
+}
+
+func (h *hostItems) add(host string, items []engine.Item) {
+	for _, item := range items {
+		if h.each[item.Key] == nil {
+			h.each[item.Key] = map[string]cty.Value{}
+		}
+		h.each[item.Key][host] = eachOf(&item)
+	}
 }
 
 // stepsOfAnyItem builds the called runbook for a placeholder item, only to find out which hosts it runs on. It uses a
@@ -79,7 +88,7 @@ func (bu *builder) stepsOfAnyItem(called, call *hcl.Block, body *hclsyntax.Body,
 	caller.blockNames = map[string]bool{}
 	caller.checks = nil
 	steps, _ := caller.expand(called, callForItem(call, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), pos)
-	delete(bu.env.tasks, call.Labels[1]+"[0]")
+	delete(bu.env.tasks, call.Labels[1]+"[0]") // the copy shares env, in which expand has registered the call
 	return steps
 }
 
@@ -154,6 +163,7 @@ func dependingOnHost(expr hclsyntax.Expression, value func(string, *hcl.EvalCont
 		}
 		return value("", ctx)
 	})
+	// The wrapper supplies `each` itself, and needs self.name even if the expression does not mention it.
 	r.bound = "each"
 	r.implied = []hcl.Traversal{name}
 	return r

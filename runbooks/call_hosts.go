@@ -20,7 +20,8 @@ import (
 // chooseHosts gives a called runbook its own hosts attribute, or else the caller's. If the call is inside the caller's
 // rolling block, that block selects the hosts instead of the caller's attribute.
 func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, pos position) {
-	if bu.hosts = content.Attributes["hosts"]; bu.hosts == nil && caller.hosts != nil && !pos.ownsRolling() {
+	bu.hosts = content.Attributes["hosts"]
+	if bu.hosts == nil && caller.hosts != nil && !pos.ownsRolling() {
 		bu.hosts = caller.hosts
 		bu.hostsOwner = cmp.Or(caller.hostsOwner, caller)
 	}
@@ -42,19 +43,21 @@ func (bu *builder) limitOwnHosts(callee *builder, content *hcl.BodyContent, task
 		return
 	}
 	calleeHosts, callerHosts := callee.knownHosts(), bu.hostsAt(pos)
-	if bu.hosts == nil && bu.cluster != nil && pos.rolling == nil {
+	if bu.hosts == nil && bu.cluster != nil && pos.rolling == nil { // the caller defaults to its cluster's nodes
 		callerHosts = bu.cluster.nodeNames()
 	}
 	callee.callerHosts = callerHosts
 	shared := callee.withinCaller(calleeHosts)
-	dropsHosts := calleeHosts != nil && callerHosts != nil && len(shared) != len(callerHosts)
+	bothKnown := calleeHosts != nil && callerHosts != nil
+	dropsHosts := bothKnown && len(shared) != len(callerHosts)
 	if !dropsHosts || slices.Contains(bu.warnedOfHosts, task.DefRange) {
 		return
 	}
 	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
+	calleeName := callee.hooksOf
 	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",
-		callee.hooksOf, summarizeHosts(calleeHosts), place(callee.hosts.Range), summarizeHosts(callerHosts))
-	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", callee.hooksOf)
+		calleeName, summarizeHosts(calleeHosts), place(callee.hosts.Range), summarizeHosts(callerHosts))
+	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", calleeName)
 	if len(shared) == 0 && len(calleeHosts) > 0 {
 		bu.l.report(diag.Error("Called runbook is for other hosts",
 			text+" "+remedy+" To keep the hosts of the called runbook, add these hosts to the calling runbook. "+

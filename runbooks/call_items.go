@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -32,8 +31,9 @@ func (bu *builder) buildRunbookCalls(called, call *hcl.Block, pos position) (ste
 	body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
 	var loop *resultLoop
 	deps := bu.env.usesOf(body.Attributes["for_each"].Expr.Variables())
-	if len(deps.tasks) > 0 && !deps.facts { // facts are refused later, because one call could change them for the next
-		if !isArgument("when") {
+	usesResults := len(deps.tasks) > 0
+	if usesResults && !deps.facts { // facts are refused later, because one call could change them for the next
+		if !isArgument("when") { // test the condition first: for_each may be invalid where it is false
 			pos = bu.hoistCondition(body, pos)
 		}
 		loop = bu.loopOverResults(body, pos)
@@ -42,46 +42,69 @@ func (bu *builder) buildRunbookCalls(called, call *hcl.Block, pos position) (ste
 	if !isArgument("max_items") {
 		delete(body.Attributes, "max_items")
 	}
-	return bu.buildCallPerItem(called, call, body, loop, pos), map[string]taskInfo{call.Labels[1]: {any: true}}
+	steps = bu.buildCallPerItem(repeatedCall{called: called, call: call, body: body, loop: loop}, pos)
+	acceptsAnyAttribute := taskInfo{any: true}
+	return steps, map[string]taskInfo{call.Labels[1]: acceptsAnyAttribute}
 }
 
-// buildCallPerItem builds the called runbook for each item. loop is nil unless the items depend on task results.
-func (bu *builder) buildCallPerItem(called, call *hcl.Block, body *hclsyntax.Body, loop *resultLoop, pos position) (steps []engine.Step) {
+// repeatedCall is a task that calls a runbook with for_each.
+type repeatedCall struct {
+	called *hcl.Block      // runbook "RUNBOOK" { … }
+	call   *hcl.Block      // task "RUNBOOK" "NAME" { … }
+	body   *hclsyntax.Body // the task's body, without the attributes that are already handled
+	loop   *resultLoop     // set if the items depend on task results
+	byHost *hostItems      // set if the items depend only on the host
+}
+
+// buildCallPerItem builds the called runbook for each item.
+func (bu *builder) buildCallPerItem(c repeatedCall, pos position) (steps []engine.Step) {
+	c.byHost = bu.itemsByHost(c.called, c.call, c.body, pos)
 	byItem := map[string]*taskShape{}
-	byHost := bu.itemsByHost(called, call, body, pos)
 	build := func(item *engine.Item, each cty.Value) {
-		key := cmp.Or(item, &engine.Item{Key: "0"}).Key
-		bind, itemPos := bindEach(each), pos
-		if byHost != nil {
-			bind = byHost.bindEach(key)
-			itemPos = bu.onlyHostsWith(byHost, key, pos)
+		if item == nil { // for_each is empty, so the runbook is built once, only to validate it
+			bu.buildItemCall(c, "0", each, pos)
+			return
 		}
-		if loop != nil {
-			slot := bu.bindSlot(loop, call, key)
-			bind = bindEachToSlot(slot)
-			itemPos = bu.onlyIfFilled(loop, slot, call, pos)
-		}
-		itemCall := callForItem(call, rewriteAttributes(body, bind), key)
-		itemSteps, _ := bu.expand(called, itemCall, itemPos)
-		if item != nil { // without items, the runbook is built once, only to validate it
-			steps = append(steps, itemSteps...)
-			byItem[key] = bu.env.tasks[itemCall.Labels[1]]
-		}
-		delete(bu.env.tasks, itemCall.Labels[1])
+		itemSteps, result := bu.buildItemCall(c, item.Key, each, pos)
+		steps = append(steps, itemSteps...)
+		byItem[item.Key] = result
 	}
 	switch {
-	case loop != nil:
-		bu.buildEach(loop.slotItems(), loop.forEach, build)
-	case byHost != nil:
-		bu.buildEach(byHost.keys(), byHost.forEach, build)
+	case c.loop != nil:
+		bu.buildEach(c.loop.slotItems(), c.loop.forEach, build)
+	case c.byHost != nil:
+		bu.buildEach(c.byHost.keys(), c.byHost.forEach, build)
 	default:
-		bu.buildFixedItems(body.Attributes["for_each"], pos, build)
+		bu.buildFixedItems(c.body.Attributes["for_each"], pos, build)
 	}
 	// Register the calls under the task's name, so that later expressions can read task.NAME.items.
 	shape := runbookCallShape(byItem)
 	shape.byItem = byItem
-	shape.loop = loop
+	shape.loop = c.loop
 	shape.env = bu.env
-	bu.env.tasks[call.Labels[1]] = shape
+	bu.env.tasks[c.call.Labels[1]] = shape
 	return steps
+}
+
+// buildItemCall returns the steps for one item, and the description of their result. A fixed item is passed in each.
+// Other items are looked up later, so their steps get a condition that skips them where the item does not exist.
+func (bu *builder) buildItemCall(c repeatedCall, key string, each cty.Value, pos position) ([]engine.Step, *taskShape) {
+	supplyEach, itemPos := bindEach(each), pos
+	if c.byHost != nil {
+		supplyEach = c.byHost.bindEach(key)
+		itemPos = bu.onlyHostsWith(c.byHost, key, pos)
+	}
+	if c.loop != nil {
+		slot := bu.bindSlot(c.loop, c.call, key)
+		supplyEach = bindEachToSlot(slot)
+		itemPos = bu.onlyIfFilled(c.loop, slot, c.call, pos)
+	}
+	itemCall := callForItem(c.call, rewriteAttributes(c.body, supplyEach), key)
+	steps, _ := bu.expand(c.called, itemCall, itemPos)
+
+	// expand has registered the result as NAME[KEY], but expressions must reach it only through task.NAME.items.
+	itemName := itemCall.Labels[1]
+	result := bu.env.tasks[itemName]
+	delete(bu.env.tasks, itemName)
+	return steps, result
 }

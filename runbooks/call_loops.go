@@ -44,6 +44,7 @@ func (bu *builder) loopOverResults(body *hclsyntax.Body, pos position) *resultLo
 	sc := bu.scope(pos, "")
 	sc.self = true
 	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, sc, pos)}
+	// Try for_each without a host or results. If it already has a value, its keys are the slots.
 	items, unknown, diags := emptyWhereSkipped(pos.inherited, loop.evaluate)(engine.Scope{})
 	bu.l.report(diags)
 	loop.slots = itemKeys(items)
@@ -105,7 +106,7 @@ func (s *taskShape) possibleSlots() (slots []string, numbered bool) {
 		return slots, s.loop != nil && s.loop.numbered
 	}
 	for _, part := range s.engineTasks() {
-		if !part.items {
+		if hasForEach := part.items; !hasForEach {
 			return numberedSlots(defaultMaxItems), true
 		}
 		items, unknown, _ := part.task.Items(engine.Scope{})

@@ -37,6 +37,7 @@ func (s *taskShape) runbookCallValue(current engine.Scope, usage resultUsage, wi
 	}
 	attrs := (&taskShape{}).value(summed, usage, withHostResults).AsValueMap()
 	s.addItemsOrOutputs(attrs, current, usage)
+	// task.NAME.results["HOST"] gets the outputs as evaluated for that host.
 	if withHostResults && attrs["results"].IsKnown() {
 		results := valueMap(attrs["results"])
 		for host, result := range results {
@@ -56,7 +57,7 @@ func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, current engine
 		s.addRunbookOutputs(attrs, current, usage)
 		return
 	}
-	attrs["items"] = cty.DynamicVal
+	attrs["items"] = cty.DynamicVal // stays unknown until it is certain which items run
 	calls := s.callsByKey(current)
 	if calls == nil {
 		return

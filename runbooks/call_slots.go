@@ -13,7 +13,7 @@ import (
 // If a task calls a runbook with a for_each over earlier results, the items are unknown when the steps are built. So a
 // fixed number of calls, the slots, is reserved (see call_loops.go). With 25 slots and 3 items, 22 slots stay empty.
 //
-// buildRunbookCalls prepares each slot in three steps. bindSlot declares a binding, a lazily evaluated value, that
+// buildItemCall prepares each slot in three steps. bindSlot declares a binding, a lazily evaluated value, that
 // looks up the slot's item during the run. bindEachToSlot makes `each` in the call's arguments read that binding.
 // onlyIfFilled adds the condition that skips an empty slot.
 
@@ -23,7 +23,7 @@ func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *bindin
 	b.collectUses()
 	b.compute = func(current engine.Scope) bindingResult {
 		items, diags := r.assignItems(current)
-		if items == nil {
+		if items == nil { // for_each is not known yet, or has failed
 			return bindingResult{value: cty.DynamicVal, failure: firstError(diags)}
 		}
 		if item, filled := items[slot]; filled {

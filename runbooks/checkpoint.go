@@ -53,19 +53,23 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, pos position) ([]engine.Step,
 	case partIndex > 0: // the task for the first part has built the steps of all parts
 		return bu.parts[traits.BeforeRestore+traits.Part(partIndex)], map[string]taskInfo{b.Labels[1]: {any: true}}
 	}
-	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil {
+	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil { // a library names one of its own runbooks
 		name = lib.Name + "." + name
 	}
 	called, found := l.decls.runbooks.get(name)
 	if !found {
-		hasArguments := bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && len(bu.env.bindings["arg"]) > 0)
-		if hasArguments && !diags.HasErrors() { // otherwise the calling runbook is only being validated
+		// A runbook that is only being validated has no argument values, so the name may be missing without an error.
+		argumentsKnown := bu.env.base.Variables["arg"].IsWhollyKnown()
+		calledWithLazyArguments := len(bu.env.bindings["arg"]) > 0
+		nameIsFinal := argumentsKnown || (name != "" && calledWithLazyArguments)
+		if nameIsFinal && !diags.HasErrors() {
 			l.report(diag.Error(diag.Unknown("runbook"),
 				fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.",
 					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
 		}
 		return nil, nil
 	}
+	// The run cannot pause for an approval inside a rolling block, a parallel block or a loop over results.
 	if where := pos.insideCall(b).calledIn.describe(); where != "" {
 		l.report(diag.Error("Step not allowed in this block", where+" apply_runbook needs a separate approval, so it cannot run there.", b.DefRange))
 		return nil, nil
@@ -91,6 +95,6 @@ func (bu *builder) expandOnOwnHosts(name string, called, task *hcl.Block, pos po
 	caller.hostsOwner = nil
 	call := &hcl.Block{Type: task.Type, Labels: []string{name, task.Labels[1]}, Body: hcl.EmptyBody(), DefRange: task.DefRange, LabelRanges: task.LabelRanges}
 	steps, tasks := caller.expand(called, call, pos)
-	bu.checks = caller.checks
+	bu.checks = caller.checks // keep the validations that the copy has deferred
 	return steps, tasks
 }

@@ -57,7 +57,8 @@ func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps 
 	for _, host := range bu.l.site.Hosts {
 		v, diags := bu.env.value(attr.Expr, engine.Scope{Host: &host}, deps)
 		switch {
-		case diags.HasErrors(), v.IsNull():
+		case diags.HasErrors(): // recorded below
+		case v.IsNull(): // this host does not delegate
 		case namesKnown(v) || v.IsWhollyKnown():
 			t.Delegates[host.Name], diags = bu.selectDelegate(v, attr)
 		case deps.facts:
@@ -103,8 +104,11 @@ func (bu *builder) requireDelegates(t *engine.Task, problems delegateProblems, w
 		for _, name := range hosts {
 			host, _ := bu.l.site.Host(name)
 			diags := problems[name]
-			if len(diags) == 0 || diags[0].Summary == unknownDelegate || when.isFalse(engine.Scope{Host: &host}) {
-				continue
+			if len(diags) == 0 || diags[0].Summary == unknownDelegate {
+				continue // the delegate is valid, or may be once all arguments and secrets are known
+			}
+			if when.isFalse(engine.Scope{Host: &host}) {
+				continue // the host skips the task
 			}
 			if bu.l.report(diags); diags.HasErrors() {
 				return

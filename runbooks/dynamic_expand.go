@@ -32,7 +32,7 @@ func (x *blockExpander) expand(
 ) (*hclsyntax.Body, diag.List) {
 	out := &expandedBody{schema: bodySchema, path: path, countByType: map[string]int{}}
 	plain := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-		if element == "" {
+		if isGenerated := element != ""; !isGenerated {
 			return attr.Expr
 		}
 		v, diags := x.evaluate(attr.Expr, ctx)
@@ -45,7 +45,8 @@ func (x *blockExpander) expand(
 			x.addBlock(out, b, ctx, element)
 			continue
 		}
-		if d == nil || !x.addGeneratedBlocks(out, d, ctx, element) {
+		complete := d != nil && x.addGeneratedBlocks(out, d, ctx, element)
+		if !complete {
 			x.unknown[schema.FormatPath(path.GetAttr(generatedBlockType(b)))] = true
 		}
 	}
@@ -119,7 +120,7 @@ func (x *blockExpander) withUnknown(v cty.Value) cty.Value {
 		switch {
 		case len(path) == 0 || !x.unknown[schema.FormatPath(path)]:
 			return v, nil
-		case v.Type().IsTupleType() && !v.IsMarked():
+		case v.Type().IsTupleType() && !v.IsMarked(): // one unknown element stands for the missing blocks
 			return cty.TupleVal(append(v.AsValueSlice(), cty.DynamicVal)), nil
 		}
 		return cty.DynamicVal, nil

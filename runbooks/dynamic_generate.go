@@ -66,7 +66,12 @@ func (x *blockExpander) generate(d *dynamicBlock, ctx *hcl.EvalContext) (all []g
 	if diags = append(diags, expandDiags...); !known || diags.HasErrors() {
 		return nil, false, diags
 	}
-	for _, b := range content.Blocks {
+	return d.restoreContent(content.Blocks, ctx), true, diags
+}
+
+// restoreContent gives each block from dynblock the content that the user wrote, and pairs it with its iterator.
+func (d *dynamicBlock) restoreContent(expanded hcl.Blocks, ctx *hcl.EvalContext) (all []generatedBlock) {
+	for _, b := range expanded {
 		// Read the iterator back from the only attribute of dynblockInput's content. This cannot fail.
 		inner, _ := b.Body.Content(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: d.iterator}}})
 		iterator, _ := inner.Attributes[d.iterator].Expr.Value(ctx)
@@ -74,11 +79,11 @@ func (x *blockExpander) generate(d *dynamicBlock, ctx *hcl.EvalContext) (all []g
 		block.Type, block.TypeRange, block.Labels, block.LabelRanges = b.Type, b.TypeRange, b.Labels, b.LabelRanges
 		all = append(all, generatedBlock{block, iterator})
 	}
-	return all, true, diags
+	return all
 }
 
 // dynblockInput returns a copy of the dynamic block for dynblock.Expand. Its for_each is already evaluated, and its
-// content is only `ITERATOR = ITERATOR`, from which generate reads the iterator of each block.
+// content is only `ITERATOR = ITERATOR`, from which restoreContent reads the iterator of each block.
 func (d *dynamicBlock) dynblockInput(collection cty.Value, label evaluation) hcl.Body {
 	body := rewriteAttributes(d.block.Body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		switch attr.Name {

@@ -168,7 +168,7 @@ func (w *sourceWalk) reachScript(s *Script) {
 func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 	switch n := node.(type) {
 	case *hclsyntax.Block:
-		if n.Type == "ssh" {
+		if n.Type == "ssh" { // logins may differ between controllers
 			return content
 		}
 		if n.Type == "task" && len(n.Labels) > 0 {
@@ -188,7 +188,7 @@ func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 		}
 		return append(content, '}')
 	case *hclsyntax.Attribute:
-		if n.Name == "host_key" {
+		if n.Name == "host_key" { // an SSH setting too
 			return content
 		}
 		w.reachReferences(n.Expr)
@@ -250,6 +250,7 @@ func (w *sourceWalk) reachFiles() {
 		if w.isCoveredByLibrary(path, mentionedByRunbook) {
 			continue
 		}
+		// A file that nothing mentions has a computed name, so the runbook may be its reader.
 		if mentionedByRunbook || !slices.ContainsFunc(siteTexts, mentionsFile) {
 			w.found[relative(w.d.folder(), w.d.locate(path))] = sum[:]
 			if w.d.seen.readsVariables(path) {

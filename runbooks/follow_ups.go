@@ -61,6 +61,7 @@ func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []
 	seen := map[string]bool{}
 	for _, t := range expr.Variables() {
 		root := t.RootName()
+		// An iterator may shadow `local` or `arg`. itemKind is the item of a runbook call in a loop over results.
 		isLocalOrArgument := sources[root] == nil && (root == "local" || root == "arg")
 		if root == "task" || root == itemKind || isLocalOrArgument {
 			used = append(used, t)
@@ -88,8 +89,10 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
 	isTested := outcome.areReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
+		// t.attr is the ATTR of task.NAME.ATTR. The whole result (""), its hosts and its items contain the outcome too.
 		exposesOutcome := slices.Contains([]string{"", "results", "items"}, t.attr) || slices.Contains(outcome, t.attr)
-		if !exposesOutcome || !(isTested || outcome.areReadInBinding(t)) {
+		testsOutcome := isTested || outcome.areReadInBinding(t)
+		if !exposesOutcome || !testsOutcome {
 			continue
 		}
 		for _, shape := range t.shapes() {

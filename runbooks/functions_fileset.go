@@ -59,8 +59,9 @@ func (s *fileSearch) addPattern(pattern string) error {
 		return errLargeSearch
 	}
 	if m := alternatives.Compiled().FindStringSubmatch(pattern); m != nil {
-		for choice := range strings.SplitSeq(m[2], ",") {
-			if err := s.addPattern(m[1] + choice + m[3]); err != nil {
+		prefix, choices, suffix := m[1], m[2], m[3]
+		for choice := range strings.SplitSeq(choices, ",") {
+			if err := s.addPattern(prefix + choice + suffix); err != nil {
 				return err
 			}
 		}
@@ -91,14 +92,14 @@ func (s *fileSearch) addFolder(folder string, parts []string) error {
 		return errLargeSearch
 	}
 	recursive := parts[0] == "**"
-	if recursive && err == nil {
+	if recursive && err == nil { // ** also matches no folder at all
 		err = s.addFolder(folder, parts[1:])
 	}
 	for _, entry := range entries {
 		name := path.Join(folder, entry.Name())
 		matches, _ := path.Match(parts[0], entry.Name()) // addPattern has checked the syntax
 		switch {
-		case err != nil:
+		case err != nil: // from reading the folder, or from the previous entry
 			return err
 		case !matches || s.isHidden(name):
 		case !recursive:

@@ -53,20 +53,31 @@ func (l *loader) declareTaggedGuests(hostNameOf map[inventory.Guest]string) {
 				l.skeleton.shareLogin(g, name)
 				continue
 			}
-			// Take the first candidate that is a unique and valid host name, or else the last.
-			names := guestname.Candidates(selected[id], id, g.cluster)
-			for len(names) > 1 && (nameCounts[strings.ToLower(names[0])] > 1 || checkName("host", names[0], hcl.Range{}) != nil) {
-				names = names[1:]
-			}
-			hostNameOf[guest] = names[0]
-			l.report(l.skeleton.addGuest(g, names[0], guest, g.block.DefRange))
+			name := chooseGuestHostName(guestname.Candidates(selected[id], id, g.cluster), nameCounts)
+			hostNameOf[guest] = name
+			l.report(l.skeleton.addGuest(g, name, guest, g.block.DefRange))
 		}
 	}
 }
 
+// chooseGuestHostName returns the first candidate that is a unique and valid host name, or else the last.
+func chooseGuestHostName(candidates []string, nameCounts map[string]int) string {
+	last := len(candidates) - 1
+	for _, name := range candidates[:last] {
+		if nameCounts[strings.ToLower(name)] <= 1 && checkName("host", name, hcl.Range{}) == nil {
+			return name
+		}
+	}
+	return candidates[last]
+}
+
 // shareLogin gives a guest the ssh block of a further group, if only tags have selected it and it has none yet.
 func (s *skeleton) shareLogin(g *groupDecl, name string) {
-	if h := s.hostBy[name]; h != nil && len(h.content.Blocks) == 0 && s.groupBy[h.block.Labels[0]].tag != "" {
+	h := s.hostBy[name]
+	if h == nil || len(h.content.Blocks) > 0 { // ssh is a guest's only block
+		return
+	}
+	if firstGroup := s.groupBy[h.block.Labels[0]]; firstGroup.tag != "" {
 		h.content.Blocks = g.content.Blocks
 	}
 }

@@ -36,11 +36,18 @@ func (p bodyPlace) hint(name string, isBlock bool) string {
 	if hint := p.equivalent(name); hint != "" {
 		return hint
 	}
+	return p.looseHint(name, isBlock)
+}
+
+// looseHint suggests a similar name of the same kind (block or argument), then one of the other kind, and otherwise
+// lists the valid names.
+func (p bodyPlace) looseHint(name string, isBlock bool) string {
 	guess := diag.DidYouMean(name, p.known(isBlock))
 	if ofOtherKind := diag.Suggest(name, p.known(!isBlock)); guess == "" && ofOtherKind != "" {
 		guess = didYouMean(p.form(ofOtherKind, !isBlock), "")
 	}
-	if guess = cmp.Or(guess, p.list(isBlock)); p.words.Open() {
+	guess = cmp.Or(guess, p.list(isBlock))
+	if takesOptions := p.words.Open(); takesOptions {
 		guess += fmt.Sprintf(" To set another Proxmox VE option, use options = { %s = … }.", name)
 	}
 	return guess
@@ -100,7 +107,9 @@ func translations(b *hclsyntax.Block, around, inside *words.Place) (all []string
 		if !ok {
 			m, _ = inside.Meaning(name)
 		}
-		if m.Form != "" && (m.Form != strconv.Quote(name) || inside == around) {
+		renamed := m.Form != strconv.Quote(name)
+		movesOutOfBlock := inside == around
+		if m.Form != "" && (renamed || movesOutOfBlock) {
 			all = append(all, name+" becomes "+m.Form)
 		}
 	}

@@ -56,13 +56,13 @@ var factsFunc = function.New(&function.Spec{
 type inventoryRole int
 
 const (
-	roleNone inventoryRole = iota
-	roleHost
-	roleHosts
-	roleGroup
-	roleGroups
-	roleCluster
-	roleClusters
+	roleNone     inventoryRole = iota
+	roleHost                   // host.pve1
+	roleHosts                  // host, cluster.nodes, group.web.hosts
+	roleGroup                  // group.web
+	roleGroups                 // group
+	roleCluster                // cluster.prod
+	roleClusters               // cluster
 )
 
 var rootRoles = map[string]inventoryRole{"host": roleHosts, "group": roleGroups, "cluster": roleClusters}
@@ -142,7 +142,7 @@ func (r inventoryRole) after(steps hcl.Traversal) inventoryRole {
 // withFactsCall rewrites HOST.facts.REST to factsFunc(HOST, source).REST. It returns any other expression unchanged.
 func (v *loopVariable) withFactsCall(expr hclsyntax.Expression) hclsyntax.Expression {
 	var steps hcl.Traversal
-	var source hclsyntax.Expression
+	var source hclsyntax.Expression // what the steps start from; nil if they start with a variable
 	switch e := expr.(type) {
 	case *hclsyntax.ScopeTraversalExpr:
 		steps = e.Traversal
@@ -153,6 +153,7 @@ func (v *loopVariable) withFactsCall(expr hclsyntax.Expression) hclsyntax.Expres
 		if name, _ := step(steps, i); name != "facts" {
 			continue
 		}
+		// host becomes the part of the expression before ".facts".
 		host, at := source, expr.Range()
 		if i > 0 && source == nil {
 			host = &hclsyntax.ScopeTraversalExpr{Traversal: steps[:i], SrcRange: steps[:i].SourceRange()}

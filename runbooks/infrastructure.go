@@ -32,7 +32,7 @@ func (l *loader) infrastructureOf(c *clusterDecl) map[int][]string {
 	declared := map[int][]string{}
 	for key, roles := range byGuest.Elements() {
 		id, err := strconv.Atoi(key.AsString())
-		if err != nil || id < 100 || roles.IsNull() {
+		if err != nil || id < firstGuestID || roles.IsNull() {
 			refuse(fmt.Sprintf("In the \"infrastructure\" argument, %q must be a guest ID with a list of roles.", key.AsString()))
 			continue
 		}

@@ -48,6 +48,7 @@ func (bu *builder) inherit(attrs hcl.Attributes, pos position, name string) inhe
 		return inherited
 	}
 	fields, when := bu.readAsTask(attrs, pos, name)
+	// The placeholder task inherits like a real one, and so accumulates the settings of all enclosing blocks.
 	inherited.when = inherited.applyToTask(fields, when)
 	inherited.taskFields = fields
 	inherited.alwaysSkipped = inherited.isFalse(engine.Scope{})

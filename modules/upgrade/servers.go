@@ -28,9 +28,9 @@ type serverLocator struct {
 	mu sync.Mutex
 
 	locations []infra.Location
-	complete  bool // at least one node has answered
-	failure   error
-	unread    unreadByNode
+	complete  bool         // at least one node has answered
+	failure   error        // of the latest answer
+	unread    unreadByNode // output that was not understood
 }
 
 // connect returns a connection that asks for the servers in the round trip of another read.
@@ -71,29 +71,32 @@ func (w *world) addRecordedServers(records ...*ledger) {
 // outage returns the infrastructure services that the drain interrupts. If the node will reboot or leave permanently,
 // it includes the node's own services. The gates of the reboot check the guests that stay on the node.
 func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
+	const reboots = false // a server that stays on the node keeps running during the drain
 	o := e.w.outage(e.node, func(g guest.Guest) infra.Fate {
-		return lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID }).Interruption(false)
+		guestPlan := lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID })
+		return guestPlan.Interruption(reboots)
 	})
-	if work.Reboot != rolling.Yes && !e.args.Permanent {
+	nodeGoesDown := work.Reboot == rolling.Yes || e.args.Permanent
+	if !nodeGoesDown {
 		return o
 	}
-	runsOn := func(g guest.Guest) string {
+	nodeAfterDrain := func(g guest.Guest) string {
 		if p, moves := lists.Find(plans, func(p rolling.Plan) bool { return p.ID == g.ID && p.Fate == rolling.Moves }); moves {
 			return p.To
 		}
 		return e.w.servers.RunsOn(g)
 	}
 	if !e.args.Permanent {
-		o = e.w.servers.WithLostLogins(o, e.node, runsOn)
+		o = e.w.servers.WithLostLogins(o, e.node, nodeAfterDrain)
 	}
-	return e.w.servers.WithNodeDown(o, e.node, runsOn)
+	return e.w.servers.WithNodeDown(o, e.node, nodeAfterDrain)
 }
 
 // outage returns the services that are interrupted if each server on the node is treated as fate says. It includes a
 // QDevice that the node's drain has already stopped.
 func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	o := w.servers.Without(node, fate)
-	if o.Arbiter == "" {
+	if losesQDevice := o.Arbiter != ""; !losesQDevice {
 		o.Arbiter = w.ledgers[node].StoppedArbiter()
 	}
 	return o
@@ -114,7 +117,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 		return o, err
 	}
 	o.Outage = w.outage(node, func(g guest.Guest) infra.Fate {
-		if d, _ := w.ledgers[node].Find(g.SID()); d.AtReboot == rolling.Shutdown {
+		if entry, _ := w.ledgers[node].Find(g.SID()); entry.AtReboot == rolling.Shutdown {
 			return infra.Stops
 		}
 		return infra.WithNode
@@ -126,7 +129,9 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 // startsAfterServer reports whether the node's boot would start a guest before a server on that node is ready.
 func (e emptying) startsAfterServer(record *ledger, g guest.Guest) bool {
 	entry, _ := record.Find(g.SID())
-	if entry.Fate != rolling.StopsIt || !g.OnBoot || g.Node != e.node {
+	stoppedByDrain := entry.Fate == rolling.StopsIt
+	startedByBoot := g.OnBoot && g.Node == e.node
+	if !stoppedByDrain || !startedByBoot {
 		return false
 	}
 	return slices.ContainsFunc(e.w.servers.Guests(), func(server guest.Guest) bool {

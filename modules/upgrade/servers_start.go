@@ -84,7 +84,7 @@ func (w *world) awaitServer(ctx context.Context, t module.Target, node string, i
 		}
 	}
 	tests := lists.Map(w.servers.Storages(id, node), storageTest)
-	if w.servers.Has(id, infra.QDevice) && w.ballot().Device > 0 {
+	if w.servers.Has(id, infra.QDevice) && w.ballot().Device > 0 { // the QDevice has votes
 		tests = append(tests, votingTest)
 	}
 	return awaitTests(ctx, t, node, w.servers.Provides(id), tests)
@@ -107,10 +107,11 @@ func (e emptying) awaitingRestarts(c module.Change, plans ...rolling.Plan) modul
 
 // awaitServers keeps the next node from beginning while a server of this one still boots.
 func (f filling) awaitServers(ctx context.Context, t module.Target) error {
-	for _, d := range f.l.Servers() {
-		g, exists := f.guest(d.SID)
-		restarted := d.DownWithNode() || g.Kind == guest.CT // a container restarts when it migrates
-		if exists && restarted && !f.stopped[d.SID] {
+	for _, entry := range f.l.Servers() { // f.l is the drain record
+		g, exists := f.guest(entry.SID)
+		restarted := entry.DownWithNode() || g.Kind == guest.CT // a container restarts when it migrates
+		stoppedByUser := f.stopped[entry.SID]
+		if exists && restarted && !stoppedByUser {
 			if err := f.w.awaitServer(ctx, t, f.node, g.ID); err != nil {
 				return err
 			}
@@ -125,10 +126,15 @@ var basicChecks = []string{checkKernel, gates.WellAnswers, gates.WellPmxcfs, gat
 // startServers starts the infrastructure guests that went down with the node. They start before the node returns to
 // service, because the node's health checks need them.
 func (w *waiting) startServers(ctx context.Context) error {
-	l, _ := readLedger(ctx, w.t, w.host) // the checks report a node that does not answer
-	if !slices.ContainsFunc(l.Servers(), ledgerGuest.DownWithNode) || (l.Run != w.t.Run() && !w.args.OnlyDrained) {
+	record, _ := readLedger(ctx, w.t, w.host) // the checks report a node that does not answer
+	if !slices.ContainsFunc(record.Servers(), ledgerGuest.DownWithNode) {
 		return nil
 	}
+	// Another run's drain is left alone, unless the task is meant for any drained node (only_drained).
+	if record.Run != w.t.Run() && !w.args.OnlyDrained {
+		return nil
+	}
+	// Wait until the node can start guests. Then start the servers as the return to service would.
 	isBasic := func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }
 	if err := w.within(ctx, w.args.Within, isBasic); err != nil {
 		return err
@@ -137,7 +143,7 @@ func (w *waiting) startServers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f := filling{node: w.host, w: now, l: *l, args: releaseArgs{Start: startLimit, Move: w.args.Within}}
+	f := filling{node: w.host, w: now, l: *record, args: releaseArgs{Start: startLimit, Move: w.args.Within}}
 	f.l.Ignored = nil // HA stays suspended until the maintenance ends
 	for _, d := range f.inStartOrder() {
 		if err := f.startServer(ctx, w.t, d); err != nil {
@@ -150,9 +156,11 @@ func (w *waiting) startServers(ctx context.Context) error {
 // startServer starts a guest of the drain record if it is a server that went down with the node and is still stopped.
 func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerGuest) error {
 	g, down := f.down(entry)
-	if !down || len(entry.Serves) == 0 || !entry.DownWithNode() || g.Node != f.node {
+	isServer := len(entry.Serves) > 0
+	if !down || !isServer || !entry.DownWithNode() || g.Node != f.node {
 		return nil
 	}
+	// The drain left such a guest running, so a user may have stopped it on purpose.
 	if entry.StaysOnDrainedNode() {
 		if byHand, err := stoppedByHand(ctx, t, g, f.l.Since); byHand || err != nil {
 			return err

@@ -19,7 +19,8 @@ import (
 // emptying) shuts guests down, and when the return to service (type filling) starts them. Startup.Lead is pxrun's
 // addition, which puts an infrastructure guest ("server") before the guests that need it.
 
-// isSmallCluster reports whether the site is a single node, or two without a QDevice.
+// isSmallCluster reports whether the site is a single node, two without a QDevice, or two of which one is a spare:
+// a node that the run skips because it is off.
 func (w *world) isSmallCluster() bool {
 	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
 	return len(w.Names()) == 1 || w.ballot().Pair() || hasSpare
@@ -83,17 +84,20 @@ func (e emptying) guestsDelayedByOrder(record *ledger) []guest.Guest {
 	if !e.w.isSmallCluster() {
 		return e.keepStopped
 	}
+	// Find the first guest in the start order that the drain stops and the boot does not start.
 	firstRankWithoutOnboot := math.MaxInt
 	for _, g := range e.w.Guests {
 		if entry, _ := record.Find(g.SID()); entry.Fate == rolling.StopsIt && !g.OnBoot {
 			firstRankWithoutOnboot = min(firstRankWithoutOnboot, g.Startup.Rank())
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(e.w.Guests), func(g guest.Guest) bool {
-		entry, ran := record.Find(g.SID())
-		mustWait := entry.Fate == rolling.StopsIt && g.Startup.Rank() > firstRankWithoutOnboot
-		mayStartAtBoot := ran && !mustWait
-		return g.Node != e.node || !g.Autostarts() || mayStartAtBoot
+	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
+		if g.Node != e.node || !g.Autostarts() {
+			return false // the boot would not start it anyway
+		}
+		entry, wasRunning := record.Find(g.SID())
+		wouldStartTooEarly := entry.Fate == rolling.StopsIt && g.Startup.Rank() > firstRankWithoutOnboot
+		return !wasRunning || wouldStartTooEarly
 	})
 }
 
@@ -104,8 +108,9 @@ func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Com
 		c.Script = awaitScript(tests) + c.Script
 		c.Timeout += serverWaitLimit
 	}
-	related := len(w.servers.Roles[g.ID]) > 0 || len(w.servers.Behind(g)) > 0
-	if w.isSmallCluster() || g.Startup.Ordered || related {
+	isServer := len(w.servers.Roles[g.ID]) > 0
+	involvesServer := isServer || len(w.servers.Behind(g)) > 0 // Behind lists the servers that g needs
+	if w.isSmallCluster() || g.Startup.Ordered || involvesServer {
 		c.Script, c.Timeout = awaitBootScript+c.Script, c.Timeout+awaitBootLimit
 	}
 	if up := g.Startup.Up; up > 0 {

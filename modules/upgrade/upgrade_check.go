@@ -90,56 +90,77 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	if err != nil {
 		return nil, err
 	}
-	refresh := func(host string) module.Change {
-		return module.Change{
-			ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true, Summary: "refresh the package lists and download updates: another node has newer lists",
-			Apply: func(ctx context.Context, t module.Target) error {
-				return module.Untouched(a.refreshAndDownload(ctx, t, host))
-			},
-		}
+	if changes := a.planDelayedComparison(t, nodes); len(changes) > 0 {
+		return changes, nil
 	}
+	if err := a.checkUpgrades(t, nodes); err != nil {
+		return nil, err
+	}
+	// A real run fixes the versions that were just compared, for all nodes at once. The task upgrade handles older lists.
+	hasOldLists := func(n packages.Node) bool { return n.ListAge > freshLists }
+	if module.Performing(t) && !slices.ContainsFunc(nodes, hasOldLists) {
+		minorUpgrade.Pin(t, nodes...)
+	}
+	return nil, nil
+}
+
+// planDelayedComparison returns any refreshes and then the comparison, or nothing if the nodes can be compared now.
+func (a upgradeCheckArgs) planDelayedComparison(t module.Target, nodes []packages.Node) []module.Change {
 	compareLater := module.Change{
-		ID: "versions", Action: module.Run, Imperative: true, Asks: true, Summary: "check that all nodes can be upgraded to the same versions", Predicted: "package lists are fetched first",
+		ID: "versions", Action: module.Run, Imperative: true, Asks: true,
+		Summary: "check that all nodes can be upgraded to the same versions", Predicted: "package lists are fetched first",
 		Apply: func(ctx context.Context, t module.Target) error { return module.Untouched(a.recheck(ctx, t)) },
 	}
-	var changes []module.Change
 	outdated := a.nodesWithOldLists(nodes)
 	fetching := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !refreshPlanned(t, n.Name) })
-	if len(fetching) > 0 { // an earlier task refreshes some nodes, so the others may have to follow
-		for _, n := range nodes {
-			if c := refresh(n.Name); !refreshPlanned(t, n.Name) {
-				c.Predicted = "only if the other nodes find newer packages"
-				if slices.ContainsFunc(fetching, n.Ahead) && !slices.Contains(outdated, n.Name) {
-					c.Predicted = upgradedAlready
-					c.Code = reasons.AlreadyUpgraded
-				}
-				changes = append(changes, c)
-			}
-		}
-		return append(changes, compareLater), nil
+	if len(fetching) > 0 {
+		return append(a.forecastRefreshes(t, nodes, fetching, outdated), compareLater)
 	}
+	var changes []module.Change
 	for _, n := range nodes {
 		behindByPins := pinsPlanned(t, n.Name) && n.MayOfferMore() // the node may catch up without new lists
 		if slices.Contains(outdated, n.Name) && !behindByPins {
-			changes = append(changes, refresh(n.Name))
+			changes = append(changes, a.planRefresh(n.Name))
 		}
 	}
 	if len(changes) > 0 {
-		return append(changes, compareLater), nil
+		return append(changes, compareLater)
 	}
 	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
 		compareLater.Predicted = blockedVersionsFirst
 		compareLater.Code = reasons.OutdatedPins
-		return []module.Change{compareLater}, nil
+		return []module.Change{compareLater}
 	}
-	if err := a.checkUpgrades(t, nodes); err != nil || !module.Performing(t) {
-		return nil, err
+	return nil
+}
+
+// forecastRefreshes handles a plan in which an earlier task refreshes the nodes in fetching. Those may find newer
+// packages, so each other node gets a conditional refresh.
+func (a upgradeCheckArgs) forecastRefreshes(t module.Target, nodes, fetching []packages.Node, outdated []string) (changes []module.Change) {
+	for _, n := range nodes {
+		if refreshPlanned(t, n.Name) {
+			continue
+		}
+		c := a.planRefresh(n.Name)
+		c.Predicted = "only if the other nodes find newer packages"
+		upgradedBeforeOthers := slices.ContainsFunc(fetching, n.Ahead)
+		if upgradedBeforeOthers && !slices.Contains(outdated, n.Name) {
+			c.Predicted = upgradedAlready
+			c.Code = reasons.AlreadyUpgraded
+		}
+		changes = append(changes, c)
 	}
-	// Pin the versions that were just fetched and compared, for all nodes at once. The task upgrade handles older lists.
-	if !slices.ContainsFunc(nodes, func(n packages.Node) bool { return n.ListAge > freshLists }) {
-		minorUpgrade.Pin(t, nodes...)
+	return changes
+}
+
+func (a upgradeCheckArgs) planRefresh(host string) module.Change {
+	return module.Change{
+		ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true,
+		Summary: "refresh the package lists and download updates: another node has newer lists",
+		Apply: func(ctx context.Context, t module.Target) error {
+			return module.Untouched(a.refreshAndDownload(ctx, t, host))
+		},
 	}
-	return nil, nil
 }
 
 var checkProbes = []transport.Command{packages.Probe(), gates.PreviewProbe}
@@ -159,6 +180,7 @@ func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, er
 		if n.State, err = packages.Read(r[0]); err != nil {
 			return n, gates.RefuseUnread(h.Name, fmt.Errorf("%s: %w", h.Name, err))
 		}
+		// Take into account the planned cleanup, and the versions that this run has already fixed.
 		n.State = minorUpgrade.Bind(t, h.Name, afterHousekeeping(t, h.Name, n.State))
 		preview, _ := frame.Split(r[1]) // it only adds a warning
 		gates.WarnOfUnread(t, h.Name, n.NotUnderstood)
@@ -202,7 +224,8 @@ func refreshes(c forecast.Change) bool {
 	return fetches || catchesUp
 }
 
-// pinsPlanned reports whether the download on a host waits for apt to learn the rejected versions.
+// pinsPlanned reports whether the download on a host waits for new apt pins, which block versions that were
+// rolled back.
 func pinsPlanned(t module.Target, host string) bool {
 	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Code == reasons.OutdatedPins })
 }
@@ -228,7 +251,8 @@ func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 // refreshAndDownload fetches a node's package lists and updates, so that nothing is downloaded while the node is out
 // of service.
 func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
-	if minorUpgrade.Bind(t, host, packages.State{}).Terms.Pinned {
+	versionsAreFixed := minorUpgrade.Bind(t, host, packages.State{}).Terms.Pinned
+	if versionsAreFixed { // newer lists would not change what this run installs
 		return nil
 	}
 	if err := refreshLists(ctx, t, host, checkGate); err != nil {
@@ -285,7 +309,8 @@ func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) 
 	return asError(rs)
 }
 
-// lagRefusals is one refusal with all vital packages that would stay behind on a node, or none.
+// lagRefusals is one refusal with all vital packages that would stay behind on a node, or none. A package is vital
+// if its version decides whether guests can migrate.
 func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 	var saw, names []string
 	for _, l := range lags {

@@ -37,7 +37,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 			return s, err
 		}
 	}
-	if expect.KeptInPlace(t, host) {
+	if expect.KeptInPlace(t, host) { // the node was not drained, so the actual packages must not require a drain
 		if rs := refuseUndrained(host, gate, s.Demand(s.Upgrade)); len(rs) > 0 {
 			return s, rs
 		}
@@ -65,7 +65,8 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 	if !s.Terms.Pinned && s.Terms.Tested == nil {
 		s = minorUpgrade.Follow(t, host, s) // take no newer versions than the other nodes
 	}
-	if s.Upgrade.Nothing() && s.Unknown == "" {
+	simulated := s.Unknown == ""
+	if s.Upgrade.Nothing() && simulated { // record that this run installs nothing here
 		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		return s, nil
 	}
@@ -79,7 +80,8 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 // not fetched for the other hosts, before any host is changed. An unreadable host is skipped until its own upgrade.
 func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target) error {
 	b := t.Block()
-	if b == nil || len(b.Done)+len(b.Away) > 0 {
+	isFirstHost := b != nil && len(b.Done)+len(b.Away) == 0
+	if !isFirstHost {
 		return nil
 	}
 	hosts := module.TaskHosts(t)
@@ -88,16 +90,25 @@ func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target)
 			return none, nil
 		}
 		s, err := readPackagesOf(ctx, t, *host)
-		if _, running := s.Running(Job); err != nil || running || s.Interrupted || len(s.Unfinished) > 0 {
-			return none, nil //nolint:nilerr // its own turn reports that
-		}
-		if needsHousekeeping := len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0); needsHousekeeping || s.Misinformed() {
-			return none, nil // what it can install is known after its housekeeping
+		if err != nil || !a.canDownloadEarly(s) {
+			return none, nil //nolint:nilerr // the host's own upgrade reports the error
 		}
 		_, err = a.downloadPackages(ctx, t, *host, s)
 		return none, err
 	})
 	return err
+}
+
+// canDownloadEarly reports whether a host's packages are known before its own upgrade begins.
+func (a upgradeArgs) canDownloadEarly(s packages.State) bool {
+	if _, running := s.Running(Job); running || s.Interrupted || len(s.Unfinished) > 0 {
+		return false // an earlier installation must finish first
+	}
+	if len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0) {
+		return false // blocked versions or old kernels are handled first, which changes what apt installs
+	}
+	aptPinsAreOutdated := s.Misinformed()
+	return !aptPinsAreOutdated
 }
 
 // checkClusterGates checks that no other node is out of service, that the quorum tolerates a restart of corosync on
@@ -109,13 +120,14 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 	}
 	selected := []string{gates.Others}
 	for _, touch := range s.Upgrade.Touches() {
-		if touch.Code == "corosync" || touch.Code == "libc" {
+		if touch.Code == "corosync" || touch.Code == "libc" { // either may restart corosync
 			selected = append(selected, gates.Quorum)
 			break
 		}
 	}
 	o := gateOptions{Gate: gate, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
 	if t.Block() != nil {
+		// In parallel, find the nodes that this run has taken out of service, and read this node's drain record.
 		var others conc.WaitGroup
 		others.Go(func() { o = inBlock(ctx, t, host, o) })
 		drainRecord, err := readLedger(ctx, t, host)
@@ -131,6 +143,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 		}
 		ofThisRun := drainRecord != nil && drainRecord.Run == t.Run()
 		o.StaysUp = ofThisRun && drainRecord.InPlace
+		// Unless the node is upgraded in place, only the guests that the drain has left may run on it.
 		if ofThisRun && !drainRecord.InPlace {
 			o.Empty = true
 			o.Stay = drainRecord.Staying()
@@ -154,6 +167,7 @@ func evaluateInstallGates(ctx context.Context, t module.Target, gate string, o g
 			if !o.Empty { // corosync stops for only a few seconds, whereas a drained node is about to go down
 				v.Fault = checks.Problem{Check: "corosync_restart", Node: host}
 			}
+			// Decide again, because the user may have accepted the problem under this name or through an older argument.
 			v.Fault.Legacy = gates.Quorum
 			v = gates.Decide(host, o.Policy, v)[0]
 		}
@@ -168,6 +182,7 @@ func evaluateInstallGates(ctx context.Context, t module.Target, gate string, o g
 	if len(refusals) == 0 {
 		return nil
 	}
+	// The engine checks the drain after a DrainedError. If the node becomes empty by itself (Passed), the task restarts.
 	occupied := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
 	return &blockwatch.DrainedError{Cause: refusals, Passed: occupied && becomesEmpty(ctx, t, host, o)}
 }

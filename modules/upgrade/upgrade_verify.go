@@ -39,14 +39,13 @@ func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before package
 	done := upgradeSummary{Run: t.Run()}
 	var missing []string
 	for _, c := range slices.Concat(before.Upgrade.Installs, before.Upgrade.Removes) {
-		switch version := after.Configured[c.Name]; {
-		case version == c.To:
-			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
-			if c.To != "" {
-				done.Packages = append(done.Packages, c)
-			}
-		default:
+		if version := after.Configured[c.Name]; version != c.To {
 			missing = append(missing, fmt.Sprintf("%s is %s and should be %s", c.Name, orAbsent(version), orAbsent(c.To)))
+			continue
+		}
+		t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
+		if removed := c.To == ""; !removed {
+			done.Packages = append(done.Packages, c)
 		}
 	}
 	done.Kept = reportKeptConfigFiles(t, before, after, r)
@@ -126,7 +125,7 @@ func keptConfigFiles(before, after packages.State, out string) []string {
 			list = append(list, path)
 		}
 	}
-	for _, path := range after.Offered {
+	for _, path := range after.Offered { // such as /etc/issue.dpkg-dist
 		if !slices.Contains(before.Offered, path) {
 			list = append(list, path[:strings.LastIndexByte(path, '.')])
 		}
