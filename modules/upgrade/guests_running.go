@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -63,6 +64,9 @@ func guestsRunning() module.Module {
 				c.report(t)
 				warnOfCrashed(ctx, t, c.guests)
 			}
+			if len(c.lost) == 0 && module.Performing(t) {
+				module.Note(t, args.noneLostFact())
+			}
 			if len(changes) == 0 && len(c.lost) > 0 && rollbacks.OfOwnRun(t) { // the cluster is not whole
 				if !module.Performing(t) {
 					return []module.Change{guestsLater()}, nil
@@ -73,7 +77,7 @@ func guestsRunning() module.Module {
 		},
 		Read: func(ctx context.Context, t module.Target, args guestsRunningArgs) (guestsRunningOut, error) {
 			out := guestsRunningOut{Stopped: []string{}}
-			if t.Run() == "" {
+			if t.Run() == "" || module.Noted(t, args.noneLostFact()) {
 				return out, nil
 			}
 			c, err := args.compare(ctx, t)
@@ -83,6 +87,12 @@ func guestsRunning() module.Module {
 			return out, err
 		},
 	})}
+}
+
+// noneLostFact names the finding that all guests run. The check always reads the cluster, and notes this fact so that
+// the task's outputs need no second reading.
+func (a guestsRunningArgs) noneLostFact() string {
+	return "all guests run, except for: " + strings.Join(a.MayStop, " ")
 }
 
 // guestsLater stands for the look that is due when all nodes are through.

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -59,7 +60,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	if !needed {
 		return nil
 	}
-	r, err := t.Detach(ctx, host, module.Job{Name: "way-back", Command: repack, Timeout: repackLimit})
+	r, err := t.Detach(detach.Unhurried(ctx), host, module.Job{Name: "way-back", Command: repack, Timeout: repackLimit})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -20,11 +22,11 @@ func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target)
 		return
 	}
 	nodes := iter.Mapper[inventory.Host, packages.Node]{MaxGoroutines: 64}.Map(t.Hosts(), func(h *inventory.Host) packages.Node {
-		s, err := readPackagesOf(ctx, t, h.Name)
+		s, err := readInstalledVersions(ctx, t, h.Name)
 		if err != nil {
 			t.Warn(h.Name, "cannot compare the node's package versions: "+err.Error())
 		}
-		return packages.Node{Name: h.Name, State: packages.State{Versions: s.Versions, Held: s.Held, Boot: s.Boot}}
+		return packages.Node{Name: h.Name, State: s}
 	})
 	differ := packages.Differences(nodes, nil)
 	// Skip a package if a node still has a version that a rollback has blocked. Another upgrade would not remove that
@@ -42,4 +44,14 @@ func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target)
 		t.Warn("", fmt.Sprintf("the nodes have different versions of %s, such as %s (%s): upgrade again, or list the packages in allow_different",
 			packages.Count(len(names)), names[0], differ[names[0]]))
 	}
+}
+
+// readInstalledVersions reads a host's versions, holds and blocked versions, without asking apt for updates.
+func readInstalledVersions(ctx context.Context, t module.Target, host string) (packages.State, error) {
+	r, err := members.Try(ctx, t, host, packages.VersionsProbe())
+	if err != nil {
+		return packages.State{}, err
+	}
+	s, err := packages.ReadVersions(r)
+	return s, gates.RefuseUnread(host, err)
 }

@@ -41,7 +41,8 @@ func packageForms() []form {
 	const query = "dpkg-query -W"
 	return []form{
 		{
-			reads: "packages+id installed+policy boot_packages", program: query, weight: Essential, exit: 1, hides: "read:packages release:",
+			reads: "packages+id installed+policy installed+selections boot_packages", program: query, weight: Essential, exit: 1,
+			hides: "read:packages release:",
 			shape: all(some(` `+packageStates+`$`), where(`^[a-z0-9][^\s:]+ \d\S* \S+$`, ` `+packageStates+`$`)),
 		},
 		{reads: "packages+summary_at", program: query, weight: Essential, shape: some(`\t\w+ \w+ ` + packageStates + `\t`)},

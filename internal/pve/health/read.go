@@ -71,13 +71,21 @@ var (
 )
 
 func probeWith(shared bool, more ...frame.Read) transport.Command {
+	return probeOf(readsWith(shared, more))
+}
+
+func probeOf(reads []frame.Read) transport.Command {
+	return transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)}
+}
+
+func readsWith(shared bool, more []frame.Read) []frame.Read {
 	more = lists.AppendNew(slices.Clone(more), packages.NextBootReads()...)
 	more = slices.Concat(LocalReads(), []frame.Read{cephRead(shared)}, more)
 	reads := slices.Concat(ownReads(), nodeReads, more)
 	if shared {
 		reads = slices.Concat(pve.NodeReads(), nodeReads, ha.Reads(), sharedReads, more)
 	}
-	return transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)}
+	return reads
 }
 
 // ownGuests is the list of guests of a node that is in no cluster. A member's is the same on every node, and long.

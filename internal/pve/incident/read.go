@@ -19,6 +19,7 @@ import (
 
 // Reading is a cluster now, with the traces of its past.
 type Reading struct {
+	// Report has the guests, storages, units and redundancy. See health.ReadForIncidents for what it lacks.
 	Report health.Report
 	nodes  []node
 }
@@ -69,7 +70,7 @@ func Read(ctx context.Context, hosts []string, connect health.Connector, w pve.W
 
 // lookWith also tries some functions of each host.
 func lookWith(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Baseline, try func(host string) []string) Reading {
-	snapshot := health.ReadWith(ctx, hosts, connect, func(host string) []frame.Read {
+	snapshot := health.ReadForIncidents(ctx, hosts, connect, func(host string) []frame.Read {
 		return append(reads(since.Nodes[host], since.Faults == nil), function.Reads(try(host)...)...)
 	})
 	r := Reading{Report: health.Judge(snapshot, w)}

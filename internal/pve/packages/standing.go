@@ -12,12 +12,14 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// selectionsRead lists the held packages and pve-manager, in lines "SELECTION NAME VERSION".
+var selectionsRead = frame.Read{
+	Name: "selections", Seconds: 30,
+	Command: `sh -c 'dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" | grep -E "^hold |^install pve-manager "; true'`,
+}
+
 func standingReads() []frame.Read {
-	names := []string{"os", "files", "subscription", "audit", "busy"}
-	return append(lists.Filter(Reads(), func(r frame.Read) bool { return slices.Contains(names, r.Name) }), frame.Read{
-		Name: "selections", Seconds: 30,
-		Command: `sh -c 'dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" | grep -E "^hold |^install pve-manager "; true'`,
-	})
+	return append(Select("os", "files", "subscription", "audit", "busy"), selectionsRead)
 }
 
 // StandingProbe reads what can refuse every upgrade of a node. It does not start apt.
@@ -48,12 +50,20 @@ func ReadStanding(result transport.Result) (State, error) {
 	for line := range strings.Lines(text("selections")) {
 		if f := strings.Fields(line); len(f) == 3 {
 			s.Installed[f[1]] = f[2]
-			if f[0] == "hold" {
-				s.Held = append(s.Held, f[1])
-			}
 		}
 	}
+	s.Held = parseHolds(text("selections"))
 	return s, nil
+}
+
+// parseHolds returns the held packages in the answer to selectionsRead.
+func parseHolds(text string) (held []string) {
+	for line := range strings.Lines(text) {
+		if f := strings.Fields(line); len(f) == 3 && f[0] == "hold" {
+			held = append(held, f[1])
+		}
+	}
+	return held
 }
 
 // StandingObjections are the Objections that hold whatever apt's lists contain.

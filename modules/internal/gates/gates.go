@@ -112,8 +112,9 @@ type Judgement struct {
 func Check(ctx context.Context, t module.Target, node string, o Options) (refused module.Refusals, waited bool, err error) {
 	var j Judgement
 	looks := 0
+	poll := gatePoll{t: t, node: node, options: o}
 	look := func(ctx context.Context) error {
-		now := Look(ctx, t, node, o)
+		now := poll.refresh(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx) // what was cut off explains nothing
 		}
@@ -159,7 +160,11 @@ func StillClosed(verdicts []Verdict, cause error) error {
 
 // Look reads and judges once, and records nothing.
 func Look(ctx context.Context, t module.Target, node string, o Options) Judgement {
-	return Judge(Read(ctx, t, node, ReadOptions{Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown}), o)
+	return Judge(Read(ctx, t, node, o.readOptions()), o)
+}
+
+func (o Options) readOptions() ReadOptions {
+	return ReadOptions{Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown}
 }
 
 // Judge decides on what was read.

@@ -1,0 +1,42 @@
+package rolling_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestScenarioAnUndrainedUpgradeKeepsItsBudgetOfReads(t *testing.T) {
+	site := three(func(s *shape) {
+		s.current = 3
+		s.args = []string{"drain=auto", "soak=0s"}
+	})
+	onSmallSite(t, site, func(w *world, c *controller) {
+		require.NoError(w.t, w.lab.AddUpdates(nil, "pve-docs=9.9.1"))
+		recorded := w.recordScripts("pve3")
+		code, out := c.upgrade()
+		require.Zero(w.t, code, out)
+		counts := map[string]int{}
+		for _, answers := range recorded() {
+			for name := range answers.All() {
+				counts[name]++
+			}
+		}
+		w.t.Log(counts)
+		// Each question is counted by a read that only it makes.
+		for _, budget := range []struct {
+			question, read string
+			most           int
+		}{
+			{"the state of the packages", "exposure", 10},
+			{"apt's simulation", "solving", 3},
+			{"the guests and the capacity", "cpu", 11},
+			{"incidents", "i_boots", 7},
+			{"the complete health", "h_cert", 2},
+		} {
+			assert.Positive(w.t, counts[budget.read], budget.question)
+			assert.LessOrEqual(w.t, counts[budget.read], budget.most, budget.question)
+		}
+	})
+}
