@@ -23,15 +23,14 @@ func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals
 	sch := u.members[slices.IndexFunc(u.members, func(o schedule.Schedule) bool { return o.Cluster == part.Request.Cluster })]
 	w := forCluster.newWorker(sch, signals)
 	defer w.board.Close()
-	if part.Later && !part.Skip { // it is planned again, with the first wave's versions
-		part.Request.Saved = nil
-	}
 	w.members = u.members
 	w.selectedClusters = u.selectedClusters
-	w.approved = &part.Request
 	w.omitsClusters = u.omitsClusters
-	if part.Skip { // its plan was not shown, so a new run asks
-		w.approved = nil
+	if planWasShown := !part.Skip; planWasShown { // otherwise nothing is approved, and a new run asks
+		w.approved = &part.Request
+		if part.Later { // the shown plan lacks the first wave's versions, so the cluster is planned again
+			part.Request.Saved = nil
+		}
 	}
 	member, err := w.awaitOtherClaim(ctx)
 	if err != nil {
@@ -47,7 +46,7 @@ func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals
 		return err
 	}
 	part.Held = w.skippedByWave.Reason
-	if w.skippedByWave.Held() {
+	if w.skippedByWave.Held() { // a person must act; the command ends with advice
 		u.noteHold(w.skippedByWave.rollout, w.skippedByWave.Hold)
 	} else {
 		w.controller.View.Warn("not started: " + part.Held)
@@ -82,7 +81,8 @@ func (w *worker) awaitOtherClaim(ctx context.Context) (schedule.Member, error) {
 // plan.
 func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member) (*schedule.Claim, error) {
 	claim := schedule.Claim{Firing: schedule.Firing{StartedBy: w.controller.Owner}}
-	if u.begun[w.sch.Cluster] {
+	begunInRound := u.begun[w.sch.Cluster] // the plan found its upgrade running or failed
+	if begunInRound {
 		claim.Run = w.unfinishedRunID(ctx, m)
 	}
 	lastRun, _ := w.readRunRecord(ctx, m.OpenRun(m.Now)) // if it cannot be read, the run counts as interrupted
@@ -90,15 +90,12 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member
 	alreadyUpgraded := false
 	err := w.board.Update(ctx, func(b *schedule.Board, now time.Time) error {
 		entry := b.Entry(w.sch.Name)
-		if expired := entry.Claim; expired != nil && !expired.Live(now) {
-			outcome := schedule.Outcome{Firing: expired.Firing, Ended: now, Status: schedule.Interrupted, Versions: versions}
-			if lastRun != nil && lastRun.ID == expired.Run && lastRun.State == journal.Over {
-				outcome.Status = lastRun.History.Status
-			}
-			entry.Settle(outcome)
+		if entry.Claim != nil && !entry.Claim.Live(now) {
+			entry.Settle(outcomeOfExpiredClaim(entry.Claim, lastRun, versions, now))
 		}
+		// Green records a success until a later run fails. Settle updates it, and must therefore come first.
 		lastRunSucceeded := entry.Green != nil || m.Green != nil
-		alreadyUpgraded = u.begun[w.sch.Cluster] && lastRunSucceeded
+		alreadyUpgraded = begunInRound && lastRunSucceeded
 		if alreadyUpgraded {
 			return nil
 		}
@@ -116,4 +113,14 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member
 		return nil, err
 	}
 	return &claim, nil
+}
+
+// outcomeOfExpiredClaim returns the outcome that a dead process did not record. Its run counts as interrupted unless
+// lastRun, which may be nil, shows how that run has ended.
+func outcomeOfExpiredClaim(expired *schedule.Claim, lastRun *journal.Record, versions string, now time.Time) schedule.Outcome {
+	outcome := schedule.Outcome{Firing: expired.Firing, Ended: now, Status: schedule.Interrupted, Versions: versions}
+	if lastRun != nil && lastRun.ID == expired.Run && lastRun.State == journal.Over {
+		outcome.Status = lastRun.History.Status
+	}
+	return outcome
 }

@@ -35,7 +35,7 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, mode
 	selectsFirstWave := slices.ContainsFunc(rollout, func(m schedule.Member) bool { return rollout.First(m) && !u.isUnselected(m.Cluster) })
 	if selectsFirstWave && rollout.Over(u.selectedClusters) { // the last round has ended, so this command starts a new one
 		for _, m := range rollout {
-			if m.Stale != "" {
+			if m.Stale != "" { // the reason why its versions no longer count as tested
 				u.scheduler.controller.View.Warn("starting a new round, with a new soak: " + m.Stale)
 			}
 		}
@@ -64,7 +64,8 @@ func (u *Upgrade) readClusters(ctx context.Context, mode accessMode) (schedule.R
 	}
 	for _, m := range all {
 		stays := slices.ContainsFunc(remaining, func(other schedule.Member) bool { return other.Cluster == m.Cluster })
-		if !stays && m.Unread != "" {
+		unreadable := m.Unread != ""
+		if !stays && unreadable {
 			u.scheduler.controller.View.Warn("cluster " + m.Cluster + " cannot be read. The round continues without this cluster")
 		}
 	}
@@ -113,11 +114,12 @@ func (u *Upgrade) whyNotReached(rollout schedule.Rollout, member schedule.Member
 	if reason := member.Blocked(&member.Entry, member.Now); u.scheduled && reason != "" {
 		return reason
 	}
+	// After its upgrade, a wave is watched for some time (its soak). The command waits at most ShortSoak for that.
 	for _, earlier := range rollout.Before(member) {
 		switch stage := rollout.Stage(earlier); {
 		case stage == schedule.Soaking && earlier.Soaked().Sub(earlier.Now) > schedule.ShortSoak:
 			return "wave " + earlier.Wave.Name + " soaks until " + member.Stamp(earlier.Soaked())
-		case stage.Done():
+		case stage.Done(): // upgraded, with little or no soak left
 		case u.isUnselected(earlier.Cluster):
 			return "wave " + earlier.Wave.Name + " must be upgraded first: add " + earlier.Cluster + " to --cluster"
 		case earlier.Wave.Soak > schedule.ShortSoak:
@@ -140,8 +142,9 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 	if err != nil { // a run without a record has changed nothing, and a live run's lease stops a new run
 		return ""
 	}
-	incomplete := record.History.Status != event.Deferred && controller.Incomplete(record.Info, true)
-	halfway := incomplete && s.describeReplacement(record) == ""
+	const hasPlan = true
+	incomplete := record.History.Status != event.Deferred && controller.Incomplete(record.Info, hasPlan)
+	halfway := incomplete && s.describeReplacement(record) == "" // no later run has done its work
 	if halfway || record.State == journal.Running {
 		return id
 	}

@@ -13,8 +13,8 @@ import (
 
 // In an upgrade in waves, each cluster has its own worker, and nothing coordinates them centrally. A worker that has
 // claimed its run polls the boards of all clusters (a schedule.Rollout), and Rollout.Admission says whether it may start.
-// It may have to wait for running upgrades (Turn.Soon), for the end of the soak in which an earlier wave is watched
-// (Turn.Until), or for a person to resolve a problem (Turn.Hold).
+// It may have to wait for running upgrades (Admission.Soon), for the end of the soak in which an earlier wave is
+// watched (Admission.Until), or for a person to resolve a problem (Admission.Hold).
 
 // waveSkip describes why the waves did not let a claimed run start.
 type waveSkip struct {
@@ -46,20 +46,20 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 	waitedForSoak := false
 	for {
 		rollout := w.readRollout(ctx, w.members)
-		turn, err := w.tryWaveStart(ctx, rollout, claim.Deadline, lastReason)
-		if err != nil || turn.Reason == "" {
+		admission, err := w.tryWaveStart(ctx, rollout, claim.Deadline, lastReason)
+		if err != nil || admitsCluster(admission) {
 			return err
 		}
-		pause := patience.Pause(turn, w.controller.Now())
-		if pause == 0 { // give up waiting
-			w.skippedByWave = w.newWaveSkip(rollout, turn, claim.Deadline)
-			w.skippedByWave.endedSoak = waitedForSoak && turn.Held()
+		pause := patience.Pause(admission, w.controller.Now())
+		if pause == 0 { // waiting would not let the run start in time
+			w.skippedByWave = w.newWaveSkip(rollout, admission, claim.Deadline)
+			w.skippedByWave.endedSoak = waitedForSoak && admission.Held()
 			return nil
 		}
-		waitedForSoak = waitedForSoak || !turn.Until.IsZero()
-		if turn.Reason != lastReason {
-			w.controller.View.Info(w.sch.Cluster + " is waiting: " + turn.Reason)
-			lastReason = turn.Reason
+		waitedForSoak = waitedForSoak || !admission.Until.IsZero()
+		if admission.Reason != lastReason {
+			w.controller.View.Info(w.sch.Cluster + " is waiting: " + admission.Reason)
+			lastReason = admission.Reason
 		}
 		if err := wait.Sleep(ctx, pause+offset); err != nil {
 			return err
@@ -67,61 +67,69 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 	}
 }
 
+// admitsCluster reports whether the cluster may start now.
+func admitsCluster(a schedule.Admission) bool { return a.Reason == "" }
+
 // tryWaveStart enters the round if the cluster may start. Otherwise the result has a Reason. lastReason is from
 // the previous attempt.
 func (w *worker) tryWaveStart(
 	ctx context.Context, rollout schedule.Rollout, windowEnd time.Time, lastReason string,
 ) (schedule.Admission, error) {
 	own := rollout[w.memberIndex()]
-	turn := rollout.Admission(own, w.selectedClusters)
+	admission := rollout.Admission(own, w.selectedClusters)
 	finished := !rollout.First(own) && rollout.Stage(own).Done()
-	stillQueued := turn.Reason == lastReason && (turn.Soon || turn.Held())
+	stillQueued := admission.Reason == lastReason && (admission.Soon || admission.Held())
 	if finished || stillQueued { // examining costs far more than reading
-		return turn, nil
+		return admission, nil
 	}
+	// examineClusters adds incidents and health problems to rollout, which can change the admission.
 	firstWave := w.examineClusters(ctx, rollout, readWrite)
-	turn = rollout.Admission(own, w.selectedClusters)
-	if turn.Reason != "" {
-		return turn, nil
+	admission = rollout.Admission(own, w.selectedClusters)
+	if !admitsCluster(admission) {
+		return admission, nil
 	}
 	if !windowEnd.IsZero() && !w.controller.Now().Before(windowEnd) {
-		turn.Reason = "the time window ended before the upgrade could start"
-		return turn, nil
+		admission.Reason = "the time window ended before the upgrade could start"
+		return admission, nil
 	}
-	turn.Hold = w.checkApproval(ctx, rollout)
-	if turn.Held() {
-		turn.Reason = turn.Hold.Reason
-		return turn, nil
+	admission.Hold = w.checkApproval(ctx, rollout)
+	if admission.Held() {
+		admission.Reason = admission.Hold.Reason
+		return admission, nil
 	}
 	w.tested = nil
 	if !rollout.First(own) {
 		w.tested = w.testedFor(ctx, own.Cluster, firstWave)
 	}
-	entered, err := w.enterRound(ctx, rollout, turn.Round)
+	entered, err := w.enterRound(ctx, rollout, admission.Round)
 	if !entered {
-		turn.Reason, turn.Soon = "the upgrade of another cluster started at the same time", true
+		admission.Reason, admission.Soon = "the upgrade of another cluster started at the same time", true
 	}
-	return turn, err
+	return admission, err
 }
 
 // newWaveSkip describes a wait that the worker has given up. If that blocks the round, the result
 // has a hold.
-func (w *worker) newWaveSkip(rollout schedule.Rollout, turn schedule.Admission, windowEnd time.Time) *waveSkip {
+func (w *worker) newWaveSkip(rollout schedule.Rollout, admission schedule.Admission, windowEnd time.Time) *waveSkip {
 	own := rollout[w.memberIndex()]
-	switch {
-	case turn.Hold.Cause == schedule.Unapproved:
-		return &waveSkip{Admission: turn, rollout: rollout, reportsHold: true}
-	case turn.Held():
-		return &waveSkip{Admission: turn, rollout: rollout, reportsHold: rollout.Held().Of.Cluster == own.Cluster}
-	case turn.Soon && windowEnd.IsZero():
-		turn.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + turn.Reason
-	case rollout.First(own) && !rollout.Stage(own).Done(): // the whole round waits for its next scheduled run
-		turn.Reason = "the time window of cluster " + own.Cluster + " ended before its upgrade could start"
-	default:
-		return &waveSkip{Admission: turn, rollout: rollout}
+	skip := &waveSkip{Admission: admission, rollout: rollout}
+	if admission.Held() {
+		// A cluster reports its own missing approval. Other holds may block several clusters, and the first reports them.
+		skip.reportsHold = admission.Hold.Cause == schedule.Unapproved || rollout.Held().Of.Cluster == own.Cluster
+		return skip
 	}
-	turn.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: turn.Reason, By: own.Schedule, Of: own.Schedule}
-	return &waveSkip{Admission: turn, rollout: rollout, reportsHold: true}
+	hasWindow := !windowEnd.IsZero()
+	switch {
+	case admission.Soon && !hasWindow: // the upgrades of other clusters take too long
+		skip.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + admission.Reason
+	case rollout.First(own) && !rollout.Stage(own).Done(): // the whole round waits for its next scheduled run
+		skip.Reason = "the time window of cluster " + own.Cluster + " ended before its upgrade could start"
+	default: // an ordinary wait, such as a long soak
+		return skip
+	}
+	skip.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: skip.Reason, By: own.Schedule, Of: own.Schedule}
+	skip.reportsHold = true
+	return skip
 }
 
 // enterRound announces the run on the cluster's board, and then reads the other boards again. If two clusters begin at
@@ -139,6 +147,7 @@ func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round
 			return nil
 		})
 	}
+	// The run will replace the baseline, so the incidents since the previous upgrade must be stored first.
 	if err := w.closeSoak(ctx, rollout); err != nil {
 		return false, err
 	}
@@ -149,7 +158,8 @@ func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round
 		return false, err
 	}
 	again := w.readRollout(ctx, w.members)
-	if turn := again.Admission(again[w.memberIndex()], w.selectedClusters); turn.Reason == "" && turn.Round == round {
+	admission := again.Admission(again[w.memberIndex()], w.selectedClusters)
+	if admitsCluster(admission) && admission.Round == round {
 		return true, nil
 	}
 	return false, announce("") // withdraw the announcement
@@ -159,7 +169,8 @@ func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round
 // becomes unreachable, the others know that the update may be the cause.
 func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
 	for _, m := range r {
-		if !r.First(m) || m.Unread != "" {
+		unreadable := m.Unread != ""
+		if !r.First(m) || unreadable {
 			continue
 		}
 		first := w.newWorker(m.Schedule, nil)

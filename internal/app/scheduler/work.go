@@ -62,11 +62,7 @@ func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
 	if w.controller.ScheduleMemory(w.site, w.sch.Name).Lost > 0 { // an earlier run did not succeed
 		_ = w.refreshOutcome(ctx) // a person may have finished that run; handleDueRun reports an unreadable board
 	}
-	defer w.wakeMonitor() // another controller may have done the run, and so begun a soak
-	handle := w.handleDueRun
-	if isDigest(w.sch) {
-		handle = w.sendDigest
-	}
+	defer w.wakeMonitor()       // another controller may have done the run, and so begun a soak
 	began := w.controller.Now() // later scheduled runs are for later processes, which read the files anew
 	progress, err := loadCursor(dir, w.sch, began)
 	for finished := true; finished && err == nil; {
@@ -74,27 +70,40 @@ func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
 		if !ok {
 			break
 		}
-		var decision schedule.Decision
-		w.failingSince, w.claimed = progress.Failing, progress.Claimed
-		decision, err = handle(ctx, due)
-		progress.Failing = w.failingSince
-		progress.Claimed = w.claimed && decision.Action != schedule.Done
-		if w.restarting {
-			decision.Until = w.controller.Now().Add(shutdownGrace)
-		}
-		if w.outbox.Due() {
-			w.outbox.Flush(ctx)
-		}
-		finished = decision.Action == schedule.Done
-		if finished {
-			progress.advancePast(due)
-		} else if decision.Until.After(progress.NotBefore) {
-			progress.NotBefore = decision.Until
-		}
+		finished, err = w.handleDueTime(ctx, due, &progress)
 		err = cmp.Or(progress.save(dir, w.sch.Name), err)
 	}
-	if w.needsSweep {
+	if w.needsSweep { // the board has a claim of a schedule that was removed from the site
 		err = errors.Join(err, requestSweep(dir, w.sch.Cluster, began))
 	}
 	return err
+}
+
+// handleDueTime handles one due time and updates the cursor, even after an error. If the due time is not finished, a
+// later tick continues with it.
+func (w *worker) handleDueTime(ctx context.Context, due time.Time, progress *cursor) (finished bool, err error) {
+	handle := w.handleDueRun
+	if isDigest(w.sch) { // the job sends a summary instead of starting a run
+		handle = w.sendDigest
+	}
+	// The handler tracks an unreachable board in these two fields. The cursor carries them from process to process.
+	w.failingSince, w.claimed = progress.Failing, progress.Claimed
+	decision, err := handle(ctx, due)
+	finished = decision.Action == schedule.Done
+	progress.Failing = w.failingSince
+	progress.Claimed = w.claimed && !finished
+
+	nextCheck := decision.Until
+	if w.restarting { // the run has ordered a reboot of this machine
+		nextCheck = w.controller.Now().Add(shutdownGrace)
+	}
+	if w.outbox.Due() {
+		w.outbox.Flush(ctx)
+	}
+	if finished {
+		progress.advancePast(due)
+	} else if nextCheck.After(progress.NotBefore) {
+		progress.NotBefore = nextCheck
+	}
+	return finished, err
 }

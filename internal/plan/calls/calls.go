@@ -63,8 +63,8 @@ func (n Names) describeUnknown(written lua.Value, format string) string {
 // Place describes where a script is used, and which features and names are available there.
 type Place struct {
 	Kind      Kind
-	HTTP      bool
-	NoCluster bool
+	HTTP      bool // the block of the script has http = true
+	NoCluster bool // the runbook has no cluster
 
 	Secrets, Variables, Arguments, Hosts Names
 	// Tasks are the names of the modules and runbooks. ArgumentsOf returns the argument names of one of them.
@@ -169,10 +169,10 @@ func isCertainChange(u lua.Use) bool {
 		return true
 	case ":snapshot": // a cluster's snapshot method has no argument, and only reads
 		return len(u.Args) > 0
-	case ":query":
+	case ":query": // meant for reading, but the command may be a known change such as "systemctl stop"
 		command, _ := argument(u, 0).(string)
 		return len(u.Args) == 1 && shellscan.Script(command) != ""
-	case ":run":
+	case ":run": // a change by default; options that are computed might say changes = false
 		options, written := argument(u, 1).(map[string]lua.Value)
 		if !written {
 			return len(u.Args) == 1

@@ -93,12 +93,14 @@ func (c Change) Affects(r Reader) bool {
 	case r.Reach == traits.Anything:
 		return true
 	case r.Reach == traits.Objects:
-		return c.bypassesForecasts() && (c.Host == r.Host || (c.OnNode && r.ClusterWide))
-	case c.Reach == traits.Objects:
+		sharesObjects := c.Host == r.Host || (c.OnNode && r.ClusterWide)
+		return c.bypassesForecasts() && sharesObjects
+	case c.Reach == traits.Objects: // a reader of files sees objects only in /etc/pve
 		return slices.ContainsFunc(r.Paths, func(file string) bool { return within(file, clusterFiles) })
 	case c.Reach == traits.Listed:
 		return c.overlaps(r)
 	}
+	// The change may alter any file of its host, including those that other hosts see.
 	return c.Host == r.Host || r.SeesOtherHosts()
 }
 
@@ -122,6 +124,7 @@ func (c Change) overlaps(r Reader) bool {
 			if written == read || (strings.HasSuffix(read, "/") && within(written, read)) {
 				return true
 			}
+			// Creating or removing /a/b also affects readers of /a and of /a/b/c.
 			if !c.InPlace && (within(read, written) || within(written, read)) {
 				return true
 			}

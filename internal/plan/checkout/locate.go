@@ -21,9 +21,15 @@ func (m *Manifest) Find(dir, file string) string {
 	if root := m.RootIn(dir); root != "" {
 		return root
 	}
-	besideDir := filepath.Join(dir, relative(m.Dir, m.Root))
-	besideFile := filepath.Join(filepath.Dir(file), relative(filepath.Dir(m.File), m.Root))
-	for _, root := range []string{besideDir, m.findSiteAround(dir), besideFile, filepath.Dir(file), m.findSiteAround(filepath.Dir(file))} {
+	planFolder := filepath.Dir(file)
+	candidates := []string{
+		filepath.Join(dir, relative(m.Dir, m.Root)), // the same relative path from the working directory
+		m.findSiteAround(dir),
+		filepath.Join(planFolder, relative(filepath.Dir(m.File), m.Root)), // the same relative path from the saved plan
+		planFolder,
+		m.findSiteAround(planFolder),
+	}
+	for _, root := range candidates {
 		if m.hasPlannedSiteFile(root) {
 			return root
 		}
@@ -47,7 +53,7 @@ func (m *Manifest) RootIn(dir string) string {
 func (m *Manifest) findSiteAround(dir string) string {
 	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
 		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
-			if inside(top, m.Root) {
+			if inside(top, m.Root) { // the plan was made in this checkout
 				return m.Root
 			}
 			return m.RootIn(top)
@@ -73,6 +79,7 @@ func (m *Manifest) findSiteBelow(top string) string {
 // Fix records the command-line paths that do not move with the checkout: absolute paths outside the checkout.
 func (m *Manifest) Fix(paths []string) {
 	for _, path := range paths {
+		// If the site is inside the working directory, that directory counts as the top of the checkout.
 		within := inside(m.Root, path) || (inside(m.Dir, m.Root) && inside(m.Dir, path))
 		if filepath.IsAbs(path) && !within {
 			m.Fixed = append(m.Fixed, filepath.Clean(path))

@@ -40,7 +40,7 @@ type Entry struct {
 	Sum string `json:"sum"`
 	// Moved is set if the value contains the checkout's path. It is the fingerprint of the value without that path.
 	Moved    string `json:"moved,omitempty"`
-	Optional bool   `json:"optional,omitempty"`
+	Optional bool   `json:"optional,omitempty"` // compared only if both checkouts have read it
 	// Late means that the input was read during planning, after the site was loaded.
 	Late bool `json:"late,omitempty"`
 }
@@ -57,7 +57,8 @@ func (m *Manifest) sum(method, name, content string) string {
 	if method == fastMethod {
 		return fmt.Sprintf("%s:%x", method, sha256.Sum256([]byte(salt+content)))
 	}
-	sum := argon2.IDKey([]byte(content), []byte(salt), 2, 19<<10, 1, 32)
+	const passes, memoryKiB, threads, length = 2, 19 << 10, 1, 32
+	sum := argon2.IDKey([]byte(content), []byte(salt), passes, memoryKiB, threads, length)
 	if method == shortMethod {
 		sum = sum[:2]
 	}
@@ -108,7 +109,7 @@ func methodFor(in input, redact func(string) string) string {
 	switch {
 	case in.kind == Private, in.kind == Secret:
 		return shortMethod
-	case redact(in.content) == in.content:
+	case redact(in.content) == in.content: // it contains no secret
 		return fastMethod
 	case in.kind.isFile():
 		return slowMethod
@@ -138,13 +139,15 @@ func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) 
 	defer r.mu.Unlock()
 	seen := map[string]bool{}
 	for name, in := range r.inputs {
-		differs := m.valueDiffers
+		var how string
 		if in.kind.isFile() {
 			name = m.nameOf(at, name)
-			differs = m.fileDiffers
+			how = m.fileDiffers(name, in)
+		} else {
+			how = m.valueDiffers(name, in, at)
 		}
 		seen[name] = true
-		if how := differs(name, in, at); how != "" {
+		if how != "" {
 			all = append(all, name+" "+how)
 		}
 	}
@@ -162,7 +165,7 @@ func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) 
 	return all
 }
 
-func (m *Manifest) fileDiffers(name string, in input, _ Place) string {
+func (m *Manifest) fileDiffers(name string, in input) string {
 	switch e, known := m.Files[name]; {
 	case !known && in.kind.optional(), m.matches(e.Sum, name, in.content):
 		return ""

@@ -39,7 +39,7 @@ func (k Kind) optional() bool { return k == Secret || k == namedFile }
 type input struct {
 	kind    Kind
 	content string
-	late    bool
+	late    bool // read during planning, after the site was loaded
 }
 
 // Reads collects the inputs of a plan. It is safe for concurrent use, and nil collects nothing.
@@ -101,7 +101,8 @@ func (r *Reads) File(path string, text []byte) {
 	r.add(path, loadedFile, func() string { return string(text) })
 }
 
-// Named reads and records a file that the site refers to. A missing file is recorded as unreadable.
+// Named reads and records a file that the site refers to. A missing file is recorded as unreadable. Named reports
+// whether the file is new to r.
 func (r *Reads) Named(path string) bool {
 	return r.add(path, namedFile, func() string { return contentOf(path) })
 }

@@ -16,7 +16,7 @@ import (
 // Overrides are a task's old override arguments, which predate acceptances. Each keeps its released meaning: it
 // applies only to that task, and may excuse a problem that cannot be accepted.
 type Overrides struct {
-	// Ignore and the keys of Decided are compared with Problem.Legacy.
+	// Ignore lists problems by their old names (Problem.Legacy). Decided maps such names to the user's reasons.
 	Ignore  []string
 	Decided map[string]string
 	// Tolerate are nodes that may be down or in maintenance. TolerateAll are nodes whose problems are all excused.
@@ -86,16 +86,16 @@ func isCephCheck(name string, p Problem) bool {
 		return false
 	case name == "legacy_keys":
 		return p.Check == "ceph" && slices.Contains(legacyKeyChecks, check)
-	case p.Check != "ceph_flags":
-		return (p.Check == "ceph" || p.Check == "ceph_unavailable") && check == name
-	case hasSubject:
+	case p.Check == "ceph_flags" && hasSubject: // ceph_flags:FLAG:SUBJECT, such as noout on one OSD
 		return name == "OSD_FLAGS"
+	case p.Check == "ceph_flags": // a flag of the whole cluster
+		return name == "OSDMAP_FLAGS"
 	}
-	return name == "OSDMAP_FLAGS"
+	return (p.Check == "ceph" || p.Check == "ceph_unavailable") && check == name
 }
 
 func isFailedUnit(pattern string, p Problem) bool {
-	if p.Check == "services" && p.Legacy == "units" {
+	if p.Check == "services" && p.Legacy == "units" { // earlier releases reported this service as a failed unit
 		p = Problem{Check: "units", Subject: p.Subject + ".service"}
 	}
 	matched, _ := path.Match(pattern, p.Subject)

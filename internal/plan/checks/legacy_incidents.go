@@ -24,18 +24,31 @@ func (p Policy) WithIncidents(names []string) Policy {
 // isIncidentIn reports whether names contains the incident's name, or patterns that together match all its former
 // names.
 func isIncidentIn(names []string, p Problem) bool {
-	named := func(name string) bool {
-		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p))
+	if len(p.Former) == 0 { // only incidents have former names
+		return false
 	}
-	unmatched := func(former string) bool {
-		untimed, _, _ := strings.Cut(former, "@")
-		return !slices.ContainsFunc(names, func(pattern string) bool {
-			matchesWithTime, _ := path.Match(pattern, former) // a malformed pattern accepts nothing
-			matchesAnyTime, _ := path.Match(pattern, untimed)
-			return matchesWithTime || matchesAnyTime
-		})
+	for _, name := range names {
+		isFormerName := strings.HasPrefix(name, formerRedundancy) // it stands for only one lost part
+		if name == p.Name() || (!isFormerName && covers(name, p)) {
+			return true
+		}
 	}
-	return len(p.Former) > 0 && (slices.ContainsFunc(names, named) || !slices.ContainsFunc(p.Former, unmatched))
+	for _, former := range p.Former { // one name for each lost part, such as a disk
+		if !matchesFormerName(names, former) {
+			return false
+		}
+	}
+	return true
+}
+
+// matchesFormerName reports whether a pattern matches NAME@TIME, with or without the time.
+func matchesFormerName(patterns []string, former string) bool {
+	untimed, _, _ := strings.Cut(former, "@")
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		matchesWithTime, _ := path.Match(pattern, former) // a malformed pattern accepts nothing
+		matchesAnyTime, _ := path.Match(pattern, untimed)
+		return matchesWithTime || matchesAnyTime
+	})
 }
 
 // formerRedundancy is the prefix that earlier releases gave to every incident of a lost disk, path, link or daemon.

@@ -33,6 +33,7 @@ func CheckOf(name string) string {
 // NodeOf is the node in a name; "" if the name has none, may have none, or has a wildcard there.
 func NodeOf(name string) string {
 	parts := strings.Split(parsePattern(name).series, ":")
+	// The catalogue lists the forms of a name. "ha:x" may be "ha:NODE" or "ha:GUEST", so its node is not known.
 	forms := lists.Filter(entryOf(parts[0]).Forms, func(form string) bool { return strings.Count(form, ":") == len(parts)-1 })
 	lacksNode := func(form string) bool { return !strings.HasPrefix(form, parts[0]+":NODE") }
 	if len(forms) == 0 || slices.ContainsFunc(forms, lacksNode) || strings.Contains(parts[1], "*") {
@@ -60,7 +61,8 @@ func covers(name string, p Problem) bool {
 		return false
 	}
 	if given.level == "" {
-		return p.Level <= 1 || strings.HasSuffix(given.series, "*")
+		isMildest := p.Level <= 1
+		return isMildest || strings.HasSuffix(given.series, "*")
 	}
 	level, ok := e.levelOf(given.level)
 	return given.level == "*" || (ok && p.Level <= level)

@@ -95,6 +95,7 @@ type Excuse struct {
 
 // Excuses reports whether a task may continue despite the problem, and why. All such decisions are made here.
 func (p Policy) Excuses(problem Problem) (Excuse, bool) {
+	// Every acceptance that covers the problem counts as used, although only the first is returned.
 	for _, a := range p.accepted {
 		if p.matched != nil && a.Covers(problem) {
 			p.matched(a)
@@ -118,7 +119,7 @@ func (p Policy) Excuses(problem Problem) (Excuse, bool) {
 
 // acceptsParts gives the acceptance of the first part, if all parts have one.
 func (p Policy) acceptsParts(parts []Problem) (Excuse, bool) {
-	p.rules = nil
+	p.rules = nil // only acceptances count for the parts; p is a copy
 	if len(parts) == 0 || slices.ContainsFunc(parts, func(part Problem) bool { return !p.Allows(part) }) {
 		return Excuse{}, false
 	}

@@ -21,7 +21,7 @@ import (
 // Sheet collects the claims of one task for one host and item.
 type Sheet struct {
 	Claims   []Claim
-	Naturals []Natural
+	Naturals []Natural // objects with values that must be unique; see duplicates.go
 }
 
 // Keeper is a module.Target that collects claims. Sheet returns nil while a plan is applied.
@@ -56,7 +56,7 @@ type Claim struct {
 	Field, Value string
 	// Part, if set, names the part of the field that Value is for: a property, or a line of a file.
 	Part           string
-	isContradicted func(by Claim) bool
+	isContradicted func(by Claim) bool // nil for a claim of a whole field
 }
 
 // Of returns an object of the task's cluster, on which the task can make claims.
@@ -83,7 +83,7 @@ func (o Object) Ensure(word string) bool {
 	if word != absent {
 		word = "present"
 	}
-	o.Hidden = false
+	o.Hidden = false // existence is no secret; o is a copy
 	o.Set(existenceField, word)
 	return word != absent
 }
@@ -119,7 +119,7 @@ func (o Object) Part(field, part, value string, isContradicted func(by Claim) bo
 // Property claims one property of a field. parse takes the field's whole value apart.
 func (o Object) Property(field, name, value string, parse func(string) map[string]string) {
 	o.Part(field, name, value, func(by Claim) bool {
-		if by.Part == "" {
+		if by.Part == "" { // it claims the whole field, which includes this property
 			by.Part, by.Value = name, parse(by.Value)[name]
 		}
 		return by.Part == name && !o.same(by, value)
@@ -166,7 +166,7 @@ func (c Claim) Contradicts(other Claim) bool {
 	switch {
 	case c.Field != other.Field:
 		return false
-	case c.isContradicted == nil && other.isContradicted == nil:
+	case c.isContradicted == nil && other.isContradicted == nil: // both claim the whole field
 		return !c.same(other, c.Value)
 	}
 	return (c.isContradicted != nil && c.isContradicted(other)) || (other.isContradicted != nil && other.isContradicted(c))

@@ -41,44 +41,63 @@ type Duplicate struct {
 // It ignores an original that the plan removes or that gives up the key, and a key that the planned object already
 // has.
 func FindDuplicates(planned []Natural, removed func(id string) bool) (duplicates []Duplicate) {
-	plannedKeys, presentKeys := map[string][]Key{}, map[string][]Key{} // by the object's ID
-	listedKinds := map[string]bool{}
+	index := keyIndex{removed: removed, planned: map[string][]Key{}, present: map[string][]Key{}, firstOwner: map[Key]Thing{}}
 	for _, object := range planned {
-		plannedKeys[object.ID] = object.Keys
+		index.planned[object.ID] = object.Keys
 	}
-	firstOwner := map[Key]Thing{}
-	noteOwner := func(thing Thing, key Key) {
-		keys, changed := plannedKeys[thing.ID]
-		keepsKey := !changed || slices.Contains(keys, key)
-		if _, taken := firstOwner[key]; !taken && !removed(thing.ID) && keepsKey {
-			firstOwner[key] = thing
-		}
-	}
+	listedKinds := map[string]bool{}
 	for i, object := range planned {
-		if !listedKinds[object.kind] {
+		if !listedKinds[object.kind] { // existing objects are added first, so that they count as the originals
 			listedKinds[object.kind] = true
-			for _, thing := range object.existing() {
-				presentKeys[thing.ID] = thing.Keys
-				for _, key := range thing.Keys {
-					noteOwner(thing, key)
-				}
-			}
+			index.addExisting(object.existing())
 		}
-		var found []Duplicate // one for each original
-		for _, key := range object.Keys {
-			noteOwner(object.Thing, key)
-			original, taken := firstOwner[key]
-			if !taken || original.ID == object.ID || slices.Contains(presentKeys[object.ID], key) {
-				continue
-			}
-			at := slices.IndexFunc(found, func(d Duplicate) bool { return d.Original.ID == original.ID })
-			if at < 0 {
-				at = len(found)
-				found = append(found, Duplicate{At: i, Original: original})
-			}
-			found[at].Shared = slices.Compact(append(found[at].Shared, key.What))
-		}
-		duplicates = append(duplicates, found...)
+		duplicates = append(duplicates, index.addPlanned(object.Thing, i)...)
 	}
 	return duplicates
+}
+
+// keyIndex records which object has each key first.
+type keyIndex struct {
+	removed          func(id string) bool
+	present, planned map[string][]Key // the keys before and after the run, by the object's ID
+	firstOwner       map[Key]Thing
+}
+
+func (x keyIndex) addExisting(things []Thing) {
+	for _, thing := range things {
+		x.present[thing.ID] = thing.Keys
+		for _, key := range thing.Keys {
+			x.noteOwner(thing, key)
+		}
+	}
+}
+
+// addPlanned adds the object at a position of the plan. It returns one Duplicate for each earlier owner of its keys.
+func (x keyIndex) addPlanned(object Thing, position int) (found []Duplicate) {
+	for _, key := range object.Keys {
+		x.noteOwner(object, key)
+		original, taken := x.firstOwner[key]
+		if !taken || original.ID == object.ID {
+			continue
+		}
+		if slices.Contains(x.present[object.ID], key) { // the object had the key before this plan
+			continue
+		}
+		i := slices.IndexFunc(found, func(d Duplicate) bool { return d.Original.ID == original.ID })
+		if i < 0 {
+			i = len(found)
+			found = append(found, Duplicate{At: position, Original: original})
+		}
+		found[i].Shared = slices.Compact(append(found[i].Shared, key.What))
+	}
+	return found
+}
+
+// noteOwner gives a free key to an object that will still have it after the run.
+func (x keyIndex) noteOwner(thing Thing, key Key) {
+	keys, changed := x.planned[thing.ID]
+	keepsKey := !changed || slices.Contains(keys, key)
+	if _, taken := x.firstOwner[key]; !taken && !x.removed(thing.ID) && keepsKey {
+		x.firstOwner[key] = thing
+	}
 }

@@ -37,7 +37,8 @@ type Task struct {
 // Describe is the Task for some arguments, which may be cty.NilVal. nodes are those of the cluster in the inventory.
 func Describe(m module.Module, label string, args cty.Value, nodes []inventory.Host) Task {
 	t := Task{Module: m.Spec().Name, traits: traits.Of(m)}
-	made, uses := t.traits.Makes, argumentValues(args, nil)
+	made := t.traits.Makes // Thing is the kind of object that the module creates; Reads selects the arguments that name it
+	uses := argumentValues(args, nil)
 	for _, h := range nodes {
 		if made.Thing == traits.Members {
 			t.Makes = append(t.Makes, h.Name)
@@ -64,23 +65,31 @@ func Describe(m module.Module, label string, args cty.Value, nodes []inventory.H
 // Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. That is so if
 // the later task depends on t's whole module, or if both its arguments and its problem name an object that t creates.
 func (t Task) Explains(later Task, saw string) bool {
-	thing := t.traits.Makes.Thing
-	carriesWholeCluster := t.traits.CarriesAll && later.Host == ""
-	switch {
-	case t.Host != "" && later.Host != "" && t.Host != later.Host:
+	if t.Host != "" && later.Host != "" && t.Host != later.Host {
 		return false
-	case !t.Unreached && (carriesWholeCluster || slices.Contains(later.traits.RestsOn, t.Module)):
+	}
+	if !t.Unreached && t.isPrerequisiteOf(later) {
 		return true
 	}
+	thing := t.traits.Makes.Thing
 	return strings.Contains(saw, nounOf(thing)) && slices.ContainsFunc(t.Makes, func(name string) bool {
 		named := isFile(thing) || mentions(saw, name) // a file's problem may name only its place
 		return named && mentions(later.Uses, name)
 	})
 }
 
+// isPrerequisiteOf reports whether a later task needs t's module, whatever their arguments. Either all tasks for a
+// whole cluster need that module (CarriesAll), or the later task's module lists it (RestsOn).
+func (t Task) isPrerequisiteOf(later Task) bool {
+	worksOnCluster := later.Host == ""
+	return (t.traits.CarriesAll && worksOnCluster) || slices.Contains(later.traits.RestsOn, t.Module)
+}
+
 // Provides is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
 // run. With byName, the later task must name an object that t creates.
 func (t Task) Provides(later Task, saw string, byName bool) bool {
+	// With Unreached, Explains compares only names. A module that all cluster tasks need would otherwise explain even
+	// the problems that are not about the cluster.
 	t.Unreached = byName || (t.traits.CarriesAll && !strings.Contains(saw, "cluster"))
 	return t.Explains(later, saw)
 }

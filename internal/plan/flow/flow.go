@@ -94,7 +94,11 @@ func (f Failure) Bypasses(p Place) bool {
 		return false
 	}
 	section, follows := p.After(f.Place)
-	return !follows || (section == Rescue && p[depth].Block != f.Rescuer)
+	if !follows { // the rest of the section that has failed
+		return true
+	}
+	// An always section runs after any failure, but a rescue section only if the failure ends at its block.
+	return section == Rescue && p[depth].Block != f.Rescuer
 }
 
 // Verdict says whether a task runs on a host.

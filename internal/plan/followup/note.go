@@ -45,6 +45,11 @@ type Note struct {
 	Finished string `json:"finished,omitempty"`
 }
 
+// noTask is the By of a note that is neither a change nor the completion of a task.
+const noTask = "-"
+
+func isChange(n Note) bool { return n.By == "" }
+
 // Completion is the note that says that a task has followed a change up for one of its hosts and items.
 func (change Note) Completion(by, host, item string) Note {
 	return Note{Token: change.Token, Step: change.Step, By: by, Host: host, Item: item}
@@ -52,12 +57,12 @@ func (change Note) Completion(by, host, item string) Note {
 
 // Finish is the note that says that a task has no work left on a host. Its By names no task, so older versions ignore it.
 func (change Note) Finish(task, host string) Note {
-	return Note{Token: change.Token, Step: change.Step, By: "-", Host: host, Finished: task}
+	return Note{Token: change.Token, Step: change.Step, By: noTask, Host: host, Finished: task}
 }
 
 // Withdrawal is the note that cancels a change. Its By names no task, so older versions ignore it.
 func (change Note) Withdrawal() Note {
-	return Note{Token: change.Token, Step: change.Step, By: "-", Host: change.Host, Item: change.Item, At: change.At, Withdraws: true}
+	return Note{Token: change.Token, Step: change.Step, By: noTask, Host: change.Host, Item: change.Item, At: change.At, Withdraws: true}
 }
 
 // WithoutWithdrawn removes one change for each withdrawal. A retry that has noted the change again leaves it in place.
@@ -67,7 +72,7 @@ func WithoutWithdrawn(notes []Note) []Note {
 		if !w.Withdraws {
 			continue
 		}
-		if i := slices.IndexFunc(left, func(n Note) bool { return n.By == "" && n.sameChange(w) }); i >= 0 {
+		if i := slices.IndexFunc(left, func(n Note) bool { return isChange(n) && n.sameChange(w) }); i >= 0 {
 			left = slices.Delete(left, i, i+1)
 		}
 	}
@@ -80,8 +85,12 @@ func (change Note) sameChange(other Note) bool {
 
 // Within reports whether a run with the given --limit includes all hosts of the run that made the change.
 func (change Note) Within(limit []string) bool {
+	if len(limit) == 0 { // this run has all hosts
+		return true
+	}
+	wasLimited := len(change.Limit) > 0
 	outside := func(host string) bool { return !slices.Contains(limit, host) }
-	return len(limit) == 0 || (len(change.Limit) > 0 && !slices.ContainsFunc(change.Limit, outside))
+	return wasLimited && !slices.ContainsFunc(change.Limit, outside)
 }
 
 const (
@@ -116,7 +125,7 @@ while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2;
 	for _, n := range notes {
 		line, _ := json.Marshal(n) //nolint:errchkjson // only plain values
 		file := n.Token + ChangesSuffix
-		if n.By != "" {
+		if !isChange(n) {
 			file = n.Token + CompletionsSuffix
 		}
 		c.Argv = append(c.Argv, file, string(line))

@@ -28,7 +28,7 @@ func (d *Digester) digest(args any) (digest string, private bool) {
 	e := &encoder{sum: sha256.New()}
 	d.addFields(e, reflect.Indirect(reflect.ValueOf(args)))
 	digest = hex.EncodeToString(e.sum.Sum(nil)[:8])
-	suspect, known := d.suspect.Load(digest)
+	suspect, known := d.suspect.Load(digest) // the same arguments are searched for secrets only once
 	if !known {
 		suspect = slices.ContainsFunc(e.texts, namedText.looksSecret)
 		d.suspect.Store(digest, suspect)
@@ -47,6 +47,7 @@ type encoder struct {
 type namedText struct{ name, text string }
 
 func (t namedText) looksSecret() bool {
+	// The entry of a map has a name such as "env.PASSWORD", whose key can indicate a secret.
 	if _, key, isEntry := strings.Cut(t.name, "."); isEntry && secret.ByName(key, t.text) {
 		return true
 	}

@@ -105,7 +105,8 @@ func (d *Digester) Compare(recorded string, args any) Match {
 func (d *Digester) comparePart(recorded string, args any) Match {
 	digest, _ := d.digest(args)
 	if keyID, _, isKeyed := strings.Cut(recorded, ":"); isKeyed {
-		if digest = d.Keyed(digest); !strings.HasPrefix(digest, keyID) {
+		digest = d.Keyed(digest)
+		if !strings.HasPrefix(digest, keyID) { // it was recorded with another key
 			return Unknown
 		}
 	}

@@ -69,6 +69,7 @@ func Facts(c module.Change) map[string]any {
 		facts["undo"] = c.Undo.Host
 		texts = append(texts, c.Undo.Summary)
 	}
+	// The release compared the sentences of a change without facts. With facts, it ignored the keys in Prose.
 	if c.Facts == nil {
 		facts["texts"] = texts
 	} else {

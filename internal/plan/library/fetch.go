@@ -39,7 +39,7 @@ const (
 func Fetch(ctx context.Context, s Source, environ []string) (Outcome, error) {
 	outcome := Fetched
 	switch _, err := Open(s); {
-	case s.Commit == "":
+	case s.Commit == "": // only a repository has a commit
 		return Local, err
 	case errors.Is(err, ErrAltered):
 		outcome = Restored
@@ -73,7 +73,7 @@ type download struct {
 	git   git.Command
 	proof []byte
 	files map[string]file
-	blobs map[objectKey][]byte
+	blobs map[objectKey][]byte // the contents of the files
 }
 
 func (d *download) fetchCommit(ctx context.Context) error {

@@ -33,7 +33,7 @@ type Library struct {
 	Tasks map[string]bool
 
 	excluded []string // absolute paths below Root that are not part of the library
-	granted  sync.Map
+	granted  sync.Map // its keys are the paths given to Grant
 }
 
 // Qualify returns the site's name for a runbook or module that the library names.

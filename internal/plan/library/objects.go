@@ -50,6 +50,7 @@ type objectKey struct{ kind, id string }
 func parseObjects(commit string, batch []byte) map[objectKey][]byte {
 	objects := map[objectKey][]byte{}
 	for {
+		// An object is the line "ID KIND SIZE", its content, and a newline.
 		header, rest, _ := bytes.Cut(batch, []byte("\n"))
 		var claimed, kind string
 		var size int
@@ -73,6 +74,7 @@ type treeEntry struct{ mode, name, id string }
 
 func parseTree(content []byte, idSize int) (entries []treeEntry, err error) {
 	for len(content) > 0 {
+		// An entry is "MODE NAME", a zero byte, and the ID in binary.
 		header, rest, _ := bytes.Cut(content, []byte{0})
 		mode, name, _ := strings.Cut(string(header), " ")
 		if len(rest) < idSize {
@@ -96,7 +98,7 @@ func (s Source) listFiles(read func(objectKey) ([]byte, error)) (map[string]file
 	top, _, _ := strings.Cut(strings.TrimPrefix(string(commit), "tree "), "\n")
 	prefix := strings.TrimPrefix(path.Clean(s.Folder)+"/", "./")
 	files := map[string]file{}
-	trees := []treeEntry{{id: top}}
+	trees := []treeEntry{{id: top}} // a queue of the folders to read, each named by its whole path
 	for i := 0; i < len(trees); i++ {
 		content, err := read(objectKey{"tree", trees[i].id})
 		if err != nil {
@@ -109,8 +111,9 @@ func (s Source) listFiles(read func(objectKey) ([]byte, error)) (map[string]file
 		for _, e := range entries {
 			e.name = path.Join(trees[i].name, e.name)
 			name, wanted := strings.CutPrefix(e.name, prefix)
+			leadsToFolder := strings.HasPrefix(prefix, e.name+"/")
 			switch {
-			case e.mode == treeMode && (wanted || strings.HasPrefix(prefix, e.name+"/")):
+			case e.mode == treeMode && (wanted || leadsToFolder):
 				trees = append(trees, e)
 			case wanted && e.mode != submoduleMode:
 				files[name] = file{id: e.id, link: e.mode == linkMode, executable: e.mode == executableMode}
