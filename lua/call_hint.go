@@ -18,9 +18,11 @@ func (s *session) callHint(l *lua.LState, name string) string {
 	globals := l.G.Global
 	if owner := s.globalTableLacking(l, name); owner != "" {
 		if own := functionsOf(globals.RawGetString(owner)); len(own) > 0 {
-			return cmp.Or(diag.DidYouMean(name, own), fmt.Sprintf(" The functions in %s are %s.", owner, strings.Join(own, ", "))+s.suggestQualifiedName(name))
+			listing := fmt.Sprintf(" The functions in %s are %s.", owner, strings.Join(own, ", "))
+			return cmp.Or(diag.DidYouMean(name, own), listing+s.suggestQualifiedName(name))
 		}
 	}
+	// The table is unknown or has no functions, so any global table may have the intended function.
 	var all []string
 	for _, global := range s.globalNames() {
 		all = append(all, functionsOf(globals.RawGetString(global))...) // _G is one of them
@@ -59,7 +61,7 @@ func (s *session) globalTableLacking(l *lua.LState, field string) string {
 		if proto.DbgSourcePositions[i] != line || !mayRead(proto, instruction, lua.LString(field)) {
 			continue
 		}
-		name := globalBefore(proto, i)
+		name := globalBefore(proto, i) // the global that the previous instruction has loaded
 		if t, ok := l.G.Global.RawGetString(name).(*lua.LTable); ok && t.RawGetString(field) == lua.LNil {
 			return name
 		}

@@ -19,8 +19,7 @@ import (
 // In all functions, name is the API function, such as "host:write". args[0] is the receiver of a method, or the module
 // name of a call of task.
 
-// changedSubject returns the host, file, guest or other thing that a call of the script API may change. Package replay
-// uses these subjects to relate a script's reads to its changes when a run is resumed.
+// changedSubject returns the host, file, guest or other thing that a call may change.
 func changedSubject(name string, args []Value) replay.Subject {
 	receiver, found := subjectOf(args)
 	switch {
@@ -28,9 +27,9 @@ func changedSubject(name string, args []Value) replay.Subject {
 		return replay.People
 	case strings.HasPrefix(name, "http."):
 		return replay.Server
-	case !found:
+	case !found: // not a method of a host or guest
 		return replay.Anything
-	case receiver.Guest != 0:
+	case receiver.Guest != 0: // a guest ID
 		return replay.Subject(fmt.Sprint("guest/", receiver.Guest))
 	case name == "host:read" || name == "host:write": // only the last name, since folders are often links
 		return replay.Subject("host/" + receiver.Host + "/" + path.Base(fmt.Sprint(args[1])))
@@ -42,22 +41,28 @@ func changedSubject(name string, args []Value) replay.Subject {
 // function that is called only for its effect.
 func readSubject(name string, args, results []Value) replay.Subject {
 	switch source := sourceOf(name); {
-	case name == "cluster:guest":
+	case name == "cluster:guest": // the guest is the result of this call, not its receiver
 		return changedSubject(name, results)
-	case source == preview.Cluster || source == preview.Server:
+	case source == preview.Cluster || source == preview.Server: // any change may show in the cluster's API or over HTTP
 		return replay.Anything
 	case source == preview.Host || source == preview.Guest:
-		if isCommand(name) {
-			return replay.Anything
-		}
-		if name == "host:read" && certainty.IsShared(path.Clean(fmt.Sprint(args[1]))) {
+		if mayReadOtherMachines(name, args) {
 			return replay.Anything
 		}
 		return changedSubject(name, args)
-	case slices.Contains([]string{"guest:config", "guest:snapshots"}, name):
+	case name == "guest:config" || name == "guest:snapshots":
 		return changedSubject(name, args)
 	}
 	return ""
+}
+
+// mayReadOtherMachines reports whether a method of a host or guest can see changes that were made elsewhere. Any command
+// can, and so can the read of a file that hosts share, as in /etc/pve.
+func mayReadOtherMachines(name string, args []Value) bool {
+	if name == "host:read" {
+		return certainty.IsShared(path.Clean(fmt.Sprint(args[1])))
+	}
+	return isCommand(name)
 }
 
 func isCommand(name string) bool {
@@ -70,7 +75,8 @@ func commandLine(command Value) string { return strings.Trim(fmt.Sprint(command)
 // isVolatile reports whether a call runs a command whose output differs each time, such as date. A command task can
 // declare this; otherwise the text of the command decides.
 func isVolatile(name string, args []Value) bool {
-	if name != "task" || args[0] != "command" {
+	isCommandTask := name == "task" && args[0] == "command"
+	if !isCommandTask {
 		return isCommand(name) && len(args) > 1 && commandtext.IsVolatile(commandLine(args[1]))
 	}
 	options := optionsOf(args)

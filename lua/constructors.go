@@ -31,7 +31,7 @@ const maxBatches = 511
 // table rewrites a table constructor. Its fixed size is added to the memory cost of the enclosing block f. Computed
 // keys, which may be any number, and a final call or `...` count against the memory limit when the table is built.
 func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
-	items, computed := 0, false
+	items, sizeUnknown := 0, false
 	for i, field := range e.Fields {
 		field.Key, field.Value = r.expr(field.Key, f), r.expr(field.Value, f)
 		if field.Key != nil || i < len(e.Fields)-1 {
@@ -41,15 +41,16 @@ func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
 			items++
 		}
 		computedKey := field.Key != nil && !is[*ast.StringExpr](field.Key)
-		computed = computed || computedKey || many(field.Value)
+		expands := many(field.Value) // a final call or `...`
+		sizeUnknown = sizeUnknown || computedKey || expands
 	}
 	f.cost += tableCost + itemCost*len(e.Fields)
 	maxItems := maxBatches * lua.FieldsPerFlush
-	if items < len(e.Fields) {
+	if hasKeys := items < len(e.Fields); hasKeys {
 		f.cost += namesCost
-		maxItems = lua.FieldsPerFlush - 1 // the compiler stores a full batch again after a named field
+		maxItems = lua.FieldsPerFlush - 1 // avoids a bug: the compiler stores a full batch again after a named field
 	}
-	if computed || items > maxItems {
+	if sizeUnknown || items > maxItems {
 		return r.tableByCalls(e)
 	}
 	return e
@@ -57,7 +58,7 @@ func (r *rewriter) table(e *ast.TableExpr, f *frame) ast.Expr {
 
 // tableByCalls turns a constructor into a chain of calls, ({})(…)(…), with up to maxFields fields in each.
 func (r *rewriter) tableByCalls(e *ast.TableExpr) ast.Expr {
-	made := variable(fillName, e)
+	chain := variable(fillName, e)
 	left := len(e.Fields)
 	for fields := range slices.Chunk(e.Fields, maxFields) {
 		layout := at(&ast.StringExpr{}, e)
@@ -82,9 +83,10 @@ func (r *rewriter) tableByCalls(e *ast.TableExpr) ast.Expr {
 		if left > 0 {
 			add(continued)
 		}
-		made = at(&ast.FuncCallExpr{Func: made, Args: args, AdjustRet: true}, e)
+		// AdjustRet limits the call to one result, and at gives it the line numbers of e.
+		chain = at(&ast.FuncCallExpr{Func: chain, Args: args, AdjustRet: true}, e)
 	}
-	return made
+	return chain
 }
 
 // constructor is a table that is being made.
@@ -98,7 +100,8 @@ type constructor struct {
 func (s *session) fill(l *lua.LState) int {
 	layout := l.CheckString(1)
 	keys := strings.Count(layout, string(keyFirst)) + strings.Count(layout, string(keyLast))
-	return constructor{session: s, table: l.CreateTable(l.GetTop()-1-2*keys, keys)}.add(l)
+	items := l.GetTop() - 1 - 2*keys // all arguments except the layout and the key-value pairs
+	return constructor{session: s, table: l.CreateTable(items, keys)}.add(l)
 }
 
 // add handles one call of the chain. Argument 1 has the letters that describe the other arguments.
@@ -131,7 +134,7 @@ func (c constructor) add(l *lua.LState) int {
 
 func (c *constructor) addItem(value lua.LValue) {
 	c.items++
-	c.table.RawSetInt(c.items, alone(value))
+	c.table.RawSetInt(c.items, alone(value)) // alone copies a number out of the interpreter's shared allocation
 }
 
 func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
@@ -139,11 +142,16 @@ func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
 		c.table.RawSetString(string(name), value) // the memory cost of the enclosing block includes this field
 		return
 	}
-	// Lua stores items in batches, so those of an unfinished batch replace a later field with their index.
-	index, _ := key.(lua.LNumber)
-	stored := c.items - c.items%lua.FieldsPerFlush
-	inBatch := index > lua.LNumber(stored) && index <= lua.LNumber(c.items)
-	if !inBatch || index != lua.LNumber(int(index)) {
+	if !c.listItemWins(key) {
 		c.session.store(l, c.table, key, value)
 	}
+}
+
+// listItemWins reports whether an earlier list item takes precedence over a field with this key: {"a", [1] = "b"} has
+// "a" at index 1. Lua stores a keyed field at once, but list items only when their batch is full or the constructor ends.
+func (c *constructor) listItemWins(key lua.LValue) bool {
+	index, _ := key.(lua.LNumber) // 0, which no item has, for other types
+	inFullBatches := c.items - c.items%lua.FieldsPerFlush
+	inOpenBatch := index > lua.LNumber(inFullBatches) && index <= lua.LNumber(c.items)
+	return inOpenBatch && index == lua.LNumber(int(index))
 }

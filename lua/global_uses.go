@@ -59,7 +59,7 @@ func (s treeScanner) visit(node any) {
 	case *ast.FuncDefStmt:
 		s.visitTargets(n.Name.Func)
 	case *ast.AttrGetExpr:
-		s.understood[n.Object] = true
+		s.understood[n.Object] = true // reading _G.x defines nothing; walk visits n.Object after n
 	case *ast.StringExpr:
 		s.uses.literals = append(s.uses.literals, n.Value)
 	case *ast.IdentExpr:
@@ -93,7 +93,7 @@ func (s treeScanner) visitFieldAssignment(table, key ast.Expr) {
 
 func (s treeScanner) visitCall(callee ast.Expr, args []ast.Expr) {
 	if isName(callee, "pcall") && len(args) > 0 {
-		callee, args = args[0], args[1:]
+		callee, args = args[0], args[1:] // pcall(require, "lib") counts as require("lib")
 	}
 	if len(args) == 0 {
 		return
@@ -104,7 +104,7 @@ func (s treeScanner) visitCall(callee ast.Expr, args []ast.Expr) {
 		s.understood[callee] = true
 	case isName(callee, "rawset") && len(args) > 1:
 		s.visitFieldAssignment(args[0], args[1])
-	case isName(callee, "rawget"), isName(callee, "pairs"):
+	case isName(callee, "rawget"), isName(callee, "pairs"): // these only read their table
 		s.understood[args[0]] = true
 	}
 }
@@ -112,7 +112,7 @@ func (s treeScanner) visitCall(callee ast.Expr, args []ast.Expr) {
 // scanCode finds the reads and assignments of globals in the bytecode, where the compiler has already resolved which
 // names are global. The top 6 bits of an instruction are its opcode, and the low 18 bits index the name.
 func (u *globalUses) scanCode(main *lua.FunctionProto) {
-	first := map[string]int{}
+	firstLine := map[string]int{}
 	u.reads = map[globalAtLine]bool{}
 	for queue := []*lua.FunctionProto{main}; len(queue) > 0; queue = queue[1:] {
 		p := queue[0]
@@ -126,19 +126,20 @@ func (u *globalUses) scanCode(main *lua.FunctionProto) {
 			switch instruction := p.Code[i]; int(instruction >> opcodeShift) {
 			case lua.OP_GETGLOBAL:
 				name, line := p.Constants[instruction&wideOperand].String(), p.DbgSourcePositions[i]
-				first[name] = min(line, cmp.Or(first[name], line))
+				firstLine[name] = min(line, cmp.Or(firstLine[name], line))
 				u.reads[globalAtLine{name, line}] = true
 			case lua.OP_SETGLOBAL:
 				u.assign(globalAtLine{p.Constants[instruction&wideOperand].String(), p.DbgSourcePositions[i]})
 			case lua.OP_SETLIST:
-				if instruction>>9&0x1ff == 0 {
-					i++ // the next word is an operand
+				// Bits 9 to 17 have the number of a batch of list items, or 0 if the number is too large for them.
+				if batch := instruction >> 9 & 0x1ff; batch == 0 {
+					i++ // the next word is that number, and not an instruction
 				}
 			}
 		}
 	}
-	for _, name := range keysOf(first) {
-		u.firstReads = append(u.firstReads, globalAtLine{name, first[name]})
+	for _, name := range keysOf(firstLine) {
+		u.firstReads = append(u.firstReads, globalAtLine{name, firstLine[name]})
 	}
 	slices.SortStableFunc(u.firstReads, func(a, b globalAtLine) int { return a.line - b.line })
 }
@@ -156,7 +157,7 @@ func (u *globalUses) assign(at globalAtLine) {
 // failsOnNil reports whether an expression raises an error whenever a variable is nil.
 func failsOnNil(expr ast.Expr, name string) bool {
 	for stack := []ast.Expr{expr}; len(stack) > 0; {
-		var operands []ast.Expr
+		var operands []ast.Expr // the parts of top that must not be nil
 		top := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
 		switch e := top.(type) {
@@ -171,7 +172,8 @@ func failsOnNil(expr ast.Expr, name string) bool {
 		case *ast.AttrGetExpr:
 			operands = []ast.Expr{e.Object}
 		case *ast.FuncCallExpr:
-			operands, stack = []ast.Expr{e.Func, e.Receiver}, append(stack, e.Args...)
+			operands = []ast.Expr{e.Func, e.Receiver}
+			stack = append(stack, e.Args...) // f(x) accepts a nil x, but f(x + 1) does not
 		}
 		if slices.ContainsFunc(operands, func(operand ast.Expr) bool { return isName(operand, name) }) {
 			return true

@@ -42,7 +42,8 @@ func guestRun() Func {
 	})
 	f.Doc = "Runs a command inside the guest, through `pct exec` or the QEMU guest agent. This method works like `host:run`. " +
 		"For a Windows guest, pass the command as a list."
-	f.Params[1].Fields = slices.DeleteFunc(f.Params[1].Fields, func(p Param) bool { return p.Name == "env" })
+	options := &f.Params[1]
+	options.Fields = slices.DeleteFunc(options.Fields, func(p Param) bool { return p.Name == "env" })
 	f.Errors = guestUnreadable + "; the guest is not running, or its agent does not respond; the command fails, is refused or times out"
 	f.Example = `cluster():guest(100):run("systemctl restart postgresql")`
 	return f
@@ -198,7 +199,8 @@ func parameters(given map[string]Value) (map[string]string, error) {
 	for name, v := range given {
 		switch v := v.(type) {
 		case bool:
-			if all[name] = "0"; v {
+			all[name] = "0"
+			if v {
 				all[name] = "1"
 			}
 		case string, float64:

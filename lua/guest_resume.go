@@ -44,7 +44,8 @@ func (s *session) checkReplayedCall(l *lua.LState, name string, args []Value, st
 		s.checkStoredGuests(l, stored, args[1].(map[string]Value))
 	case "cluster:guest":
 		filter := map[string]Value{}
-		if which, isText := args[1].(string); isText && strings.Trim(which, "0123456789") != "" {
+		which, isText := args[1].(string)
+		if isName := isText && strings.Trim(which, "0123456789") != ""; isName { // "100" is an ID
 			filter["name"] = which
 		}
 		s.checkStoredGuests(l, stored, filter)
@@ -60,7 +61,8 @@ func (s *session) checkStoredGuests(l *lua.LState, text string, filter map[strin
 	for _, fields := range storedGuests(stored.Values) {
 		s.guestChecks.unverified = append(s.guestChecks.unverified, replayedGuest{fields, filter})
 	}
-	s.verifyGuests(l, false)
+	const required = false // no guest is being used yet
+	s.verifyGuests(l, required)
 }
 
 // storedGuests returns the fields of all guests that are nested in a stored value.
@@ -80,7 +82,8 @@ func storedGuests(stored any) (guests []map[string]Value) {
 }
 
 // verifyGuests ends the script if a replayed guest differs. If the cluster cannot be read, the check is left to the next
-// call unless it is required, because the script may be about to start the cluster.
+// call unless it is required, because the script may be about to start the cluster. The check is required before a
+// guest's method runs. meter.end makes an error that the script cannot catch, and must raises it.
 func (s *session) verifyGuests(l *lua.LState, required bool) {
 	checks := &s.guestChecks
 	if len(checks.unverified) == 0 {
@@ -112,6 +115,7 @@ func (s *session) verifyGuests(l *lua.LState, required bool) {
 	checks.unverified = nil
 }
 
+// loadGuestStates fills guestChecks from the journal and the cluster, unless an earlier call has succeeded.
 func (s *session) loadGuestStates() (err error) {
 	checks := &s.guestChecks
 	if checks.now != nil {
@@ -149,7 +153,9 @@ func (s *session) readGuests() (guestsByID, error) {
 // recordGuestsAtFailure saves the state of the guests that a failed script has used. A refused resume saves nothing,
 // because the next resume would take the differences for the run's own changes.
 func (s *session) recordGuestsAtFailure() {
-	if s.root == nil || len(s.guests) == 0 || len(s.guestChecks.unverified) > 0 {
+	isRunbook := s.root != nil
+	allVerified := len(s.guestChecks.unverified) == 0 // false after a refused resume
+	if !isRunbook || len(s.guests) == 0 || !allVerified {
 		return
 	}
 	isResumable := s.root.Records() && s.root.HasFailed() && s.root.HasEntries()
@@ -176,27 +182,36 @@ func (s *session) recordGuestsAtFailure() {
 var selectingFields = []string{"name", "tags", "pool", "template"}
 
 // currentGuestsAnswer returns the recorded result of cluster:guests or cluster:guest, updated with the fields that
-// somebody has changed since the run failed.
+// somebody has changed since the run failed. The answer is empty if the record or the cluster cannot be read.
 func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil || s.loadGuestStates() != nil {
 		return replay.Answer{}
 	}
-	tables := stored.Values
-	if len(tables) == 1 {
-		if list, _ := tables[0].(map[string]any); list["items"] != nil {
-			tables, _ = list["items"].([]any)
-		}
-	}
-	for _, item := range tables {
+	for _, item := range unwrapStoredList(stored.Values) {
 		table, _ := item.(map[string]any)
 		if fields, isGuest := table["guest"].(map[string]any); isGuest {
 			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root)
 		}
 	}
 	answer := s.answerFromStored(l, nil, stored.text())
-	answer.Unavailable = true // recordGuestsAtFailure already saves the state at the time of a failure
+	// Unavailable keeps this answer out of the journal when the run stops. recordGuestsAtFailure already saves that state.
+	answer.Unavailable = true
 	return answer
+}
+
+// unwrapStoredList returns the items if the stored results are a single list, as those of cluster:guests are.
+// Otherwise it returns the results themselves.
+func unwrapStoredList(results []any) []any {
+	if len(results) != 1 {
+		return results
+	}
+	list, _ := results[0].(map[string]any)
+	if list["items"] == nil {
+		return results
+	}
+	items, _ := list["items"].([]any)
+	return items
 }
 
 // updateFields writes the selectingFields that somebody else has changed into table, a stored guest. It edits only
@@ -206,10 +221,10 @@ func (c *guestChecks) updateFields(table map[string]any, selected map[string]Val
 	id := selected["id"].(int)
 	before, now := c.atFailure[id], c.now[id]
 	if before == nil && !root.ChangesOfGuest(id).Direct {
-		before = selected
+		before = selected // nothing was saved at the failure, but no task or method of the run has changed the guest
 	}
 	if before == nil || now == nil {
-		return
+		return // the difference may be the work of the run, or the guest was deleted
 	}
 	pairs, _ := table["pairs"].([]any)
 	for i := 1; i < len(pairs); i += 2 {

@@ -36,6 +36,7 @@ const typeGuest = "guest"
 // the script's own work. Its metatable adds host and the methods.
 type guestObject struct{ Guest }
 
+// visibleFields omits the UUID or MAC addresses, which only serve to recognize the guest in a resume.
 func (g guestObject) visibleFields() map[string]Value {
 	fields := maps.Clone(g.Fields())
 	delete(fields, replay.GuestIdentity)
@@ -72,15 +73,17 @@ func (s *session) guestMetatable() *lua.LTable {
 	methods, class := s.state.NewTable(), guestClass()
 	for i := range class.Methods {
 		f := &class.Methods[i]
-		methods.RawSetString(f.Name, s.state.NewFunction(s.withFieldRefresh(s.function(f, typeGuest+":"+f.Name, typeGuest))))
+		method := s.function(f, typeGuest+":"+f.Name, typeGuest)
+		methods.RawSetString(f.Name, s.state.NewFunction(s.withFieldRefresh(method)))
 	}
 	meta := s.state.CreateTable(0, 1)
 	meta.RawSetString("__index", s.state.NewFunction(func(l *lua.LState) int {
-		member := methods.RawGet(l.Get(2))
-		if member != lua.LNil && s.uses[l.Get(2).String()] == assignedField {
+		table, key := l.Get(1), l.Get(2)
+		member := methods.RawGet(key)
+		if member != lua.LNil && s.uses[key.String()] == assignedField {
 			member = lua.LNil // the script uses this name for a field of its own
 		}
-		if g, ok := s.guests[l.Get(1)]; ok && l.Get(2) == lua.LString("host") {
+		if g, ok := s.guests[table]; ok && key == lua.LString("host") {
 			if h := g.Host(); h != nil {
 				s.alloc(l, objectCost)
 				member = s.object(hostObject{h})

@@ -35,7 +35,7 @@ var errNeedsAnswer = errors.New("the script needs the response to a request that
 // skippedResponseTable builds the Lua table that the script gets as the response. meter.end stops the script with an
 // error that pcall cannot catch, and tolerateSkippedRequests then handles that error.
 func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LValue, error) {
-	if s.omitted.door == nil {
+	if isFirst := s.omitted.door == nil; isFirst {
 		s.omitted = skippedRequests{door: r.door, repeats: map[string]int{}}
 	}
 	s.omitted.repeats[r.request]++
@@ -59,12 +59,14 @@ func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LV
 // tolerateSkippedRequests reports a script as skipped if its result or error may be due to a missing response. Errors
 // from hosts and exceeded limits are returned unchanged.
 func (s *session) tolerateSkippedRequests(result Result, err error) (Result, error) {
-	if s.omitted.door == nil {
+	if noneSkipped := s.omitted.door == nil; noneSkipped {
 		return result, err
 	}
 	failed, _ := errors.AsType[*Error](err)
 	raisedByScript := failed != nil && failed.Cause == nil
+	// A verdict is the answer of a check. Retrying the check is useless, because the request would be skipped again.
 	wantsRetry := result.Verdict != nil && result.Verdict.Outcome == Retry
+	// Any outcome is unreliable once the script has seen the invented status.
 	decided := result.Verdict != nil || len(result.Values) > 0 || raisedByScript
 	decidedByStatus := decided && s.omitted.statusWasRead
 	needsResponse := errors.Is(err, errNeedsAnswer) || wantsRetry || decidedByStatus

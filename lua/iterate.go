@@ -12,11 +12,13 @@ import (
 // nextField is Lua's next.
 func nextField(l *lua.LState) int {
 	t, key := l.CheckTable(1), l.Get(2)
-	// The interpreter skips a field if table.remove has made the list end before the key. Go on from its end then.
-	if index := listIndex(key); index > 0 && t.RawGetInt(index) == lua.LNil {
+	// If table.remove has shortened the list to end before the key, t.Next would skip a field. So the iteration
+	// continues from the list's last item instead.
+	index := listIndex(key) // 0 if the key is not in the table's list part
+	if wasRemoved := index > 0 && t.RawGetInt(index) == lua.LNil; wasRemoved {
 		key = lua.LNumber(min(index, t.Len()))
 		if key == lua.LNumber(0) {
-			key = lua.LNil
+			key = lua.LNil // the list is empty, so begin with the first of the other fields
 		}
 	}
 	key, value := t.Next(key)
@@ -53,5 +55,5 @@ func selectArguments(l *lua.LState) int {
 	if from < 1 {
 		l.ArgError(1, "index out of range")
 	}
-	return max(count+1-from, 0)
+	return max(count+1-from, 0) // the selected arguments are already at the top of the stack
 }

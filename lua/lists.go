@@ -60,6 +60,12 @@ func listFuncs() []Func {
 // keyed is an item with its value of `by`.
 type keyed struct{ item, key lua.LValue }
 
+// The values of the parameter optional of keyedItems.
+const (
+	byRequired = false
+	byOptional = true // without `by`, each item is its own key
+)
+
 // keyedItems pairs each item of the list in argument 1 with its key. Argument 2, `by`, is the field name or function
 // that yields the key.
 func (s *session) keyedItems(l *lua.LState, optional bool) []keyed {
@@ -81,11 +87,7 @@ func (s *session) keyedItems(l *lua.LState, optional bool) []keyed {
 		case lua.LString:
 			key = l.GetTable(item, by)
 		case *lua.LFunction:
-			l.Push(by)
-			l.Push(item)
-			l.Call(1, 1)
-			key = alone(l.Get(-1))
-			l.Pop(1)
+			key = alone(callForValue(l, by, item)) // alone copies a number out of the interpreter's shared allocation
 		}
 		all = append(all, keyed{item, key})
 	}
@@ -110,11 +112,11 @@ func (s *session) pushSorted(l *lua.LState, all []keyed) int {
 }
 
 func listFilter(s *session, l *lua.LState, _ []Value) int {
-	return s.pushItems(l, slices.DeleteFunc(s.keyedItems(l, false), func(k keyed) bool { return lua.LVIsFalse(k.key) }))
+	return s.pushItems(l, slices.DeleteFunc(s.keyedItems(l, byRequired), func(k keyed) bool { return lua.LVIsFalse(k.key) }))
 }
 
 func listMap(s *session, l *lua.LState, _ []Value) int {
-	all := s.keyedItems(l, false)
+	all := s.keyedItems(l, byRequired)
 	for i := range all {
 		all[i].item = all[i].key
 	}
@@ -122,13 +124,13 @@ func listMap(s *session, l *lua.LState, _ []Value) int {
 }
 
 func listSort(s *session, l *lua.LState, _ []Value) int {
-	return s.pushSorted(l, s.keyedItems(l, true))
+	return s.pushSorted(l, s.keyedItems(l, byOptional))
 }
 
 func listGroup(s *session, l *lua.LState, _ []Value) int {
 	s.alloc(l, tableCost)
 	groups := l.CreateTable(0, 1)
-	for _, k := range s.keyedItems(l, false) {
+	for _, k := range s.keyedItems(l, byRequired) {
 		if k.key == lua.LNil {
 			continue
 		}
@@ -146,7 +148,7 @@ func listGroup(s *session, l *lua.LState, _ []Value) int {
 
 func listSum(s *session, l *lua.LState, _ []Value) int {
 	var sum lua.LNumber
-	for i, k := range s.keyedItems(l, true) {
+	for i, k := range s.keyedItems(l, byOptional) {
 		n, ok := k.key.(lua.LNumber)
 		if !ok {
 			l.RaiseError("list.sum: [%d] must be a number, got %s", i+1, k.key.Type())
@@ -161,7 +163,7 @@ func listContains(s *session, l *lua.LState, _ []Value) int {
 	t, wanted, found := l.CheckTable(1), l.CheckAny(2), false
 	text, _ := wanted.(lua.LString)
 	for i, n := 1, lengthOf(t); i <= n && !found; i++ {
-		s.work(l, 1+len(text)/64)
+		s.work(l, 1+len(text)/64) // comparing long strings costs more steps
 		found = l.Equal(itemAt(t, i), wanted)
 	}
 	l.Push(lua.LBool(found))

@@ -77,7 +77,7 @@ const spaces = " \t\n\v\f\r"
 // that compared them with a threshold could open.
 func parseNumber(text string) (float64, bool) {
 	text = strings.Trim(text, spaces)
-	if strings.ContainsAny(text, "_nN") {
+	if strings.ContainsAny(text, "_nN") { // Go would accept 0x1_0, and "inf" and "nan", which both have an n
 		return 0, false
 	}
 	if strings.ContainsAny(text, "xX") && !strings.ContainsAny(text, "pP") {

@@ -11,64 +11,94 @@ import (
 //   - A read gives its first result ("answer") again, although it gave another one when the run stopped. For example,
 //     the script found a directory missing and created it, and now the directory is missing again.
 //
-// r.current is a dry run of the script, which shows the calls that the resume would make.
+// r.current is a dry run of the script, which shows the calls that the resume would make. r.afterCrash means that
+// the run crashed and nobody has intervened since, so nothing can have been reverted.
 
 // reviewEffect checks whether somebody has reverted the state that a finished call declared.
 func (r *reviewer) reviewEffect(c *pastCall) {
-	if r.afterCrash || r.presentAnswer(c).Value == InEffect || r.answerAtStop(c) == NotInEffect {
+	if r.afterCrash || r.presentAnswer(c).Value == InEffect {
 		return
 	}
-	overwritten := slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
-		notSeenAtStop := r.answerAtStop(c) == "" || later.position > c.stopPosition
-		return notSeenAtStop && later.On == c.On && !r.described[later.address()].Command
-	})
-	if !overwritten {
+	if r.answerAtStop(c) == NotInEffect {
+		return // the state was already gone when the run stopped
+	}
+	if !r.runMayHaveReplacedState(c) {
 		r.noteReverted(c)
 	}
+}
+
+// runMayHaveReplacedState reports whether a later call explains why the state that c declared is gone, as a second
+// write to the same file does. A command does not count, because it does not declare what it changes.
+func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
+	return slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
+		checkedAtStop := r.answerAtStop(c) != ""
+		if checkedAtStop && later.position <= c.stopPosition {
+			return false // the state was still in effect after this change
+		}
+		sameSubject := later.On == c.On
+		return sameSubject && !r.described[later.address()].Command
+	})
 }
 
 // reviewUnchangedAnswer handles a read whose present answer equals its first answer. If the run had changed that data,
 // somebody may have reverted the run's work.
 func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
-	v := r.current.reached[c.address()]
-	inFinishedStep := v != nil && v.inFinishedStep
-	if (c.mustRepeat || c.redone) && !inFinishedStep { // repeating the read loses no original value
-		r.addDecisions(c.decision(Retry, ""))
+	visited := r.current.reached[c.address()] // nil if the resume would not make the call
+	inFinishedStep := visited != nil && visited.inFinishedStep
+	markedForRepeat := c.mustRepeat || c.redone // by an earlier event, such as an undo, or by this review
+	if markedForRepeat && !inFinishedStep {
+		r.addDecisions(c.decision(Retry, "")) // the answer is the same, so repeating the read loses no original value
 		return
 	}
-	atStop := r.answerAtStop(c)
-	if r.afterCrash || atStop == r.firstAnswer(c) {
+	if !r.runHadChangedAnswer(c) {
 		return
 	}
-	if atStop == "" && !r.guardsFinishedWork(c) { // nothing suggests that the run had changed the answer
-		return
-	}
+	// The revert matters only if the resume would skip a change that had altered the answer.
 	staysFinished := func(later *pastCall) bool {
-		belongs := !inFinishedStep || r.past.isInside(later.Scope, r.past.stepAround(c.Scope))
-		return belongs && r.isFinishedChange(later) && r.actionFor(later) == resume.Skip
+		if inFinishedStep && !r.past.isInside(later.Scope, r.past.stepAround(c.Scope)) {
+			return false // a read in a finished step is evidence only for the changes of that step
+		}
+		return r.isFinishedChange(later) && r.actionFor(later) == resume.Skip
 	}
 	changes := r.laterChangesAffecting(c)
-	changedSinceStop := r.answerAtStop(c) != "" && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
-	if !changedSinceStop && slices.ContainsFunc(changes, staysFinished) {
+	checkedAtStop := r.answerAtStop(c) != ""
+	if checkedAtStop && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition {
+		return // an earlier resume has made a change since that check, and may have restored the first answer itself
+	}
+	if slices.ContainsFunc(changes, staysFinished) {
 		r.noteReverted(c)
 	}
 }
 
-// guardsFinishedWork reports whether the script has made changes only because a read found something missing.
-func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
-	found := r.described[c.address()].AsSuccess
-	if found == "" {
+// runHadChangedAnswer reports whether there is evidence that a read no longer gave its first answer when the run stopped.
+func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
+	atStop := r.answerAtStop(c)
+	if r.afterCrash || atStop == r.firstAnswer(c) {
 		return false
 	}
-	dry := r.dryRunWithResults([]Entry{c.decision(Revised, found)})
-	isSkipped := func(later *pastCall) bool { return r.current.replays(later) && dry.reached[later.address()] == nil }
-	sameRest := dry.failed() == r.current.failed() && slices.Equal(dry.remainingWork(), r.current.remainingWork())
-	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isSkipped)
+	if checkedAtStop := atStop != ""; checkedAtStop {
+		return true
+	}
+	return r.guardsFinishedWork(c) // without a record, only the script's logic can show it
+}
+
+// guardsFinishedWork reports whether the script has made changes only because a read found something missing, as in
+// "if test -d fails, then mkdir". It pretends that the read had succeeded, and checks that the script would then omit
+// such a change, but have the same remaining work.
+func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
+	answerIfFound := r.described[c.address()].AsSuccess
+	if answerIfFound == "" {
+		return false // the read did not find anything missing
+	}
+	ifFound := r.dryRunWithResults([]Entry{c.decision(Revised, answerIfFound)})
+	isOmitted := func(later *pastCall) bool { return r.current.replays(later) && ifFound.reached[later.address()] == nil }
+	sameRest := ifFound.failed() == r.current.failed() && slices.Equal(ifFound.remainingWork(), r.current.remainingWork())
+	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isOmitted)
 }
 
 // noteReverted records that somebody has reverted the work of a call, and applies the user's choice.
 func (r *reviewer) noteReverted(c *pastCall) {
-	r.factsOf(c).WorkReverted = true
+	r.factsOf(c).WorkReverted = true // must come first, because actionFor decides from these facts
 	if r.actionFor(c) == resume.StartOver {
 		r.addDecisions(c.decision(Retry, ""))
 		return

@@ -24,13 +24,13 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 	for i := range min(len(before), len(after)) {
 		old := before[i]
 		if old.address == after[i].address {
-			continue
+			continue // the same call with the same arguments
 		}
 		if !differOnlyIn(r.described[old.address], r.described[after[i].address], read.First.Text, now.Text) {
 			return false
 		}
 		if r.steersDryRun(old) {
-			return true
+			return true // the calls have matched so far, and the later ones cannot be compared
 		}
 	}
 	return len(before) == len(after) && dry.failed() == r.current.failed()
@@ -40,16 +40,19 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 // recorded result, so the rest of the dry run is then meaningless.
 func (r *reviewer) steersDryRun(v *visit) bool {
 	wasChange := v.replayed && r.past.calls[v.address].Kind == Change
-	isRead := !v.changes && !wasChange && r.described[v.address].Reads != ""
+	calledForEffect := r.described[v.address].Reads == ""
+	isRead := !v.changes && !wasChange && !calledForEffect
 	return isRead || v.inFinishedStep || r.outputUsed[v.address]
 }
 
 // differOnlyIn reports whether two calls are equal without the words of two answers. Numbers are ignored, since scripts
-// calculate with times.
+// calculate with times. With the answers "Mon 10:00" and "Tue 09:30", `mkdir /backup/Mon-10` equals `mkdir /backup/Tue-09`.
 func differOnlyIn(a, b Description, first, present string) bool {
 	withoutAnswers := strings.NewReplacer(strings.TrimSpace(first), " ", strings.TrimSpace(present), " ")
 	ownWords := func(d Description) []string {
-		words := strings.FieldsFunc(withoutAnswers.Replace(d.Work), func(r rune) bool { return !unicode.IsLetter(r) })
+		callText := withoutAnswers.Replace(d.Work)
+		words := strings.FieldsFunc(callText, func(r rune) bool { return !unicode.IsLetter(r) })
+		// The script may also have used only a part of an answer.
 		return slices.DeleteFunc(words, func(word string) bool { return strings.Contains(first+" "+present, word) })
 	}
 	return a.Function == b.Function && a.Machine == b.Machine && slices.Equal(ownWords(a), ownWords(b))

@@ -14,9 +14,9 @@ import (
 // also buffers the journal entries of its reads. These pending entries are written when a change follows or the step
 // completes, because only then does a resume depend on them.
 type Scope struct {
-	*Log
+	*Log  // the record of the whole script, which all scopes share
 	name  string
-	outer *Scope
+	outer *Scope // nil for the outermost scope
 	// caller is the call of the Lua function task() that runs the scope's script.
 	caller *Call
 
@@ -59,7 +59,7 @@ func (s *Scope) Item(n int) *Scope {
 	item := s.inner(s.name + "/#" + strconv.Itoa(n))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.markAdvanced()
+	s.markAdvanced() // matters only inside a completed step; see rerun.advanced
 	item.clockLag = s.clockLag
 	item.resultsOutdated = s.resultsOutdated
 	return item
@@ -85,27 +85,31 @@ func (s *Scope) BeginStep(name string) *Scope {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clockLag = 0
-	step.resultsOutdated = s.redone[name]
+	step.resultsOutdated = s.redone[name] // a completed step that starts over cannot use its recorded results
 	step.addPending(pendingEntry{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
 	return step
 }
 
 // EndStep ends a step whose function has returned. It reports false if a task has failed in the step, which therefore is
-// not complete. result is "" if the journal's event for the step has it exactly.
+// not complete. result is the encoded return value of the function, or "" if the step's own event in the journal
+// already holds that value without loss.
 func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed || !s.Records() { // the step's reads are written when a change follows
+	onlyPlans := !s.Records()
+	if s.failed || onlyPlans { // the step's reads are written when a change follows
 		s.movePendingToOuter()
 		return !s.failed, nil
 	}
 	entries := s.pending
 	s.pending = nil
-	if _, hadResult := s.past.calls[address{s.name, ""}]; hadResult || result != "" {
+	_, hadResult := s.past.calls[s.resultAddress()]
+	if hadResult || result != "" { // even an empty result must replace that of an earlier attempt
 		entries = append(entries, pendingEntry{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
 	}
-	isEmptyStep := len(entries) == 1 && entries[0].Kind == Step
-	if isEmptyStep && len(s.turns) == 0 {
+	isEmptyStep := len(entries) == 1 && entries[0].Kind == Step // only the entry from BeginStep
+	hasUnwrittenOrder := len(s.turns) > 0                       // of parallel items; write stores it with the entries
+	if isEmptyStep && !hasUnwrittenOrder {
 		return true, nil
 	}
 	return true, s.write(ctx, entries)
@@ -118,19 +122,23 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	followsRead := slices.ContainsFunc(s.pending, func(e pendingEntry) bool {
-		return e.Kind == Read && (e.mayBeCondition || e.On != "" || e.Value == TimedOut)
-	})
+	// These two facts are taken first, because markFailed and movePendingToOuter overwrite their sources.
+	followsRead := slices.ContainsFunc(s.pending, pendingEntry.mayExplainError)
 	failedBefore := s.failed
 	s.markFailed()
-	if s.outer != nil {
+	isNested := s.outer != nil
+	if isNested {
 		s.movePendingToOuter()
 	}
 	if s.dryRun != nil && raisedHere {
 		s.dryRun.crashed = !onPurpose
 	}
-	readHasFailed := followsRead && !failedBefore && s.outer != nil
-	if s.rerun != nil || (!raisedHere && !readHasFailed) {
+	if s.rerun != nil {
+		return nil // the step was already complete, and its function is only being replayed
+	}
+	// An error that merely passes through is recorded where it arose, except that of a read, which marks no failure.
+	readHasFailed := followsRead && !failedBefore && isNested
+	if !raisedHere && !readHasFailed {
 		return nil
 	}
 	e := Entry{Kind: Restart, Scope: s.name}
@@ -140,6 +148,13 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 		e.Value = runtimeError
 	}
 	return s.write(ctx, []pendingEntry{{Entry: e}})
+}
+
+// mayExplainError reports whether the entry is a read whose result may have made the script give up: a read of text,
+// a read of a subject such as a host or guest, or a wait that timed out.
+func (e pendingEntry) mayExplainError() bool {
+	hasSubject := e.On != ""
+	return e.Kind == Read && (e.mayBeCondition || hasSubject || e.Value == TimedOut)
 }
 
 func (s *Scope) markFailed() {
@@ -153,11 +168,14 @@ func (s *Scope) markFailed() {
 
 // Result is what EndStep has stored for a step, or "".
 func (s *Scope) Result() string {
-	if c := s.past.calls[address{s.name, ""}]; c != nil {
+	if c := s.past.calls[s.resultAddress()]; c != nil {
 		return c.Value
 	}
 	return ""
 }
+
+// resultAddress is where the result of a step is recorded: like a call in its scope, but without a key.
+func (s *Scope) resultAddress() address { return address{s.name, ""} }
 
 // Limits of what one scope keeps between two changes.
 const (
@@ -168,9 +186,10 @@ const (
 // addPending buffers an entry until the next change. Entries beyond the limits are dropped, so a resume repeats those reads.
 func (s *Scope) addPending(e pendingEntry) {
 	if len(s.pending) == 0 {
-		s.pendingSize = 0
+		s.pendingSize = 0 // the functions that empty the buffer do not reset its size
 	}
-	if s.pendingSize += len(e.Value); len(s.pending) < maxPending && s.pendingSize <= maxPendingSize {
+	s.pendingSize += len(e.Value)
+	if len(s.pending) < maxPending && s.pendingSize <= maxPendingSize {
 		s.pending = append(s.pending, e)
 	}
 }
@@ -213,6 +232,7 @@ func (p Poll) Discard() {
 		return
 	}
 	for _, e := range s.pending[p.pendingBefore:] {
+		// A key is "digest#n" for the nth call with the same arguments. The next attempt must get the same n.
 		digest, _, _ := strings.Cut(e.Key, "#")
 		s.callCounts[address{e.Scope, digest}]--
 		s.pendingSize -= len(e.Value)

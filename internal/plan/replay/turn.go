@@ -14,7 +14,8 @@ type Turn struct {
 // Unordered is the position of a turn that no earlier process has recorded.
 const Unordered = math.MaxInt
 
-// NextTurn identifies the scope's next turn with a label.
+// NextTurn returns the scope's next turn. label names the operation that yields. The ID depends only on the scope, the
+// label and how often the scope has used that label, so a resume computes the same ID.
 func (s *Scope) NextTurn(label string) Turn {
 	s.mu.Lock()
 	key, _ := s.nextKey(s.name, "turn "+label)
@@ -31,7 +32,8 @@ func (t Turn) Take() {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t.Position == Unordered && l.Records() && len(l.turns) < maxPending {
+	isNew := t.Position == Unordered
+	if isNew && l.Records() && len(l.turns) < maxPending {
 		l.turns = append(l.turns, t.id)
 	}
 }

@@ -122,7 +122,8 @@ func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
 // ReportDoubt reports a finding for a right that is not revoked because a runbook may declare it.
 func ReportDoubt(t module.Target, host string, r Right, holder string) {
 	revoke := `ignore_runbooks = ["` + r.Doubt + `"] revokes it`
-	if strings.HasPrefix(module.SituationOf(t).Step, r.Doubt+"/") { // its own runbook always counts
+	taskPath := module.SituationOf(t).Step
+	if strings.HasPrefix(taskPath, r.Doubt+"/") { // a task cannot ignore its own runbook
 		revoke = "a separate task for this access can revoke it"
 	}
 	finding.Report(t, finding.Finding{
@@ -131,7 +132,8 @@ func ReportDoubt(t module.Target, host string, r Right, holder string) {
 	})
 }
 
-// Kept reports whether a pattern of keep matches one of the names.
+// Kept reports whether a pattern of a task's argument keep, which exempts access from being revoked,
+// matches one of the names.
 func Kept(patterns []string, names ...string) bool {
 	for _, pattern := range patterns {
 		for _, name := range names {

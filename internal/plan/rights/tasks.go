@@ -102,19 +102,25 @@ func (v Verdict) Settled() bool { return v.Declared || v.Removed }
 // Judge returns the verdict on the right that the wanted argument values identify.
 func (all Tasks) Judge(wanted With) (v Verdict) {
 	for _, t := range all {
-		sure, possible := true, true
-		for name, value := range wanted {
-			sure = sure && t.Has(name, value)
-			possible = possible && (t.Has(name, value) || t.Open(name))
-		}
+		sure, possible := t.matches(wanted)
 		switch {
-		case t.Absent():
+		case t.Absent(): // a removal counts only if the current command will certainly perform it
 			v.Removed = v.Removed || (sure && t.Running)
 		case sure && !t.Off:
 			v.Declared = true
-		case possible:
+		case possible: // an argument is unknown, or the task is switched off
 			v.Doubt = t.Runbook
 		}
 	}
 	return v
+}
+
+// matches reports whether the task is sure to have all wanted values, and whether it may have them during a run.
+func (t Task) matches(wanted With) (sure, possible bool) {
+	sure, possible = true, true
+	for name, value := range wanted {
+		sure = sure && t.Has(name, value)
+		possible = possible && (t.Has(name, value) || t.Open(name))
+	}
+	return sure, possible
 }

@@ -36,6 +36,7 @@ type Rollback struct {
 // RollbacksIn returns the hosts and extent of a run's rollbacks, by the ID of the upgrade.
 func RollbacksIn(h History) map[string]Rollback { return h.rollbacks }
 
+// withRestoring adds a host to the rollback of each upgrade in r. It copies the map, which earlier values of h share.
 func (h History) withRestoring(host string, r Restoring) History {
 	all := map[string]Rollback{}
 	maps.Copy(all, h.rollbacks)

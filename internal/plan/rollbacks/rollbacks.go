@@ -142,11 +142,11 @@ func (Report) Kind() string { return "rollback" }
 // History holds the installations and rollbacks found in the events of a run.
 type History struct {
 	Installs  map[string]Installing // by host
-	Last      Report
-	rollbacks map[string]Rollback
+	Last      Report                // the latest report of the run's automatic rollback
+	rollbacks map[string]Rollback   // by the run ID of the upgrade
 }
 
-// With is the history after an event.
+// With returns the history after an event, and leaves h unchanged.
 func (h History) With(host string, body any) History {
 	switch b := body.(type) {
 	case Installing:
@@ -165,7 +165,8 @@ func (h History) With(host string, body any) History {
 // Ahead returns the hosts that still have the run's upgrade and can be rolled back.
 func (h History) Ahead() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.Installs)), func(host string) bool {
-		back := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)
-		return back || !h.Installs[host].WayBack
+		rolledBack := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)
+		oldVersionsArchived := h.Installs[host].WayBack
+		return rolledBack || !oldVersionsArchived
 	})
 }

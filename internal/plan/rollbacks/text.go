@@ -66,7 +66,7 @@ func (r *Report) allWays(run, flags string, resume Way) []Way {
 	case Refused:
 		rollbackLead = "To roll back the update on " + stillUpgraded + ", fix the cause of the refusal, then run:"
 		ways = []Way{{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}}
-	default:
+	default: // the run has not tried a rollback
 		ways = []Way{resume}
 	}
 	if stillUpgraded != "" {

@@ -21,7 +21,8 @@ type Setback struct {
 	// Failed is true for a failure, and false for a refusal.
 	Failed bool
 
-	// Task is the path of a task, and Args are its arguments as far as they are known.
+	// The next fields describe a skipped task. Task is its path, Item its loop item, and Args its arguments as far as
+	// they are known.
 	Task, Item string
 	Args       any
 	// Makes are the names of what the task would have made, and Paths the files and folders among that.
@@ -39,21 +40,21 @@ type Setback struct {
 }
 
 // SetbackLog collects the setbacks of a recovery. Setbacks are never removed, so the run also skips everything that its
-// plan has skipped. A run that stops at its first failure has a nil Ledger.
+// plan has skipped. A run that stops at its first failure has a nil SetbackLog.
 type SetbackLog struct {
 	// Lifeless says that no guest runs yet, so that a disruptive change harms nobody.
 	Lifeless atomic.Bool
 
 	mu       sync.Mutex
 	setbacks []Setback
-	remarks  map[int]string
+	remarks  map[int]string // by guest ID
 	created  []Incomplete
 }
 
-// Keeper is a module.Target that provides the run's Ledger.
+// Keeper is a module.Target that provides the run's SetbackLog.
 type Keeper interface{ SetbackLog() *SetbackLog }
 
-// Of returns the ledger of a target's run, or nil.
+// Of returns the SetbackLog of a target's run, or nil.
 func Of(target any) *SetbackLog {
 	if k, ok := target.(Keeper); ok {
 		return k.SetbackLog()

@@ -37,11 +37,12 @@ type Traits struct {
 	GuestArgument string
 	// MakesNetwork says that a recovery applies its tasks before the first one that NeedsNetwork.
 	MakesNetwork, NeedsNetwork bool
-	// NeedsAny says that a task may need any earlier object, as an Opaque one may.
+	// NeedsAny says that a task may need any earlier object, as the user's own code may.
 	NeedsAny bool
 
 	Import Import
-	// NotInSnapshot says that a snapshot lacks its objects, so a rehearsal may refuse its tasks wrongly.
+	// NotInSnapshot says that a snapshot of a cluster lacks the module's objects. A rehearsal, which runs on a simulated
+	// cluster built from that snapshot, may therefore refuse the module's tasks wrongly.
 	NotInSnapshot bool
 }
 
@@ -79,7 +80,8 @@ func ByName(modules []module.Module) map[string]Traits {
 	return all
 }
 
-// Part is when a recovery applies a task of the site.
+// Part is the phase in which a recovery applies a task of the site. A recovery rebuilds a lost cluster: it configures
+// the nodes, restores the guests from backups, and starts them.
 type Part int
 
 // The parts, in their order.
