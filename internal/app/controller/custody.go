@@ -23,12 +23,13 @@ import (
 // lease (Acquire), its journal must be the newest (claimRecords), and the lease must still be valid before each command
 // that writes (fencedConn).
 
-// custody is the engine.Locker of a recorded run.
+// custody is the engine.Locker of a recorded run. The session's mirror, which copies the journal to the nodes, reports
+// an error once another controller has taken the run over.
 type custody struct {
-	s      *session
-	run    *journal.Run
-	leases *lease.Locker
-	held   atomic.Bool // a lease was taken before
+	s        *session
+	run      *journal.Run
+	leases   *lease.Locker
+	hadLease atomic.Bool // this process has taken a lease before
 }
 
 // Acquire implements engine.Locker.
@@ -37,7 +38,7 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 		return nil, err
 	}
 	held, err := k.acquireAfterExpiry(ctx, func() (engine.Lease, error) { return k.leases.Acquire(ctx, o, cl, hosts, connect) })
-	if reportAttempt := k.s.req.Locked; reportAttempt != nil && !k.held.Load() {
+	if reportAttempt := k.s.req.Locked; reportAttempt != nil && !k.hadLease.Load() {
 		other, _ := errors.AsType[*engine.LockedError](err)
 		reportAttempt(other)
 	}
@@ -46,7 +47,7 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	}
 	names := lists.Map(hosts, func(h inventory.Host) string { return h.Name })
 	if cl != nil {
-		k.s.mirror.Cover(slices.Concat(names, cl.Nodes))
+		k.s.mirror.Cover(slices.Concat(names, cl.Nodes)) // these hosts may store the run record
 	}
 	if err := k.claimRecords(ctx, names); err != nil {
 		releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
@@ -71,7 +72,8 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 			end = other.Expires.Add(slack)
 			k.s.warn(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for the lease to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
 		}
-		if other.Expires.After(end) || time.Now().After(end) {
+		renewed := other.Expires.After(end)
+		if renewed || time.Now().After(end) {
 			return nil, &engine.LostLeaseError{Cause: fmt.Errorf("%s is still working on this run", other.Owner.Controller)}
 		}
 		if err := engine.SystemClock().Sleep(ctx, restartEvery); err != nil {
@@ -86,8 +88,10 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 	s, meta := k.s, k.run.Meta()
 	s.mirror.Cover(hosts)
-	journalsInUse := slices.Clone(s.reverted)
-	if k.held.Swap(true) || len(meta.Resumed) > 0 {
+	journalsInUse := slices.Clone(s.reverted) // of the runs whose temporary changes this run reverts
+	hadLease := k.hadLease.Swap(true)
+	resumed := len(meta.Resumed) > 0
+	if hadLease || resumed { // the run was without a lease for a while, so another controller may have resumed it
 		journalsInUse = append(journalsInUse, meta)
 	}
 	if len(journalsInUse) > 0 {
@@ -95,7 +99,7 @@ func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 			return &engine.LostLeaseError{Cause: err}
 		}
 	}
-	if meta.Schedule == "" && len(meta.Resumed) == 0 {
+	if meta.Schedule == "" && !resumed {
 		return nil
 	}
 	return s.mirror.Start(ctx)

@@ -28,8 +28,8 @@ type detacher struct {
 	s        *session
 	detach   func(*journal.Run) error
 	poll     time.Duration
-	armed    atomic.Bool
-	stop     context.CancelFunc
+	armed    atomic.Bool        // the next event that begins work detaches the run
+	stop     context.CancelFunc // ends watch; nil until it runs
 	watching sync.WaitGroup
 }
 
@@ -68,7 +68,7 @@ func beginsWork(body event.Body) bool {
 
 // Handle implements event.Sink.
 func (d *detacher) Handle(ctx context.Context, e event.Event) error {
-	begins := beginsWork(e.Body) || d.s.script != nil
+	begins := beginsWork(e.Body) || d.s.script != nil // for a script, any event counts: see detachNow
 	if !begins || !d.armed.Swap(false) {
 		return nil
 	}
@@ -89,14 +89,18 @@ func (d *detacher) Handle(ctx context.Context, e event.Event) error {
 func (d *detacher) watch(ctx context.Context) {
 	for sent := 0; sent < 2 && engine.SystemClock().Sleep(ctx, d.poll) == nil; {
 		c, cancelled := d.s.run.Cancellation()
-		if cancelled && c.HandOver {
+		if !cancelled {
+			continue
+		}
+		if c.HandOver { // the machine shuts down, and another process will resume the run
 			d.s.signals.HandOver()
+			continue
 		}
 		wanted := 1
 		if c.Now {
 			wanted = 2
 		}
-		if !cancelled || c.HandOver || sent >= wanted {
+		if sent >= wanted { // an earlier poll has handled this cancellation
 			continue
 		}
 		d.s.warn("cancelled by " + c.By)

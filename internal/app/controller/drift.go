@@ -58,7 +58,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, err
 	}
 	if len(r.Only) > 0 {
-		r.Runbook = r.SecretsOf[0]
+		r.Runbook = r.SecretsOf[0] // --only selects tasks of one runbook, which driftRunbooks lists first
 	}
 	r.keptSecrets = &runbooks.KeptSecrets{}
 	s := &session{c: c, req: r, signals: signals, driftRunbooks: r.SecretsOf}
@@ -106,8 +106,9 @@ func skipsNodes(p drift.Planned) bool { return p.Plan != nil && len(p.Plan.Offli
 func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
 		// Only findUndeclared asks for runbooks that are not planned, and only for those that may concern its cluster.
+		toPlan := slices.Contains(s.req.SecretsOf, info.Name)
 		elsewhere := s.req.splitByCluster && info.Cluster != "" && info.Cluster != s.req.Cluster
-		if elsewhere && !slices.Contains(s.req.SecretsOf, info.Name) {
+		if elsewhere && !toPlan {
 			continue
 		}
 		if isPart(s.doc, info) && info.Name != s.req.Runbook {
@@ -119,13 +120,14 @@ func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (al
 			book.Cluster, _ = s.doc.Site.Cluster(info.Cluster)
 		}
 		p := drift.Planned{Runbook: book}
-		if slices.Contains(s.req.SecretsOf, info.Name) {
+		if toPlan {
 			if book, err = s.req.selectTasks(book); err != nil {
 				return nil, err
 			}
 			if p.Plan, err = s.planToCompare(ctx, book); err != nil {
 				return nil, err
 			}
+			// If a runbook is named, the others are planned only to learn which objects they declare.
 			if s.req.Runbook == "" || s.req.Runbook == info.Name {
 				report.Compare(p, s.c.Secrets.Redact)
 			}

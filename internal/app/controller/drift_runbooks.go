@@ -37,27 +37,33 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		if err := requireSingleCluster(doc, book.Name, r.Cluster); err != nil {
 			return nil, nil, err
 		}
-		if names = append(names, book.Name); !undeclared || book.Cluster == nil {
+		names = append(names, book.Name)
+		if !undeclared || book.Cluster == nil {
 			return names, nil, nil
 		}
 		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
 	}
+	wholeSite := r.Runbook == "" && !r.splitByCluster
 	for _, info := range doc.Runbooks {
-		wholeSite := r.Runbook == "" && !r.splitByCluster // all of the site
 		forOtherCluster := !wholeSite && !slices.Contains(clustersOfRunbook(info), cluster)
 		if info.BuiltIn || info.Name == r.Runbook || forOtherCluster || isPart(doc, info) {
 			continue
 		}
-		if why := whyExcludedFromDrift(doc, info); why == "" {
-			if len(info.Clusters) > 1 && (wholeSite || info.Cluster != cluster) {
-				return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
+		if why := whyExcludedFromDrift(doc, info); why != "" {
+			if r.Runbook == "" { // a user who names a runbook does not miss the others
+				leftOut = append(leftOut, fmt.Sprintf("runbook %s: %s", info.Name, why))
 			}
-			names = append(names, info.Name)
-		} else if r.Runbook == "" {
-			leftOut = append(leftOut, fmt.Sprintf("runbook %s: %s", info.Name, why))
+			continue
 		}
+		// One load builds a runbook for only one of its clusters, info.Cluster. For more, the caller must split the request.
+		needsOtherClusters := wholeSite || info.Cluster != cluster
+		if len(info.Clusters) > 1 && needsOtherClusters {
+			return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
+		}
+		names = append(names, info.Name)
 	}
-	if len(names) == 0 && (!undeclared || len(doc.Site.Clusters) == 0) {
+	listsUndeclared := undeclared && len(doc.Site.Clusters) > 0 // this needs no runbook
+	if len(names) == 0 && !listsUndeclared {
 		lines := slices.Concat([]string{"the files have no runbook to compare the cluster with."}, leftOut)
 		return nil, nil, Invalid("%s\nSpecify a runbook, or create one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
 	}

@@ -46,7 +46,7 @@ func (cache findingsCache) dropOtherLabs(id string) {
 
 // coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
 func (s *session) coversWholeRunbook() bool {
-	rollsBack := s.past != nil && s.past.Rollback.Last.State.Binds()
+	rollsBack := s.past != nil && s.past.Rollback.Last.State.Binds() // a resume that continues a rollback
 	return !rollsBack && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 }
 
@@ -81,14 +81,21 @@ func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, b
 	}
 	all := maps.Clone(cache)
 	maps.DeleteFunc(cache, func(name string, entry cachedFindings) bool { return areFindingsOutdated(s.doc, all, name, entry.Time) })
+	return cache.merge(m.c.Now)
+}
+
+// merge combines the findings of all runbooks; nil if none was checked. The age is that of the oldest check with
+// findings or, without any findings, that of the newest check.
+func (cache findingsCache) merge(now func() time.Time) *health.Declared {
 	if len(cache) == 0 {
 		return nil
 	}
 	d := &health.Declared{Findings: []finding.Finding{}}
 	var ages []time.Duration
 	for _, name := range slices.Sorted(maps.Keys(cache)) {
-		age := max(m.c.Now().Sub(cache[name].Time).Round(time.Second), time.Second)
-		if ages = append(ages, age); len(cache[name].Findings) > 0 {
+		age := max(now().Sub(cache[name].Time).Round(time.Second), time.Second)
+		ages = append(ages, age)
+		if len(cache[name].Findings) > 0 {
 			d.Findings, d.Age = finding.List(d.Findings, cache[name].Findings), max(d.Age, age)
 		}
 	}

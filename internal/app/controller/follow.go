@@ -42,11 +42,12 @@ func (c *Controller) Follow(ctx context.Context, r Request, word string, sink ev
 	}
 	f := &follower{c: c, store: store, sink: sink}
 	local, named := namedRun(store, word)
-	if runsHere := named && local.State == journal.Running && local.Remote == nil; len(r.Files) > 0 && !runsHere {
+	runsHere := named && local.State == journal.Running && local.Remote == nil
+	if len(r.Files) > 0 && !runsHere {
 		r.Lab = r.Lab || local.Lab
 		err = c.withSession(ctx, r, func(s *session) error {
 			err := s.pullRecords(ctx, s.nodes(), matchPartialID(word))
-			if _, unknown := store.Find(word); unknown == nil {
+			if _, findErr := store.Find(word); findErr == nil { // the local copy will do if the nodes cannot be read
 				err = c.warnIfInconclusive(err)
 			}
 			if err != nil {
@@ -55,7 +56,8 @@ func (c *Controller) Follow(ctx context.Context, r Request, word string, sink ev
 			f.pull = func() error { return s.pullRecords(ctx, s.nodes(), matchRunIDs(f.ID)) }
 			return f.follow(ctx, word)
 		})
-		if err != nil || f.pull != nil {
+		followed := f.pull != nil // withSession skips the function for a lab that has ended
+		if err != nil || followed {
 			return f.Followed, err
 		}
 	}
@@ -106,7 +108,8 @@ func (f *follower) follow(ctx context.Context, word string) error {
 	if err != nil {
 		return err
 	}
-	if f.ID = run.ID; onOtherController(run) && f.pull == nil {
+	f.ID = run.ID
+	if onOtherController(run) && f.pull == nil {
 		return Invalid("run %s is on another controller, %s: specify its site with -i", run.ID, run.LastBy())
 	}
 	for {
@@ -122,7 +125,7 @@ func (f *follower) follow(ctx context.Context, word string) error {
 			return err
 		}
 		switch {
-		case run.State == journal.Running, f.awaitsRestart(run):
+		case run.State == journal.Running, f.awaitsRestart(run): // keep polling
 		case f.done == nil && pullErr != nil:
 			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot determine whether run %s is still running: %w", run.ID, pullErr))
 		default:
@@ -135,7 +138,8 @@ func (f *follower) follow(ctx context.Context, word string) error {
 	}
 }
 
-// onOtherController reports whether only the nodes can say how a run continues.
+// onOtherController reports whether only the nodes can say how a run continues: the local journal is a copy
+// (Remote), its end has not been read (Closed), and no local resume has added to it (Diverged).
 func onOtherController(run journal.Info) bool {
 	return run.Remote != nil && !run.Remote.Closed && !run.Remote.Diverged
 }
@@ -146,10 +150,11 @@ func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 	if err != nil {
 		return journal.Info{}, err
 	}
-	if f.offset == 0 {
+	if f.offset == 0 { // a read from the start includes events that the sink already has
 		tail.Events = journal.After(tail.Events, f.last)
 	}
-	if f.offset = tail.Next; onOtherController(tail.Info) {
+	f.offset = tail.Next
+	if onOtherController(tail.Info) {
 		f.offset = 0 // the next copy may fill a gap
 	}
 	for _, e := range tail.Events {
@@ -157,7 +162,7 @@ func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 		case event.RunStarted:
 			f.done = nil
 		case event.ChangeStarted:
-			f.changed = f.changed || !b.Change.Asks
+			f.changed = f.changed || !b.Change.Asks // a question changes nothing
 		case event.RunDone:
 			f.done = &b
 		}
@@ -174,10 +179,11 @@ func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 
 // awaitsRestart reports whether the run has restarted its own machine, and its next process will be seen from here.
 func (f *follower) awaitsRestart(run journal.Info) bool {
-	last, ok := f.last.Body.(event.HandedOver)
+	last, announced := f.last.Body.(event.HandedOver)
 	away := f.c.Now().Sub(f.last.Time)
-	if !ok { // a container is stopped without notice, and is back soon
-		return run.Ended == nil && run.HandedOver != nil && run.HandedOver.Unit && away < containerWithin
+	if !announced { // a container is stopped without notice, and is back soon
+		hasBootUnit := run.HandedOver != nil && run.HandedOver.Unit
+		return run.Ended == nil && hasBootUnit && away < containerWithin
 	}
 	resumesHere := run.HandedOver != nil && run.Remote == nil
 	visibleOnNodes := f.pull != nil && (run.Schedule != "" || run.Remote != nil)

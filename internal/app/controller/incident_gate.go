@@ -57,7 +57,7 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 	if err != nil {
 		return nil, Invalid("--arg %w", err)
 	}
-	r.SecretsOf = []string{}
+	r.SecretsOf = []string{} // read no runbook's secrets
 	doc, err := c.For(r.Cluster).Load(ctx, r, true)
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 		g.names = append(g.names, name)
 		g.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
 		g.clusters[name] = soak.Of(doc.Site, name, "@apply", c.Board(doc, net, name), net.Open)
-		if p.shouldRun() || p.Code() != engine.ExitDone {
+		if p.shouldRun() || p.Code() != engine.ExitDone { // a cluster whose plan failed still lacks the update
 			g.pending = append(g.pending, name)
 		}
 	}
@@ -135,15 +135,19 @@ func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 	if err != nil {
 		return nil, err
 	}
+	const persist = true // store what is found in the cluster's record
+	policy := g.policies[name]
 	if name == next {
-		found := soak.Open(cluster.Since(ctx, record, g.policies[name], true), g.policies[name])
-		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, true) })
+		const baselineEnds = true
+		found := soak.Open(cluster.Since(ctx, record, policy, persist), policy)
+		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, baselineEnds) })
 	}
-	if !slices.Contains(record.For, next) {
+	if !slices.Contains(record.For, next) { // next does not wait for that update, so its baseline does not count
 		record = soak.Record{Accepted: record.Accepted}
 	}
-	ofSoak, stopped, err := cluster.Holding(ctx, record, cluster.Since(ctx, record, g.policies[name], true), g.policies[name], true)
-	return slices.Concat(ofSoak, stopped), err
+	sinceBaseline := cluster.Since(ctx, record, policy, persist)
+	afterUpdate, ofStoppedUpdate, err := cluster.Holding(ctx, record, sinceBaseline, policy, persist)
+	return slices.Concat(afterUpdate, ofStoppedUpdate), err
 }
 
 // recordUpdated starts watching an updated cluster for incidents on behalf of the pending clusters, and removes it

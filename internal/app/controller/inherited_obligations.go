@@ -17,7 +17,8 @@ import (
 // A new run must not bypass what an earlier run was waiting for. For example, if an upgrade stopped while it waited for
 // approval after the first node, the next upgrade needs that approval too. Such an item is an obligation: an approval,
 // a rejection, a soak (a time of observation), or the tasks between two hosts. Obligations belong to a rolling block,
-// which is recognised across runs by its Origin.
+// which is recognised across runs by its Origin. Inherited.Terms lists the obligations of one block. An obligation is
+// Unclosed if the soak or the tasks that follow its host are not finished.
 
 // planWithObligations creates the plan and inherits the obligations of earlier runs. It plans a second time if the
 // obligations include tasks.
@@ -32,10 +33,13 @@ func (s *session) planWithObligations(ctx context.Context) (*engine.Plan, error)
 			return nil, err
 		}
 	}
-	switch err := s.recordBlockOrigins(blocks); {
-	case err != nil || tasksOf == "":
+	if err := s.recordBlockOrigins(blocks); err != nil {
 		return plan, err
-	case s.req.Saved != nil:
+	}
+	if inheritsTasks := tasksOf != ""; !inheritsTasks {
+		return plan, nil
+	}
+	if s.req.Saved != nil {
 		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has unfinished tasks that run between one host and the next. A saved plan does not include these tasks\n"+
 			"Fix: pxrun resume %[1]s%s, or apply the runbook without a saved plan", tasksOf, s.c.Hint(s.req)))
 	}
@@ -90,6 +94,7 @@ func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling)
 	canLeaveObligations := func(b *engine.Rolling) bool {
 		return b.Pause == engine.AfterFirst || b.Pause == engine.BeforeHost || hasWorkAfterHost(b)
 	}
+	// The nodes list relevant runs in their first answers. If none has answered yet (Asked), the store may be outdated too.
 	storeIsOutdated := len(s.mirror.Unsettled(store)) > 0
 	if storeIsOutdated || (!s.mirror.Asked() && slices.ContainsFunc(blocks, canLeaveObligations)) {
 		if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, matchRunIDs())); err != nil {
@@ -127,8 +132,9 @@ func findEarlierObligations(store *journal.Store, current journal.Meta, blocks [
 	current.Resumed = current.Resumed[:max(len(current.Resumed)-1, 0)] // lastStart must ignore this process
 	all := make([]event.Inherited, len(blocks))
 	for i, b := range blocks {
-		for _, r := range runs {
-			if current.Blocks[b.Name] != "" && !lastStart(r.Meta).After(lastStart(current)) {
+		hadBlock := current.Blocks[b.Name] != "" // an earlier process of this run has inherited from the older runs
+		for _, r := range runs {                 // newest first
+			if hadBlock && !lastStart(r.Meta).After(lastStart(current)) {
 				break
 			}
 			names := matchingBlockNames(r.Blocks, b, blocks)
@@ -148,10 +154,16 @@ func findEarlierObligations(store *journal.Store, current journal.Meta, blocks [
 	return all, nil
 }
 
-// fulfillsNoObligation reports whether a run did nothing, or succeeded with only a part of its runbook.
+// fulfillsNoObligation reports whether a run did nothing, or found nothing to change in a part of its runbook.
 func fulfillsNoObligation(m journal.Meta) bool {
+	if m.Ended == nil { // only its journal can tell
+		return false
+	}
+	if !m.Ended.Began {
+		return true
+	}
 	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
-	return m.Ended != nil && (!m.Ended.Began || (partial && isSuccess(m.Ended.Status) && m.Ended.Changes == 0))
+	return partial && isSuccess(m.Ended.Status) && m.Ended.Changes == 0
 }
 
 func lastStart(m journal.Meta) time.Time {
@@ -180,7 +192,9 @@ func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (
 			continue
 		}
 		o.Block, o.Unclosed = b.Name, o.Unclosed && hasWorkAfterHost(b)
-		if o.First || o.RejectedBy != "" || !o.SoakSince.IsZero() || o.Unclosed {
+		needsApproval := o.First || o.RejectedBy != ""
+		soaking := !o.SoakSince.IsZero()
+		if needsApproval || soaking || o.Unclosed {
 			inherited = append(inherited, o)
 		}
 	}

@@ -45,7 +45,7 @@ type Part struct {
 	Run   string
 	Err   error
 
-	saved *SavedPlan
+	saved *SavedPlan // Plan in the form that Apply follows
 }
 
 // NoCluster is what people read for the part whose Request.Cluster is "": the runbooks that belong to no cluster.
@@ -174,14 +174,7 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 	if err != nil {
 		return err
 	}
-	for _, p := range parts {
-		if p.Plan != nil && p.Plan.Empty() {
-			continue
-		}
-		if i := slices.IndexFunc(parts, func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }); i >= 0 {
-			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
-		}
-	}
+	holdLaterWaves(parts)
 	if v, ok := c.View.(ManyView); ok {
 		err = v.Plans(parts)
 	}
@@ -189,6 +182,19 @@ func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Inter
 		return c.showChangelogs(changelogs)
 	}
 	return err
+}
+
+// holdLaterWaves holds each cluster that follows a wave with a failed or refused plan.
+func holdLaterWaves(parts []*Part) {
+	for _, p := range parts {
+		if p.Plan != nil && p.Plan.Empty() { // nothing to hold
+			continue
+		}
+		failedEarlier := func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }
+		if i := slices.IndexFunc(parts, failedEarlier); i >= 0 {
+			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
+		}
+	}
 }
 
 // AgreeMany asks for one approval of all plans from PlanMany, unless there is nothing to do. Apply then follows each
@@ -254,7 +260,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.shouldRun() })
 	for len(todo) > 0 {
 		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
-		todo = todo[len(wave):]
+		todo = todo[len(wave):] // the parts are sorted by wave
 		runner.applyWave(ctx, wave)
 	}
 	return c.Outcome(parts)

@@ -100,19 +100,20 @@ func splitByCluster(doc *runbooks.Document, r Request, split Split) (parts []*Pa
 		return nil, err
 	}
 	r.splitByCluster = true
-	if r.Runbook == "" && len(split.Clusters) == 0 && hasDriftRunbook(doc, "") {
-		names = append(names, "")
+	comparesAll := r.Runbook == "" // only a drift check is still without a runbook
+	if comparesAll && len(split.Clusters) == 0 && hasDriftRunbook(doc, "") {
+		names = append(names, "") // a part for the runbooks without a cluster
 	}
 	for _, name := range names {
 		r.Cluster = name
 		if !split.Clusters.Has(name) {
 			continue
 		}
-		p := &Part{Request: r, Wave: len(doc.Waves)}
+		p := &Part{Request: r, Wave: len(doc.Waves)} // a cluster without a wave comes last
 		if i := slices.IndexFunc(doc.Waves, func(w schedule.Wave) bool { return slices.Contains(w.Clusters, name) }); i >= 0 && !split.Drift {
 			p.Wave, p.AtOnce, p.Note = i, doc.Waves[i].MaxParallel, "wave "+doc.Waves[i].Name
 		}
-		if r.Runbook == "" && !split.Undeclared && !hasDriftRunbook(doc, name) {
+		if comparesAll && !split.Undeclared && !hasDriftRunbook(doc, name) {
 			p.Skip, p.Note = true, "no runbook declares its state"
 		}
 		parts = append(parts, p)
@@ -149,7 +150,7 @@ func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
 	if err != nil {
 		return err
 	}
-	has := map[string]bool{}
+	has := map[string]bool{} // the clusters with a host in the limit; "" for hosts without a cluster
 	for _, name := range hosts {
 		h, _ := site.Host(name) // it was selected from the site
 		has[h.Cluster] = true

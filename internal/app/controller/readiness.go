@@ -105,7 +105,7 @@ func (c *Controller) planReadiness(
 		if running, found := errors.AsType[runningError](context.Cause(ctx)); found {
 			return unknownReadiness(requests, running), true
 		}
-		if cause := context.Cause(ctx); forms.In(cause) != nil {
+		if cause := context.Cause(ctx); forms.In(cause) != nil { // a lease is in an unknown format
 			return unknownReadiness(requests, cause), false
 		}
 		if err != nil {
@@ -155,7 +155,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	addPolicyReview(answer, plan)
 	answer.Problems, answer.Reason = lastingObstacles(plan)
 	answer.Problems = append(answer.Problems, assumed.packageRefusals()...)
-	s.req.beforeApply = true
+	s.req.beforeApply = true // the remedy suggests apply, not plan
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
 	answer.Unchecked = uncheckedParts(s.doc, s.book)
 	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.Accepts(s.doc, s.req), s.c.Now())
@@ -164,7 +164,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 	}
 	if len(answer.Problems) > 0 {
 		answer.State = readiness.Blocked
-	} else if answer.Reason == "" {
+	} else if answer.Reason == "" { // otherwise a part could not be planned, and the state stays Unknown
 		answer.State = readiness.Ready
 	}
 	return nil
@@ -182,13 +182,16 @@ func (s *session) startOnConnections(connect engine.Connect) {
 
 // lastingObstacles are the refusals of a plan that do not pass by themselves. unplanned is its first other error.
 func lastingObstacles(plan *engine.Plan) (refused module.Refusals, unplanned string) {
-	for _, t := range lists.Filter(plan.Tasks, func(t engine.TaskPlan) bool { return !t.Continue }) {
+	for _, t := range plan.Tasks {
+		if t.Continue { // its failure does not stop the run
+			continue
+		}
 		for _, h := range t.Hosts {
 			switch {
-			case h.Follows != "":
-			case len(h.Refused)+len(h.Away) > 0:
+			case h.Follows != "": // an earlier task reports the same obstacle
+			case len(h.Refused)+len(h.Away) > 0: // Away are other nodes that the task could not reach
 				refused = slices.Concat(refused, h.Refused, lists.Map(h.Away, refuseUnreachable))
-			case t.Module == "drain":
+			case t.Module == "drain": // a drain that is planned only during the run proves nothing
 				unplanned = cmp.Or(unplanned, h.Error, h.Deferred)
 			default:
 				unplanned = cmp.Or(unplanned, h.Error)

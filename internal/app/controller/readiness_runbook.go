@@ -17,8 +17,8 @@ import (
 // assumedUpdate rewrites an upgrade runbook for the readiness check. The rewritten steps plan a hypothetical kernel
 // update, which shows whether the nodes could be drained and rebooted even if no update is pending.
 type assumedUpdate struct {
-	mu    sync.Mutex
-	holds []string
+	mu    sync.Mutex // guards holds and refused while hosts are planned in parallel
+	holds []string   // the packages that the upgrade holds back
 	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
 	refused map[string]module.Refusals
 	// setsSources says that a task which is left out sets the repositories.
@@ -48,8 +48,10 @@ func (a *assumedUpdate) rewrite(steps []engine.Step) (kept []engine.Step) {
 		case *engine.Parallel:
 			steps := s.Steps
 			if s.Block != nil { // readiness assumes that nothing fails
-				always := len(steps) - s.Block.Always
-				steps = slices.Concat(steps[:always-s.Block.Rescue], steps[always:])
+				// The steps are the body, then the rescue section, then the always section.
+				alwaysStart := len(steps) - s.Block.Always
+				rescueStart := alwaysStart - s.Block.Rescue
+				steps = slices.Concat(steps[:rescueStart], steps[alwaysStart:])
 			}
 			kept = append(kept, a.rewrite(steps)...)
 		case *engine.Rolling:

@@ -131,9 +131,9 @@ func (n nextRun) withHalfInstalled(answer readiness.Readiness) readiness.Readine
 		problem := checks.Problem{Check: "packages", Node: node.Name}
 		saw := node.Name + " is " + node.Text()
 		switch {
-		case node.State != nodestate.HalfInstalled, node.Running:
-		case n.policy.Allows(problem), slices.Contains(answer.Names(), problem.Name()):
-		case node.Run != "":
+		case node.State != nodestate.HalfInstalled, node.Running: // nothing is unfinished, or a run is working on it
+		case n.policy.Allows(problem), slices.Contains(answer.Names(), problem.Name()): // accepted, or already listed
+		case node.Run != "": // a stopped run has left the node in this state
 			answer = answer.With(&module.Refusal{Host: node.Name, Gate: "packages", Problem: problem.Name(), Saw: saw, Fix: node.Advice()})
 		default:
 			answer = answer.With(&module.Refusal{

@@ -108,6 +108,7 @@ func isLabRun(store *journal.Store, word string) bool {
 	return info.Lab
 }
 
+// matchRunIDs returns a filter for pullRecords. Even without IDs, a pull copies the runs that concern temporary changes.
 func matchRunIDs(ids ...string) func(string) bool {
 	return func(id string) bool { return slices.Contains(ids, id) }
 }
@@ -127,7 +128,8 @@ func (c *Controller) withSession(ctx context.Context, r Request, f func(*session
 	if problems.HasErrors() { // warnings are for the commands that run something
 		return c.showProblems(problems)
 	}
-	if site.Cluster = r.Cluster; r.Cluster != "" {
+	site.Cluster = r.Cluster
+	if r.Cluster != "" {
 		if _, err := ChooseCluster(doc, r.Cluster); err != nil {
 			return err
 		}
@@ -189,8 +191,11 @@ func (s *session) syncJournal(ctx context.Context, store *journal.Store, id stri
 	}
 	nodes := s.nodes()
 	nodes.Hosts = Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}.affectedHosts(store, s.doc.Site, record.History.Pending)
-	var first *journal.Remote
-	for record.Generation > 0 {
+	if onNodes := record.Generation > 0; !onNodes { // no other controller can have the run
+		return record.Info, nil
+	}
+	var first *journal.Remote // the first heartbeat seen; LiveUntil is its expiry
+	for {
 		if err := s.pullRecords(ctx, nodes, wanted); err != nil && !isInconclusive(err) {
 			return journal.Info{}, err
 		}
@@ -203,14 +208,14 @@ func (s *session) syncJournal(ctx context.Context, store *journal.Store, id stri
 			s.c.View.Info(fmt.Sprintf("run %s of %s was active a moment ago: waiting up to %s to check whether it is still running", id, info.LastBy(),
 				humanize.Duration(first.LiveUntil.Sub(s.c.Now()))))
 		}
-		if info.Remote.LiveUntil.Sub(first.LiveUntil) > heartbeatJitter {
+		renewed := info.Remote.LiveUntil.Sub(first.LiveUntil) > heartbeatJitter
+		if renewed {
 			return info, Fail(engine.ExitRefused, fmt.Errorf("run %s is still running: %s is working on it\nSee: pxrun runs show %s%s", id, info.LastBy(), id, s.c.Flags))
 		}
 		if err := engine.SystemClock().Sleep(ctx, restartEvery); err != nil {
 			return info, err
 		}
 	}
-	return record.Info, nil
 }
 
 // heartbeatJitter is by how much two readings of the same heartbeat may differ.

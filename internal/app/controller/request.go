@@ -138,13 +138,14 @@ func (r Request) withRecordedSite(m journal.Meta) Request {
 
 // withRecordedRun returns the request of a recorded run, overridden by the values of r.
 func (r Request) withRecordedRun(m journal.Meta) Request {
-	if len(r.Files) > 0 && (m.Holder != "" || slices.ContainsFunc(m.Files, isMissingFile)) {
+	beganElsewhere := m.Holder != ""
+	if len(r.Files) > 0 && (beganElsewhere || slices.ContainsFunc(m.Files, isMissingFile)) {
 		m.Files = nil // they only say where the site was when the record was read
 	}
 	r = r.withRecordedSite(m)
 	r.timestamp = recordedTimestamp(m)
 	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
-	if m.Command != "run" {
+	if m.Command != "run" { // a runbook of the site; `pxrun run` executes a script file
 		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
 		return r
 	}
@@ -178,7 +179,8 @@ func (s *session) meta(command string) (journal.Meta, error) {
 	}
 	s.req.guests.recordIn(&m)
 	s.req.recordTimestamp(&m)
-	if m.Urgent = s.urgent; s.book.Cluster != nil {
+	m.Urgent = s.urgent
+	if s.book.Cluster != nil {
 		m.Cluster = s.book.Cluster.Name
 	}
 	for _, v := range s.req.Vars {

@@ -94,10 +94,12 @@ func (k *restarter) checkResumable(ctx context.Context) error {
 	return s.checkWithController(ctx, s.c.Boot.Controller(), Request{}.withRecordedRun(m))
 }
 
+// withoutUser describes the process after the boot in messages.
+const withoutUser = "without your terminal, SSH agent and environment"
+
 // checkWithController checks that another controller reads the site as this session
 // has, and can log in to the run's cluster.
 func (s *session) checkWithController(ctx context.Context, afterBoot *Controller, r Request) error {
-	const without = "without your terminal, SSH agent and environment"
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
 	}
@@ -109,19 +111,24 @@ func (s *session) checkWithController(ctx context.Context, afterBoot *Controller
 		book, more := doc.Runbook(r.Runbook)
 		if problems = more; !problems.HasErrors() {
 			if changed := changedSources(s.doc.Sources(s.book, ""), doc.Sources(book, ""), nil); len(changed) > 0 {
-				return fmt.Errorf("%s would differ when the files are read again %s", strings.Join(changed, ", "), without)
+				return fmt.Errorf("%s would differ when the files are read again %s", strings.Join(changed, ", "), withoutUser)
 			}
 		}
 	}
 	if problems.HasErrors() {
-		return fmt.Errorf("the site cannot be loaded %s: %v", without, firstError(problems)) //nolint:errorlint // it is no invalid input
+		return fmt.Errorf("the site cannot be loaded %s: %v", withoutUser, firstError(problems)) //nolint:errorlint // it is no invalid input
 	}
 	for _, n := range doc.Notifies {
 		worksNow := func(own runbooks.Notify) bool { return own.Name == n.Name && own.Unreadable == "" }
 		if n.Unreadable != "" && slices.ContainsFunc(s.doc.Notifies, worksNow) {
-			return fmt.Errorf("notify %q would stop working %s. %s", n.Name, without, n.Unreadable)
+			return fmt.Errorf("notify %q would stop working %s. %s", n.Name, withoutUser, n.Unreadable)
 		}
 	}
+	return s.checkLoginsAfterBoot(ctx, afterBoot, doc, r)
+}
+
+// checkLoginsAfterBoot fails if afterBoot cannot log in to a host that this session can reach.
+func (s *session) checkLoginsAfterBoot(ctx context.Context, afterBoot *Controller, doc *runbooks.Document, r Request) error {
 	network, err := afterBoot.Connect(ctx, doc, r, func(string) {})
 	if err != nil {
 		return err
@@ -137,7 +144,7 @@ func (s *session) checkWithController(ctx context.Context, afterBoot *Controller
 			return nil //nolint:nilerr // a host that is down is for the gates
 		}
 		cause, _, _ := strings.Cut(transport.Explain(err), "\n")
-		return fmt.Errorf("pxrun cannot log in %s: %s", without, cause)
+		return fmt.Errorf("pxrun cannot log in %s: %s", withoutUser, cause)
 	})
 	if i := slices.IndexFunc(failures, func(err error) bool { return err != nil }); i >= 0 {
 		return failures[i]
@@ -149,7 +156,8 @@ func (s *session) checkWithController(ctx context.Context, afterBoot *Controller
 func automaticResumes(m journal.Meta) int {
 	n := 0
 	for _, r := range m.Resumed {
-		if n++; r.Schedule == "" && !r.Automatic {
+		n++
+		if byPerson := r.Schedule == "" && !r.Automatic; byPerson {
 			n = 0
 		}
 	}
@@ -167,10 +175,12 @@ func (k *restarter) Prepare(ctx context.Context) error {
 		return err
 	}
 	s, unit := k.s, !k.supervised()
+	// A rehearsal installs nothing, and lists the unit in its summary.
 	if s.engine.LeaveOut("", "the unit that continues the run after a reboot of this machine") {
 		return nil
 	}
 	k.prepared = true // so that finish removes what a failure leaves
+	// Signals arrive at the Interrupts of the command, which may have several runs.
 	cmp.Or(s.signals.command, s.signals).ExpectsRestart.Store(true)
 	if s.req.Schedule != "" {
 		return nil // its claim is on the board

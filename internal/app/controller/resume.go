@@ -48,8 +48,9 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 	switch {
 	case run.State == journal.Running, rolledBack(run), run.OldLab:
 		return false
-	case run.Ended == nil:
-		return hasPlan || run.Holder != "" // nodes have only approved runs
+	case run.Ended == nil: // its process was killed
+		fromNodes := run.Holder != ""
+		return hasPlan || fromNodes // nodes have only approved runs
 	}
 	return !isSuccess(run.Ended.Status) && (run.Ended.Began || run.Waited)
 }
@@ -152,13 +153,13 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	if err := s.connectForResume(ctx, known); err != nil {
 		return err
 	}
-	thisAndLater := func(other string) bool { return other >= id }
+	thisAndLater := func(other string) bool { return other >= id } // IDs sort by time
 	switch newest, err := s.syncJournal(ctx, store, id, thisAndLater); {
 	case err != nil || c.reportFinished(newest):
 		return err
 	case rolledBack(newest):
 		return c.refuseRolledBack(newest)
-	case newest.Generation != known.Generation:
+	case newest.Generation != known.Generation: // another process has written the record
 		return errOutdated
 	}
 	if err := c.refuseReplaced(store, known.Meta); err != nil { // by a run of another controller
@@ -178,7 +179,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 		return err
 	}
 	s.replays = isReplay(record.Events, s.req.unattended(), c.Now())
-	interrupted := goesOn(record.History)
+	interrupted := goesOn(record.History) // changes that may have continued on their own, such as a reboot
 	powerCycleMessages, err := s.powerCycleHungNodes(ctx, id, interrupted)
 	if err != nil {
 		return err
@@ -252,7 +253,8 @@ func (s *session) recordResume(run *journal.Run) error {
 		if s.req.Script.Stepwise { // other runs record them when their plan is approved
 			m.Accept = s.req.Accept
 		}
-		if m.HandedOver = nil; m.Remote == nil {
+		m.HandedOver = nil // the run no longer waits for a process
+		if fromNodes := m.Remote != nil; !fromNodes {
 			return
 		}
 		m.Files, m.VarFiles, m.Vars, m.Unconfirmed = now.Files, slices.Compact(now.VarFiles), now.Vars, nil

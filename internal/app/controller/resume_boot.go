@@ -80,7 +80,7 @@ func requestAfterBoot(record *journal.Record, now time.Time) (Request, error) {
 	if away > finishWithin || record.History.HandedOver == nil { // without a handover, this may be any later boot
 		return r, Fail(engine.ExitRefused, fmt.Errorf("the run stopped %s ago", humanize.Duration(away)))
 	}
-	r.BeginBy = now
+	r.BeginBy = now // the window ends now, so no further node is started
 	return r, nil
 }
 
@@ -108,12 +108,14 @@ func (s *session) awaitController(ctx context.Context, m journal.Meta, past even
 	if len(m.Resumed) > 0 {
 		owner = m.Resumed[len(m.Resumed)-1].Controller
 	}
-	name, _, _ := strings.Cut(owner[strings.LastIndex(owner, "@")+1:], ".")
+	name, _, _ := strings.Cut(owner[strings.LastIndex(owner, "@")+1:], ".") // root@pve1.example.com gives pve1
 	h, known := s.doc.Site.Host(name)
+	// If the run itself has rebooted that node, awaitRecovery has already waited for it.
 	awaited := slices.ContainsFunc(goesOn(past), func(u event.Unfinished) bool {
 		return u.Change.Host == name && u.Change.Action == module.Reboot
 	})
-	if !s.req.unattended() || awaited || !known || m.Cluster == "" || h.Cluster != m.Cluster {
+	ranOnNode := known && m.Cluster != "" && h.Cluster == m.Cluster
+	if !s.req.unattended() || awaited || !ranOnNode {
 		return nil
 	}
 	return s.awaitNode(ctx, h, controllerWithin, "was the controller", past.Last, s.notBack)

@@ -29,7 +29,8 @@ func (c *Controller) findRun(ctx context.Context, store *journal.Store, word str
 	}
 	site := r
 	if unfinished := unfinishedRuns(runs); len(unfinished) > 0 && (word == "" || word == "last") {
-		// The run may supply variables, or the files that those of r only add to. A run of a lab never leads to real hosts.
+		// Read the nodes with the site of the newest unfinished run, if r names that site or only files that add to it.
+		// This supplies its variables, and keeps a run of a lab away from real hosts.
 		if shareFiles(unfinished[0].Files, r.Files) || (len(r.Files) > 0 && !c.hasHosts(ctx, r)) {
 			site = r.withRecordedRun(unfinished[0].Meta)
 			site.Cluster = r.Cluster
@@ -91,8 +92,10 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 		return "", nothingToResume(runs)
 	}
 	newest := unfinished[0]
-	for _, r := range runs { // one that waits for its window holds no lease that would refuse
-		if r.State == journal.Running && r.ID > newest.ID && r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab {
+	// The lease would not refuse this resume while a newer run waits for its window, because that run holds none.
+	for _, r := range runs {
+		sameCluster := r.Cluster != "" && r.Cluster == newest.Cluster && r.Lab == newest.Lab
+		if r.State == journal.Running && r.ID > newest.ID && sameCluster {
 			return "", Fail(engine.ExitRefused, fmt.Errorf(
 				"a newer run of cluster %s is still running: %s\nTo continue the older run anyway: pxrun resume %s%s", r.Cluster, r.ID, newest.ID, c.Flags))
 		}
@@ -114,11 +117,11 @@ func unfinishedRuns(runs []journal.Info) []journal.Info {
 	for _, r := range runs {
 		same := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
 		switch i := slices.IndexFunc(unfinished, same); {
-		case r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r):
+		case r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r): // nothing to resume
 		case r.Ended != nil && isSuccess(r.Ended.Status):
 			succeeded = append(succeeded, r)
-		case slices.ContainsFunc(succeeded, same):
-		case i < 0:
+		case slices.ContainsFunc(succeeded, same): // a newer run has done the work
+		case i < 0: // the newest run of this invocation
 			unfinished = append(unfinished, r)
 		case failedWithoutChange(unfinished[i]) && !failedWithoutChange(r):
 			unfinished[i] = r

@@ -39,16 +39,20 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 // doubts are looked for again before an answer is used.
 func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error) error {
 	choice := r.OnDoubt
+	// answered reports whether choice was made for these doubts: at first in the request, later at the prompt.
 	answered := func(doubts []resume.Item) bool { return QuestionID(doubts) == r.Question }
-	unconditional := choice != "" && r.Question == ""
-	for !unconditional {
-		err := try("")
+	if choice != "" && r.Question == "" { // --on-doubt answers any doubts in advance
+		return try(choice)
+	}
+	const noAnswer resume.Choice = "" // makes try stop if it finds doubts
+	for {
+		err := try(noAnswer)
 		doubts := DoubtsOf(err)
 		if len(doubts) == 0 {
 			return err
 		}
 		if choice != "" && answered(doubts) {
-			break
+			return try(choice)
 		}
 		if c.Prompter == nil || r.AutoApprove || r.unattended() {
 			return err
@@ -58,7 +62,6 @@ func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resu
 		}
 		answered = func(now []resume.Item) bool { return containsWork(doubts, now) }
 	}
-	return try(choice)
 }
 
 // DoubtsOf gives the doubts that have stopped a resume; nil for any other error.

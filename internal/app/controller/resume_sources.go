@@ -17,17 +17,18 @@ import (
 // checkSources refuses to resume a run with other files than it was approved with, unless a person approves the new plan. asked is
 // the request without the recorded values. Runs of older versions have no fingerprints.
 func (s *session) checkSources(run journal.Info, asked Request) error {
-	// A takeover only supplies the arguments that the record withholds.
-	s.edited = run.Sources == nil || (!asked.unattended() && addsArguments(run.Arguments, asked.Arguments))
 	if run.Sources == nil {
+		s.edited = true // an edit cannot be ruled out
 		return nil
 	}
-	var given []string
+	// An automatic resume only supplies the arguments that the record withholds.
+	newArguments := !asked.unattended() && addsArguments(run.Arguments, asked.Arguments)
+	var given []string // variables that a person has typed: they count as edits, but cause no refusal
 	if !asked.unattended() && !asked.KeepSources {
 		given = asked.Vars
 	}
 	sources := s.doc.Sources(s.book, run.ID)
-	s.edited = s.edited || len(changedSources(run.Sources, sources, nil)) > 0
+	s.edited = newArguments || len(changedSources(run.Sources, sources, nil)) > 0
 	changed := changedSources(run.Sources, sources, given)
 	if len(changed) == 0 {
 		return nil
@@ -58,6 +59,10 @@ func addsArguments(had, given []string) bool {
 // expected fix, so --auto-approve is enough. After a crash or the end of a window, a person must approve the edit
 // explicitly.
 func mayAcceptChanges(r Request, run journal.Info) bool {
+	if r.unattended() || r.KeepSources {
+		return false
+	}
+	personSeesPlan := !r.AutoApprove
 	fixExpected := run.Ended != nil && run.Ended.Status != event.Deferred
-	return !r.unattended() && !r.KeepSources && (!r.AutoApprove || r.AcceptChanges || fixExpected)
+	return personSeesPlan || r.AcceptChanges || fixExpected
 }

@@ -45,7 +45,7 @@ func (c *Controller) Revert(ctx context.Context, r Request, selection Selection)
 	if err != nil {
 		return err
 	}
-	if i := slices.Index(selection.Words, "last"); i >= 0 { // reverting adds runs
+	if i := slices.Index(selection.Words, "last"); i >= 0 { // resolve it now: the release itself becomes the last run
 		if id, err := store.Find("last"); err == nil {
 			selection.Words = slices.Replace(slices.Clone(selection.Words), i, i+1, id)
 		}
@@ -155,6 +155,7 @@ func (c *Controller) revertOnSite(
 	if chosen, err = s.stillPending(ctx, store, selection, runsOf(chosen)); err != nil {
 		return nil, err
 	}
+	// Free the leases of dead runs, which would block the release.
 	if err := c.reclaim(ctx, s.net, store, selection.affectedHosts(store, doc.Site, chosen)); err != nil {
 		return nil, err
 	}
@@ -239,7 +240,7 @@ func (s *session) runUndos(ctx context.Context, selection Selection, scope relea
 	}
 	began := c.Now()
 	permitted, withheld := unfit.split(scope)
-	kept, err := undoOrForget(ctx, site, permitted)
+	kept, err := undoOrForget(ctx, site, permitted) // kept are the undos that are still pending
 	if len(kept) > 0 && !selection.Forget && !slices.ContainsFunc(kept, isModuleUndo) {
 		err = fmt.Errorf("%w\nFix the cause and repeat this command. Or revert the change manually, and then run: pxrun release --forget %s%s",
 			err, strings.Join(subjectsOf(kept), " "), c.Hint(s.req))
@@ -251,7 +252,8 @@ func (s *session) runUndos(ctx context.Context, selection Selection, scope relea
 		done.Status, done.Reason = event.Failed, err.Error()
 	}
 	err = errors.Join(err, s.bus.Emit(ctx, "", "", done))
-	if err != nil && len(kept) < len(permitted) && ctx.Err() == nil {
+	revertedSome := len(kept) < len(permitted)
+	if err != nil && revertedSome && ctx.Err() == nil {
 		err = Fail(engine.ExitPartly, err)
 	}
 	return found.orphans, err

@@ -136,7 +136,8 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, selection S
 	var parts []releasePart
 	addToSiteOf := func(r journal.Info, pending ...event.Pending) {
 		site := journal.Meta{Lab: r.Lab || req.Lab}
-		if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(r.Files, r.VarFiles), isMissingFile) {
+		useRecordedFiles := len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(r.Files, r.VarFiles), isMissingFile)
+		if useRecordedFiles {
 			site.Files, site.VarFiles, site.Vars = r.Files, r.VarFiles, r.Vars
 		}
 		i := slices.IndexFunc(parts, func(p releasePart) bool { return sameSite(p.site, site) })
@@ -158,17 +159,19 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, selection S
 	}
 	for _, word := range selection.Words { // a run that was killed may have left its lease and its jobs
 		id, err := store.Find(word)
-		if byID[id].OldLab {
+		run := byID[id] // the zero value if the word names a host
+		if run.OldLab {
 			return nil, Invalid("run %s was started in a lab that no longer runs, so there is nothing to revert", id)
 		}
-		mayShareDrain := slices.ContainsFunc(pending, func(p event.Pending) bool { return isDrain(p) && sameMachines(byID[p.Run].Meta, byID[id].Meta) })
-		namesItsSite := (byID[id].State == journal.Interrupted || mayShareDrain) && len(byID[id].Files) > 0
-		if err == nil && (namesItsSite || len(req.Files) > 0) {
-			addToSiteOf(byID[id])
+		mayShareDrain := slices.ContainsFunc(pending, func(p event.Pending) bool { return isDrain(p) && sameMachines(byID[p.Run].Meta, run.Meta) })
+		mayHaveLeftovers := run.State == journal.Interrupted || mayShareDrain
+		visitRecordedSite := mayHaveLeftovers && len(run.Files) > 0
+		if err == nil && (visitRecordedSite || len(req.Files) > 0) {
+			addToSiteOf(run)
 		}
 	}
 	if len(parts) == 0 && len(req.Files) > 0 {
-		addToSiteOf(journal.Info{})
+		addToSiteOf(journal.Info{}) // no journal has anything, but a node of the named site may still be drained
 	}
 	return parts, nil
 }
