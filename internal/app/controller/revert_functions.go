@@ -32,7 +32,7 @@ func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
 	// An interrupted wait leaves the refusals of the last test.
 	_ = incident.Retest(ctx, engine.SystemClock().Sleep, functionRetryTimeout, func(waited time.Duration) (final bool, _ error) {
 		refusals, final = s.testNode(ctx, facts)
-		if !final && waited == 0 {
+		if firstTest := waited == 0; firstTest && !final {
 			s.c.View.Info(node + ": waiting for this fault to pass: " + refusals[0].Saw)
 		}
 		return final, nil
@@ -89,5 +89,6 @@ func (s *session) testNode(ctx context.Context, facts drainrecord.Facts) (refusa
 		r.Fix = "repair the node, then repeat this command and accept the incident"
 		refusals = append(refusals, accept.Named(r, i.Problem()))
 	}
-	return refusals, len(refusals) == 0 || len(hazards) > 0
+	mayRecover := len(refusals) > 0 && len(hazards) == 0 // a tool may work after the boot, but a hazard stays
+	return refusals, !mayRecover
 }

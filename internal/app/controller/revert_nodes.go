@@ -50,10 +50,30 @@ func (selection Selection) runs(store *journal.Store) (ids []string) {
 // readScope adds the drained nodes to the chosen undos, and the undos that other runs have pending for those nodes.
 func (s *session) readScope(ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending) (releaseScope, error) {
 	scope := releaseScope{undos: chosen}
-	if selection.Forget {
+	if selection.Forget { // the undos are only discarded, so no node returns to service
 		return scope, nil
 	}
+	drained, err := s.readSelectedDrains(ctx, store, selection, chosen)
+	scope.drained = drained
+	if err != nil || len(drained) == 0 {
+		return scope, err
+	}
+	undos, err := s.addSharedUndos(ctx, store, scope)
+	if err != nil {
+		return scope, err
+	}
+	scope.undos = inDrainOrder(undos)
+	selectedByUser := slices.Concat(chosen, choosePending(store, undos, selection))
+	return scope, refuseReserved(undos, selectedByUser)
+}
+
+// readSelectedDrains reads the drained nodes that the user has selected: with --all, by name, or through a run that has
+// drained them. selection.Words are the command's arguments, each a host or a run ID.
+func (s *session) readSelectedDrains(
+	ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending,
+) (drained []drainrecord.Facts, _ error) {
 	runs := selection.runs(store)
+	// Only its drain record tells which runs have drained a node, so all nodes of a selected run's cluster are read.
 	candidates := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
 		host, _ := s.doc.Site.Host(node)
 		inCluster := slices.ContainsFunc(runs, func(id string) bool {
@@ -66,22 +86,16 @@ func (s *session) readScope(ctx context.Context, store *journal.Store, selection
 	for _, f := range wait.All(candidates, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) }) {
 		named := slices.Contains(selection.Words, f.Node)
 		selected := selection.All || named || slices.ContainsFunc(runs, f.Record.DrainedBy)
+		hasDrainRecord := f.Record != nil
+		stateUnknown := f.Silent && len(chosen) == 0 // the node does not respond, and no journal has an undo
 		switch {
-		case hasDrain(chosen, f.Node), selected && f.Record != nil:
-			scope.drained = append(scope.drained, f)
-		case named && f.Silent && len(chosen) == 0:
-			return scope, Fail(engine.ExitUnreachable, fmt.Errorf("cannot check whether %s is in service: the node is not responding", f.Node))
+		case hasDrain(chosen, f.Node), selected && hasDrainRecord:
+			drained = append(drained, f)
+		case named && stateUnknown:
+			return drained, Fail(engine.ExitUnreachable, fmt.Errorf("cannot check whether %s is in service: the node is not responding", f.Node))
 		}
 	}
-	if len(scope.drained) == 0 {
-		return scope, nil
-	}
-	undos, err := s.addSharedUndos(ctx, store, scope)
-	if err != nil {
-		return scope, err
-	}
-	scope.undos = inDrainOrder(undos)
-	return scope, refuseReserved(undos, slices.Concat(chosen, choosePending(store, undos, selection)))
+	return drained, nil
 }
 
 // addSharedUndos returns the undos of the scope, with those of all other runs for its nodes.
@@ -89,13 +103,14 @@ func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scop
 	isInDrainRecord := func(run string) bool {
 		return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Record.DrainedBy(run) })
 	}
+	// The other runs may have begun on another controller, so first copy their journals from the nodes.
 	nodes := s.nodes()
 	nodes.Hosts = Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}.affectedHosts(store, s.doc.Site, nil)
 	if err := s.pullRecords(ctx, nodes, isInDrainRecord); err != nil && !isInconclusive(err) {
 		return nil, err
 	}
 	isInScope := func(p event.Pending) bool {
-		if !scope.drains(p.Subject()) {
+		if !scope.drains(p.Subject()) { // for any other host, only the undos that were already chosen count
 			return slices.ContainsFunc(scope.undos, func(q event.Pending) bool { return sameUndo(p, q) })
 		}
 		info, err := store.Info(p.Run)
@@ -110,6 +125,7 @@ func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scop
 	if err := rejectActiveRuns(store, pending); err != nil {
 		return nil, err
 	}
+	// Another controller may have run some of these undos since.
 	pending, err = s.stillPending(ctx, store, Selection{All: true}, runsOf(pending))
 	return lists.Filter(pending, isInScope), err
 }
@@ -134,14 +150,15 @@ func refuseReserved(undos, chosen []event.Pending) error {
 // undo moves before the node's first drain. Undos run in reverse, so the hook's undo then finds the node in service.
 func inDrainOrder(undos []event.Pending) (ordered []event.Pending) {
 	for _, p := range undos {
-		ofNode := func(q event.Pending) bool { return isDrain(q) && q.Subject() == p.Subject() }
-		ownDrain := func(q event.Pending) bool { return ofNode(q) && q.Run == p.Run }
+		drainsNode := func(q event.Pending) bool { return isDrain(q) && q.Subject() == p.Subject() }
+		ownDrain := func(q event.Pending) bool { return drainsNode(q) && q.Run == p.Run }
 		beforeOwnDrain := slices.ContainsFunc(undos, ownDrain) && !slices.ContainsFunc(ordered, ownDrain)
-		at := slices.IndexFunc(ordered, ofNode)
-		if at < 0 || isModuleUndo(p) || !beforeOwnDrain {
-			at = len(ordered)
+		ofHook := !isModuleUndo(p)
+		if firstDrain := slices.IndexFunc(ordered, drainsNode); firstDrain >= 0 && ofHook && beforeOwnDrain {
+			ordered = slices.Insert(ordered, firstDrain, p)
+		} else {
+			ordered = append(ordered, p)
 		}
-		ordered = slices.Insert(ordered, at, p)
 	}
 	return ordered
 }

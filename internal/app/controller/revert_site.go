@@ -23,30 +23,35 @@ func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *e
 	return book, err
 }
 
-// readDeclaring loads the runbook in which an undo was registered. An origin without a task means a Lua runbook.
+// readDeclaring loads the runbook in which an undo was registered.
 func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
 	origin := p.Undo.Origin
-	if origin.Task == "" && s.script != nil {
+	ofLuaRunbook := origin.Task == ""    // otherwise Task is a path, which begins with the name of its runbook
+	if ofLuaRunbook && s.script != nil { // this session has already loaded the script
 		return s.undoBook(origin.Host)
 	}
 	r, err := s.requestOf(ctx, p.Run)
 	if err != nil {
 		return nil, err
 	}
-	if name, _, _ := strings.Cut(origin.Task, "/"); name != "" && name != r.Runbook { // a script has called it
-		r.Runbook, r.Arguments, r.Cluster, r.Script = name, s.req.Arguments, cmp.Or(r.Cluster, r.Script.Cluster), Script{}
+	declaring, _, _ := strings.Cut(origin.Task, "/")
+	if calledByScript := declaring != "" && declaring != r.Runbook; calledByScript { // load that runbook, not the script
+		r.Runbook = declaring
+		r.Arguments = s.req.Arguments
+		r.Cluster = cmp.Or(r.Cluster, r.Script.Cluster)
+		r.Script = Script{}
 	}
 	loaded, err := s.c.prepare(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if origin.Task == "" {
+	if ofLuaRunbook {
 		return loaded.undoBook(origin.Host)
 	}
 	return loaded.book, nil
 }
 
-// requestOf is the invocation of a run, on the files of this session.
+// requestOf rebuilds the request of an earlier run from its journal, but with the site files of this session.
 func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
 	store, err := s.c.Store()
 	if err != nil {
@@ -57,18 +62,22 @@ func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
 		return Request{}, RecordError(err)
 	}
 	asked := s.req
-	if s.run != nil && s.run.Meta().Command == "apply" && s.run.Meta().Runbook != info.Runbook { // a rollback has its own
+	appliesOtherRunbook := s.run != nil && s.run.Meta().Command == "apply" && s.run.Meta().Runbook != info.Runbook
+	if appliesOtherRunbook {
+		// For example, a rollback runs the undos of an upgrade. Its arguments only supply values that the journal lacks.
 		asked.Arguments, asked.SpareArguments = nil, s.req.Arguments
 	}
 	r, err := s.c.askForWithheldValues(ctx, asked, info.Meta)
 	if err != nil {
 		return Request{}, err
 	}
-	if info.Command != "run" { // --script is for another of the runs
+	if info.Command != "run" { // only `pxrun run` has a script file, so --script is meant for another run
 		r.Script = Script{}
 	}
 	r = r.withRecordedRun(info.Meta)
-	r.Files, r.Tags, r.SkipTags, r.Only, r.optionalNotify = s.req.Files, nil, nil, nil, true
+	r.Files = s.req.Files
+	r.Tags, r.SkipTags, r.Only = nil, nil, nil // load all tasks
+	r.optionalNotify = true
 	return r, nil
 }
 
@@ -79,7 +88,11 @@ func (c *Controller) recordedHere(run string) bool {
 		return false
 	}
 	info, err := store.Info(run)
-	return err == nil && info.Remote == nil && info.Holder == ""
+	if err != nil {
+		return false
+	}
+	isCopy, beganHere := info.Remote != nil, info.Holder == ""
+	return beganHere && !isCopy
 }
 
 // outputsOfRun returns task outputs that an earlier run has stored under key, or nil.

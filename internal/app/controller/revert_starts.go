@@ -22,19 +22,17 @@ func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope,
 	undos := scope.undos
 	for _, f := range scope.drained {
 		n, isUnfit := lists.Find(unfit, func(n unfitNode) bool { return n.name == f.Node })
-		hasServer := slices.ContainsFunc(f.Record.Servers(), drainrecord.Guest.DownWithNode)
-		needed := hasServer && slices.ContainsFunc(undos, startsGuestOn(f.Node))
-		if isUnfit {
-			needed = n.permits != nil
+		serverIsDown := slices.ContainsFunc(f.Record.Servers(), drainrecord.Guest.DownWithNode)
+		serverMustStartFirst := serverIsDown && slices.ContainsFunc(undos, startsGuestOn(f.Node))
+		switch {
+		case isUnfit && n.permits == nil: // no undo may run for this node
+		case isUnfit:
+			starts, order := s.readStarts(ctx, f.Node)
+			undos = mergeStarts(undos, lists.Filter(starts, n.permits), f.Node, order)
+		case serverMustStartFirst:
+			starts, order := s.readStarts(ctx, f.Node)
+			undos = mergeStarts(undos, starts, f.Node, order)
 		}
-		if !needed {
-			continue
-		}
-		starts, guests := s.readStarts(ctx, f.Node)
-		if isUnfit {
-			starts = lists.Filter(starts, n.permits)
-		}
-		undos = mergeStarts(undos, starts, f.Node, guests)
 	}
 	return undos
 }
@@ -85,5 +83,7 @@ func mergeStarts(undos, derived []event.Pending, node string, order []string) []
 			end = i + 1
 		}
 	}
-	return slices.Concat(slices.DeleteFunc(slices.Clone(undos[:end]), isStart), starts, undos[end:])
+	runEarlier := undos[end:]
+	runLater := slices.DeleteFunc(slices.Clone(undos[:end]), isStart)
+	return slices.Concat(runLater, starts, runEarlier)
 }

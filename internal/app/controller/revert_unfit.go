@@ -22,7 +22,7 @@ import (
 // unfit if its package installation is unfinished, or if its API or tools are broken. The undos of an unfit node stay
 // pending, except for harmless ones.
 
-// unfitNode is a node to which no guest may return.
+// unfitNode is a node to which no guest may return. The checks return one without refusals for a fit node.
 type unfitNode struct {
 	name     string
 	refusals module.Refusals
@@ -78,15 +78,10 @@ func (all unfitNodes) err() error {
 	return all.refusals()
 }
 
-// split separates the undos that run from those that stay pending. An undo that belongs to no drained node may protect
-// the whole run, so it waits for all nodes.
+// split separates the undos that run from those that stay pending.
 func (all unfitNodes) split(scope releaseScope) (permitted, withheld []event.Pending) {
 	for _, p := range scope.undos {
-		runs := len(all) == 0 || scope.drains(p.Subject())
-		if n, unfit := lists.Find(all, func(n unfitNode) bool { return n.name == p.Subject() }); unfit {
-			runs = n.permits != nil && n.permits(p)
-		}
-		if runs {
+		if all.mayRun(p, scope) {
 			permitted = append(permitted, p)
 		} else {
 			withheld = append(withheld, p)
@@ -95,45 +90,60 @@ func (all unfitNodes) split(scope releaseScope) (permitted, withheld []event.Pen
 	return permitted, withheld
 }
 
+func (all unfitNodes) mayRun(p event.Pending, scope releaseScope) bool {
+	host := p.Subject()
+	if n, unfit := lists.Find(all, func(n unfitNode) bool { return n.name == host }); unfit {
+		return n.permits != nil && n.permits(p)
+	}
+	// An undo that belongs to no drained node may protect the whole run, so it waits until all nodes are fit.
+	return scope.drains(host) || len(all) == 0
+}
+
 // enablesRecovery selects the undos after which Ceph and HA recover from the loss of a node.
 func enablesRecovery(p event.Pending) bool {
 	return p.ID == p.Subject()+"/noout" || strings.HasPrefix(p.ID, p.Subject()+"/ha/")
 }
 
-// checkInstallation refuses a half upgraded node. The journals decide for a node that does not answer: guests would
-// return to the node as soon as it is back.
+// checkInstallation refuses a half upgraded node.
 func (s *session) checkInstallation(ctx context.Context, node string, events []event.Event, allowed []string) unfitNode {
 	refusal := &module.Refusal{
 		Host: node, Gate: "return " + node + " to service", Want: "no unfinished installation", Look: major.UnfinishedLook,
 		Override: "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), node), ","),
 	}
-	n := unfitNode{refusals: module.Refusals{refusal}}
 	conn, err := s.net.Conn(ctx, node)
 	if err != nil {
-		run := findUnfinishedInstall(events, node)
-		refusal.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
-		if run == "" {
-			run = findUntestedInstall(events, node)
-			refusal.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
-			refusal.Want = "a node that works with the update"
-			n.permits = enablesRecovery
-		}
-		if run == "" {
-			return unfitNode{}
-		}
-		refusal.Look, refusal.Fix = "pxrun runs show "+run, "bring the node back online, then: pxrun resume "+run
-		return n
+		return checkInstallationInJournals(node, events, refusal)
 	}
+	n := unfitNode{refusals: module.Refusals{refusal}}
 	installation, err := upgrade.Unfinished(ctx, conn)
 	refusal.Saw, refusal.Fix = installation.String(), installation.Remedy()
 	switch {
 	case err != nil:
 		refusal.Saw = "cannot read the node's packages: " + err.Error()
-	case refusal.Saw == "":
+	case refusal.Saw == "": // nothing is unfinished
 		return unfitNode{}
-	case installation.Stage == major.Old: // no guest starts on a mix of two major versions
+	case installation.Stage == major.Old: // guests may start, since the node does not yet mix two major versions
 		n.permits = startsGuest
 	}
+	return n
+}
+
+// checkInstallationInJournals judges a node that does not respond, and completes refusal if the node is unfit. Such a
+// node cannot be skipped, because guests would return to it as soon as it is back.
+func checkInstallationInJournals(node string, events []event.Event, refusal *module.Refusal) unfitNode {
+	n := unfitNode{refusals: module.Refusals{refusal}}
+	run := findUnfinishedInstall(events, node)
+	if run != "" {
+		refusal.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
+	} else {
+		if run = findUntestedInstall(events, node); run == "" {
+			return unfitNode{}
+		}
+		refusal.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
+		refusal.Want = "a node that works with the update"
+		n.permits = enablesRecovery
+	}
+	refusal.Look, refusal.Fix = "pxrun runs show "+run, "bring the node back online, then: pxrun resume "+run
 	return n
 }
 
@@ -144,7 +154,11 @@ func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n un
 	}
 	f := drainrecord.ReadFacts(ctx, n.name, s.net.Conn)
 	rolledBack := f.Upgrade.RolledBack > 0 && !f.Unfinished
-	if rolledBack || !f.Upgrade.HasArchives || !f.Record.DrainedBy(f.Upgrade.Run) {
+	hasOldPackages := f.Upgrade.HasArchives
+	if rolledBack || !hasOldPackages {
+		return
+	}
+	if !f.Record.DrainedBy(f.Upgrade.Run) { // the node's last upgrade is unrelated to this drain
 		return
 	}
 	arguments := []string{"run=" + f.Upgrade.Run}

@@ -24,6 +24,7 @@ const releaseRunbook = "release_nodes"
 
 // leftovers are what the nodes show after the undos of a release.
 type leftovers struct {
+	// left are the temporary changes that are still in effect.
 	left []module.Undo
 	// orphans are nodes whose drain record has outlived all known undos, because the journal of a run is lost.
 	orphans []orphanedDrain
@@ -58,7 +59,7 @@ func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []
 		case unfit.has(node.Name), slices.Contains(subjectsOf(kept), node.Name): // the release has failed already
 		case err != nil:
 			failed = errors.Join(failed, fmt.Errorf("cannot check whether %s is in service: %w", node.Name, err))
-		case len(remains) == 0:
+		case len(remains) == 0: // the node is in service
 		case drainrecord.ReadFacts(ctx, node.Name, s.net.Conn).Record != nil:
 			found.orphans = append(found.orphans, orphanedDrain{node, remains})
 		default:

@@ -74,7 +74,7 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 		return err
 	}
 	conditions := slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))
-	if run.status == "" { // only the timer's review plans, so that no run ends later
+	if periodic := run.status == ""; periodic { // planning the upgrades is slow, and would delay the end of a run
 		conditions = append(conditions, v.upgradeConditions(ctx, now)...)
 	}
 	return errors.Join(err, v.notifyOnce(ctx, conditions))
@@ -138,8 +138,9 @@ func (v review) report(ctx context.Context, cluster string) health.Report {
 
 // isGone reports whether a cluster is known to have no problem of a name.
 func (v review) isGone(ctx context.Context, name, cluster string) bool {
+	// A problem is gone if an acceptance of it would be stale.
 	a := checks.Acceptance{Name: name}
-	if !a.SeenByStatus() {
+	if !a.SeenByStatus() { // the report would not show this kind of problem
 		return false
 	}
 	return len(health.StaleAcceptances([]checks.Acceptance{a}, []string{cluster}, []health.Report{v.report(ctx, cluster)}, v.c.Now())) > 0

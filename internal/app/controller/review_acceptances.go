@@ -75,8 +75,11 @@ func expiryNotice(a checks.Acceptance) schedule.Condition {
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
 	stale := health.StaleAcceptance{Acceptance: a, Expired: a.Expired(v.c.Now())}
 	c = schedule.Condition{Name: "expired " + a.Name + " " + a.Until, Holds: true, News: stale.String() + "\nTo do: " + stale.Remedy()}
-	if stale.Expired || a.Intermittent || !a.SeenByStatus() {
-		return c, stale.Expired
+	if stale.Expired {
+		return c, true
+	}
+	if a.Intermittent || !a.SeenByStatus() { // absence proves nothing if the problem comes and goes, or is not looked for
+		return c, false
 	}
 	c.Name = fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
 	c.Calm = acceptanceQuietPeriod
@@ -84,6 +87,7 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 	if !mayExist {
 		return c, true
 	}
+	// The problem is present, or the report cannot tell. This text is sent only if the problem was gone before.
 	report := v.report(ctx, cluster)
 	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
 	c.Holds = false

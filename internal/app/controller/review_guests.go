@@ -29,6 +29,7 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 	entries := v.doc.GuestPolicies(v.req.Cluster)
 	file := board.File[guestpolicy.Owners]{Store: v.store, Name: guest.PolicyOwnersFile}
 	recorded, err := file.Read(ctx)
+	// Read the guests that have a policy now, and those that were recorded earlier.
 	ids := lists.AppendNew(policyIDs(entries), slices.Sorted(maps.Keys(recorded))...)
 	if err != nil || len(ids) == 0 {
 		return nil, err
@@ -52,7 +53,7 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 		}
 	}
 	for id, now := range state.Present {
-		if now.ID == id { // clear the condition, so that the next deletion is notified
+		if exists := now.ID == id; exists { // clear the condition, so that the next deletion is notified
 			conditions = append(conditions, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
 		}
 	}
@@ -86,7 +87,7 @@ func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) fun
 // addPolicyReview adds what the plan's drains have found out about guest policies.
 func addPolicyReview(answer *readiness.Readiness, plan *engine.Plan) {
 	for _, block := range plan.Blocks {
-		if block.Showing == nil {
+		if block.Showing == nil { // the rolling block has no analysis of its drains
 			continue
 		}
 		proof, _ := block.Showing.Data.(rolling.Proof)

@@ -39,6 +39,7 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 	return lists.Map(answers, v.nextRun(ctx).addObstacles)
 }
 
+// nextRun collects the facts outside a plan that can stop the next scheduled run, such as a pause.
 func (v review) nextRun(ctx context.Context) nextRun {
 	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.Accepts(v.doc, v.req), now: v.c.Now(), onTimer: true}
 }
@@ -74,11 +75,12 @@ func (n nextRun) withoutIntendedPause(answer readiness.Readiness) readiness.Read
 
 // incompleteCheckConditions returns the condition that reports a readiness check which could not be completed.
 func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition {
-	if answer.Postponed {
+	if answer.Postponed { // the cause is temporary, such as another active run
 		return nil
 	}
 	unchecked := schedule.Condition{Name: "unchecked " + answer.Schedule, Calm: obstacleQuietPeriod}
-	if answer.Reason != "" && len(answer.Problems) == 0 {
+	checkFailed := answer.Reason != ""
+	if checkFailed && len(answer.Problems) == 0 { // problems have their own notification
 		unchecked.Holds = true
 		unchecked.News = "the readiness of schedule " + answer.Schedule + " cannot be checked\nCause: " + answer.Reason
 	}
@@ -93,9 +95,10 @@ func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (
 	for _, name := range names {
 		conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleQuietPeriod})
 	}
-	if !answer.Complete() {
+	if !answer.Complete() { // a partial check cannot show that an earlier obstacle is gone
 		return conditions
 	}
+	// Clear the obstacles that are gone. An empty text sends nothing.
 	news := ""
 	if answer.State == readiness.Ready {
 		news = "ready again: " + text

@@ -32,7 +32,8 @@ type runProblems struct {
 func (p *runProblems) Handle(_ context.Context, e event.Event) error {
 	switch b := e.Body.(type) {
 	case module.Reading:
-		if _, known := p.hidden[b.Problem]; b.Legacy && b.Problem != "" && !known {
+		hiddenByOverride := b.Legacy && b.Problem != ""
+		if _, known := p.hidden[b.Problem]; hiddenByOverride && !known {
 			p.hidden[b.Problem] = b
 		}
 	case event.RunDone:
@@ -55,6 +56,7 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (conditions
 	prefix := "problem " + run.runbook + " "
 	for _, name := range slices.Sorted(maps.Keys(run.hidden)) {
 		c := schedule.Condition{Name: prefix + name, Holds: true}
+		// A storage that is down on all nodes gets one message, not another for each node.
 		if _, implied := run.hidden[checks.ClusterWide(name)]; !implied {
 			c.News = v.hiddenNews(run.runbook, run.hidden[name])
 		}
@@ -67,8 +69,10 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (conditions
 		if _, hidden := run.hidden[name]; hidden || slices.Contains(run.refused, name) {
 			continue
 		}
-		// A run with nothing to do asks no gate, so its silence proves nothing.
-		checkedByRun := run.ranWholeRunbook && run.status == event.Changed && !checks.Acceptance{Name: name}.SeenByStatus()
+		// For a problem that the status does not look for, only a run can show that it is gone. A partial run, or one
+		// with nothing to do, may have skipped the check.
+		ranAllChecks := run.ranWholeRunbook && run.status == event.Changed
+		checkedByRun := ranAllChecks && !checks.Acceptance{Name: name}.SeenByStatus()
 		if checkedByRun || v.isGone(ctx, name, v.req.Cluster) {
 			conditions = append(conditions, schedule.Condition{Name: prefix + name})
 		}
@@ -80,7 +84,7 @@ func (v review) hiddenProblems(ctx context.Context, run runProblems) (conditions
 func (v review) hiddenNews(runbook string, r module.Reading) string {
 	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for this problem, because of %s.\n"+
 		"To do: fix the problem, and remove the override. Otherwise the override will also hide future problems.", r.Problem, r.Saw, runbook, r.Override)
-	if checks.Validate(r.Problem) != nil || checks.RisksOutage(r.Problem) {
+	if checks.Validate(r.Problem) != nil || checks.RisksOutage(r.Problem) { // suggest no invalid or dangerous acceptance
 		return text
 	}
 	return text + "\nRisk: " + explain.Risk(r.Problem) + " To accept only this problem, write:\n" +

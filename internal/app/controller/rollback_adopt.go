@@ -60,6 +60,8 @@ func rollbackHosts(plan *engine.Plan) (hosts []string) {
 	return hosts
 }
 
+// hasUnfinishedRollback judges by the last run that has rolled the upgrade back on host. Without such a run, it looks
+// for a rollback in the upgrade's own journal.
 func hasUnfinishedRollback(upgrade *journal.Record, host string) bool {
 	if last := upgrade.Rollbacks.On(host); last.Run != "" {
 		return !last.Finished

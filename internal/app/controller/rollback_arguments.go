@@ -38,7 +38,8 @@ func advisedArguments(upgrade *journal.Record) (arguments []string) {
 	}
 	for _, found := range advisedArgument.FindAllStringSubmatch(flags, -1) {
 		argument := found[1] + strings.ReplaceAll(found[2], `'\''`, "'") + found[3]
-		if upgrade.Holder == "" || !unsafeValue.MatchString(argument) { // a record from the nodes is not trusted
+		beganHere := upgrade.Holder == ""
+		if beganHere || !unsafeValue.MatchString(argument) { // a record from the nodes is not trusted
 			arguments = append(arguments, argument)
 		}
 	}

@@ -101,7 +101,7 @@ func (p *SavedPlan) locateByManifest(dir, file string, given []string) {
 	case len(given) == 1 && isFolder(given[0]):
 		root = m.RootIn(given[0])
 	}
-	if root == "" {
+	if root == "" { // no copy of the recorded layout was found, so -i replaces the paths
 		root = siteRoot(given)
 		p.Paths = given
 	} else {
@@ -126,7 +126,7 @@ func (p *SavedPlan) locateOld(dir string, given []string) {
 	}
 	p.Paths = m.Move(dir, p.Paths)
 	p.VarFiles = m.Move(dir, p.VarFiles)
-	if slices.ContainsFunc(given, func(path string) bool { return path != dir }) {
+	if slices.ContainsFunc(given, func(path string) bool { return path != dir }) { // -i names something other than the site's folder
 		p.Paths = given
 	}
 }

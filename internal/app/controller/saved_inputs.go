@@ -25,8 +25,16 @@ func (s *session) checkInputs(saved SavedPlan) error {
 		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir {
 			c.View.Info("Using the site in " + at.Root)
 		}
-		return s.checkCheckout(false)
+		const planned = false
+		return s.checkCheckout(planned)
 	}
+	return s.checkInputDigests(saved)
+}
+
+// checkInputDigests checks a plan that has no manifest of its files. Such a plan has only digests of its inputs, which
+// need the key in this state folder. The oldest plans have no digests either.
+func (s *session) checkInputDigests(saved SavedPlan) error {
+	c := s.c
 	if saved.Inputs == nil {
 		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
 			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg. Arguments that you do not specify again use their defaults")

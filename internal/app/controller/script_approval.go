@@ -32,13 +32,15 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 			return nil
 		}
 	}
-	attended := s.c.Prompter != nil && s.detacher == nil && !s.req.inCombinedPlan
+	inForeground := s.detacher == nil
+	attended := s.c.Prompter != nil && inForeground && !s.req.inCombinedPlan
 	switch {
 	case attended:
 		return s.ask(ctx, p)
 	case s.approvedPlan == nil:
 		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
-	case s.approvedPlan.incomplete && !s.approvedPlan.replacesFixed(withCall(p, call), s.stemOf): // whoever approved the plan was told that more may come
+	case s.approvedPlan.incomplete && !s.approvedPlan.replacesFixed(withCall(p, call), s.stemOf):
+		// The approver was told that more changes may follow. That does not cover altering a change shown as certain.
 		return nil
 	}
 	return &engine.StaleError{Differences: unshown}
@@ -83,10 +85,10 @@ func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
 
 // runSteps hands steps to the engine and remembers why they did not start, since the script may catch the error.
 func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
-	if s.trial {
+	if s.trial { // a silent pass, with which a resume checks the earlier work
 		return s.trySteps(ctx, steps)
 	}
-	call := replay.CallOf(ctx)
+	call := replay.CallOf(ctx) // the entry in the log that a resume replays; Begin marks it as a change
 	s.noteCall(ctx, call, lists.Map((&engine.Runbook{Steps: steps}).Tasks(), func(t *engine.Task) string { return t.Path })...)
 	approved := false
 	result, err := s.series.Do(ctx, steps, func(ctx context.Context, p *engine.Plan) error {
@@ -102,7 +104,8 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 	if err != nil {
 		call.Fail()
 	}
-	if err != nil && (!approved || result.Status == "") && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
+	started := approved && result.Status != ""
+	if err != nil && !started && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
 		s.updateNotes(func(n *scriptNotes) {
 			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
 		})

@@ -17,8 +17,8 @@ import (
 // shownChanges are the parts of a script's approved plan that its run has not come to yet.
 type shownChanges struct {
 	remaining  []hostChanges
-	blocks     []engine.BlockPlan
-	incomplete bool
+	blocks     []engine.BlockPlan // the rolling blocks
+	incomplete bool               // the plan has warned that the run may make further changes
 	// calls are the calls of the plan, by the paths of their tasks.
 	calls map[string]plannedCall
 	// readings are the times that the script has read in the plan. The run gets the same.
@@ -35,6 +35,9 @@ type hostChanges struct {
 	engine.HostPlan
 }
 
+// forAllHosts reports whether h is the single entry of a task whose whole planning was deferred to the run.
+func (h hostChanges) forAllHosts() bool { return h.Host == "" }
+
 func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
 	return &shownChanges{remaining: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
 }
@@ -47,7 +50,7 @@ func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) strin
 		switch {
 		case i < 0:
 			unshown = append(unshown, now.describe()...)
-		case s.remaining[i].Host != "": // a task that was deferred as a whole stands for all its hosts
+		case !s.remaining[i].forAllHosts(): // otherwise the next host needs the entry too
 			s.remaining = slices.Delete(s.remaining, i, i+1)
 		}
 	}
@@ -62,7 +65,8 @@ func (h hostChanges) covers(now hostChanges) bool {
 	}
 	for _, c := range now.Changes {
 		i := slices.IndexFunc(h.Changes, func(was module.Change) bool { return was.ID == c.ID })
-		if i >= 0 && h.Changes[i].Predicted == "" && describeEffect(h.Changes[i]) != describeEffect(c) {
+		shownExactly := i >= 0 && h.Changes[i].Predicted == "" // a forecast promises no values
+		if shownExactly && describeEffect(h.Changes[i]) != describeEffect(c) {
 			return false
 		}
 	}
@@ -70,15 +74,15 @@ func (h hostChanges) covers(now hostChanges) bool {
 }
 
 func (h hostChanges) sameTask(now hostChanges) bool {
-	return h.stem == now.stem && h.call == now.call && (h.Host == "" || (h.Host == now.Host && h.Item == now.Item))
+	return h.stem == now.stem && h.call == now.call && (h.forAllHosts() || (h.Host == now.Host && h.Item == now.Item))
 }
 
 // describeEffect is the command of a change, or else its new values.
 func describeEffect(c module.Change) string {
-	if c.Impact.Opaque {
+	if isCommand := c.Impact.Opaque; isCommand {
 		return c.Text()
 	}
-	if c.Varies {
+	if c.Varies { // such as an estimate, which differs from plan to plan
 		return ""
 	}
 	after, _ := json.Marshal(c.After) // a module must show values that JSON can hold
@@ -113,6 +117,7 @@ func (s *shownChanges) limitBlocks(p *engine.Plan) {
 	}
 }
 
+// changesByHost flattens a plan into checklist entries. It leaves out mere questions (Change.Asks).
 func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {

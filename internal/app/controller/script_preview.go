@@ -25,7 +25,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	if err := s.reviewScript(ctx); err != nil {
 		return nil, err
 	}
-	stepwise := s.req.Script.Stepwise
+	stepwise := s.req.Script.Stepwise // each change is approved separately, so this plan is never applied
 	pass, tracker := s.beginPreview(ctx)
 	callLog := pass.newLog()
 	failure := pass.interpret(callLog.In(tracker.In(pass.series.Context())))
@@ -35,19 +35,23 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	}
 
 	plan := s.planOfPreview(pass, tracker)
+	// Judge the plan before addFailure adds a task to it.
 	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
 	applicable := !stepwise && runsDespite(failure, plan, pass.printed.Load())
 	failedBeforeAnyTask := stepwise && failure != nil && len(plan.Tasks) == 0
-	if pass.series.Context().Err() == nil {
+	if interrupted := pass.series.Context().Err() != nil; !interrupted {
 		pass.addFailure(ctx, plan, failure)
 	}
 	for i := range plan.Tasks {
-		call := pass.calls[plan.Tasks[i].Step]
-		plan.Tasks[i].Call = call.digest
-		if call.AfterRead && s.req.approvesAnyPlan() && !stepwise {
-			markReadInRun(plan.Tasks[i].Hosts)
+		task := &plan.Tasks[i]
+		call := pass.calls[task.Step]
+		task.Call = call.digest
+		if call.AfterRead && s.req.approvesAnyPlan() && !stepwise { // the arguments may come from a read that the run repeats
+			markReadInRun(task.Hosts)
 		}
-		plan.Tasks[i].Continue = plan.Tasks[i].Continue || (applicable && hasError(plan.Tasks[i]))
+		if applicable && hasError(*task) {
+			task.Continue = true // the error must not block the plan
+		}
 	}
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
@@ -65,13 +69,14 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracker) {
 	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
 	pass.previews = true
-	pass.silent = s.recorded || s.req.beforeApply // the run prints it
+	pass.silent = s.recorded || s.req.beforeApply // a run follows, which prints the script's output
 	s.plannedAt = module.WallTime(pass.series.Target())
 	if s.req.Saved != nil {
 		s.plannedAt = s.req.Saved.plan.Created
 	}
-	tracker := &preview.Tracker{Patient: s.req.Script.Stepwise}
+	tracker := &preview.Tracker{Patient: s.req.Script.Stepwise} // Patient: sleeps are real until the first change
 	if s.req.Saved != nil && !s.req.approvesAnyPlan() {
+		// After the approval of a complete plan, the run refuses any other change.
 		tracker.Binding = len(s.req.Saved.plan.Incomplete) == 0
 	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
@@ -133,7 +138,7 @@ func noteChecking(tracker *preview.Tracker, script *lua.Script) {
 	for _, use := range script.Uses() {
 		if use.Name == "checking" {
 			gap := preview.Gap{File: use.At.Filename, Line: use.At.Start.Line, Why: "uses the variable `checking`, so the run may differ from the plan"}
-			_ = tracker.Note(gap, "") // this is no loop
+			_ = tracker.Note(gap, "") // an error would only report an endless loop
 		}
 	}
 }

@@ -39,9 +39,9 @@ func (c *Controller) Interact(ctx context.Context, r Request, changes bool, sign
 	if err == nil {
 		err = loop(p)
 	}
-	cut := p.Context().Err() != nil
+	interrupted := p.Context().Err() != nil
 	summary, ended := run.series.End(ctx, err)
-	if code := engine.ExitCode(summary, ended); code == engine.ExitInterrupted && cut {
+	if code := engine.ExitCode(summary, ended); code == engine.ExitInterrupted && interrupted {
 		return exitAfterReport(code, ended)
 	}
 	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](ended); ok && err == nil {
@@ -72,7 +72,7 @@ func (p *Prompt) Context() context.Context { return p.run.series.Context() }
 func (p *Prompt) Eval(ctx context.Context, text string) ([]lua.Value, error) {
 	s := p.run
 	before := len(s.series.Planned().Tasks)
-	s.series.Forget() // every line stands for itself
+	s.series.Forget() // do not assume the changes that earlier lines have only planned
 	result, err := p.Lua.Run(ctx, text)
 	if s.previews {
 		plan := s.series.Planned()

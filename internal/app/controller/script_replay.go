@@ -25,7 +25,9 @@ func (s *scriptRun) interpretRecorded(ctx context.Context) error {
 		return err
 	}
 	err := s.interpret(log.In(s.series.Context()))
-	if s.past == nil || log.HasBegun() { // otherwise the answers of the earlier stop still hold
+	// If the script stops, its reads are repeated and recorded, so that a resume can recognise other people's changes.
+	// A resume that has begun no change keeps the results from the previous stop.
+	if resumed := s.past != nil; !resumed || log.HasBegun() {
 		s.series.AfterStop(s.recordAnswers)
 	}
 	return cmp.Or(err, earlierFailures(log.ReplayedFailures()))
@@ -56,12 +58,12 @@ func (s *session) writeBatch(ctx context.Context, b replay.Batch) error {
 func (s *scriptRun) newLog() *replay.Scope {
 	cfg := s.replayConfig()
 	cfg.Review = s.scriptReview
-	cfg.Skip = func(stem string) { s.countTask(stem) }
-	if s.previews {
+	cfg.Skip = func(stem string) { s.countTask(stem) } // later tasks keep their numbers if one is skipped
+	if s.previews {                                    // a preview writes no journal
 		return replay.New(cfg)
 	}
 	if s.approvedPlan != nil && !s.req.approvesAnyPlan() {
-		cfg.Planned = s.approvedPlan.readings
+		cfg.Planned = s.approvedPlan.readings // the script sees the same times as in the approved plan
 	}
 	cfg.Write = s.writeBatch
 	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }

@@ -98,7 +98,7 @@ func writeReport(dir, path, text string) (err error) {
 // reportFolder is the working directory for a file of the command line. A runbook of the site is also run by services, which
 // can write only to the state folder, and on several clusters at once.
 func (s *session) reportFolder() (string, error) {
-	if s.script.Args == cty.NilVal {
+	if fromCommandLine := s.script.Args == cty.NilVal; fromCommandLine {
 		return ".", nil
 	}
 	state, err := s.c.StateDir()
@@ -115,7 +115,8 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 		return errors.New("this run cannot send messages")
 	}
 	m.Run = s.run.ID()
-	if len(m.Body) > outbox.MaxBody { // the outbox would shorten it
+	if len(m.Body) > outbox.MaxBody {
+		// The outbox would shorten the text, so send it directly. Only the targets that fail are left for the outbox.
 		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, m, t.Name) == nil })
 	}
 	m.ID = s.run.ID() + "/script/" + rand.Text()

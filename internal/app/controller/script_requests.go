@@ -32,25 +32,29 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
 	}
 	path := s.path(ctx, a.Name)
-	call := replay.CallOf(ctx)
+	call := replay.CallOf(ctx) // the entry in the log that a resume replays; Begin marks it as a change
+	const imperative = true    // like a command, the action cannot tell whether it is needed
 	if !a.Kind.Informs() && s.previews {
 		s.noteCall(ctx, call, path)
-		_ = call.Begin(ctx, true) // a plan writes nothing
+		_ = call.Begin(ctx, imperative) // cannot fail, since a preview writes no journal
 	}
-	return s.series.Send(ctx, path, a, func(ctx context.Context, p *engine.Plan) error {
-		err := s.approveSending(ctx, a, p)
-		if err != nil && !errors.Is(err, engine.ErrInterrupted) {
-			task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
-			s.updateNotes(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
-		}
-		if err == nil {
-			err = call.Begin(ctx, true)
-		}
-		if err != nil || a.Kind.Informs() || !s.declared() {
+	beforeSending := func(ctx context.Context, p *engine.Plan) error {
+		if err := s.approveSending(ctx, a, p); err != nil {
+			if !errors.Is(err, engine.ErrInterrupted) { // keep the error for a warning, since the script may catch it
+				task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
+				s.updateNotes(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
+			}
 			return err
 		}
+		if err := call.Begin(ctx, imperative); err != nil {
+			return err
+		}
+		if fromCommandLine := !s.declared(); fromCommandLine || a.Kind.Informs() {
+			return nil
+		}
 		return s.recordOnHosts(ctx)
-	}, send)
+	}
+	return s.series.Send(ctx, path, a, beforeSending, send)
 }
 
 // recordOnHosts starts the run's record on those of its hosts that answer. Without one, a machine that takes the run over

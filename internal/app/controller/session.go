@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +64,7 @@ type session struct {
 	recorded  bool            // the run is in the journal and ends with a summary
 	restarter *restarter      // nil until the engine is made
 	began     time.Time       // of the command; zero unless it is an apply
-	urgent    bool            // see markUrgent
+	urgent    bool            // an emergency shutdown, which takes no lease and writes no record to nodes
 	// messages is the bus's sink for the notify blocks; nil if there is none.
 	messages event.Sink
 	problems runProblems
@@ -150,6 +149,38 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	s.recorded, s.run = true, run
 	s.past = past
 	s.mirror = s.mirrorTo(run)
+	sinks := s.openRunSinks(run, past)
+	bus := event.NewBus(event.BusConfig{
+		Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks, LastWarnings: s.lastWarnings,
+	})
+	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
+	cfg.Outputs = run
+	cfg.Edited = s.edited
+	cfg.OnDoubt = s.req.OnDoubt
+	cfg.Replay = s.replays
+	cfg.Consent, cfg.Review = s.newApprovalWaiter(run), s.reviewLatePlan
+	cfg.Pending = s.pendingUndosOfOtherRuns(run)
+	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: emergencyStopFile(s.book)})}
+	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
+	cfg.Began, cfg.Urgent = s.began, s.urgent
+	if s.urgent {
+		cfg.Locker, cfg.Dial = nil, s.dialUrgently
+	}
+	cfg.Redial, _ = s.net.(engine.Redialer)
+	if cfg.Redial != nil && past != nil { // a resumed run may have moved hosts to new addresses
+		for host, address := range past.Addresses {
+			cfg.Redial.Reconnect(host, address)
+		}
+	}
+	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
+	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
+	s.startEngine(cfg, bus, signals)
+	return nil
+}
+
+// openRunSinks creates the sinks of a recorded run, in the order in which they get each event. The journal is first.
+func (s *session) openRunSinks(run *journal.Run, past *event.History) []event.Sink {
+	c := s.c
 	sinks := []event.Sink{run}
 	if !s.urgent {
 		sinks = append(sinks, s.mirror)
@@ -165,30 +196,7 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	if s.messages = s.notifier(run, past); s.messages != nil {
 		sinks = append(sinks, s.messages)
 	}
-	bus := event.NewBus(event.BusConfig{
-		Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand, Sinks: sinks, LastWarnings: s.lastWarnings,
-	})
-	cfg.RunID, cfg.Past, cfg.Keep = run.ID(), past, run.Keep
-	cfg.Outputs = run
-	cfg.Edited = s.edited
-	cfg.OnDoubt = s.req.OnDoubt
-	cfg.Replay = s.replays
-	cfg.Consent, cfg.Review = s.newApprovalWaiter(run), s.reviewLatePlan
-	cfg.Pending = s.pendingUndosOfOtherRuns(run)
-	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: emergencyStopFile(s.book)})}
-	cfg.Locker, cfg.Dial, cfg.Gone = keeper, keeper.dial, c.Gone
-	if cfg.Began, cfg.Urgent = s.began, s.urgent; s.urgent {
-		cfg.Locker, cfg.Dial = nil, s.dialUrgently
-	}
-	if cfg.Redial, _ = s.net.(engine.Redialer); cfg.Redial != nil && past != nil {
-		for host, address := range past.Addresses {
-			cfg.Redial.Reconnect(host, address)
-		}
-	}
-	cfg.Owner = engine.Owner{Run: run.ID(), Controller: c.Owner, PID: os.Getpid(), Runbook: s.book.Name, Since: c.Now()}
-	cfg.Owner.Holder, cfg.Owner.Generation = run.Meta().Holder, records.NextGeneration(run.Meta())
-	s.startEngine(cfg, bus, signals)
-	return nil
+	return sinks
 }
 
 // pendingUndosOfOtherRuns returns the temporary changes that other runs have left on the cluster. A task that reverts
@@ -335,7 +343,8 @@ func (s *session) Close() error {
 	if s.engine != nil {
 		err = errors.Join(err, s.engine.Close())
 	}
-	// The bus closes the journal first. A shutdown waits only for that, and then takes the network down.
+	// A run is handed over when this machine shuts down. The shutdown waits only until the bus has closed the journal,
+	// and then takes the network down, so the messages must be sent before that.
 	if s.messages != nil && s.run.History().HandedOver != nil {
 		err = errors.Join(err, s.messages.Close())
 	}
@@ -358,12 +367,13 @@ func closeSession(s *session, err error) error {
 	if s.run != nil {
 		s.run.SetExit(ExitCode(err))
 	}
-	failed := s.Close()
-	if failed == nil || (err == nil && s.onlyOutput()) {
-		return cmp.Or(err, failed)
-	}
-	if s.recorded {
-		s.c.View.Warn(failed.Error())
+	closeErr := s.Close()
+	switch {
+	case closeErr == nil:
+	case err == nil && s.onlyOutput(): // the only result may be lost
+		return closeErr
+	case s.recorded:
+		s.c.View.Warn(closeErr.Error())
 	}
 	return err
 }

@@ -22,11 +22,13 @@ type SiteGate struct {
 // FullName tells the gate from those of the same name in other runbooks.
 func (g SiteGate) FullName() string { return strings.TrimPrefix(g.Runbook+"/"+g.Name, "/") }
 
+// matches reports whether s, which the engine is about to try, was declared by this gate.
 func (g SiteGate) matches(s tryout.Subject) bool {
-	if g.task != g.block && s.Name != fmt.Sprintf("check %q", g.Name) {
+	isCheckOfTask := g.task != g.block // all checks of a task share its position, so the name must match too
+	if isCheckOfTask && s.Name != fmt.Sprintf("check %q", g.Name) {
 		return false
 	}
-	return s.Module == "gate" && s.InTask == (g.task != g.block) && s.Declared.Overlaps(g.task.DefRange())
+	return s.Module == "gate" && s.InTask == isCheckOfTask && s.Declared.Overlaps(g.task.DefRange())
 }
 
 // SiteGates lists the gates of the site's files, without evaluating anything.

@@ -76,7 +76,8 @@ func (c *Controller) warnOfOmittedFiles(r Request) {
 // refuseOmittedAccess refuses a plan that revokes access only because the file that declares the access is not read.
 func (s *session) refuseOmittedAccess(ctx context.Context, plan *engine.Plan) error {
 	revoking := lists.Filter(plan.Tasks, s.mayRevoke)
-	if len(revoking) == 0 || s.driftRunbooks != nil {
+	isDriftCheck := s.driftRunbooks != nil // its plan is never applied
+	if len(revoking) == 0 || isDriftCheck {
 		return nil
 	}
 	files := omittedFiles(s.req)
@@ -87,6 +88,7 @@ func (s *session) refuseOmittedAccess(ctx context.Context, plan *engine.Plan) er
 		return Fail(engine.ExitRefused, fmt.Errorf("the plan revokes undeclared access, but this command does not read %s.\n%s\n%s",
 			strings.Join(files, ", "), detail, includeOmitted))
 	}
+	// Load the site again with the omitted files, and compare what each task would revoke with and without them.
 	r := s.req
 	r.Files = slices.Concat(r.Files, files)
 	doc, problems, err := s.c.Read(ctx, r, false)

@@ -34,14 +34,15 @@ func (o outline) hasInventory() bool { return o.has("cluster") || o.has("host") 
 // extends reports whether the files add to a site. An alternative to the site does not, nor a part of such an alternative.
 func (o outline) extends(site outline) bool {
 	declared := func(name string) bool { return slices.Contains(site.names, name) }
-	if len(o.kinds) == 0 || slices.ContainsFunc(o.names, declared) {
+	if len(o.kinds) == 0 || slices.ContainsFunc(o.names, declared) { // a repeated name marks an alternative
 		return false
 	}
-	if slices.ContainsFunc(o.clusters, declared) {
+	if slices.ContainsFunc(o.clusters, declared) { // the files refer to a cluster of the site
 		return true
 	}
 	selfContained := o.has("cluster") || (o.has("host") && o.has("runbook"))
-	return !selfContained && len(o.clusters) == 0
+	usesOtherCluster := len(o.clusters) > 0
+	return !selfContained && !usesOtherCluster
 }
 
 // sourceFiles lists the site files that a file or folder stands for. It omits pipes, which can be read only once.

@@ -52,10 +52,12 @@ func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Me
 		switch {
 		case shareFiles(paths, lists.Map(m.Files, realPath)):
 			return true
+		case !named: // a moved or copied site counts only if the user has specified it
+			return false
 		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, isMissingFile): // the site may have moved
-			return named && (m.Cluster == "" || slices.Contains(readOutline(paths...).names, "cluster."+m.Cluster))
+			return m.Cluster == "" || slices.Contains(readOutline(paths...).names, "cluster."+m.Cluster)
 		}
-		return named && c.isCopyOfSite(ctx, r, m)
+		return c.isCopyOfSite(ctx, r, m)
 	}
 }
 

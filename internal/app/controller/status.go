@@ -135,15 +135,17 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	s.clusters = slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool {
 		return (name != "" && c.Name != name) || !m.Clusters.Has(c.Name)
 	})
-	if s.Name == "" && len(doc.Site.Clusters) > 0 {
+	onlySite := s.Name == "" // in a folder of sites, a requested cluster may belong to another site
+	wantsAllClusters := name == "" && len(m.Clusters) == 0
+	if onlySite && len(doc.Site.Clusters) > 0 {
 		if err := m.Clusters.Check(clusterNames(doc.Site), "the site"); err != nil {
 			return err
 		}
 	}
 	if len(s.clusters) > 0 {
 		s.net, err = m.c.Connect(ctx, doc, r, m.c.View.Warn)
-	} else if (name == "" && len(m.Clusters) == 0) || s.Name == "" { // otherwise another site may have it
-		_, err = ChooseCluster(doc, name)
+	} else if wantsAllClusters || onlySite {
+		_, err = ChooseCluster(doc, name) // only for its error about the missing cluster
 	}
 	if err == nil {
 		s.doc = doc
@@ -185,7 +187,7 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 		})
 	}
 	wg.Wait()
-	for i, s := range m.sites { // only now is every report of a site new
+	for i, s := range m.sites { // an acceptance may cover several clusters, so judge it again with all new reports
 		for j := range bySite[i] {
 			r := &bySite[i][j].Report
 			if s.doc != nil {
@@ -209,6 +211,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
+
+	// The run records and schedules append their findings. These are set aside, because the health may be judged again.
 	status := ClusterStatus{Site: s.Name, Report: report}
 	m.readRecords(ctx, s, cluster, &lookout, &status)
 	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
@@ -221,6 +225,9 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report.Findings = slices.Concat(report.Findings, recorded)
 	report.FitRemedies(upkeep.Findings)
 	report.Upkeep = upkeep
+
+	// Store the plain report first, since staleAcceptances reads it. In the returned report, accepted findings are
+	// marked (Under), and consequences are grouped under their cause (Folded).
 	s.states.Store(cluster.Name, snapshot.States())
 	s.reports.Store(cluster.Name, report)
 	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()

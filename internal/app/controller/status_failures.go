@@ -70,6 +70,7 @@ func (r *sharedReads) readCluster(ctx context.Context, cluster *inventory.Cluste
 		return failure.Cluster{}, err
 	}
 	c := failure.Observed(members, site, own)
+	// Add the guests and servers on which the cluster itself depends, for example for storage.
 	c.Roles = infra.Find(site, locations, false)
 	for id, declared := range cluster.Infrastructure {
 		c.Roles.Add(id, lists.Map(declared, func(role string) infra.Role { return infra.Role(role) })...)
@@ -100,7 +101,7 @@ func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nod
 	})
 	conn, err := r.connectCached(ctx, host)
 	if err == nil && len(missing) > 0 {
-		_, err = conn.Batch(ctx, missing)
+		_, err = conn.Batch(ctx, missing) // fills the cache for the reads below
 	}
 	if err != nil {
 		return nodeReading{err: err}
@@ -128,9 +129,9 @@ func (r *sharedReads) readCeph(ctx context.Context, hosts []string) (own *ceph.C
 	c, err := ceph.ReadAny(ctx, hosts, r.connectCached)
 	switch {
 	case err != nil:
-	case c.Answers:
+	case c.Answers: // Ceph has responded
 		own = c
-	case len(c.Unread) > 0, c.Conf != nil && len(c.Conf.MonHosts) > 0:
+	case len(c.Unread) > 0, c.Conf != nil && len(c.Conf.MonHosts) > 0: // a read has failed, or Ceph is configured but silent
 		err = errors.New("cannot read the state of Ceph: " + c.Silence)
 	}
 	return own, err

@@ -34,7 +34,9 @@ func (r *sharedReads) dropEndedLocks(ctx context.Context, report *health.Report,
 func withoutEndedLocks(r health.Report, current func(id int) (guest.Guest, bool)) health.Report {
 	r.GuestList = slices.Clone(r.GuestList)
 	for i, g := range r.GuestList {
-		if now, found := current(g.ID); g.Lock == "" || !found || now.Lock != "" {
+		now, found := current(g.ID)
+		lockEnded := g.Lock != "" && found && now.Lock == ""
+		if !lockEnded {
 			continue
 		}
 		r.GuestList[i].Lock = ""

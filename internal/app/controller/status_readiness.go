@@ -90,6 +90,7 @@ func (m *Monitor) readWithPlans(
 	if m.BeforeReadiness != nil && ctx.Err() == nil {
 		m.BeforeReadiness(addFreshObstacles(status))
 	}
+	// The forecast reuses the reads of a completed readiness check. Without those, it is made only on request.
 	predict := func(checked bool) failure.Forecast {
 		if !checked && !m.Failures {
 			return failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
@@ -105,11 +106,13 @@ func (m *Monitor) readWithPlans(
 		borrow := func(_ context.Context, host string) (transport.Conn, error) {
 			return reads.connectRecording(planning, host)
 		}
-		planned, leased := planner.planReadiness(planning, borrow, s.doc.Site, requests)
+		planned, runActive := planner.planReadiness(planning, borrow, s.doc.Site, requests)
 		status.Report.Readiness = planned
-		status.Report.Forecast = predict(!leased && planning.Err() == nil)
+		status.Report.Forecast = predict(!runActive && planning.Err() == nil)
 		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes)
-		if leased { // the report lacks this run, so the fingerprint would not change when the run ends
+		if runActive {
+			// A run has taken the lease since the report was read. The fingerprint would not change when that run ends,
+			// so the answer is stored as expired.
 			*cached = cachedReadiness{answers: planned}
 			return status
 		}

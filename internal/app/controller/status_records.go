@@ -40,7 +40,8 @@ func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *in
 		}
 	}
 	status.Left, status.Err = m.leftInCluster(s, cluster)
-	if store, err := m.c.Store(); err == nil && len(reachable) > 0 && m.Pending == nil {
+	callerUpdatesStore := m.Pending != nil
+	if store, err := m.c.Store(); err == nil && len(reachable) > 0 && !callerUpdatesStore {
 		if updatedRuns := lookout.News(store); len(updatedRuns)+len(status.Left) > 0 {
 			reader := &session{c: m.c, doc: s.doc, req: s.Request}
 			if err := reader.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: reachable, Connect: s.net.Conn}, matchRunIDs(updatedRuns...)); err != nil {
@@ -108,8 +109,10 @@ func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster)
 	pending, err := read()
 	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
 		host, known := site.doc.Site.Host(p.Subject())
-		ofSite := !isModuleUndo(p) && known && host.Cluster == "" // such a host has no status of its own
-		if !ofSite && !slices.Contains(cluster.Nodes, p.Undo.Host) && !slices.Contains(cluster.Nodes, p.Subject()) {
+		inCluster := slices.Contains(cluster.Nodes, p.Undo.Host) || slices.Contains(cluster.Nodes, p.Subject())
+		// A host outside all clusters has no status of its own, so every cluster shows what hooks and scripts left there.
+		ofPlainHost := !isModuleUndo(p) && known && host.Cluster == ""
+		if !inCluster && !ofPlainHost {
 			return true
 		}
 		run, err := store.Info(p.Run)

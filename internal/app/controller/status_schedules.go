@@ -41,7 +41,7 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 	case entry.Claim != nil:
 		cause = "the run on " + entry.Claim.Controller + " has not finished"
 		remedy = "check that run: pxrun runs show " + cmp.Or(entry.Claim.Run, "last") + c.Hint(r)
-	case len(entry.History) > 0 && !count.Counted.After(entry.Settled):
+	case len(entry.History) > 0 && !count.Counted.After(entry.Settled): // the last due run has an outcome
 		outcome := entry.History[len(entry.History)-1]
 		cause = "last result: " + string(outcome.Status)
 		if outcome.Reason != "" {
@@ -66,8 +66,8 @@ func (m *Monitor) readSchedules(ctx context.Context, s *monitoredSite, cluster s
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
 	boards := map[string]*schedule.Board{cluster: b}
-	ofHosts := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Enabled && d.Cluster == "" })
-	if ofHosts && cluster == s.doc.Site.Clusters[0].Name {
+	hasClusterless := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Enabled && d.Cluster == "" })
+	if hasClusterless && cluster == s.doc.Site.Clusters[0].Name {
 		store := m.c.Board(s.doc, s.net, "")
 		defer store.Close()
 		boards[""], _, _ = store.Read(ctx) // the finding says if it rests on this machine's memory
@@ -86,7 +86,7 @@ func (m *Monitor) readSchedule(ctx context.Context, s *monitoredSite, sch schedu
 	switch {
 	case b != nil:
 		entry = b.Entry(sch.Name)
-	case local.Timing != "":
+	case local.Timing != "": // this machine's timer has a memory of the schedule
 		b = local.Board(sch.Name)
 	default:
 		return

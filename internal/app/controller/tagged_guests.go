@@ -64,7 +64,7 @@ func (c *Controller) LoadForHosts(ctx context.Context, r Request, patterns []str
 func (s *session) selectGuests(ctx context.Context, names ...string) error {
 	defer func() { s.req.keptSecrets = nil }()
 	var limit []string
-	if _, err := SelectHosts(s.doc.Site, s.req.Limit); err != nil {
+	if _, err := SelectHosts(s.doc.Site, s.req.Limit); err != nil { // an unknown name may be a tagged guest
 		limit = s.req.Limit
 	}
 	if err := s.selectTags(ctx, s.doc.TagsToSelect(names, limit)); err != nil {
@@ -74,7 +74,7 @@ func (s *session) selectGuests(ctx context.Context, names ...string) error {
 	if !isScript {
 		return nil
 	}
-	// A script may use any group. It may also be what starts the cluster.
+	// A script may use any group. A failure is only a warning, since the script may be what starts the cluster.
 	if err := s.selectTags(ctx, s.doc.TagsToSelect(nil, []string{"all"})); err != nil {
 		s.c.View.Warn("groups that select guests by tag will be empty in the script: " + err.Error())
 	}
@@ -121,7 +121,7 @@ func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string
 		for _, tag := range tags[name] {
 			selected[name][tag] = s.chooseTagged(all, name, tag)
 		}
-		maps.Copy(selected[name], s.req.guests[name])
+		maps.Copy(selected[name], s.req.guests[name]) // an earlier selection, as in a saved plan, takes precedence
 		s.noteGuests(name, all, func(id int) bool { return len(selected.tagsOf(name, id)) > 0 })
 	}
 	return selected, nil
