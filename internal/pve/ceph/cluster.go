@@ -96,6 +96,8 @@ func ReadAny(
 			return c, nil
 		case c.unable:
 			best = cmp.Or(best, c)
+		case best != nil && len(best.NotUnderstood) > 0: // unread output says more than another node's failure
+			tries++
 		default:
 			best = c
 			tries++
