@@ -23,11 +23,14 @@ const (
 	startsWithin = 15 * time.Second
 	// bootsWithin is how long after its start a guest may miss the power button.
 	bootsWithin = 2 * time.Minute
+	// startPollInterval is the pause between two polls of a starting guest.
+	startPollInterval = 2 * time.Second
 )
 
 // readClusterAfterStarts repeats readClusterWithRecords until no guest of the node is about to start.
 func readClusterAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
-	for waited := time.Duration(0); ; waited += 2 * time.Second {
+	var waited time.Duration
+	for {
 		w, err := readClusterWithRecords(ctx, t, node, away)
 		if err != nil || !module.Performing(t) {
 			return w, err
@@ -46,10 +49,28 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 		if waited > startLimit {
 			return nil, fmt.Errorf("%s: %s is started repeatedly but does not stay running", node, starting[0])
 		}
-		if err := t.Sleep(ctx, 2*time.Second); err != nil {
-			return nil, err
+		for pending := true; pending && waited <= startLimit; waited += startPollInterval {
+			if err := t.Sleep(ctx, startPollInterval); err != nil {
+				return nil, err
+			}
+			pending = isStillStarting(ctx, t, node, starting[0])
 		}
 	}
+}
+
+// isStillStarting asks only the node whether a guest is about to start and has no process yet. A failed read counts as
+// no: the reading of the cluster that follows reports it.
+func isStillStarting(ctx context.Context, t module.Target, node string, g guest.Guest) bool {
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return false
+	}
+	running, err := guest.ReadRunning(ctx, node, conn)
+	if _, runs := running[g.ID]; err != nil || runs {
+		return false
+	}
+	starting, err := startedWithin(ctx, t, node, []guest.Guest{g}, startsWithin)
+	return err == nil && len(starting) > 0
 }
 
 // startedWithin returns the given guests that are starting on the node, or were started within the given duration.

@@ -23,14 +23,13 @@ func TestScenarioAnUndrainedUpgradeKeepsItsBudgetOfReads(t *testing.T) {
 				counts[name]++
 			}
 		}
-		w.t.Log(counts)
 		// Each question is counted by a read that only it makes.
 		for _, budget := range []struct {
 			question, read string
 			most           int
 		}{
-			{"the state of the packages", "exposure", 10},
-			{"apt's simulation", "solving", 3},
+			{"the state of the packages", "exposure", 9},
+			{"the gates", "workers", 9},
 			{"the guests and the capacity", "cpu", 11},
 			{"incidents", "i_boots", 7},
 			{"the complete health", "h_cert", 2},

@@ -2,6 +2,7 @@ package gates_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -25,7 +26,13 @@ func TestAWaitForATaskPollsItsNodeAndEndsWithAllGates(t *testing.T) {
 		tgt.Must("pve2", "(qm migrate 101 pve1 >/dev/null 2>&1 &)")
 		becomes(t, tgt, "pve2", gates.Options{}, map[string]string{gates.Tasks: "qmigrate"})
 
-		var fullReadings, lastReading atomic.Int64
+		var polls, fullReadings, lastReading atomic.Int64
+		tgt.Lab.Machine("pve2").BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+			if p.Name() == "sed" && strings.HasSuffix(strings.Join(p.Argv, " "), " end/q") { // each script of reads has one
+				polls.Add(1)
+			}
+			return 0, false
+		})
 		tgt.Lab.Machine("pve3").BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
 			if p.Name() == "corosync-quorumtool" {
 				fullReadings.Add(1)
@@ -39,7 +46,7 @@ func TestAWaitForATaskPollsItsNodeAndEndsWithAllGates(t *testing.T) {
 		require.True(t, waited)
 		require.WithinDuration(t, time.Now(), time.Unix(0, lastReading.Load()), time.Second, "a full reading ends the wait")
 		require.Greater(t, fullReadings.Load(), int64(3), "the other gates are also read during the wait")
-		require.Less(t, fullReadings.Load(), int64(16))
+		require.Less(t, fullReadings.Load(), polls.Load()/10)
 		require.Empty(t, saws(t, tgt, "pve2", gates.Options{}))
 	})
 }
