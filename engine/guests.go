@@ -43,9 +43,10 @@ func (p *planner) reasonToAwaitGuest(h inventory.Host, planned []module.Planned,
 		}
 		return c.Action != module.Delete && (c.ID == id || strings.HasPrefix(c.ID, id+"/"))
 	})
-	// A deferred task may create the guest. In a resumed run, the guest may still be booting.
 	_, isPermanent := errors.AsType[*module.FatalError](unreachable)
-	mayStart := !isPermanent && (p.e.cfg.Past != nil || p.unsure)
+	isResume := p.e.cfg.Past != nil // The guest may still be booting.
+	followsDeferredTask := p.unsure // That task may create the guest.
+	mayStart := !isPermanent && (isResume || followsDeferredTask)
 	if isStartPlanned || mayStart {
 		return awaitedGuest
 	}

@@ -14,18 +14,22 @@ import (
 // HandOver implements module.Attended. It pauses the run until a person confirms that the manual work on a host is
 // done. A process that takes over the run reuses the earlier process's question or confirmation.
 func (t *target) HandOver(ctx context.Context, h module.Handover) error {
-	if !t.acts || t.e.cfg.Consent == nil {
+	if !t.acts || t.e.cfg.Consent == nil { // The task is only being planned, or nobody can be asked.
 		return module.ErrUnattended
 	}
 	paused, since := event.Paused{Reason: h.State, Handover: true}, t.e.cfg.Clock.Now()
 	if t.block != nil {
 		paused.Block = t.block.Name
 	}
-	switch earlier := t.e.earlierTerms().Of(paused.Block, h.Host).Attempt; {
-	case earlier.WorkDone:
+	earlier := t.e.earlierTerms().Of(paused.Block, h.Host).Attempt // What an earlier process has saved about this host.
+	if earlier.WorkDone {
 		return nil
-	case earlier.Question != nil && earlier.Question.Handover && earlier.Question.Number > 0:
-		paused.Number, paused.Again, since = earlier.Question.Number, true, earlier.AskedAt
+	}
+	if asked := earlier.Question; asked != nil && asked.Handover && asked.Number > 0 {
+		// Questions are numbered from 1. Keep the number, because somebody may have answered it in the meantime.
+		paused.Number = asked.Number
+		paused.Again = true
+		since = earlier.AskedAt
 	}
 	defer t.e.links.anew() // hours may have passed, so cached reads are outdated
 
@@ -45,7 +49,10 @@ func (e *Engine) sendReminders(ctx context.Context, h module.Handover, block str
 		return
 	}
 	waited := max(e.cfg.Clock.Now().Sub(since), 0)
-	for next := waited.Truncate(h.RemindEvery) + h.RemindEvery; e.cfg.Clock.Sleep(ctx, next-waited) == nil; next += h.RemindEvery {
+	for next := waited.Truncate(h.RemindEvery) + h.RemindEvery; ; next += h.RemindEvery {
+		if err := e.cfg.Clock.Sleep(ctx, next-waited); err != nil {
+			return
+		}
 		waited = next
 		e.tell(ctx, "", h.Host, event.Paused{
 			Block: block, Reason: fmt.Sprintf("%s has been in maintenance for %s", h.Host, humanize.Duration(waited)),

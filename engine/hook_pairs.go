@@ -42,6 +42,7 @@ func (b *book) afterHookTasks(n *node) []*node {
 }
 
 // registerAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
+// act.asked is the evaluated task that makes the change. Without one, there is no hook to record.
 func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Change) error {
 	n := act.n
 	if act.asked == nil {
@@ -49,12 +50,14 @@ func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Cha
 	}
 	name := path.Base(n.task.Path)
 	changesNothing := c.Asks || n.spec.Purpose == module.Check
+	isTasksOwnChange := c.Hook == ""
 	var hook module.Undo
 	switch {
 	case c.Hook == module.Before && n.task.After != nil:
 		hook.Summary = fmt.Sprintf("run the after hook of task %q", name)
 		hook.State = fmt.Sprintf("the \"before\" hook of task %q has run, but its \"after\" hook has not", name)
-	case c.Hook == "" && n.matchingAfterHook() != nil && c.Undo == nil && !changesNothing:
+	case isTasksOwnChange && n.matchingAfterHook() != nil && c.Undo == nil && !changesNothing:
+		// The whole task is part of a rolling block's before hook, and only the after hook reverts its change.
 		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.matchingAfterHook().Name, name)
 		hook.State = fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, n.task.Point.Name, n.matchingAfterHook().Name)
 	default:
@@ -80,7 +83,8 @@ func (u *undos) recordAfterHook(ctx context.Context, act *target, host string) e
 // recordHookTask notes that a task of a hook is complete on a host. After the last task of an after hook, it drops the
 // undos of the matching before hook, of any run.
 func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
-	if n.left != "" || u.r.cutShort(n.block, host) {
+	isExcluded := n.left != ""
+	if isExcluded || u.r.cutShort(n.block, host) { // The hook is incomplete if a task was excluded or cancelled.
 		return
 	}
 	u.mu.Lock()
@@ -89,7 +93,11 @@ func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	hasNotRun := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
 	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // after an error, the journal only lists too many pending undos
 		origin, beforeTask := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
-		if beforeTask == nil || origin.Always || origin.Hook != "" || origin.Host != host {
+		if beforeTask == nil || origin.Host != host {
+			return false
+		}
+		// An undo with Always must run even after a success. That of a single task's hook is left to recordAfterHook.
+		if origin.Always || origin.Hook != "" {
 			return false
 		}
 		return beforeTask.matchingAfterHook() == n.task.Point && !slices.ContainsFunc(u.r.b.afterHookTasks(beforeTask), hasNotRun)
@@ -112,9 +120,13 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 // hasLeftHook reports whether a host has a failure that keeps it from completing the hook of a task.
 func (r *run) hasLeftHook(n *node, host string) bool {
 	return slices.ContainsFunc(r.failures.failuresIn(n.place.Outermost()), func(f blockFailure) bool {
-		if f.host != host || !f.rescued {
-			return f.host == host
+		if f.host != host {
+			return false
 		}
+		if !f.rescued {
+			return true
+		}
+		// A rescue within the hook completes the hook. A rescue outside it does not, if the host skips n to get there.
 		failure := flow.Failure{Place: f.n.place, Rescuer: f.n.place.Rescuer()}
 		return failure.Bypasses(n.place) && r.b.reachesBeyond(failure.Rescuer, n.task.Point)
 	})

@@ -22,8 +22,11 @@ const (
 // again. It keeps the lease and returns nil if other steps run in parallel, or if the run has pending undos.
 func (g *rolling) releaseIdleLease() (retake func() error) {
 	r := g.r
-	inPlace := slices.ContainsFunc(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
-	if r.unlock == nil || inPlace || !slices.Contains(r.b.rb.Steps, Step(g.b)) {
+	hasPendingUndos := slices.ContainsFunc(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID })
+	if r.unlock == nil || hasPendingUndos {
+		return nil
+	}
+	if isTopLevel := slices.Contains(r.b.rb.Steps, Step(g.b)); !isTopLevel { // Other steps may run beside a nested block.
 		return nil
 	}
 	return r.unlock()
@@ -42,7 +45,7 @@ func (g *rolling) reacquireLease(ctx context.Context, retake func() error) error
 			return nil
 		case !locked:
 			failures++
-		case other.Owner.Run != holder:
+		case other.Owner.Run != holder: // Report each holder once.
 			holder = other.Owner.Run
 			e.tell(ctx, "", "", event.Paused{Block: g.b.Name, Until: closes, Reason: fmt.Sprintf("waiting for run %s of %s (%s), which holds the lease (lock)",
 				holder, other.Owner.Controller, other.Owner.Runbook)})
@@ -58,7 +61,7 @@ func (g *rolling) reacquireLease(ctx context.Context, retake func() error) error
 
 // releaseIdleLeases releases a script's leases while one task waits. It returns nil if other tasks still need them.
 func (s *Series) releaseIdleLeases(going context.Context, r *run) (retake func() error) {
-	s.holding <- struct{}{}
+	s.holding <- struct{}{} // This channel is the lock for s.leases and s.release.
 	defer func() { <-s.holding }()
 	if s.users.Load() > 1 {
 		return nil

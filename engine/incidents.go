@@ -75,7 +75,7 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *Bl
 	})
 	both.Wait()
 	p.b.watched.Store(block, w)
-	if w.Unfinished() {
+	if w.Unfinished() { // An earlier run has missed its final check: see endUnfinishedWatches.
 		p.b.unfinished.Store(block, p.e.newBlockWatch(p.b, block, hosts, p.results.view()))
 	}
 	if err == nil {
@@ -129,6 +129,7 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 // checkIncidentsBeforeWork checks for incidents before the first change after a host's drain, and before any package
 // installation.
 func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string, changes []module.Change) error {
+	// The drain and the other supporting tasks (yields) are not the block's work, and neither is a mere question.
 	if n.block == nil || n.yields() || len(acts(changes)) == 0 {
 		return nil
 	}
@@ -138,12 +139,13 @@ func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string
 		return nil
 	}
 	_, begun := w.changing.Load(host)
-	first := !begun && n.index > w.n.index
-	if !first && !n.spec.PinsPackages {
+	isFirstAfterDrain := !begun && n.index > w.n.index
+	installsPackages := n.spec.PinsPackages
+	if !isFirstAfterDrain && !installsPackages {
 		return nil
 	}
 	err := r.checkWatchBeforeChange(ctx, w, host)
-	if err == nil && first {
+	if err == nil && isFirstAfterDrain {
 		w.changing.Store(host, true)
 	}
 	return err
@@ -163,7 +165,7 @@ func (g *rolling) endWatch(ctx context.Context) {
 	ending := watch.Failed
 	switch {
 	case len(blockState.failed) > 0:
-	case blockState.reason == "":
+	case blockState.reason == "": // Nothing has kept a host from starting.
 		ending = watch.Complete
 	case blockState.postponed:
 		ending = watch.Postponed
@@ -175,11 +177,11 @@ func (g *rolling) endWatch(ctx context.Context) {
 	if err == nil {
 		return
 	}
-	if blockState.reason != "" && !blockState.postponed {
+	if hasFailedAlready := blockState.reason != "" && !blockState.postponed; hasFailedAlready { // Keep the first cause.
 		r.e.tell(ctx, "", "", event.Warning{Text: err.Error()})
 		return
 	}
-	blockState.reason, blockState.postponed = "", false
+	blockState.reason, blockState.postponed = "", false // The incident replaces a postponement.
 	blockState.refuse(err.Error())
 }
 

@@ -29,7 +29,7 @@ func (n *node) runsItemsInParallel() bool {
 // running items finish. The outcome lists the items in their declared order.
 func (r *run) performItems(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
 	parts := make([]*outcome, len(items))
-	do := func(i int) bool {
+	do := func(i int) (mayContinue bool) {
 		o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
 		o.err = r.tryItem(n, subject, items[i], func() error { return r.item(ctx, n, subject, on, items[i], o) })
 		if o.err != nil {
@@ -70,11 +70,12 @@ func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, i
 	var work conc.WaitGroup
 	defer work.Wait()
 	progress := event.Progress{Of: len(items)}
-	for running, failed := 0, false; ; running-- {
+	running, failed := 0, false
+	for { // Each round starts as many items as the limits allow, and then waits for one to end.
 		r.e.tell(ctx, n.task.Path, subject, progress)
 		for ; !failed && running < min(maxParallelItems, r.e.cfg.Parallelism); running++ {
 			i := queue.enter()
-			if i < 0 {
+			if i < 0 { // No item is left, or the slots of all remaining items are full.
 				break
 			}
 			work.Go(func() {
@@ -87,6 +88,7 @@ func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, i
 			return
 		}
 		finished := <-ended
+		running--
 		queue.leave(finished.i)
 		if finished.ok {
 			progress.Done++
@@ -132,6 +134,7 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		o.done = append(o.done, part.done...)
 		o.notDone = append(o.notDone, part.notDone...)
 		o.calls = append(o.calls, part.calls...)
+		// If more than one item can fail, each error names its item. A nil item is a task without for_each.
 		severalMayFail := n.runsItemsInParallel() || ((n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil)
 		switch {
 		case part.err == nil:

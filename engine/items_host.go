@@ -47,10 +47,12 @@ func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *
 	scope := p.e.scope(p.b, n, p.b.host(host), nil, p.results.view())
 	p.e.gatherOtherFacts(ctx, p.b, n, scope)
 	items, unknown, problems := n.evaluateItems(scope)
-	if unknown != nil || !p.plan.Conditional {
+	isLegacyPlan := !p.plan.Conditional // Older versions did not track the effects of earlier tasks.
+	if unknown != nil || isLegacyPlan {
 		return items, unknown, problems
 	}
 	cause := n.changeOfFacts(host, p.changed.Affecting, p.comesBefore(n, host))
+	// Evaluate again without facts, to learn whether the for_each itself uses them.
 	scope.Facts, scope.FactsOf = cty.NilVal, nil
 	if _, needsFacts, _ := n.evaluateItems(scope); needsFacts != nil && cause != nil {
 		return nil, &Unknown{Reason: "uses self.facts, which are read again after task " + p.b.nodes[cause.Task].task.Name}, nil

@@ -31,9 +31,10 @@ func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
 // a setback.
 func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
-	leftOut := n.keepsGoing() || !n.whole() // the plan of later tasks assumes the failure
+	// The plan has gone on without this task or this host. Only a cluster-wide task (whole) has no host to leave out.
+	laterPlansAssumeFailure := n.keepsGoing() || !n.whole()
 	failedInPlan := planned != nil && planned.Error != "" && !planned.replaysFailure
-	if leftOut && failedInPlan {
+	if laterPlansAssumeFailure && failedInPlan {
 		if len(planned.Refused) > 0 {
 			return planned.Refused
 		}
@@ -143,8 +144,8 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 		return nil
 	}
 	for _, c := range changes {
-		destroys := c.Risk == module.RiskDestructive || c.Impact.Opaque
-		disrupts := c.Risk == module.RiskDisruptive && !b.ledger.Lifeless.Load()
+		destroys := c.Risk == module.RiskDestructive || c.Impact.Opaque          // The user's own commands may do anything.
+		disrupts := c.Risk == module.RiskDisruptive && !b.ledger.Lifeless.Load() // Lifeless means that no guest runs yet.
 		if !destroys && !disrupts {
 			continue
 		}
@@ -154,7 +155,8 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 				return false
 			}
 			hasDisrupted := s.Failed && failed.spec.Risk == module.RiskDisruptive
-			return (s.Guards && failed != n) || (disrupts && hasDisrupted)
+			isOtherSafetyCheck := s.Guards && failed != n
+			return isOtherSafetyCheck || (disrupts && hasDisrupted)
 		})
 		if warning != nil {
 			return &module.Refusal{
@@ -173,7 +175,8 @@ func (n *node) goesOnAfter(err error) bool {
 	if n.task.OnFailure == Ignore {
 		return n.handlesError(err)
 	}
-	return n.keepsGoing() && (n.block == nil || n.repaired) && isFailure(statusOf(err))
+	endsWorkOnHost := n.block != nil && !n.repaired // See markRepairedTasks.
+	return n.keepsGoing() && !endsWorkOnHost && isFailure(statusOf(err))
 }
 
 // markRepairedTasks marks the tasks of rolling blocks whose failure a later task of the block handles. Any other failure there
@@ -184,9 +187,13 @@ func (b *book) markRepairedTasks() {
 			continue
 		}
 		roller, _ := b.roller(repair.block)
+		takesNodesOut, isExcluded := roller != nil, repair.left != ""
+		if takesNodesOut || isExcluded {
+			continue
+		}
 		for _, path := range repair.task.Handles {
 			if n := b.byPath(path); n != nil && n.block == repair.block && n.keepsGoing() {
-				n.repaired = n.repaired || (roller == nil && repair.left == "")
+				n.repaired = true
 			}
 		}
 	}
@@ -205,10 +212,14 @@ func (b *book) keepsGoingPast(block *Rolling) bool {
 	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)
 }
 
-// rollAndKeepGoing runs a rolling block whose tasks all use keep_going. A failure ends the block, but not the run.
+// rollAndKeepGoing runs a rolling block whose tasks all use keep_going. A failure ends the block, but not the run. It
+// reports whether the run continues.
 func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []string) bool {
 	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
-	if r.b.ledger.Find(ofBlock) != nil || r.rolling(ctx, block, only) {
+	if r.b.ledger.Find(ofBlock) != nil { // Skip a block that has already failed in the plan.
+		return true
+	}
+	if succeeded := r.rolling(ctx, block, only); succeeded {
 		return true
 	}
 	r.mu.Lock()
@@ -217,7 +228,7 @@ func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []strin
 		return false
 	}
 	r.b.ledger.Add(salvage.Setback{Subject: "rolling " + block.Name, Why: oneLineReason(nil, r.failure.Reason), Failed: true})
-	r.failure = nil
+	r.failure = nil // The setback replaces the failure, which would end the run.
 	return true
 }
 

@@ -22,7 +22,7 @@ func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseG
 		rest := slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
 			return slices.ContainsFunc(away, func(u *transport.UnreachableError) bool { return u.Host == h.Name })
 		})
-		if len(rest) == 0 || len(rest) == len(hosts) {
+		if len(rest) == 0 || len(rest) == len(hosts) { // No host is left, or none can be excluded.
 			return nil, err
 		}
 		for _, u := range away {
@@ -67,7 +67,10 @@ func (b *book) canContinueWithout(away *transport.UnreachableError) bool {
 	return slices.Contains(b.hosts, host) && !slices.ContainsFunc(b.nodes, func(n *node) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		stops := n.task.OnFailure != Continue && !n.keepsGoing()
-		return n.left == "" && stops && (slices.Contains(n.hosts, host) || slices.Contains(n.task.DelegatesOf(n.hosts...), host))
+		isExcluded := n.left != ""
+		if isExcluded || n.task.OnFailure == Continue || n.keepsGoing() {
+			return false
+		}
+		return slices.Contains(n.hosts, host) || slices.Contains(n.task.DelegatesOf(n.hosts...), host)
 	})
 }

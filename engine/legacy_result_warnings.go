@@ -14,20 +14,31 @@ import (
 // warnOfLegacyResultScope warns if a task would have acted differently in older versions of pxrun. There, a result's
 // changed, failed and status meant "on any host". Now they refer to the current host.
 func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []HostPlan) {
-	if p.weighs || p.e.cfg.Compare || n.whole() || n.once() {
+	if p.weighs || p.e.cfg.Compare { // This plan only looks for work or for drift.
+		return
+	}
+	if n.whole() || n.once() { // A cluster-wide or run_once task acts for all hosts.
 		return
 	}
 	results := p.likely.view()
-	if hosts := p.hostsAffectedByScope(n, p.sourcesOutside(n, n.task.Follows), plans, results); len(hosts) > 0 {
+	sources := p.sourcesOutside(n, n.task.Follows) // The tasks whose "changed" n uses.
+	if hosts := p.hostsAffectedByScope(n, sources, plans, results); len(hosts) > 0 {
 		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
 			"have acted on "+humanize.Few(hosts, 5)+". To get the old behaviour, use \"any_changed\" instead of \"changed\". "+
 			"To keep the current behaviour without this warning, use task.NAME.results[self.name].changed")
 		return
 	}
-	// The plan cannot know which tasks will fail. Assume that each task whose failure n handles fails on another host.
+	p.warnOfLegacyFailureScope(ctx, n, plans, results)
+}
+
+// warnOfLegacyFailureScope is the part of that warning that concerns "failed". The plan cannot know which tasks will fail,
+// so it assumes that each task whose failure n handles fails on another host.
+func (p *planner) warnOfLegacyFailureScope(ctx context.Context, n *node, plans []HostPlan, results map[string]TaskResult) {
 	sources := lists.Filter(p.sourcesOutside(n, n.task.Handles), func(source *node) bool {
 		certain, known := p.results.view()[source.task.Name]
-		return source.task.OnFailure != Stop && len(results[source.task.Name].Hosts) > 1 && (!known || certain.Forecast)
+		mayStillFail := !known || certain.Forecast
+		hasOtherHosts := len(results[source.task.Name].Hosts) > 1
+		return source.task.OnFailure != Stop && hasOtherHosts && mayStillFail
 	})
 	results = maps.Clone(results)
 	for _, source := range sources {

@@ -14,7 +14,7 @@ type memory struct{ values, counters sync.Map }
 type cachedValue struct {
 	value  any
 	at     time.Time
-	writes uint64
+	writes uint64 // how many commands had changed a host before the read
 }
 
 func (m *memory) clear() { m.values.Clear() }

@@ -81,6 +81,7 @@ func (b *book) offlineFinders() []*node {
 // leaveOutOffline takes the nodes that are off out of the run. It reads nothing if all nodes answer.
 func (e *Engine) leaveOutOffline(ctx context.Context, b *book) {
 	tasks := b.selectedTasks()
+	// A task that powers nodes on (Wakes) needs the offline ones. A recovery excludes nodes itself: see recovery.go.
 	needsAll := func(n *node) bool { return n.spec.Wakes || traits.Of(n.task.Module).NeedsEveryNode }
 	if len(tasks) == 0 || len(b.recoveryReporters()) > 0 || slices.ContainsFunc(tasks, needsAll) {
 		return
@@ -116,7 +117,7 @@ func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inve
 	t := &target{e: e, b: b, n: b.selectedTasks()[0], hosts: b.inventory(cluster.Nodes)}
 	for _, name := range e.cfg.FindOffline(ctx, cluster.Nodes, silent, t.Conn) {
 		needed := e.hasTakenDown(name) || e.hasWorkedOn(name) || b.hasWorkOnlyFor(silent, name)
-		if needed && !e.cfg.Compare {
+		if needed && !e.cfg.Compare { // A check for drift does no work, so it can skip any node.
 			continue
 		}
 		o := offlineNode{name: name}
@@ -178,7 +179,7 @@ func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node
 			o.excuse = excuse
 			o.recordAcceptance(t)
 			found = append(found, o)
-		case rolls && b.requiresNode(name):
+		case rolls && b.requiresNode(name): // Nobody has accepted the problem, so addOffline will refuse the plan.
 			found = append(found, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
 		}
 	}

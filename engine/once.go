@@ -15,22 +15,35 @@ import (
 // planOnce plans a run_once task for each host that may end up running it.
 func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []HostPlan) (all []HostPlan) {
 	for _, host := range hosts {
-		if p.droppedByTask(n, host) != "" && host != hosts[len(hosts)-1] {
+		hasLeftRun := p.droppedByTask(n, host) != ""
+		if hasLeftRun && host != hosts[len(hosts)-1] { // The last host is planned anyway, so that the task has a plan.
 			continue
 		}
 		plans := plan(host)
 		all = append(all, plans...)
-		mayPassOn := func(h HostPlan) bool {
-			return h.guessed || (h.Skipped != "" && (h.result == nil || h.result.Status == event.Skipped))
-		}
-		if isSkippedByBlock(plans) || (n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost)) {
-			continue
-		}
-		if n.block == nil || !p.plan.Conditional || !slices.ContainsFunc(plans, mayPassOn) {
+		if !p.mayFallToNextHost(n, plans) {
 			break
 		}
 	}
 	return all
+}
+
+// mayFallToNextHost reports whether the host with these plans may leave a run_once task to the next host.
+func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
+	if isSkippedByBlock(plans) {
+		return true
+	}
+	if n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost) {
+		return true
+	}
+	// A false condition passes the task on only in a rolling block, and not in the plans of older versions.
+	if n.block == nil || !p.plan.Conditional {
+		return false
+	}
+	return slices.ContainsFunc(plans, func(h HostPlan) bool {
+		hasOtherOutcome := h.result != nil && h.result.Status != event.Skipped // For example, it ran before the resume.
+		return h.guessed || (h.Skipped != "" && !hasOtherOutcome)
+	})
 }
 
 // losesOnlyItsHost reports whether planning a run_once task failed because its host is unreachable, so that another
@@ -74,8 +87,8 @@ func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended ma
 	}
 	for _, host := range hosts {
 		switch {
-		case ended[host] != nil:
-		case n.block == nil:
+		case ended[host] != nil: // The host has its own outcome.
+		case n.block == nil: // Share the outcome, but list the changes only for the host that made them.
 			shared := *first
 			shared.done = nil
 			shared.notDone = nil
@@ -95,7 +108,8 @@ func (r *run) mayRunOnce(n *node, host string) bool {
 	n.turn.Lock()
 	defer n.turn.Unlock()
 	items, _ := n.fixedItems()
-	planned := len(items) != 1 || items[0] != nil || r.approved.of(n.task.Path, host, "") != nil
+	hasForEach := len(items) != 1 || items[0] != nil // A task without for_each has a single nil item.
+	planned := hasForEach || r.approved.of(n.task.Path, host, "") != nil
 	return n.doneOnce == nil && planned
 }
 
@@ -110,7 +124,7 @@ func (r *run) approval(n *node, host, item string) *HostPlan {
 		if planned := r.approved.of(n.task.Path, other, item); planned != nil && planned.Error == "" && !planned.skippedByBlock {
 			moved := *planned
 			moved.Condition = "in place of " + other
-			if moved.Code == reasons.SharedPath {
+			if moved.Code == reasons.SharedPath { // This code would restrict the approval to the listed changes.
 				moved.Code = ""
 			}
 			return &moved

@@ -53,18 +53,29 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 		size = len(s.has)
 		s.addDependencies()
 	}
-	for _, n := range s.b.nodes {
-		if builtIn := n.task.Procedure; builtIn != "" && !s.tasks[n.task.Path] && s.anySelected(func(o *node) bool { return o.task.Procedure == builtIn }) {
-			advice := "run the runbook without --only"
-			if builtIn != rb.Name {
-				advice = "select the whole runbook: --only " + s.selectorOf(Ref{Path: builtIn})
-			}
-			return nil, fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", advice)
-		}
+	if err := s.rejectPartOfBuiltIn(); err != nil {
+		return nil, err
 	}
 	part := *rb
 	part.only = s
 	return &part, nil
+}
+
+// rejectPartOfBuiltIn fails if some, but not all, tasks of a built-in runbook are selected.
+func (s *selection) rejectPartOfBuiltIn() error {
+	for _, n := range s.b.nodes {
+		builtIn := n.task.Procedure // The path of the task's built-in runbook, if it is in one.
+		isMissing := builtIn != "" && !s.tasks[n.task.Path]
+		if !isMissing || !s.anySelected(func(o *node) bool { return o.task.Procedure == builtIn }) {
+			continue
+		}
+		advice := "run the runbook without --only"
+		if builtIn != s.b.rb.Name {
+			advice = "select the whole runbook: --only " + s.selectorOf(Ref{Path: builtIn})
+		}
+		return fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", advice)
+	}
+	return nil
 }
 
 // Selectors are the names that Only takes for the tasks of a runbook, and for the items that are known before a run.
@@ -96,7 +107,7 @@ func (s *selection) onlyFlag(r Ref) string {
 
 // items are those of a task as far as they are known before a run.
 func (s *selection) items(n *node) (items []Item, known bool) {
-	if n.task.ItemsOf != "" {
+	if n.task.ItemsOf != "" { // The for_each iterates over another task's items, so only the keys are known.
 		for _, o := range s.b.nodes {
 			if o.task.Path != n.task.ItemsOf && !strings.HasPrefix(o.task.Path, n.task.ItemsOf+"[") {
 				continue
@@ -150,7 +161,8 @@ func (s *selection) addDependencies() {
 		if !s.tasks[n.task.Path] {
 			continue
 		}
-		s.tasks[n.task.Path] = false // a reference in try() may name an item that does not exist
+		// The task stays selected only if a selected item exists. A reference in try() may name one that does not.
+		s.tasks[n.task.Path] = false
 		for part, item := range s.parts(n) {
 			if item == nil || s.covers(part) {
 				s.tasks[n.task.Path] = true

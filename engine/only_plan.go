@@ -22,7 +22,7 @@ import (
 func (b *book) applySelection(n *node) {
 	s, t := b.rb.only, n.task
 	switch {
-	case s == nil || s.covers(Ref{Path: t.Path}):
+	case s == nil || s.covers(Ref{Path: t.Path}): // The whole task runs.
 	case !s.tasks[t.Path]:
 		n.left, n.leftCode = NotSelected, reasons.NotSelected
 	case t.Items != nil:
@@ -61,17 +61,18 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 		changes[r], changes[Ref{Path: r.Path}] = true, true
 	}
 	for _, n := range b.nodes {
-		if n.left != "" {
+		isExcluded := n.left != ""
+		if isExcluded {
 			summary.LeftOut++
 		}
 		whole := Ref{Path: n.task.Path}
 		if selected.has[whole] {
-			if n.left == "" && !slices.Contains(selected.asked, whole) {
+			if !isExcluded && !slices.Contains(selected.asked, whole) {
 				summary.Added = append(summary.Added, selected.selectorOf(whole))
 			}
 			continue
 		}
-		if n.left != "" && len(n.task.Follows) == 0 {
+		if isFollowUp := len(n.task.Follows) > 0; isExcluded && !isFollowUp {
 			continue
 		}
 		for part, item := range selected.parts(selected.b.nodes[n.index]) {
@@ -91,9 +92,12 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 func (b *book) hasChangeToFollowUp(n *node, item *Item, changes map[Ref]bool) bool {
 	open := b.pendingChanges(n, "", cmp.Or(item, &Item{}).Key)
 	return slices.ContainsFunc(n.task.refers(item), func(r Ref) bool {
-		return slices.Contains(n.task.Follows, r.Path) && (changes[r] || slices.ContainsFunc(open, func(change followup.Note) bool {
+		if reactsToChange := slices.Contains(n.task.Follows, r.Path); !reactsToChange {
+			return false
+		}
+		return changes[r] || slices.ContainsFunc(open, func(change followup.Note) bool {
 			return change.Step == r.Path && (r.Key == "" || r.Key == change.Item)
-		}))
+		})
 	})
 }
 

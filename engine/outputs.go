@@ -43,7 +43,7 @@ func (n *node) outputsUsed() bool {
 
 // readOutputs gives the outputs of a task that is done; cty.NilVal if it has none, because its command did not run.
 func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
-	if footprintOf(args).OutputsOfChange {
+	if footprintOf(args).OutputsOfChange { // The outputs come from the task's command, and cannot be read again.
 		switch {
 		case t.output != nil && t.output.value != nil:
 			return t.n.encode(t.output.value), nil

@@ -26,7 +26,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	if p.e.cfg.Compare {
 		hp.Declares = n.declaredObjectIDs(t, c.args)
 	}
-	release, err := p.e.fork(ctx)
+	release, err := p.e.fork(ctx) // This limits how many hosts are planned at once.
 	if err != nil {
 		hp.Error = err.Error()
 		return
@@ -59,7 +59,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	if !conditional {
 		hp.Printed = t.printed(c.args)
 	}
-	if len(hp.Changes) > 0 && hp.footprint.ChangedWhen != nil {
+	if len(hp.Changes) > 0 && hp.footprint.ChangedWhen != nil { // Only the run can tell whether the command counts as a change.
 		p.doubtful.Store(n.task.Path, true)
 	}
 	p.predictResult(ctx, t, c, evidence, hp)
@@ -71,7 +71,7 @@ func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidenc
 	switch {
 	case len(hp.Changes) > 0:
 		hp.result = cmp.Or(p.readCurrentResult(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
-	case t.madeBefore:
+	case t.madeBefore: // An earlier process of this run has made the changes.
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		p.predictOutputs(ctx, t, c, hp)
 		return
@@ -84,6 +84,7 @@ func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidenc
 		p.predictOutputs(ctx, t, c, hp)
 	}
 	if certainty.Decide(evidence) == certainty.Conditional && hp.Error == "" {
+		// The result holds only for the present state, so later tasks get a forecast in its place.
 		hp.found = hp.result
 		if evidence.Cause != nil {
 			p.makeConditional(n, hp, evidence.Cause)
@@ -97,9 +98,11 @@ func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidenc
 func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
 	changes, err := n.planPastHook(ctx, t, c)
 	if p.e.cfg.Compare {
-		return changes, err
+		return changes, err // A check for drift has no gates or hooks.
 	}
-	if err == nil && len(changes) > 0 && !p.weighs && t.sheet != nil {
+	// Gates are skipped if the planner only looks for work (weighs), or if planGuess has removed t.sheet.
+	checksGates := !p.weighs && t.sheet != nil
+	if err == nil && len(changes) > 0 && checksGates {
 		if err := t.checkGates(ctx); err != nil {
 			return nil, err
 		}
@@ -114,7 +117,7 @@ func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, 
 
 // predictOutputs reads the result of a task that has nothing to do.
 func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *HostPlan) {
-	if t.n.isInBlockOrIgnored() {
+	if t.n.isInBlockOrIgnored() { // Later tasks may use the output even if the read fails.
 		t.output = &commandOutput{}
 	}
 	outputs, err := t.readOutputs(ctx, c.args)

@@ -31,16 +31,17 @@ func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 	unselected := sync.OnceValue(func() []unplannedTask { return p.unselectedBefore(n) })
 	for i := range hosts {
 		h := &hosts[i]
-		if h.args == nil {
+		if hasFailed := h.args != nil; !hasFailed {
 			continue
 		}
+		// If the task misses a host (Away) that --limit excludes, no --limit can help it.
 		h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
 		tasks[i] = p.describeDependencies(n, h)
 		if h.Unreachable {
 			continue
 		}
 		p.attributeToEarlierTask(tasks[i], h)
-		if h.Follows == "" {
+		if isOwnError := h.Follows == ""; isOwnError {
 			h.suggestUnselectedTasks(tasks[i], unselected())
 		}
 	}
@@ -85,8 +86,11 @@ func (p *planner) attributeToEarlierTask(t depends.Task, h *HostPlan) {
 		return i >= 0
 	}
 	unexplained := slices.DeleteFunc(slices.Clone(h.Refused), func(r *module.Refusal) bool { return isExplained(r.Saw) })
+	if len(h.Refused) == 0 && !isExplained(h.Error) {
+		return
+	}
 	switch {
-	case len(h.Refused) == 0 && !isExplained(h.Error), causeStep == "": // No earlier task explains anything.
+	case causeStep == "": // No earlier task explains any refusal.
 	case len(unexplained) > 0:
 		h.Refused, h.Error = unexplained, unexplained.Error()
 	default:

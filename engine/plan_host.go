@@ -41,11 +41,13 @@ func (p *planner) planHost(ctx context.Context, n *node, s *subject) (plans []Ho
 		return skipped
 	}
 	items, unknown, problems := p.itemsOf(ctx, n, s.name)
+	// An invalid for_each is left to the run if the runbook handles the failure, or if the task is in a rescue section.
 	if problems.HasErrors() && (n.handledStatus() != "" || n.place.RescueOf() != nil) {
 		unknown = &Unknown{Reason: "for_each cannot be evaluated yet: " + oneLineReason(nil, problems.Error())}
 		problems = nil
 	}
 	if unknown != nil && n.itemsMayUseFacts() && p.unreachable(s.name) {
+		// The facts are missing because the host is down. Report that error, instead of deferring the task.
 		if hp := p.planItem(ctx, n, s, nil); hp.Error != "" {
 			return []HostPlan{hp}
 		}
@@ -68,7 +70,7 @@ func (p *planner) planHost(ctx context.Context, n *node, s *subject) (plans []Ho
 	}
 	for _, item := range items {
 		hp := p.planItemUnlessIdle(ctx, n, s, item)
-		if s.assumption != "" && len(hp.Changes) == 0 {
+		if s.assumption != "" && len(hp.Changes) == 0 { // A guess is listed only if it has changes.
 			continue
 		}
 		p.adjustPlanForBlock(n, &hp)
@@ -95,12 +97,12 @@ func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, i
 	hp := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: idle.idle, Code: idle.idleCode}
 	hp.result = new(p.b.past.resultOf(n, s.name))
 	parts, _ := p.b.partsOf(n.block)
-	if n.spec.Serves && slices.Contains(parts.after, n) {
+	if mayCleanUp := n.spec.Serves && slices.Contains(parts.after, n); mayCleanUp {
 		planned := p.planItem(ctx, n, s, item)
 		if planned.needsCleanUp() {
 			return planned
 		}
-		hp.spared, hp.looked = allOf([]HostPlan{planned})
+		hp.spared, hp.looked = allOf([]HostPlan{planned}) // Remember what the skipped task would have done.
 	}
 	return hp
 }
@@ -136,7 +138,7 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 	c := n.callOf(scope)
 	t.resumed = p.resumeCall(ctx, n, c, scope)
 	defer p.recordResumeDecision(n, t.resumed, &hp)
-	if t.resumed.superseded {
+	if t.resumed.superseded { // The work was done before the resume, and is not repeated.
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		hp.result = &t.resumed.result
 		p.warnOfDifference(ctx, t, c)
@@ -164,7 +166,8 @@ func (p *planner) planEvaluated(ctx context.Context, t *target, s *subject, scop
 	case c.problems.HasErrors() && evidence.Cause == nil:
 		// A task that may fail does not stop the plan with a problem of one host's results.
 		usesResults := len(n.task.refers(scope.Item)) > 0
-		if !n.keepsGoing() && (n.task.OnFailure != Continue || !usesResults) {
+		mayFail := n.keepsGoing() || (n.task.OnFailure == Continue && usesResults)
+		if !mayFail {
 			p.collect(c.problems)
 		}
 		hp.Error = c.problems.Error()
@@ -218,12 +221,12 @@ func (p *planner) dropFailedHosts(n *node, hosts []string, plans []HostPlan) {
 		return
 	}
 	for _, h := range plans {
+		if h.Error == "" || n.whole() { // The failure of a cluster-wide task is not that of a host.
+			continue
+		}
 		failed := []string{h.Host}
 		if n.failsForAll(h) {
 			failed = hosts
-		}
-		if h.Error == "" || n.whole() {
-			continue
 		}
 		for _, host := range failed {
 			p.dropped[host] = cmp.Or(p.dropped[host], n.task.Path)

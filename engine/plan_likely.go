@@ -99,7 +99,7 @@ func (p *planner) reviewGuess(n *node, s *subject, likely Scope, guess, deferred
 		guess.Skipped = expected.skip
 		guess.Code = ""
 	}
-	guess.result = nil
+	guess.result = nil // Later tasks must not take a guessed result as certain.
 	return true
 }
 
@@ -141,7 +141,7 @@ func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 	if !declaresState || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false
 	}
-	if n.place.RescueOf() != nil {
+	if n.place.RescueOf() != nil { // A rescue section may never run.
 		return false
 	}
 	reader := hp.reader
@@ -179,6 +179,7 @@ func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Plan
 	if !p.showsLikelyChanges() {
 		return nil
 	}
+	// The guess may be wrong, so later tasks must expect a change on any host.
 	args, _ := n.argumentsOf(Scope{})
 	for _, h := range p.b.rb.Site.Hosts {
 		p.changed.Add(p.b.changeOf(n, h.Name, n.actsOn(p.b, h.Name).Name, n.footprint(args)))

@@ -46,14 +46,24 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 		spreadResult(likely, hosts)
 	}
 	p.likely.put(n.task, likely)
-	_, alreadyPublished := p.results.view()[n.task.Name]
-	allKnown := unknownHosts == 0
-	isPerHost := !n.whole() && !n.once()
-	allowsPartial := isPerHost && (p.plan.Conditional || n.block != nil)
-	isUsable := unknownHosts < len(hosts) && (allKnown || allowsPartial)
-	if alreadyPublished || isUsable {
+	_, alreadyPublished := p.results.view()[n.task.Name] // An older prediction must not stay in place.
+	if alreadyPublished || p.isKnownOnEnoughHosts(n, unknownHosts, len(hosts)) {
 		p.results.put(n.task, certain)
 	}
+}
+
+// isKnownOnEnoughHosts reports whether later tasks can use a result that is unknown on some of the task's hosts.
+func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
+	switch {
+	case unknown >= total:
+		return false
+	case unknown == 0:
+		return true
+	case n.whole() || n.once(): // A cluster-wide or run_once task has one result for all hosts.
+		return false
+	}
+	// The plans of older versions, which are not Conditional, use a partial result only in a rolling block.
+	return p.plan.Conditional || n.block != nil
 }
 
 // lacksResult reports whether nothing at all is known of a task's result on a host, not even the keys of its items.
@@ -65,7 +75,7 @@ func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
 }
 
 // spreadResult copies the result of a cluster-wide or run_once task to all hosts, from the last host for which it was
-// planned.
+// planned. An earlier forecast (an uncertain result) takes precedence, because that host may run the task.
 func spreadResult(results map[string]HostResult, hosts []string) {
 	var shared HostResult
 	for _, host := range hosts {
@@ -113,6 +123,7 @@ func withFailure(all, item HostResult) HostResult {
 	return all
 }
 
+// likelyResult completes a forecast, of which only some outputs are certain, by assuming that the plan comes true.
 func (h HostPlan) likelyResult(certain HostResult) HostResult {
 	switch {
 	case !certain.Forecast || h.Deferred != "" || h.Error != "":
@@ -121,7 +132,7 @@ func (h HostPlan) likelyResult(certain HostResult) HostResult {
 		return HostResult{Status: event.Changed, Changed: true, Outputs: certain.Outputs}
 	case h.Skipped != "":
 		return HostResult{Status: event.Skipped}
-	case h.found != nil && !h.found.Forecast:
+	case h.found != nil && !h.found.Forecast: // A conditional task probably finds what it finds now.
 		return *h.found
 	}
 	return HostResult{Status: event.OK, Outputs: certain.Outputs}

@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Approve asks the question of a task.
+// Approve asks the question of a task, directly (Config.Approve) or by pausing the run (Config.Consent). Nothing is asked
+// during planning, when t.acts is false.
 func (t *target) Approve(ctx context.Context, question string) error {
 	cfg := t.e.cfg
 	if t.acts && cfg.Approve != nil {
@@ -47,7 +48,7 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 		if !now.Before(until) {
 			return ErrUnansweredInWindow
 		}
-		if until.Equal(e.cfg.BeginBy) {
+		if until.Equal(e.cfg.BeginBy) { // The run's window closes before the usual time for an answer is over.
 			var cancel context.CancelFunc
 			waiting, cancel = context.WithTimeoutCause(waiting, until.Sub(now), ErrUnansweredInWindow)
 			defer cancel()

@@ -54,7 +54,7 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 	for _, node := range unreachable {
 		_, err := e.links.get(ctx, b.rb.Site, node)
 		away, ok := errors.AsType[*transport.UnreachableError](err)
-		if !ok || b.ledger.Without(node) {
+		if !ok || b.ledger.Without(node) { // Without means that the node is already excluded.
 			continue
 		}
 		if away.Phase == "host key" || away.Phase == "authenticate" { // the machine is running, and may be the old node
@@ -111,11 +111,16 @@ func (b *book) completeRecoveryReport(n *node, report *salvage.Report) {
 		}
 	}
 	for i, way := range report.ByHand {
-		if way.Node == "" && way.Command != "" {
+		if way.Node == "" && way.Command != "" { // A command without a node is for pxrun, and needs its flags.
 			site := lists.Filter(b.rb.Given, func(given string) bool { return argumentName(given) == "runbook" })
 			report.ByHand[i].Command += b.commandFlags(site)
 		}
 	}
+	b.addSetbacksToReport(report)
+}
+
+// addSetbacksToReport lists the skipped work. Equal failures on several hosts become one entry.
+func (b *book) addSetbacksToReport(report *salvage.Report) {
 	for _, s := range b.ledger.All() {
 		if s.Refusal != nil {
 			continue

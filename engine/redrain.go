@@ -30,10 +30,10 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, o
 		if failed != nil {
 			return errors.Join(err, roller.rewriteAdvice(failed))
 		}
-		if !changed && !refusal.Passed {
+		if emptiedItself := refusal.Passed; !changed && !emptiedItself { // A retry would meet the same guests.
 			return err
 		}
-		o.notDone = nil
+		o.notDone = nil // The next attempt plans these changes again.
 	}
 }
 

@@ -27,25 +27,26 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		err := r.changes(ctx, n, c, act, changes, o)
 		invalidated := errors.Is(err, errInvalidated)
 		if invalidated {
-			changes = changes[:len(o.done)-before]
+			changes = changes[:len(o.done)-before] // Keep those that this pass has made.
 		}
 		applied = append(applied, changes...)
 		if err != nil && !invalidated {
-			r.crossOffSome(unbounded, n, look, c, applied, o)
+			r.crossOffSome(unbounded, n, look, c, applied, o) // Drop the pending undos that the task has already carried out.
 			return err
 		}
 		if !invalidated && !slices.ContainsFunc(changes, isVerifiable) {
 			return r.prove(ctx, n, look, applied, nil, o)
 		}
-		r.warm(ctx, n, c, look.hosts)
+		r.warm(ctx, n, c, look.hosts) // Prefetch the plan's reads.
 		changes, err = n.plan(ctx, look, c)
 		switch {
 		case err != nil && invalidated:
 			return err
 		case err != nil:
 			return fmt.Errorf("the change was made but could not be verified: %w", err)
-		case len(changes) == 0, !invalidated && (!n.spec.Replans || repeatsAppliedChange(applied, changes)):
-			// No further pass is needed or allowed. prove judges the changes that remain.
+		}
+		allowsAnotherPass := invalidated || (n.spec.Replans && !repeatsAppliedChange(applied, changes))
+		if len(changes) == 0 || !allowsAnotherPass { // prove judges the changes that remain.
 			o.notDone = nil
 			return r.prove(ctx, n, look, applied, changes, o)
 		}
@@ -56,7 +57,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		if err := n.rejectUnapproved(hp, slices.DeleteFunc(slices.Clone(changes), isImplied)); err != nil {
 			return err
 		}
-		if err := n.pass(ctx, look, c, changes); err != nil {
+		if err := n.pass(ctx, look, c, changes); err != nil { // The task's check blocks must still pass.
 			return err
 		}
 		r.e.tell(ctx, n.task.Path, changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})

@@ -79,8 +79,9 @@ func (t *target) madeBeforeRestart(changes []module.Change) bool {
 	if past == nil || t.b.scripted {
 		return false
 	}
-	acts := func(c module.Change) bool { return c.Impact.Opaque || c.Risk != module.RiskNone }
-	return slices.ContainsFunc(changes, acts) && !slices.ContainsFunc(changes, func(c module.Change) bool {
+	hasSideEffects := func(c module.Change) bool { return c.Impact.Opaque || c.Risk != module.RiskNone }
+	isStillDue := func(c module.Change) bool {
 		return isVerifiable(c) || !slices.Contains(past.BeforeRestart, event.Completed{Step: t.n.task.Path, Host: c.Host, ID: c.ID})
-	})
+	}
+	return slices.ContainsFunc(changes, hasSideEffects) && !slices.ContainsFunc(changes, isStillDue)
 }

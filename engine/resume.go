@@ -150,7 +150,9 @@ func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task
 	}
 	for _, other := range w.hostsOf[n.task.Path] {
 		theirs := w.progressOf(n, other)
-		onlyTheyRan := t.LastChange == 0 && theirs.Ending == progress.Completed && t.Ending != progress.Completed
+		// Prefer the host with the latest change, or else one that has completed the task.
+		changedNothing := t.LastChange == 0
+		onlyTheyRan := changedNothing && theirs.Ending == progress.Completed && t.Ending != progress.Completed
 		if theirs.LastChange > t.LastChange || onlyTheyRan {
 			host = other
 			t = theirs
@@ -187,7 +189,7 @@ func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
 // endingOf is how a task has ended on a host, without its outputs. It reports false unless the task changed or failed.
 func (w *pastWork) endingOf(n *node, host string) (HostResult, bool) {
 	t := w.progressOf(n, host)
-	changed := t.ChangedItems[""] && n.spec.Purpose != module.Check
+	changed := t.ChangedItems[""] && n.spec.Purpose != module.Check // The key "" stands for the whole task.
 	if t.Ending == progress.Failed {
 		return HostResult{Status: event.Failed, Failed: true, Changed: changed}, true
 	}

@@ -39,7 +39,8 @@ func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resump
 	case atStop == progress.Intact: // The work was in effect when the run stopped, so somebody else has reverted it.
 		found.WorkReverted = true
 	case r.doubt != nil: // A later task of the run may have reverted the work.
-		found.WorkReverted = atStop == "" && now.state == progress.Altered
+		unknownAtStop := atStop == ""
+		found.WorkReverted = unknownAtStop && now.state == progress.Altered
 		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
 	}
 	return found
@@ -50,7 +51,7 @@ func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resump
 func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) (found externalChange) {
 	n := pc.node
 	failedAtStop := w.stateAtStop(n, pc.work()) == progress.Altered
-	if !n.outputsUsed() {
+	if !n.outputsUsed() { // It only matters whether the read passes.
 		found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
 		found.oldValue = "did not pass when the run stopped"
 		found.newValue = "passes"
@@ -68,6 +69,8 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty
 		old = atStop.outputs()
 	} else {
 		found.AnswerChanged = w.altersWork(ctx, pc, now.outputs)
+		// Without a record from the stop, the run itself may have overwritten the value. Keep the original then, unless the
+		// user starts over.
 		unknownAtStop := atStop.Digest == "" && !failedAtStop
 		found.keepsOld = original != cty.NilVal && unknownAtStop && w.mayBeSavedValue(ctx, pc, now.outputs)
 		startsOver := found.AnswerChanged && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
@@ -119,7 +122,7 @@ func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found ex
 		return found
 	}
 	present := w.b.answerDigest(pc.node, now.outputs)
-	if originalDigest == "" {
+	if originalDigest == "" { // Nothing can be compared, so assume a change if later work may rely on the answer.
 		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
 	} else {
 		found.AnswerChanged = present != originalDigest && w.isStableAnswer(ctx, pc, present)
@@ -141,7 +144,8 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, origina
 	if footprintOf(pc.call.args).Volatile && w.haveSameEffect(ctx, pc, original, present) {
 		return true
 	}
-	return atStop != cty.NilVal && !w.haveSameEffect(ctx, pc, original, atStop) && w.haveSameEffect(ctx, pc, atStop, present)
+	changedDuringRun := atStop != cty.NilVal && !w.haveSameEffect(ctx, pc, original, atStop)
+	return changedDuringRun && w.haveSameEffect(ctx, pc, atStop, present)
 }
 
 // hasCommandAfter reports whether the run has finished an imperative task after a read. A plan cannot detect whether
@@ -150,12 +154,11 @@ func (w *pastWork) hasCommandAfter(pc pastCall) bool {
 	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.isImperative(nil) })
 }
 
-// hasChangeAfter reports whether a later task that counts selects has made a change which concerns the read's host.
+// hasChangeAfter reports whether a later task has made a change which concerns the read's host. counts selects the tasks.
 func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
 	return slices.ContainsFunc(w.b.nodes[pc.node.index+1:], func(later *node) bool {
 		hasMade := func(host string) bool {
-			concerned := host == pc.host || pc.node.once() || !pc.node.includes(host)
-			return concerned && len(w.progressOf(later, host).Made) > 0
+			return pc.answersFor(host) && len(w.progressOf(later, host).Made) > 0
 		}
 		return counts(later) && slices.ContainsFunc(w.hostsOf[later.task.Path], hasMade)
 	})

@@ -24,7 +24,7 @@ func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Valu
 	before := w.originalResults()
 	after := w.resultsWithAnswer(pc, outputs)
 	return slices.ContainsFunc(w.b.usersOf(pc.node), func(dependent *node) bool {
-		if dependent.left != "" {
+		if isExcluded := dependent.left != ""; isExcluded {
 			return false
 		}
 		oldHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: before})
@@ -33,32 +33,39 @@ func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Valu
 			return true
 		}
 		return slices.ContainsFunc(hosts, func(host string) bool {
-			ownAnswer := host == pc.host || pc.node.once() || !pc.node.includes(host)
-			isUnaltered := func(old, now pastCall) bool { return !w.altersCall(ctx, old, now, ownAnswer) }
+			usesThisAnswer := pc.answersFor(host)
+			isUnaltered := func(old, now pastCall) bool { return !w.altersCall(ctx, old, now, usesThisAnswer) }
 			return !slices.EqualFunc(w.callsOf(dependent, host, before), w.callsOf(dependent, host, after), isUnaltered)
 		})
 	})
 }
 
-// altersCall reports whether the resume would act differently with a new answer. ownAnswer is false if the call's host
+// answersFor reports whether the tasks of a host depend on this call of a read. Another host does so only if it does not
+// make the read itself.
+func (pc pastCall) answersFor(host string) bool {
+	return host == pc.host || pc.node.once() || !pc.node.includes(host)
+}
+
+// altersCall reports whether the resume would act differently with a new answer. usesThisAnswer is false if the call's host
 // has its own answer to that read.
-func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, ownAnswer bool) bool {
+func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
 	n := now.node
 	isFinished := n.isGeneral() && now.recorded.IsDone()
 	switch {
-	case !now.call.known():
-		return old.call.known() || (ownAnswer && !isFinished)
+	case !now.call.known(): // Nothing can be compared. Assume a difference if that is new, or if the work is still to come.
+		return old.call.known() || (usesThisAnswer && !isFinished)
 	case old.call.known() && w.isSameCall(old.call, now.call):
 		return false
-	case n.isAssertion():
+	case n.isAssertion(): // Other values matter only if the assertion no longer passes.
 		return now.call.runs() && w.e.checkCall(ctx, w.b, n, now.call).state != progress.Intact
-	case !isFinished:
+	case !isFinished: // The task is still to run, and would run differently.
 		return true
-	case !old.call.runs():
+	case !old.call.runs(): // It matters if a task that was skipped would now run.
 		return now.call.runs() && (old.call.skip != "" || now.recorded.Ending == progress.Skipped)
 	case n.isImperative(old.call.args):
-		return w.edited // it may run again
+		return w.edited // A finished command may run again only if the runbook was edited.
 	}
+	// A finished read would now read something else. Other finished work matters only if it is no longer in effect.
 	return isRead(footprintOf(old.call.args)) || w.e.checkCall(ctx, w.b, n, old.call).state != progress.Intact
 }
 
@@ -83,7 +90,7 @@ func (w *pastWork) haveSameEffect(ctx context.Context, pc pastCall, one, other c
 	return !slices.ContainsFunc(w.b.usersOf(pc.node), func(dependent *node) bool {
 		hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: withOne})
 		otherHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: withOther})
-		if hosts == nil {
+		if hosts == nil { // The task's hosts are unknown, so assume a difference unless the read is volatile or the task excluded.
 			return !volatile && dependent.left == ""
 		}
 		return !slices.Equal(hosts, otherHosts) || slices.ContainsFunc(hosts, func(host string) bool {

@@ -112,7 +112,8 @@ type performedCall struct {
 	checksum string
 }
 
-// recordPerformedCall adds a call to an outcome, and returns its identity for the journal.
+// recordPerformedCall adds a call to an outcome, and returns its identity for the journal: a digest of its arguments,
+// by which a resume recognizes the call. Only general tasks, such as commands and files, have one, and not in a script.
 func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
 	n := look.n
 	wasSkipped := look.resumed.superseded && look.resumed.result.Status == event.Skipped
@@ -120,7 +121,8 @@ func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item)
 		return nil
 	}
 	o.calls = []performedCall{{c: c, item: item}}
-	if !look.resumed.superseded && look.resumed.failure == nil {
+	isReplayed := look.resumed.superseded || look.resumed.failure != nil // An earlier process has finished or failed the call.
+	if !isReplayed {
 		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
 	}
 	return o.identities()
