@@ -60,7 +60,7 @@ runbook "work" {
 
 	p.must("exec", "-q", "-i", site, "all", "--lab", "--", "touch /root/ready")
 	out = p.must("resume", "--auto-approve")
-	require.Equal(t, []string{"[lab] pxrun: work started", "[lab] pxrun: work works again: 1 change"}, since(), out)
+	require.Equal(t, []string{"[lab] pxrun: work started", "[lab] pxrun: work works again: 1 change on a"}, since(), out)
 
 	// Who does not answer holds nothing up.
 	server.Close()

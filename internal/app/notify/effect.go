@@ -47,10 +47,22 @@ func effectOf(s event.Summary, run summary.Run) string {
 	return ""
 }
 
+// placeOfChanges names the changed hosts of a run that has no cluster to name in its subject.
+func (t *tracker) placeOfChanges(s event.Summary) string {
+	hosts := changedHosts(s, anyModule)
+	if t.Cluster != "" || len(hosts) == 0 || t.earlier.changes > 0 { // the summary lacks the hosts of earlier attempts
+		return ""
+	}
+	return " on " + humanize.Few(hosts, 3)
+}
+
+// anyModule makes changedHosts consider all tasks.
+const anyModule = ""
+
 func changedHosts(s event.Summary, module string) (hosts []string) {
 	for _, step := range s.Steps {
 		for _, h := range step.Hosts {
-			if step.Module == module && h.Status == event.Changed {
+			if (module == anyModule || step.Module == module) && h.Status == event.Changed {
 				hosts = lists.AppendNew(hosts, h.Host)
 			}
 		}

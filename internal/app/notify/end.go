@@ -93,7 +93,7 @@ func (t *tracker) describeWork(b event.RunDone, run summary.Run) (work, effect s
 	case changes > 0:
 		work = report.Count(changes, "change") + " in " + took + "."
 		if !run.Drains { // the count would be that of pxrun's own steps, which a resume may repeat
-			effect = ": " + report.Count(changes, "change")
+			effect = ": " + report.Count(changes, "change") + t.placeOfChanges(b.Summary)
 		}
 	case t.reverted == 0 && !t.began:
 		return "Nothing was changed.", ": no changes"
