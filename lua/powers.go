@@ -26,7 +26,8 @@ func power(x, y float64) float64 {
 	rough := math.Pow(x, y)
 	integers := x == math.Trunc(x) && y == math.Trunc(y) && y >= 0
 	exact := integers && math.Abs(rough) < 1<<54
-	if exact || y == 0 || y == 0.5 || math.Abs(x) == 1 || !positiveAndFinite(math.Abs(rough)) {
+	isSpecialCase := y == 0 || y == 0.5 || math.Abs(x) == 1 // math.Pow returns ±1 or a square root
+	if exact || isSpecialCase || !positiveAndFinite(math.Abs(rough)) {
 		return rough
 	}
 	return math.Copysign(preciseLog(math.Abs(x)).times(doubleDouble{high: y}).exp(), rough)

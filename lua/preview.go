@@ -18,43 +18,54 @@ import (
 // name is the qualified name, such as "host:run". perform finds the preview.Call in its context, and notes there
 // whether it skipped a change.
 func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Value, perform func(context.Context) ([]Value, error)) ([]Value, error) {
-	if s.wide { // inside parallel()
-		s.preview.NoteBranch()
+	if inParallel := s.wide; inParallel {
+		s.preview.NoteBranch() // the real run may make the calls in another order
 	}
-	call := &preview.Call{Literal: f.Name == "run" || f.Name == "write"}
+	argsShowExactChange := f.Name == "run" || f.Name == "write" // they hold the command or the file's content
+	call := &preview.Call{Literal: argsShowExactChange}
 	call.Subject, _ = subjectOf(args)
-	if name == "time.sleep" && !s.preview.Waits() {
+	if skipsSleep := name == "time.sleep" && !s.preview.Waits(); skipsSleep {
+		// SkipPause fails after many sleeps without a change: the script is polling, perhaps forever.
 		if err := s.preview.SkipPause(); err != nil {
 			s.noteGap(l, "waits")
 			return nil, s.meter.end(err)
 		}
 	}
+	// outside lets the other Lua threads run meanwhile, so lastCall, which noteGap uses, must be set afterwards.
 	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return perform(call.In(ctx)) })
 	s.lastCall = fmt.Sprint(name, args)
-	if call.Doubt != "" {
+	if mayBePlannedDifferently := call.Doubt != ""; mayBePlannedDifferently {
 		s.noteGap(l, call.Doubt)
 	}
 	if call.Skipped && err == nil {
+		// The results of a skipped change are guesses. Placeholders record a gap only if the script uses them.
 		return s.placeholders(l, name, call, values), nil
 	}
 	if name == "task" {
-		s.preview.NoteRead()
+		s.preview.NoteRead() // a task that changes nothing still tells the script about a host
 	}
-	read := preview.Read{Source: sourceOf(name), Subject: call.Subject}
-	if read.Source == 0 {
-		return values, err
+	subject := call.Subject
+	if returned, found := subjectOf(values); found && err == nil {
+		subject = returned // cluster:guest(100) reads the guest that it returns
 	}
-	if about, found := subjectOf(values); found && err == nil {
-		read.Subject = about
+	s.noteGapIfReadMayDiffer(l, f, name, args, subject)
+	return values, err
+}
+
+// noteGapIfReadMayDiffer records a gap if a call has read something that an earlier, skipped call may affect.
+func (s *session) noteGapIfReadMayDiffer(l *lua.LState, f *Func, name string, args []Value, subject preview.Subject) {
+	source := sourceOf(name)
+	if source == readsNothing {
+		return
 	}
-	read.Raw = f.Name == "run" || f.Name == "query"
+	isArbitraryCommand := f.Name == "run" || f.Name == "query" // it may also look at other machines
+	read := preview.Read{Source: source, Subject: subject, Raw: isArbitraryCommand}
 	if f.Name == "read" {
-		read.Path = fmt.Sprint(args[1])
+		read.Path = fmt.Sprint(args[1]) // args[0] is the host
 	}
 	if why := s.preview.Doubt(read); why != "" {
 		s.noteGap(l, why)
 	}
-	return values, err
 }
 
 // noteGap records that the plan is incomplete from the current line on. It ends a script that is in an endless loop.
@@ -62,11 +73,13 @@ func (s *session) noteGap(l *lua.LState, why string) {
 	gap := preview.Gap{Why: why}
 	gap.File, gap.Line = s.currentLine(l)
 	if err := s.preview.Note(gap, s.lastCall); err != nil {
-		s.must(l, s.meter.end(err))
+		s.must(l, s.meter.end(err)) // raises a Lua error that pcall cannot catch
 	}
 }
 
-// sourceOf returns the kind of thing that an API function reads, or 0 if the function reads nothing.
+const readsNothing preview.Source = 0
+
+// sourceOf returns the kind of thing that an API function reads.
 func sourceOf(function string) preview.Source {
 	switch function {
 	case "host:run", "host:query", "host:read", "host:facts":
@@ -82,7 +95,7 @@ func sourceOf(function string) preview.Source {
 	case strings.HasPrefix(function, "http."):
 		return preview.Server
 	}
-	return 0
+	return readsNothing
 }
 
 // subjectOf finds the host or guest that a list of values begins with.
@@ -103,7 +116,7 @@ func subjectOf(values []Value) (about preview.Subject, found bool) {
 // skipped call without indexing its result. The wrappers record a gap.
 func (s *session) watchGlobals() {
 	wrapGlobal := func(name string, wrapper func(l *lua.LState, original lua.LGFunction) int) {
-		if f, ok := s.state.GetGlobal(name).(*lua.LFunction); ok && f.IsG {
+		if f, ok := s.state.GetGlobal(name).(*lua.LFunction); ok && f.IsG { // IsG: implemented in Go
 			watched := *f
 			watched.GFunction = func(l *lua.LState) int { return wrapper(l, f.GFunction) }
 			s.state.SetGlobal(name, &watched)
@@ -119,10 +132,10 @@ func (s *session) watchGlobals() {
 	}
 	for _, name := range []string{"pcall", "xpcall"} {
 		wrapGlobal(name, func(l *lua.LState, original lua.LGFunction) int {
-			s.preview.NoteBranch()
-			before := s.preview.Skipped()
+			s.preview.NoteBranch() // after a failure, the real run omits the rest of the protected function
+			skippedBefore := s.preview.Skipped()
 			results := original(l)
-			if s.preview.Skipped() > before {
+			if s.preview.Skipped() > skippedBefore {
 				s.noteGap(l, "catches the failure of a change, and the plan assumes that it succeeds")
 			}
 			return results

@@ -19,8 +19,9 @@ import (
 // the recorded result. Package replay keeps the record and decides what is replayed; this file connects it to the
 // interpreter.
 //
-// A rerun is the replay of a completed step, which must make no new calls. A trial is a dry run that precedes a resume
-// (replay_trial.go). Errors are raised in Lua, so s.raise, and s.must with an error, do not return.
+// A rerun is the replay of a completed step, which must make no new calls. A dry run tests the record before a
+// resume (replay_dry_run.go). Errors are raised in Lua, so s.raise, and s.must with an error, do not return.
+// s.meter.end ends the whole script with an error, which s.meter.over then holds.
 
 // callRecorded replays a call, or makes and records it. It returns the number of results on the Lua stack.
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
@@ -33,7 +34,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		file, line := s.currentLine(l)
 		return fmt.Sprintf("%s:%d: %s", file, line, name)
 	}
-	awaitTurn := s.keepOrder(l, call.Digest)
+	awaitTurn := s.keepOrder(l, call.Digest) // the threads of parallel() continue in their recorded order
 	defer awaitTurn()
 	if scope.IsDryRun() {
 		s.visitCall(l, f, name, args, call)
@@ -42,7 +43,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	if err != nil {
 		s.must(l, s.meter.end(err))
 	}
-	if stored != "" {
+	if isReplayed := stored != ""; isReplayed {
 		s.checkReplayedCall(l, name, args, stored)
 		results := s.replayResults(l, name, stored)
 		if scope.IsDryRun() && results == 1 {
@@ -51,13 +52,13 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		return results
 	}
 	if scope.IsRerun() {
-		if call.IsRecorded() {
+		if call.IsRecorded() { // the step did make this call, but its result is not available
 			scope.Diverge(replay.Lost)
 		}
 		s.raiseDiverged(l)
 	}
 	if scope.IsDryRun() {
-		return s.callInTrial(l, f, name, args, call)
+		return s.callInDryRun(l, f, name, args, call)
 	}
 	return s.recordCall(l, f, name, args, call)
 }
@@ -65,13 +66,18 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 // recordCall makes a call, and records its outcome.
 func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) int {
 	scope := s.scopeOf(l)
-	s.verifyGuests(l, strings.HasPrefix(name, "guest:"))
+	// Before the call can change anything, guests from replayed results must still be the same guests, and the
+	// journal must have the current variables of the undos.
+	actsOnGuest := strings.HasPrefix(name, "guest:")
+	s.verifyGuests(l, actsOnGuest)
 	call.Changes = changedSubject(name, args)
 	if err := s.saveUndoRecords(l); err != nil {
 		s.raise(l, name, err)
 	}
 	values, err := s.callFunc(l, f, name, args, call)
 	s.must(l, s.meter.over)
+	// If an earlier attempt began the change, this one may find nothing left to do. The script must still see a
+	// change, or it would skip what depends on it, such as a restart.
 	if err == nil && call.ChangedBefore() && s.preview == nil {
 		markChanged(f, values)
 	}
@@ -81,10 +87,12 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 	}
 	if scope.Records() {
 		outcome := s.outcomeOf(scope, name, args, results, err)
-		if s.waits[l] == 0 { // a wait asks for the present state
+		// A resume may compare a read with the present state, except in wait(), whose reads are expected to change.
+		if insideWait := s.waits[l] != 0; !insideWait {
 			outcome.Selects = name == "cluster:guests"
 			outcome.Read = readSubject(name, args, values)
 		}
+		// A result without text, such as an exit status, cannot hold a secret, so the journal may have it.
 		outcome.Textless = err == nil && strings.HasPrefix(name, "host:") && !slices.ContainsFunc(values, hasText)
 		if failed := call.End(context.WithoutCancel(s.meter.ctx), outcome); failed != nil && err == nil {
 			err = failed
@@ -115,6 +123,7 @@ func (s *session) replayResults(l *lua.LState, name, text string) int {
 	if json.Unmarshal([]byte(text), &stored) != nil {
 		s.raise(l, name, errDamaged)
 	}
+	// A guest's method also updates the guest itself, for example its node after a migration.
 	if receiver, isTable := l.Get(1).(*lua.LTable); isTable && stored.Guest != nil {
 		s.must(l, s.attachGuest(receiver, stored.Guest))
 	}
@@ -173,8 +182,9 @@ func (s *session) readClock(l *lua.LState) float64 {
 	if scope == nil {
 		return s.trackClockReading(seconds)
 	}
-	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, s.preview != nil && len(s.preview.Gaps()) > 0)
-	if !ok {
+	isIncompletePlan := s.preview != nil && len(s.preview.Gaps()) > 0
+	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, isIncompletePlan)
+	if !ok { // the completed step did not read the clock here
 		s.raiseDiverged(l)
 	}
 	return s.trackClockReading(seconds)
@@ -201,8 +211,9 @@ func (s *session) raiseDiverged(l *lua.LState) {
 // abortScope records that an error ends a step or the script.
 func (s *session) abortScope(scope *replay.Scope) {
 	if scope != nil {
-		raisedHere := !s.explained && s.meter.over == nil
+		comesFromCallOrStep := s.explained
+		raisedHere := !comesFromCallOrStep && s.meter.over == nil
 		_ = scope.Abort(context.WithoutCancel(s.meter.ctx), raisedHere, s.onPurpose) // the run fails anyway
 	}
-	s.explained = true
+	s.explained = true // for the enclosing scopes, the error comes from this step
 }

@@ -13,9 +13,12 @@ import (
 // This file turns the result of a script's call into a replay.Outcome, from which a resume can return the same result
 // without making the call again. The journal is copied to nodes, so results with secrets must stay out of it.
 
-// outcomeOf encodes the results or the error of a call for the record. The JSON is in Value if it has no known secret,
-// and otherwise in Withheld. Comparable is set only if nothing in it even looks like a secret.
+// outcomeOf encodes the results or the error of a call for the record. It fills these fields with JSON:
+//   - Value, which a resume returns to the script, if there is no known secret in it.
+//   - Withheld otherwise. Only its checksum is stored, and only on the controller.
+//   - Comparable, whose checksum goes to the journal, if nothing in it even looks like a secret.
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
+	// By default, the journal gets the results of changes but not of reads. Confidential and Harmless override that.
 	outcome := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
 	outcome.Harmless = failure == nil && slices.Contains(harmlessCalls, name)
 	var stored storedResults
@@ -28,6 +31,7 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 		stored.Error = failure.Error()
 	}
 	mayBeSecret := optionsOf(args)["sensitive"] == true || secret.InText(stored.Error)
+	// The encoder passes each string to isSecret. A known secret fails the encoding; a suspected one is only noted.
 	isSecret := func(text string) bool {
 		mayBeSecret = mayBeSecret || (!outcome.Harmless && secret.InText(text))
 		return scope.IsSecret(text)
@@ -37,16 +41,17 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
 		outcome.Value = text
 	}
-	if outcome.Value == "" {
+	if isWithheld := outcome.Value == ""; isWithheld {
 		if values, err := (&encoder{s: s}).encodeAll(results); err == nil {
 			outcome.Withheld = storedResults{Values: values, Error: stored.Error}.text()
 		}
+		return outcome
 	}
-	if outcome.Value == "" || mayBeSecret {
+	if mayBeSecret {
 		return outcome
 	}
 	outcome.Comparable = outcome.Value
-	if stored.Guest != nil {
+	if stored.Guest != nil { // only the results are compared, not the receiver's fields
 		stored.Guest = nil
 		outcome.Comparable = stored.text()
 	}
@@ -66,16 +71,16 @@ func expectResult(ctx context.Context, confidential bool, result func(any) Value
 	call := replay.CallOf(ctx)
 	call.Expect(func(given any) replay.Outcome {
 		outcome := replay.Outcome{Confidential: confidential}
-		tables, secrets := 0, false
+		lastTableID, hasSecret := 0, false
 		var store func(v Value) any
 		store = func(v Value) any {
 			switch v := v.(type) {
 			case string:
-				secrets = secrets || call.IsSecret(v)
+				hasSecret = hasSecret || call.IsSecret(v)
 				return storedString(v)
 			case map[string]Value:
-				tables++
-				t := &storedTable{ID: tables}
+				lastTableID++
+				t := &storedTable{ID: lastTableID}
 				for _, name := range keysOf(v) {
 					t.Pairs = append(t.Pairs, name, store(v[name]))
 				}
@@ -83,7 +88,7 @@ func expectResult(ctx context.Context, confidential bool, result func(any) Value
 			}
 			return v
 		}
-		if text := (storedResults{Values: []any{store(result(given))}}).text(); !secrets && !call.IsSecret(text) {
+		if text := (storedResults{Values: []any{store(result(given))}}).text(); !hasSecret && !call.IsSecret(text) {
 			outcome.Value = text
 		}
 		return outcome

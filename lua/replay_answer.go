@@ -16,7 +16,7 @@ import (
 )
 
 // Before a resume, package replay compares what a script's reads returned in the first attempt with what they return
-// now, and tries the script on those results in dry runs (trials). This file converts a result to the replay.Answer
+// now, and tries the script on those results in dry runs. This file converts a result to the replay.Answer
 // that it needs. Results are in the JSON of stored.go, where a table has "items" (its list) and "pairs" (alternating
 // keys and values).
 
@@ -27,7 +27,7 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 		stored.Error = failure.Error()
 		values = nil
 	}
-	defer l.SetTop(l.GetTop())
+	defer l.SetTop(l.GetTop()) // pops what pushAll leaves on the Lua stack
 	var err error
 	if stored.Values, err = (&encoder{s: s}).encodeAll(s.pushAll(l, name, values)); err != nil {
 		return replay.Answer{}
@@ -35,6 +35,7 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 	text := stored.text()
 	answer := s.answerFromStored(l, args, text)
 	answer.Comparable = text
+	// A command's exit status is an answer. Any other failure, such as a lost connection, says nothing about the host.
 	_, exited := errors.AsType[*exitError](failure)
 	answer.Unavailable = failure != nil && !exited
 	return answer
@@ -47,7 +48,7 @@ type exitError struct{ error }
 func (e *exitError) Unwrap() error { return e.error }
 
 // answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants with altered
-// strings, with which a trial can test whether the script depends on the result.
+// strings, with which a dry run can test whether the script depends on the result.
 func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil {
@@ -58,6 +59,7 @@ func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a 
 		return storedResults{Values: values, Error: stored.Error}.text()
 	}
 	isSecret := s.scopeOf(l).IsSecret
+	// This pass alters nothing. It only looks for secrets.
 	a.Value = variant(func(text string) string {
 		a.Secret = a.Secret || isSecret(text)
 		return text

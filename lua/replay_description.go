@@ -17,16 +17,21 @@ import (
 // describeCall describes a call of the API function name, such as "host:run". args[0] is the receiver of a method, or
 // the module of a task. stored is the JSON of the recorded result.
 func (s *session) describeCall(l *lua.LState, name string, args []Value, stored string) replay.Description {
-	d := replay.Description{Function: name, Work: workLabel(name, args), Reads: readSubject(name, args, nil), First: s.answerFromStored(l, args, stored)}
-	d.Machine = changedSubject(name, args)
-	d.Arguments = callTexts(name, args)
+	d := replay.Description{
+		Function:  name,
+		Work:      workLabel(name, args),
+		Reads:     readSubject(name, args, nil),
+		First:     s.answerFromStored(l, args, stored),
+		Machine:   changedSubject(name, args),
+		Arguments: callTexts(name, args),
+	}
 	target, _ := subjectOf(args)
 	if name == "task" {
 		target.Host = s.onlyHost(optionsOf(args)["hosts"])
 	}
 	switch {
 	case name == "time.sleep":
-		d.Machine = ""
+		d.Machine = "" // a sleep acts on no machine
 	case target.Guest != 0:
 		d.Host = fmt.Sprint("guest ", target.Guest)
 	case target.Host != "":
@@ -35,12 +40,14 @@ func (s *session) describeCall(l *lua.LState, name string, args []Value, stored 
 	}
 	isCommandTask := name == "task" && slices.Contains([]string{"command", "script"}, Show(args[0]))
 	d.Command = strings.HasSuffix(name, ":run") || isCommandTask
+	// Proxmox VE answers this path from a cache, which shows a change only after a delay.
 	d.Cached = name == "cluster:api" && strings.Trim(fmt.Sprint(args[1]), "/") == "cluster/resources"
-	d.Volatile = isVolatile(name, args)
+	d.Volatile = isVolatile(name, args) // the result contains the time or random numbers
 	d.Unchecked = d.Command && optionsOf(args)["check"] == false
 
 	// If a file was missing or a command failed, AsSuccess is the result that a success would have had.
-	if name == "host:read" && stored == (storedResults{Values: []any{nil}}).text() {
+	fileWasMissing := name == "host:read" && stored == (storedResults{Values: []any{nil}}).text()
+	if fileWasMissing {
 		d.AsSuccess = storedResults{Values: []any{""}}.text()
 	}
 	if out := storedOutput(name, stored); out != nil {

@@ -113,7 +113,10 @@ func alignedText(rows [][]string) (string, error) {
 func csvText(rows [][]string) (string, error) {
 	for _, row := range rows {
 		for j, text := range row {
-			if _, err := strconv.ParseFloat(text, 64); err != nil && len(text) > 1 && strings.ContainsAny(text[:1], "=+-@\t\r") {
+			_, err := strconv.ParseFloat(text, 64)
+			isNumber := err == nil // such as -5
+			startsLikeFormula := len(text) > 1 && strings.ContainsAny(text[:1], "=+-@\t\r")
+			if startsLikeFormula && !isNumber {
 				row[j] = "'" + text
 			}
 		}

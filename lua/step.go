@@ -92,7 +92,7 @@ func (s *session) enterStep(l *lua.LState, name string, scope *replay.Scope) (le
 // runStep calls the function of a step, and records its results. It returns copies of them, as a resume would.
 func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LValue {
 	var scope *replay.Scope
-	if s.root != nil {
+	if isRunbook := s.root != nil; isRunbook {
 		scope = s.scopeOf(l).BeginStep(s.scopeName(name))
 	}
 	defer s.enterStep(l, name, scope)()
@@ -108,21 +108,24 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 		l.RaiseError("step: the result of %q cannot be stored in the journal: %s", name, err)
 	}
 	returned = true
-	defer s.keepOrder(l, "end")()
-	_, err = s.outside(func(ctx context.Context) (_ []Value, err error) {
-		complete := true
-		if scope != nil {
-			complete, err = scope.EndStep(ctx, encoded.exact)
-		}
-		if err != nil || !complete {
-			return nil, err
-		}
-		return nil, s.environment().Steps.End(ctx, name, encoded.plain)
-	})
+	awaitTurn := s.keepOrder(l, "end")
+	defer awaitTurn()
+	_, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, s.recordStepEnd(ctx, name, scope, encoded) })
 	if err != nil {
 		s.raise(l, "step", err)
 	}
 	return s.restoreResults(l, name, encoded)
+}
+
+// recordStepEnd writes the step's calls and results first, so that a step never counts as completed without them. A
+// step in which a task has failed stays incomplete, even if the script caught the error.
+func (s *session) recordStepEnd(ctx context.Context, name string, scope *replay.Scope, results stepResults) error {
+	if scope != nil {
+		if complete, err := scope.EndStep(ctx, results.exact); err != nil || !complete {
+			return err
+		}
+	}
+	return s.environment().Steps.End(ctx, name, results.plain)
 }
 
 // callForResults calls a function and takes its results off the stack. No result counts as nil.

@@ -19,23 +19,29 @@ import (
 // calls answered from the record, to repeat its assignments to outer variables. If the function has such assignments
 // and cannot be replayed, the script fails.
 func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
-	if s.root == nil {
+	if recordsCalls := s.root != nil; !recordsCalls {
 		return s.restoreResults(l, name, stepResults{plain: plain})
 	}
 	scope := s.scopeOf(l).Rerun(s.scopeName(name))
 	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
 	results, replayed := s.replayFunction(l, name, scope, f)
-	if replayed {
-		now, err := s.storeResults(l, scope, results)
-		same := now.exact != "" && now.exact == recorded.exact
-		if err == nil && (same || scope.FollowsRetry()) {
-			return s.restoreResults(l, name, now)
-		}
-		s.checkStoredGuests(l, recorded.exact, nil)
-		return s.restoreResults(l, name, recorded)
+	if !replayed {
+		return s.skipOrRedoStep(l, name, f, scope, recorded)
 	}
+	// The recorded results stay valid, unless a retry explains why the function now returns others.
+	now, err := s.storeResults(l, scope, results)
+	same := now.exact != "" && now.exact == recorded.exact
+	if err == nil && (same || scope.FollowsRetry()) {
+		return s.restoreResults(l, name, now)
+	}
+	s.checkStoredGuests(l, recorded.exact, nil)
+	return s.restoreResults(l, name, recorded)
+}
 
-	// The replay has failed. The step can only be skipped or run anew.
+// skipOrRedoStep returns the results of a completed step whose replay has failed. It ends the script if the step can
+// neither be skipped nor run anew.
+func (s *session) skipOrRedoStep(l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults) []lua.LValue {
+	// If the function assigns an outer variable, the rest of the script would see a wrong value.
 	if line := s.findOuterChange(f); line > 0 {
 		s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope))))
 	}
@@ -46,9 +52,9 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	// Nothing suggests that the step has changed, so it is skipped without a warning.
 	case !scope.FollowsRetry():
 		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
-	case scope.Reopen():
+	case scope.Reopen(): // succeeds only if no part of the step's work would be repeated
 		scope.Warn(differs + ", so it runs again")
-		delete(s.random, scope.Name())
+		delete(s.random, scope.Name()) // the step draws its random numbers from the start again
 		return s.runStep(l, name, f)
 	default:
 		s.must(l, s.meter.end(fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues)))
@@ -70,7 +76,8 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 	awaitTurn := s.keepOrder(l, "end")
 	awaitTurn()
 	if raised, ok := errors.AsType[*lua.ApiError](err); ok && scope.HasNewAnswer() && !scope.HasDiverged() {
-		l.Error(raised.Object, 0) // a check of the step no longer passes
+		// The step made the same calls, but a read returned a new value, and a check such as assert rejected it.
+		l.Error(raised.Object, 0)
 	}
 	return results, err == nil && !scope.HasDiverged()
 }

@@ -65,7 +65,7 @@ func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.L
 	if plain, err = s.exactValue(results[0]); err == nil {
 		err = writable(plain)
 	}
-	if err != nil && scope != nil {
+	if err != nil && scope != nil { // the exact form suffices, unless the script has exceeded a limit
 		return exact, nil, s.meter.over
 	}
 	return exact, plain, err
@@ -83,6 +83,7 @@ func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults
 		s.raise(l, "step", errDamaged)
 	}
 	d := &decoder{s: s, l: l}
+	// The hook replaces each stored guest with the script's own table for it, if there is one.
 	d.decodeHook = func(object map[string]any, old lua.LValue) (lua.LValue, bool, error) {
 		id, _ := object["id"].(float64)
 		if object["guest"] == nil {

@@ -57,7 +57,7 @@ func (d *decoder) decode(stored any, old lua.LValue) (lua.LValue, error) {
 	if id, isTable := object["id"].(float64); isTable {
 		return d.decodeTable(d.table(id), object, old)
 	}
-	for kind, v := range object {
+	for kind, v := range object { // a tagged value has exactly one entry
 		text, _ := v.(string)
 		return d.decodeTagged(kind, text, old)
 	}
@@ -139,10 +139,15 @@ func (d *decoder) decodeKey(stored any, oldTable *lua.LTable) (lua.LValue, error
 		old = lua.LString(name)
 	}
 	key, err := d.decode(stored, old)
-	if n, isNumber := key.(lua.LNumber); err == nil && (key == lua.LNil || (isNumber && math.IsNaN(float64(n)))) {
+	if err != nil {
+		return key, err
+	}
+	n, isNumber := key.(lua.LNumber)
+	isNaN := isNumber && math.IsNaN(float64(n))
+	if key == lua.LNil || isNaN { // Lua allows neither as a key
 		return nil, errDamaged
 	}
-	return key, err
+	return key, nil
 }
 
 func (d *decoder) decodeField(t, oldTable *lua.LTable, key lua.LValue, stored any) error {

@@ -122,48 +122,56 @@ func undoRegistrationBuiltin(env Environment, name string, read func(*session, [
 			s.raise(l, name, err)
 		}
 		u.Always = args[2].(map[string]Value)["always"].(bool)
-		identity := fmt.Sprintf("%q %q %q %q %v %t", u.Host, u.Command.Script, u.Command.Argv, u.Function, u.Values, u.Always)
-		var c *undoCapture
-		if u.Function != "" {
-			if c, err = s.captureUndo(l, u.Function); err == nil {
-				u.Record, err = c.recordJSON()
-			}
-			if err != nil {
-				s.raise(l, name, err)
-			}
-			c.call = identity
-			identity += c.variablesText()
-		}
-		u.ID = s.undoID(identity)
-		for in := s.steps[l]; in != "" && !slices.Contains(u.Steps, in); in = s.outerSteps[in] {
-			u.Steps = append(u.Steps, in)
-		}
-		if c != nil {
-			c.id = u.ID
-			s.startTracking(c)
-		}
-		if !s.isRerun(l) { // a completed step that a resume replays has registered its undos already
-			err = s.registerUndo(l, u, callTexts(name, args))
-		}
+		id, err := s.addUndo(l, u, name, args)
 		if err != nil {
 			s.raise(l, name, err)
 		}
-		if c != nil {
-			c.registered = true
-		}
-		s.newText(l, u.ID)
+		s.newText(l, id) // pushes the result
 		return 1
 	}
 }
 
-func (s *session) registerUndo(l *lua.LState, u Undo, texts []string) error {
+// addUndo completes an undo, registers it, and returns its ID. name and args are those of the script's call.
+func (s *session) addUndo(l *lua.LState, u Undo, name string, args []Value) (id string, err error) {
+	identity := fmt.Sprintf("%q %q %q %q %v %t", u.Host, u.Command.Script, u.Command.Argv, u.Function, u.Values, u.Always)
+	if isCommand := u.Function == ""; isCommand {
+		u.ID = s.undoID(identity)
+		return u.ID, s.registerUndo(l, u, name, args)
+	}
+	capture, err := s.captureUndo(l, u.Function)
+	if err != nil {
+		return "", err
+	}
+	if u.Record, err = capture.recordJSON(); err != nil {
+		return "", err
+	}
+	u.ID = s.undoID(identity + capture.variablesText()) // the same call with other variables is another undo
+	capture.call = identity
+	capture.id = u.ID
+	s.startTracking(capture)
+	if err := s.registerUndo(l, u, name, args); err != nil {
+		return "", err
+	}
+	capture.registered = true // only now does the journal have a record that assignments can update
+	return u.ID, nil
+}
+
+// registerUndo writes an undo to the journal, with the steps that enclose the call.
+func (s *session) registerUndo(l *lua.LState, u Undo, name string, args []Value) error {
+	if s.isRerun(l) { // a completed step that a resume replays has registered its undos already
+		return nil
+	}
+	for step := s.steps[l]; step != "" && !slices.Contains(u.Steps, step); step = s.outerSteps[step] {
+		u.Steps = append(u.Steps, step)
+	}
+	texts := callTexts(name, args)
 	step, scope := s.steps[l], s.scopeOf(l)
 	_, err := s.outside(func(ctx context.Context) ([]Value, error) {
-		if scope != nil {
+		if scope != nil { // the script is a runbook, whose calls are recorded for a resume
 			if err := scope.NoteUndo(ctx, u.ID); err != nil {
 				return nil, err
 			}
-			ctx = scope.Unrecorded(texts).In(ctx)
+			ctx = scope.Unrecorded(texts).In(ctx) // identifies the call for the approval
 		}
 		return nil, s.environment().Undos.Register(within(ctx, step), u)
 	})

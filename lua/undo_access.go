@@ -31,14 +31,9 @@ func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
 			return checkServer(address, invocation.trustedTexts)
 		}
 	}
-	host := ""
-	switch receiver := append(slices.Clone(args), nil)[0].(type) {
-	case hostObject:
-		host = receiver.Name()
-	case guestObject:
-		host, _ = receiver.Fields()["node"].(string)
-	}
-	if host == "" || !isRecorded(name) {
+	host := hostOfReceiver(args)
+	leavesScript := isRecorded(name)
+	if host == "" || !leavesScript {
 		return nil
 	}
 	switch limit := invocation.inputs.Limit; {
@@ -48,6 +43,20 @@ func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
 		return fmt.Errorf("the undo was registered by a run whose --limit excludes %s", host)
 	}
 	return nil
+}
+
+// hostOfReceiver returns the host on which a method of a host or a guest acts, and "" for any other call.
+func hostOfReceiver(args []Value) (host string) {
+	if len(args) == 0 {
+		return ""
+	}
+	switch receiver := args[0].(type) {
+	case hostObject:
+		host = receiver.Name()
+	case guestObject:
+		host, _ = receiver.Fields()["node"].(string)
+	}
+	return host
 }
 
 // classifyRestoredText notes for checkAccess how far a recorded string can be trusted. A string that equals old, the

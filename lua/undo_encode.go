@@ -23,7 +23,7 @@ func (c *undoCapture) encodeVariables() (err error) {
 	c.encoder = &encoder{s: c.s, encodeHook: c.encodeSpecial}
 	c.record.Globals, c.record.Modules = nil, nil
 	c.record.Private = map[int]string{}
-	if f := c.s.undos.defined[c.name].f; !f.IsG {
+	if f := c.s.undos.defined[c.name].f; !f.IsG { // IsG marks a function written in Go, which has no variables to record
 		c.record.Function, err = c.encodeFunction("", f)
 	}
 	// Encoding a value can discover more globals and modules. The record has two entries for each: name and value.
@@ -75,7 +75,7 @@ func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error)
 		}
 	}
 	for i, name := range f.Proto.DbgUpvalues {
-		if slices.Contains(hiddenNames, name) {
+		if slices.Contains(hiddenNames, name) { // a helper that pxrun has inserted into the script
 			continue
 		}
 		c.usesRequire = c.usesRequire || name == "require"
@@ -89,6 +89,8 @@ func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error)
 }
 
 func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
+	// The shell is an empty stand-in, for which the encoder assigns an ID, or returns a reference if it has seen it
+	// before. The fields come from the slots, because the script may have changed the real table since.
 	shell, err := c.encoder.encodeTable(path, t.shell)
 	stored, isFirst := shell.(*storedTable)
 	if err != nil || !isFirst {
@@ -137,15 +139,19 @@ func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done
 	if !needsPreamble && !isText {
 		return nil, false, nil
 	}
-	if c.scanOnly {
+	if c.scanOnly { // this walk only collects what the preamble has made
 		c.preamble[path] = v
 	}
+	madeByPreamble := c.preamble[path] == v
+	isUnvisitedLuaFunction := isFunction && !f.IsG && !c.functions[f]
 	switch {
-	case c.preamble[path] == v && isFunction && !f.IsG && !c.functions[f]:
+	case madeByPreamble && isUnvisitedLuaFunction: // the preamble recreates its code, but not its variables
 		stored, err = c.encodeFunction(path, f)
 		return stored, true, err
-	case c.preamble[path] == v:
-		return fromPreamble, needsPreamble || looksSecret(path, string(text)), nil
+	case madeByPreamble:
+		// An ordinary string is recorded anyway, because the site may be edited before the undo runs.
+		storeOnlyMarker := needsPreamble || looksSecret(path, string(text))
+		return fromPreamble, storeOnlyMarker, nil
 	case needsPreamble:
 		return nil, true, fmt.Errorf("%s is a function or a secret: set it before the script first uses a host or a server", path)
 	case looksSecret(path, string(text)) || c.s.isConfidential(string(text)):
@@ -166,7 +172,7 @@ func (s *session) isLibrary(v lua.LValue) bool {
 	t.ForEach(func(_, field lua.LValue) {
 		if f, isFunction := field.(*lua.LFunction); isFunction && f.IsG {
 			functions++
-		} else if field.Type() != lua.LTNumber {
+		} else if field.Type() != lua.LTNumber { // a library may have constants, such as math.pi
 			others++
 		}
 	})

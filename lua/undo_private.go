@@ -21,10 +21,11 @@ import (
 // paths.
 type textSource struct {
 	text  string
-	words []string
+	words []string // the matches of sourceWord in text
 	// host is nil for a guest, whose files count as protected.
-	host               Host
-	paths              []string
+	host  Host
+	paths []string
+	// protected caches the result of isProtected, once checked is set.
 	checked, protected bool
 }
 
@@ -53,6 +54,7 @@ func (s *session) noteSource(l *lua.LState, name string, args []Value, results i
 		source.paths = []string{args[1].(string)}
 	case "host:run", "host:query", "guest:run", "guest:query":
 		command := strings.Join(appendTexts(nil, args[1]), " ")
+		// The path in `pvesh get /nodes` is not a file, so it is removed first.
 		for _, found := range pathInCommand.FindAllStringSubmatch(apiPath.ReplaceAllString(command, ""), -1) {
 			source.paths = append(source.paths, found[1])
 		}
@@ -76,9 +78,16 @@ func (s *session) isConfidential(text string) bool {
 		return false
 	}
 	shared := func(word string) bool { return strings.Contains(text, word) && !inScript(word) }
-	return secret.LooksRandom(text) || slices.ContainsFunc(s.undos.sources, func(source *textSource) bool {
-		return (strings.Contains(source.text, text) || slices.ContainsFunc(source.words, shared)) && s.isProtected(source)
-	})
+	if secret.LooksRandom(text) {
+		return true
+	}
+	for _, source := range s.undos.sources {
+		overlaps := strings.Contains(source.text, text) || slices.ContainsFunc(source.words, shared)
+		if overlaps && s.isProtected(source) { // in this order, because isProtected may ask the host
+			return true
+		}
+	}
+	return false
 }
 
 // isProtected reports whether one of the source's files has restricted access. It asks the host at most once.

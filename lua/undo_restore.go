@@ -16,6 +16,7 @@ import (
 // restoreVariables sets the variables that a function uses to their recorded values.
 func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoRecord) error {
 	d := s.newRestorer(l)
+	// Decoding a function sets its upvalues in place; see newRestorer.
 	if _, err := d.decode(record.Function, f); err != nil {
 		return err
 	}
@@ -54,7 +55,9 @@ func (s *session) newRestorer(l *lua.LState) *decoder {
 			return f, true, restoreUpvalues(d, f, upvalues)
 		}
 		// old is nil if an edit has removed the value from the script. That fails only if the value is still used.
-		return old, true, restoreUpvalues(d, &lua.LFunction{Proto: &lua.FunctionProto{}}, upvalues)
+		// Any upvalues are decoded and discarded, because other variables may refer to the tables in them.
+		withoutUpvalues := &lua.LFunction{Proto: &lua.FunctionProto{}}
+		return old, true, restoreUpvalues(d, withoutUpvalues, upvalues)
 	}
 	return d
 }
@@ -102,7 +105,7 @@ func (invocation *undoInvocation) replayClock(actual float64) float64 {
 		invocation.record.Readings = invocation.record.Readings[1:]
 		return reading
 	}
-	if invocation.record.Now == 0 {
+	if hasRecordedTime := invocation.record.Now != 0; !hasRecordedTime {
 		return actual
 	}
 	if invocation.firstReading == 0 {

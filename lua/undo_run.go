@@ -43,19 +43,27 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 	for _, f := range files {
 		invocation.trustedTexts = append(invocation.trustedTexts, string(f.text))
 	}
+	return s.runUndoSession(ctx, call, invocation)
+}
+
+// runUndoSession runs the preamble and then the undo function in a new interpreter.
+func (s *Script) runUndoSession(ctx context.Context, call Call, invocation *undoInvocation) error {
 	call.Limits = call.Limits.withDefaults()
 	ctx, cancel := context.WithTimeoutCause(ctx, call.Limits.Time, call.Limits.timeError())
 	defer cancel()
 	run := newSession(ctx, s, call)
 	defer run.meter.cancel(context.Canceled)
 	run.undos.invocation = invocation
-	run.turn.Lock()
+	run.turn.Lock() // only the holder of this lock may execute Lua
 	defer run.turn.Unlock()
 	_, err := run.run(func(run *session) error {
-		run.endPreamble(run.state, function)
+		// The script has reached its last line without accessing a host or a server, so all of it was preamble.
+		run.endPreamble(run.state, invocation.function)
 		return nil
 	})
 	if invocation.called {
+		// The function's own result replaces errUndone. It does not count as a failure if the function only lacked
+		// the response to an HTTP request that was skipped on purpose.
 		_, err = run.tolerateSkippedRequests(Result{}, invocation.err)
 	}
 	return err
@@ -63,7 +71,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 
 // undoState is a session's state for the functions of undo.define. A session is one execution of a script.
 type undoState struct {
-	defined map[string]*Function
+	defined map[string]*Function // by the name given to undo.define
 	// preambleEndedBy names the call that has ended the script's preamble; "" until then.
 	preambleEndedBy string
 	// fromPrompt says that the code comes from a prompt, and cannot be read again.
@@ -77,12 +85,12 @@ type undoState struct {
 	declared map[string]map[slotKey]*slot
 	// updated has the IDs of the undos whose variables have changed since the registration.
 	updated map[string]bool
-	modules []string // in the order in which they were loaded
-	sources []*textSource
-	private []privateText
-	tracked []*undoCapture
-	lookups map[string]lookup
-	scanned bool // addLiteralLookups has run
+	modules []string          // in the order in which they were loaded
+	sources []*textSource     // output that may come from protected files
+	private []privateText     // possible secrets, which are stored only on the controller
+	tracked []*undoCapture    // the registered undos whose records follow later assignments
+	lookups map[string]lookup // the script's calls of var() and hosts()
+	scanned bool              // lookups includes the calls found in the script's source
 	// clockReadings are the times that the preamble has read, and lastReading the latest of all.
 	clockReadings []float64
 	lastReading   float64
@@ -92,19 +100,20 @@ type undoState struct {
 type undoInvocation struct {
 	function     string
 	values       map[string]Value
-	trustedTexts []string // texts of the site that may name servers
-	inputs       undo.Inputs
-	record       undoRecord
+	trustedTexts []string    // texts of the site that may name servers
+	inputs       undo.Inputs // the stored record, and how far it can be trusted
+	record       undoRecord  // inputs.Record, decoded
 	// hasUntrustedWords means that the function gets single words (see plainWord) from a record that a node could have forged.
 	// hasUntrustedText means that it gets arbitrary strings from such a record.
 	hasUntrustedWords, hasUntrustedText bool
-	firstReading                        float64
+	// firstReading is the real time at which the script's clock continued from record.Now; 0 until then.
+	firstReading float64
 
-	restorer *decoder
-	restored map[slotKey]bool
+	restorer *decoder         // kept for the modules that the function loads later
+	restored map[slotKey]bool // the variables that have got their recorded values
 
-	called bool
-	err    error
+	called bool  // the preamble has ended, and callUndo has begun
+	err    error // the result of callUndo
 }
 
 // errUndone ends a script after the function of its undo, in a way that pcall cannot catch.
@@ -115,26 +124,40 @@ var inPreamble = []string{
 	"undo.define", "cluster", "host", "hosts", "secret", "var", "log", "list", "time.now", "time.format", "time.parse", "os",
 }
 
-// beforeCall precedes each function of the API.
+func isAllowedInPreamble(f *Func, name string) bool {
+	table, _, _ := strings.Cut(name, ".")
+	return f.Computes || slices.Contains(inPreamble, name) || slices.Contains(inPreamble, table)
+}
+
+// beforeCall precedes each function of the API, both in an ordinary run and in a session of Script.Undo.
 func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) {
-	if s.undos.preambleEndedBy == "" && !f.Computes {
-		table, _, _ := strings.Cut(name, ".")
-		if !slices.Contains(inPreamble, name) && !slices.Contains(inPreamble, table) {
-			s.endPreamble(l, name)
-			s.must(l, s.meter.over)
-		}
+	preambleIsRunning := s.undos.preambleEndedBy == ""
+	if preambleIsRunning && !isAllowedInPreamble(f, name) {
+		s.endPreamble(l, name)
+		s.must(l, s.meter.over) // does not return if endPreamble has ended the script
 	}
-	if invocation := s.undos.invocation; invocation != nil {
-		if err := invocation.checkAccess(name, args); err != nil {
-			s.raise(l, name, err)
-		}
-	} else if isLookup(name) && s.environment().Undos != nil {
+	var err error
+	if runsUndo := s.undos.invocation != nil; runsUndo {
+		err = s.undos.invocation.checkAccess(name, args)
+	} else {
+		err = s.collectUndoInputs(l, f, name, args)
+	}
+	if err != nil {
+		s.raise(l, name, err)
+	}
+}
+
+// collectUndoInputs notes, before a call of an ordinary run, the values that an undo function may need later.
+func (s *session) collectUndoInputs(l *lua.LState, f *Func, name string, args []Value) error {
+	if isLookup(name) && s.environment().Undos != nil {
 		s.noteLookup(f, args)
-	} else if len(s.undos.tracked) > 0 && isRecorded(name) {
-		if err := s.noteAssignments(l, mayChange(name, args)); err != nil {
-			s.raise(l, name, err)
-		}
+		return nil
 	}
+	// The recorded calls are those that leave the script, such as host:run. The undos must be current before them.
+	if len(s.undos.tracked) > 0 && isRecorded(name) {
+		return s.noteAssignments(l, mayChange(name, args))
+	}
+	return nil
 }
 
 // endPreamble marks the end of the preamble. In a session of Script.Undo, it calls the undo function and ends the
@@ -147,7 +170,7 @@ func (s *session) endPreamble(l *lua.LState, callName string) {
 	if invocation := s.undos.invocation; invocation != nil && !invocation.called {
 		invocation.called = true
 		invocation.err = s.callUndo(l, invocation)
-		_ = s.meter.end(errUndone) // an earlier end is in invocation.err
+		_ = s.meter.end(errUndone) // if the script has ended already, invocation.err has the reason
 	}
 }
 
@@ -168,6 +191,12 @@ func (s *session) callUndo(l *lua.LState, invocation *undoInvocation) error {
 	if err == nil {
 		return nil
 	}
+	return s.undoErrorOf(err)
+}
+
+// undoErrorOf interprets what an undo function has raised. A verdict, such as pass() or fail(), also leaves a function
+// as a Lua error, and pass() is a success.
+func (s *session) undoErrorOf(err error) error {
 	var verdict *Verdict
 	if raised, ok := errors.AsType[*lua.ApiError](err); ok {
 		verdict = verdictOf(raised.Object)

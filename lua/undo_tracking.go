@@ -50,7 +50,9 @@ func (s *session) startTracking(c *undoCapture) {
 		old.superseded = true
 		old.ended = old.ended || (old.call == c.call && old.changeMade)
 		for _, place := range old.usedSlots {
-			if !isEmpty(place.value) || (place.isVariable && old.differs(place)) {
+			hasItsValue := !isEmpty(place.value)
+			assignedForNewUndo := place.isVariable && old.differs(place)
+			if hasItsValue || assignedForNewUndo {
 				place.tracked = false
 			}
 		}
@@ -59,11 +61,14 @@ func (s *session) startTracking(c *undoCapture) {
 }
 
 // noteAssignments updates all tracked undos before each call that accesses the outside world. It also runs before
-// replayed calls, so that a resume produces the same records.
+// replayed calls, so that a resume produces the same records. changes is false before a read-only call.
 func (s *session) noteAssignments(l *lua.LState, changes bool) error {
 	recorder, ok := s.environment().Undos.(undoRecorder)
+	if !ok {
+		return nil
+	}
 	for _, c := range s.undos.tracked {
-		if !ok || c.ended || !c.registered {
+		if c.ended || !c.registered {
 			continue
 		}
 		ignored, err := c.applyAssignments(l, !changes)
@@ -91,7 +96,7 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 		return nil
 	}
 	for _, c := range s.undos.tracked {
-		if !c.unsaved || c.outdated {
+		if !c.unsaved || c.outdated { // a record stays outdated if its encoding has failed halfway
 			continue
 		}
 		record, err := c.recordJSON()
@@ -113,8 +118,10 @@ func (s *session) finishTracking(failed bool) {
 	if !ok || s.preview != nil || len(s.undos.tracked) == 0 {
 		return
 	}
+	// An interrupted script must also record what it has done. Encoding counts against the script's limits, so the
+	// error that ended the script is set aside, and the next check of the limits is postponed.
 	over := s.meter.over
-	s.meter.over = nil // also an interrupted script must record what it has done
+	s.meter.over = nil
 	s.meter.next = s.meter.steps + maxUndoRecord
 	defer func() { s.meter.over = over }()
 	for _, c := range s.undos.tracked {
@@ -160,7 +167,8 @@ func (c *undoCapture) differs(place *slot) bool {
 	if t := c.tables[place.table]; t != nil && t.guest[place.key.String()] != nil { // a guest's methods update its fields
 		return false
 	}
-	return now.Type() != lua.LTNumber || place.value.Type() != lua.LTNumber || now.String() != place.value.String() // NaN is unequal to itself
+	bothNumbers := now.Type() == lua.LTNumber && place.value.Type() == lua.LTNumber
+	return !bothNumbers || now.String() != place.value.String() // as text, because NaN is unequal to itself
 }
 
 // addNewFields makes an empty slot for each field that a table has gained.
@@ -185,18 +193,19 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 	// If the script has overwritten an untracked variable, its other assignments may not be meant for this undo either.
 	reused := slices.ContainsFunc(c.usedSlots, func(place *slot) bool { return !place.tracked && c.differs(place) })
 	for _, place := range c.usedSlots {
-		isAddition := !place.isVariable && isEmpty(place.value)
-		isAmbiguous := reused && !isAddition && (c.changeMade || place.updated)
+		if !c.differs(place) {
+			continue
+		}
+		isAddition := !place.isVariable && isEmpty(place.value) // such as stopped[id] = true, which overwrites nothing
+		mayNeedOldValue := c.changeMade || place.updated
+		isAmbiguous := reused && !isAddition && mayNeedOldValue
+		isEmptied := !isEmpty(place.value) && isEmpty(place.read())
 		switch {
-		case !c.differs(place):
 		case !place.tracked || isAmbiguous:
 			ignored = append(ignored, place)
-		case !beforeRead || isEmpty(place.value) || !isEmpty(place.read()):
-			place.value = place.read()
-			place.updated = true
-			place.tracked = !c.superseded || !c.changeMade
-			c.outdated = true
-			c.s.undos.updated[c.id] = true
+		case beforeRead && isEmptied: // decided before the next change
+		default:
+			c.copyAssignment(place)
 		}
 	}
 	if c.s.preview != nil { // a preview stores no record, and must not read results that are not known yet
@@ -206,6 +215,16 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 		return nil, err
 	}
 	return ignored, nil
+}
+
+// copyAssignment gives the undo the current value of a slot.
+func (c *undoCapture) copyAssignment(place *slot) {
+	place.value = place.read()
+	place.updated = true
+	laterValuesAreForNewerUndo := c.superseded && c.changeMade
+	place.tracked = !laterValuesAreForNewerUndo
+	c.outdated = true
+	c.s.undos.updated[c.id] = true
 }
 
 // refreshRecord encodes the variables and the lookups again if they have changed.
@@ -239,8 +258,12 @@ func (c *undoCapture) markFirstChange() {
 
 // refuseAmbiguity fails if a value that the record has left out may be meant for the undo.
 func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
+	if c.superseded { // the new values belong to the newer registration
+		return nil
+	}
 	for _, place := range ignored {
-		if !c.superseded && (!c.changeMade || place.tracked) {
+		holdsValueToRestore := c.changeMade && !place.tracked
+		if !holdsValueToRestore {
 			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
 				"call undo.call after the assignment, or use another variable", place.path, c.name)
 		}

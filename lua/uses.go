@@ -60,7 +60,7 @@ func (s *Script) Uses() []Use {
 
 func (s *Script) statements() []ast.Stmt {
 	text := s.text
-	if bytes.HasPrefix(text, []byte("#")) {
+	if bytes.HasPrefix(text, []byte("#")) { // turn a #! line into a comment
 		text = append([]byte("--"), text...)
 	}
 	chunk, _ := parse.Parse(bytes.NewReader(text), s.Name) // it has been compiled
@@ -79,6 +79,7 @@ type section struct {
 // reachableUses collects the uses of the sections. It skips the functions that no reachable section mentions.
 func reachableUses(waiting []*section) (uses []Use) {
 	mentioned := map[string]bool{"": true}
+	// A reached section can make others reachable, so repeat until a pass reaches none.
 	for before := 0; before != len(waiting); {
 		before = len(waiting)
 		waiting = slices.DeleteFunc(waiting, func(part *section) bool {

@@ -28,7 +28,9 @@ func (w *world) recordCensus(t module.Target) {
 	}
 	for _, s := range w.states {
 		n := w.Nodes[s.Host]
-		if s.Err != nil || s.BootID == "" || n == nil || n.Err != nil {
+		bootKnown := s.Err == nil && s.BootID != ""
+		guestsKnown := n != nil && n.Err == nil
+		if !bootKnown || !guestsKnown {
 			continue
 		}
 		running := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Running)), func(id int) bool {
@@ -39,16 +41,27 @@ func (w *world) recordCensus(t module.Target) {
 		})
 		census := module.Census{Node: s.Host, BootID: s.BootID, At: s.Time.Unix(), Running: running}
 		previous := latest[s.Host]
-		for _, id := range running {
-			if previous.BootID != "" && (census.BootID != previous.BootID || !slices.Contains(previous.Running, id)) {
-				g, _ := w.Guest(id)
-				census.Arrived = append(census.Arrived, g.String())
-			}
-		}
-		if census.BootID != previous.BootID || !slices.Equal(census.Running, previous.Running) || census.At-previous.At >= censusRefresh {
+		census.Arrived = w.guestsArrivedBetween(previous, census)
+		changed := census.BootID != previous.BootID || !slices.Equal(census.Running, previous.Running)
+		if changed || census.At-previous.At >= censusRefresh {
 			t.Record(s.Host, census)
 		}
 	}
+}
+
+// guestsArrivedBetween names the guests that started on a node, or migrated to it, between two of its censuses.
+func (w *world) guestsArrivedBetween(previous, current module.Census) (names []string) {
+	if isFirstCensus := previous.BootID == ""; isFirstCensus {
+		return nil
+	}
+	rebooted := current.BootID != previous.BootID
+	for _, id := range current.Running {
+		if rebooted || !slices.Contains(previous.Running, id) {
+			g, _ := w.Guest(id)
+			names = append(names, g.String())
+		}
+	}
+	return names
 }
 
 // guestHistory is what the censuses of a run say about a guest that ran at some time during it.

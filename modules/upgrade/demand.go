@@ -23,10 +23,12 @@ import (
 // requires a drain. Origins cost another command, so they are read only while the decision to drain is still open.
 func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
 	d, host := s.Demand(sim), t.Host().Name
-	if b := t.Block(); b == nil || !b.Planning || expect.KeptInPlace(t, host) {
+	block := t.Block() // nil outside a rolling block
+	drainIsUndecided := block != nil && block.Planning && !expect.KeptInPlace(t, host)
+	if !drainIsUndecided {
 		return d
 	}
-	untraced := s.Untraced(sim)
+	untraced := s.Untraced(sim) // the packages that may come from a third party
 	if len(untraced) == 0 {
 		return d
 	}
@@ -39,10 +41,13 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 
 // installsOnlyShownPackages reports whether an upgrade installs nothing but what its change shows.
 func installsOnlyShownPackages(c module.Change, s packages.State) bool {
+	// apt made this plan before its list of blocked versions was updated. Unblocking a version may add packages.
 	if c.Code == reasons.OutdatedPins {
 		return !s.MayOfferMore()
 	}
-	return c.Predicted == "" || c.Code == reasons.AfterDownload
+	isForecast := c.Predicted != ""
+	onlyAwaitsDownload := c.Code == reasons.AfterDownload
+	return !isForecast || onlyAwaitsDownload
 }
 
 // demand returns whether the upgrade requires a drain or a reboot. known means that no more packages will be added to
@@ -65,16 +70,18 @@ func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.Sta
 // upgrade, so no older guest depends on them.
 func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	d := demandOf(ctx, t, b.state, packages.Simulation{Installs: b.Packages.Installs})
-	if b.Kernel != "" {
+	// Ends and MayEnd list the present reasons for a reboot that the rollback removes.
+	pinsOldKernel := b.Kernel != ""
+	if pinsOldKernel {
 		d.Ends = append(d.Ends, "kernel") // with the old kernel pinned, a newer one is no longer a reason to reboot
 	}
 	if slices.ContainsFunc(b.Packages.Removes, func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }) {
 		d.MayEnd = append(d.MayEnd, "kernel")
 	}
-	if b.Kernel != "" && b.Kernel != b.state.Boot.Running {
+	if pinsOldKernel && b.Kernel != b.state.Boot.Running {
 		d.Reboot = lists.AppendNew([]string{"kernel " + b.Kernel}, d.Reboot...)
 	}
-	if len(b.Later) > 0 {
+	if removesRunningKernel := len(b.Later) > 0; removesRunningKernel {
 		d.MayReboot = append(d.MayReboot, "the running kernel is removed")
 	}
 	return d

@@ -54,8 +54,8 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 // if the rollback only removes a kernel after the reboot. In that case the node must keep pxrun's record of the reboot,
 // or the reboot would count as an incident.
 func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
-	booted := b.Kernel == "" || b.Kernel == b.state.Boot.Running
-	if booted && len(b.Packages.Installs) == 0 {
+	switchesKernel := b.Kernel != "" && b.Kernel != b.state.Boot.Running
+	if !switchesKernel && len(b.Packages.Installs) == 0 {
 		return pmxcfsWritable(ctx, t)
 	}
 	return beforeInstall(ctx, t, b.state)
@@ -82,6 +82,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	if len(plan.Packages.Installs) == 0 { // nothing restarts
 		return plan, nil
 	}
+	// The gates judge the packages in s.Upgrade, so the rollback's packages take their place.
 	s := plan.state
 	s.Upgrade = plan.Packages
 	if err := a.asUpgradeArgs().checkClusterGates(ctx, t, rollbackGate, s); err != nil {

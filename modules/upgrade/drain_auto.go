@@ -90,6 +90,7 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 			return errors.New("a predicted change cannot be applied")
 		},
 	}
+	// A node that is already drained cannot be upgraded in place. Its drain record is read only if that matters.
 	work := a.workForTaskNode(t, nil)
 	if work.InPlace {
 		drainRecord, err := readLedger(ctx, t, node)
@@ -113,7 +114,8 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 // writes the drain record and the baseline.
 func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
 	expect.KeepInPlace(t, e.node)
-	if e.old != nil && e.old.Run == t.Run() { // this run has already written the drain record
+	existing := e.old // the drain record of an earlier attempt, or nil
+	if existing != nil && existing.Run == t.Run() {
 		return nil, false, nil
 	}
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
@@ -127,11 +129,11 @@ func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []mo
 		return nil, waited, refusals
 	}
 	record := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
-	if e.old != nil {
-		record = *e.old
+	if existing != nil {
+		record = *existing
 		record.TakeOver(t.Run())
 	}
-	record.Elsewhere = e.elsewhere()
+	record.Elsewhere = e.elsewhere() // the guests that run on other nodes
 	var staying []ledgerGuest
 	for _, g := range e.w.Guests {
 		if runs, known := e.w.Runs(g); g.Node == e.node && known && runs {
@@ -163,7 +165,9 @@ func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
 func deferDrainObstacles(simulation *rolling.Proof, nodes []rolling.Node) {
 	var warnings []string
 	simulation.Blocks = slices.DeleteFunc(simulation.Blocks, func(obstacle rolling.Block) bool {
-		if !maySkipDrain(nodes, obstacle.Node) || obstacle.Gate == rolling.AwayGate || obstacle.Gate == rolling.UnknownGate {
+		// If too many nodes are out of service, or the state is unknown, an upgrade in place is refused too.
+		appliesWithoutDrain := obstacle.Gate == rolling.AwayGate || obstacle.Gate == rolling.UnknownGate
+		if appliesWithoutDrain || !maySkipDrain(nodes, obstacle.Node) {
 			return false
 		}
 		what := "cannot be drained: " + obstacle.Saw
@@ -193,8 +197,8 @@ func withoutOptionalDrains(p rolling.Proof, nodes []rolling.Node) rolling.Proof 
 
 // hasRunStartedNode reports whether the given run has started work on any node.
 func (w *world) hasRunStartedNode(run string) bool {
-	for _, l := range w.latest {
-		if l.Run == run {
+	for _, drainRecord := range w.latest {
+		if drainRecord.Run == run {
 			return true
 		}
 	}

@@ -31,12 +31,16 @@ func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll
 	if soak.Opening && block.Soak == 0 {
 		soak.First = "" // a block without a soak, such as a maintenance, need not continue an earlier run
 	}
-	if soak.First == "" || len(block.Away) > 0 {
+	hasCanary := soak.First != ""
+	nodesInProgress := len(block.Away) > 0
+	if !hasCanary || nodesInProgress {
 		return soak, nil
 	}
-	if n := w.Nodes[soak.First]; n != nil && n.Err == nil && (block.Soak == 0 || len(n.Running) == 0) {
+	canary := w.Nodes[soak.First]
+	guestsKnown := canary != nil && canary.Err == nil
+	if guestsKnown && (block.Soak == 0 || len(canary.Running) == 0) {
 		// The guests' uptimes do not matter here, which saves a round trip.
-		soak.Ran = canaryGuestsOf(guest.Uptimes{Running: n.Running}, w.Site, w.latest[soak.First])
+		soak.Ran = canaryGuestsOf(guest.Uptimes{Running: canary.Running}, w.Site, w.latest[soak.First])
 		return soak, nil
 	}
 	var err error
@@ -67,7 +71,8 @@ func (h drainHistory) pendingCanary(run string) (node string, opening bool) {
 	}
 	latest := slices.MaxFunc(earlier, func(a, b *ledger) int { return cmp.Compare(a.Since, b.Since) })
 	upgraded := lists.Filter(h.finished, h.isAheadOfWaitingNodes)
-	if len(upgraded) > 1 || len(recordsOfRun(earlier, latest.Run)) > 1 {
+	secondNodeFollowed := len(upgraded) > 1 || len(recordsOfRun(earlier, latest.Run)) > 1
+	if secondNodeFollowed {
 		return "", true
 	}
 	return latest.Node, true
@@ -87,13 +92,16 @@ func recordsOfRun(records []*ledger, run string) []*ledger {
 func (w *world) drainHistoryOf(t module.Target, block module.Roll, remaining []rolling.Node) (history drainHistory) {
 	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
 		record := w.latest[node]
-		switch h, inBlock := block.Find(node); {
+		host, inBlock := block.Find(node)
+		hasNoWork := block.Planning && host.Idle != ""
+		inService := w.ledgers[node] == nil // it has no open drain record
+		switch {
 		case record.InPlace: // a node that was not drained does not count as the canary
-		case slices.Contains(block.Done, node), block.Planning && h.Idle != "":
+		case slices.Contains(block.Done, node), hasNoWork:
 			history.finished = append(history.finished, record)
 		case inBlock:
 			history.waiting = append(history.waiting, record)
-		case !t.Selected(node) && w.ledgers[node] == nil && !w.lacksPlannedVersions(node, remaining):
+		case !t.Selected(node) && inService && !w.lacksPlannedVersions(node, remaining):
 			history.outside = append(history.outside, record)
 		}
 	}
@@ -144,6 +152,7 @@ func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 		out := module.Trial{
 			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.Loads,
 		}
+		// Loads means that the canary gets one of its guests only when the second node is drained.
 		// A gap is a guest type that the canary is not expected to run. The HA manager may still move such a guest there.
 		if trial.Loads || trial.Wait > 0 || len(trial.Gaps) > 0 {
 			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {

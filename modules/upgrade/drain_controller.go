@@ -18,6 +18,24 @@ import (
 // locateController finds the node or guest on which pxrun itself runs, and checks whether the run could continue after
 // that machine restarts.
 func (d drainer) locateController(ctx context.Context, t module.Target, cluster *world, block module.Roll, args blockArgs) rolling.Own {
+	own := d.findControllerMachine(cluster)
+	h, inBlock := block.Find(own.Node)
+	if !inBlock {
+		return own
+	}
+	own.Allow = args.of(own.Node).AllowOwn
+	work := workOf(h)
+	mayBeRebooted := work.Reboot != rolling.No && !work.Manual
+	if own.Container || mayBeRebooted {
+		if err := module.CanRestart(ctx, t); err != nil {
+			own.Obstacle = err.Error()
+		}
+	}
+	return own
+}
+
+// findControllerMachine returns the node and the guest on which pxrun runs. Both are unset outside the cluster.
+func (d drainer) findControllerMachine(cluster *world) rolling.Own {
 	var own rolling.Own
 	if id := d.ownBootID(); id != "" {
 		for _, s := range cluster.states {
@@ -38,18 +56,6 @@ func (d drainer) locateController(ctx context.Context, t module.Target, cluster 
 			}
 		}
 	}
-	h, inBlock := block.Find(own.Node)
-	if !inBlock {
-		return own
-	}
-	own.Allow = args.of(own.Node).AllowOwn
-	work := workOf(h)
-	mayBeRebooted := work.Reboot != rolling.No && !work.Manual
-	if own.Container || mayBeRebooted {
-		if err := module.CanRestart(ctx, t); err != nil {
-			own.Obstacle = err.Error()
-		}
-	}
 	return own
 }
 
@@ -62,13 +68,14 @@ func isControllerGuest(g guest.Guest, ids []string) bool {
 // pxrun runs.
 func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll) {
 	h, inBlock := r.Find(own.Node)
-	if own.Obstacle != "" || !inBlock {
+	canContinueAfterRestart := own.Obstacle == ""
+	if !canContinueAfterRestart || !inBlock {
 		return
 	}
 	if own.Container { // HA, or any node's return to service, may migrate the container
 		c.Restarts = fmt.Sprintf("ct %d", own.Guest)
 	}
-	if h.CleanUp || !slices.Contains(c.Order, own.Node) {
+	if h.CleanUp || !slices.Contains(c.Order, own.Node) { // the node does not go down in this run
 		return
 	}
 	var note string

@@ -46,8 +46,9 @@ func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which gues
 		if migrating { // the HA manager or pxrun is already moving the guest
 			return nil
 		}
-		checksWithoutTask++
-		if g.Lock != "migrate" || mayHaveRunningTask(ctx, t, g) {
+		if looksOrphaned := g.Lock == "migrate" && !mayHaveRunningTask(ctx, t, g); looksOrphaned {
+			checksWithoutTask++
+		} else {
 			checksWithoutTask = 0
 		}
 		if checksWithoutTask == orphanedLockChecks {
@@ -90,6 +91,7 @@ func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) erro
 func lockedGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
 		for _, g := range step.Guests {
+			// A deferred guest is shut down only if its node reboots.
 			untouched := g.Fate == rolling.Stays || (g.Deferred && step.Reboot == rolling.No)
 			if g.Locked != "" && !untouched {
 				ids = lists.AppendNew(ids, g.ID)
