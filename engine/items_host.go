@@ -47,8 +47,8 @@ func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *
 	scope := p.e.scope(p.b, n, p.b.host(host), nil, p.results.view())
 	p.e.gatherOtherFacts(ctx, p.b, n, scope)
 	items, unknown, problems := n.evaluateItems(scope)
-	isLegacyPlan := !p.plan.Conditional // Older versions did not track the effects of earlier tasks.
-	if unknown != nil || isLegacyPlan {
+	ignoresEarlierTasks := !p.plan.Conditional // This is a check for drift, or the saved plan of an older version.
+	if unknown != nil || ignoresEarlierTasks {
 		return items, unknown, problems
 	}
 	cause := n.changeOfFacts(host, p.changed.Affecting, p.comesBefore(n, host))

@@ -36,7 +36,7 @@ func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
 	if n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost) {
 		return true
 	}
-	// A false condition passes the task on only in a rolling block, and not in the plans of older versions.
+	// A false condition passes the task on only in a rolling block, and not in a check for drift or an old saved plan.
 	if n.block == nil || !p.plan.Conditional {
 		return false
 	}

@@ -62,7 +62,7 @@ func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
 	case n.whole() || n.once(): // A cluster-wide or run_once task has one result for all hosts.
 		return false
 	}
-	// The plans of older versions, which are not Conditional, use a partial result only in a rolling block.
+	// Checks for drift and old saved plans, which are not Conditional, use a partial result only in a rolling block.
 	return p.plan.Conditional || n.block != nil
 }
 
