@@ -100,7 +100,7 @@ func (l *Library) scan(s Source, pinned map[string]file) (map[string]file, error
 		}
 		path := filepath.Join(l.Root, name)
 		isForeign := path == site || toolFile.MatchString(d.Name())
-		if s.Commit != "" {
+		if s.Commit != "" { // nobody works in a fetched library, so fewer stray files are ignored
 			_, isPinned := pinned[name]
 			isForeign = !isPinned && d.Type().IsRegular() && viewerFile.MatchString(d.Name())
 		}

@@ -26,8 +26,9 @@ func (g Gap) Place() string { return fmt.Sprintf("%s:%d", g.File, g.Line) }
 var ErrEndless = errors.New("the preview ends here, in a loop that waits for something to change")
 
 const (
-	// maxRepeats is how often a line may meet the same gap after the same call. maxRounds bounds the different calls.
-	maxRepeats        = 100
+	// maxRepeats is how often a line may meet the same gap after the same call.
+	maxRepeats = 100
+	// maxDifferentCalls ends a loop whose calls differ each time.
 	maxDifferentCalls = 20_000
 	// maxPauses is how many pauses are skipped without a change between them.
 	maxPauses = 20
@@ -50,7 +51,8 @@ type Tracker struct {
 	gaps         []Gap
 	repeats      map[repeat]int
 
-	hasRead, hasBranched bool
+	hasRead     bool // the script has got a value that may differ in the run
+	hasBranched bool // the script has entered pcall or parallel
 }
 
 type repeat struct {
@@ -126,7 +128,7 @@ func (t *Tracker) Doubt(r Read) string {
 	defer t.mu.Unlock()
 	t.hasRead = true
 	if t.Binding {
-		r = Read{Source: r.Source, Subject: r.Subject}
+		r = Read{Source: r.Source, Subject: r.Subject} // drops the fields that extend a read to other machines
 	}
 	return t.skipped.doubt(r)
 }

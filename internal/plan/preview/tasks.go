@@ -43,7 +43,7 @@ func Planned(ctx context.Context, tasks []Task) {
 		for i := 0; i < len(earlier) && call.Doubt == ""; i++ {
 			call.Doubt = named.doubtAfter(earlier[i])
 		}
-		t.hasRead = t.hasRead || !task.Changes
+		t.hasRead = t.hasRead || !task.Changes // a task without changes gives the script data from the hosts
 		if task.Changes {
 			t.tasks = append(t.tasks, named)
 		}
@@ -96,20 +96,31 @@ func (t namedTask) doubtAfter(earlier namedTask) string {
 	if t.Drains && (earlier.Raw || earlier.aboutGuests()) {
 		return "drains a node whose guests may be affected by the script's earlier changes"
 	}
+	if t.Module == guestMethod {
+		return "" // the preview applies the planned changes of a guest's methods to its configuration
+	}
+	if t.mayDependOn(earlier) {
+		return "has a task that is planned without the effect of the script's earlier changes"
+	}
+	return ""
+}
+
+// mayDependOn reports whether the earlier task may change what t has read for its plan.
+func (t namedTask) mayDependOn(earlier namedTask) bool {
 	sharedFile := slices.ContainsFunc(t.objectNames, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
 	samePlace := t.Whole || sharedFile || overlap(t.Hosts, earlier.Hosts)
 	sameModule := t.Module == earlier.Module
 	sameObject := overlap(t.objectNames, earlier.objectNames)
-	perhapsSameObject := sameModule && (len(t.objectNames) == 0 || len(earlier.objectNames) == 0)
-	sameGuests := !sameModule && t.aboutGuests() && earlier.aboutGuests()
-	followsCommand := earlier.Raw && earlier.Module != guestMethod
-	switch {
-	case t.Module == guestMethod: // see Read
-		return ""
-	case samePlace && sameModule && sameObject,
-		t.Idle && samePlace && (sameObject || perhapsSameObject || followsCommand),
-		t.Idle && sameGuests:
-		return "has a task that is planned without the effect of the script's earlier changes"
+	if samePlace && sameModule && sameObject {
+		return true
 	}
-	return ""
+	if !t.Idle {
+		return false // the weaker signs below only count if the plan may lack a change
+	}
+	if !sameModule && t.aboutGuests() && earlier.aboutGuests() {
+		return true // guests belong to the cluster, so the hosts do not matter
+	}
+	perhapsSameObject := sameModule && (len(t.objectNames) == 0 || len(earlier.objectNames) == 0)
+	followsCommand := earlier.Raw && earlier.Module != guestMethod // a command may change anything on its host
+	return samePlace && (sameObject || perhapsSameObject || followsCommand)
 }

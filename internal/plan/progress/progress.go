@@ -96,6 +96,7 @@ func (t Task) MadeAt(item string) (position int) {
 // HasMade reports whether a change of an item has succeeded.
 func (t Task) HasMade(item string) bool { return t.MadeAt(item) > 0 }
 
+// addMadeWith lists the item of a successful change under the digest of its present arguments.
 func (t Task) addMadeWith(change string) {
 	items := map[string]bool{}
 	addItems(items, change)
@@ -138,7 +139,9 @@ func (x Index) StopsBefore(position int) int {
 // FailedBeforeKill reports whether a task has failed, and the run has not come to its end since.
 func (x Index) FailedBeforeKill(k Key) bool {
 	t := x.Tasks[k]
-	return t.Ending == Failed && t.End > t.LastChange && x.StopsBefore(t.End) == len(x.stops)
+	stillFailed := t.Ending == Failed && t.End > t.LastChange
+	runEndedSince := x.StopsBefore(t.End) < len(x.stops)
+	return stillFailed && !runEndedSince
 }
 
 // NewIndex reads entries in the order of the journal.
@@ -146,7 +149,8 @@ func NewIndex(entries []Entry) Index {
 	index := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Checks: map[Work]Check{}, CheckCount: map[Work]int{}}
 	possiblyMade := map[Entry]bool{} // the begun changes that are not known to have left the host unchanged
 	for i, e := range entries {
-		if addRunEntry(&index, e, i+1) {
+		position := i + 1
+		if addRunEntry(&index, e, position) {
 			continue
 		}
 		key := Key{e.Step, e.Host}
@@ -166,22 +170,22 @@ func NewIndex(entries []Entry) Index {
 			delete(possiblyMade, change)
 		case Began:
 			possiblyMade[change] = true
-			task.LastChange = i + 1
+			task.LastChange = position
 			task.Failure = ""
 			task.Handled = false
 			delete(task.Made, e.Change)
 			addItems(task.BegunItems, e.Change)
 		case Unchanged:
 			delete(possiblyMade, change)
-			task.Made[e.Change] = i + 1
+			task.Made[e.Change] = position
 			task.addMadeWith(e.Change)
 			addItems(task.UnchangedItems, e.Change)
 		case Made:
-			task.Made[e.Change] = i + 1
+			task.Made[e.Change] = position
 			task.addMadeWith(e.Change)
 			addItems(task.ChangedItems, e.Change)
 		default:
-			task.End = i + 1
+			task.End = position
 			task.Ending = e.Kind
 			task.Failure = e.Failure
 			task.Handled = e.Handled

@@ -29,11 +29,11 @@ func ParseForeignAdvice(text string) (parsed permit.Permission) {
 	parsedUpTo := 0
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
 		start, end, nameStart, nameEnd := at[0], at[1], at[2], at[3]
-		if nameStart < 0 {
+		if nameStart < 0 { // the match is a string or a flag
 			continue
 		}
 		name := text[nameStart:nameEnd]
-		if name == text[start:end] && !strings.Contains(name, "_") {
+		if isPlainWord := name == text[start:end] && !strings.Contains(name, "_"); isPlainWord {
 			continue
 		}
 		setting := permit.Attribute(name)

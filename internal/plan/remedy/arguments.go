@@ -61,6 +61,7 @@ func parseArgument(assignment string) (string, cty.Value) {
 
 // mergeChoices gives each argument one value that satisfies all choices.
 func mergeChoices(choices []module.Choice) arguments {
+	// If two refusals offer policies for one guest, the policy that works for both must be merged last.
 	slices.SortStableFunc(choices, func(a, b module.Choice) int {
 		return slices.Index(guestPolicies, a.Kind) - slices.Index(guestPolicies, b.Kind)
 	})

@@ -80,11 +80,12 @@ func (r *Remedy) Causes() []Cause {
 func groupByFix(all []Obstacle, note string) (causes []Cause) {
 	const mostNames = 8
 	for _, o := range all {
-		if o.Problem == "" && o.Fix == "" {
+		if isPlainError := o.Problem == "" && o.Fix == ""; isPlainError {
 			causes = lists.AppendNew(causes, Cause{Subject: o.String(), Note: note})
 			continue
 		}
 		alike := lists.Filter(all, func(other Obstacle) bool {
+			// Problems without a fix refer to pxrun explain, so they share an entry only if one check has found them.
 			sameCheck := checks.CheckOf(other.Problem) == checks.CheckOf(o.Problem)
 			return other.Fix == o.Fix && other.Risk == o.Risk && (o.Fix != "" || sameCheck)
 		})
@@ -106,8 +107,10 @@ func (r *Remedy) Offers() []Option {
 	if r == nil {
 		return nil
 	}
-	empty := len(r.Accept)+len(r.Arguments) == 0 && r.Command == ""
-	if len(r.Options) > 0 || empty || slices.ContainsFunc(r.Accept, checks.RisksOutage) {
+	hasCombinedOption := len(r.Accept)+len(r.Arguments) > 0 || r.Command != ""
+	isFromEarlierRelease := len(r.Options) == 0 && hasCombinedOption
+	// What an earlier release has offered is left out if it risks an outage.
+	if !isFromEarlierRelease || slices.ContainsFunc(r.Accept, checks.RisksOutage) {
 		return r.Options
 	}
 	return []Option{{Kind: KindAccept, Accept: r.Accept, Arguments: r.Arguments, Flags: r.Flags, Command: r.Command, Site: r.Site}}

@@ -81,13 +81,13 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 	for _, refusal := range refused {
 		preferred := Preferred(refusal)
 		if in.Script {
-			preferred = nil
+			preferred = nil // no flag reaches the arguments of the runbooks that a script calls
 		}
 		toAccept := NamesToAccept(refusal)
 		choices = append(choices, preferred...)
 		names = lists.AppendNew(names, toAccept...)
 		obstacle := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}
-		if len(preferred)+len(toAccept) > 0 {
+		if hasOverride := len(preferred)+len(toAccept) > 0; hasOverride {
 			r.Fixes = appendObstacle(r.Fixes, obstacle)
 			continue
 		}

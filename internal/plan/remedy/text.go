@@ -64,7 +64,8 @@ func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choi
 	otherChoices := slices.DeleteFunc(slices.Clone(choices), isPolicy)
 	if policies := lists.Filter(choices, isPolicy); len(policies) > 0 {
 		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, policies))
-		// The text of that option has the command's own overrides, and creates the block for arguments.
+		// The second option shows only the HCL and the risks that it adds to the first. The first already has the
+		// command's own overrides, and creates the defaults block. in is a copy, so the caller sees no change.
 		in.Accept, in.Arguments = nil, nil
 		in.HasDefaults = true
 		added := in.buildOption(KindAccept, names, otherChoices)

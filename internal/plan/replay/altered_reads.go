@@ -27,7 +27,7 @@ func (s Subject) alters(read Subject) bool {
 		return false
 	case s == Anything || read == Anything:
 		return true
-	case read.isIn("guest") && s.isIn("host"):
+	case read.isIn("guest") && s.isIn("host"): // a command on a host can change any guest
 		return true
 	}
 	return s.isIn(read) || read.isIn(s)
@@ -56,7 +56,16 @@ func (p *past) isAltered(read *pastCall) bool {
 
 // keepsAnswer reports whether a read returns its recorded result even though the code around it starts over.
 func (p *past) keepsAnswer(read *pastCall) bool {
-	return read.Kind == Read && !read.afresh && p.isAltered(read) && !p.repeatsEarlierPoll(read)
+	if read.Kind != Read || read.afresh { // afresh: a resume has decided to read the data again in any case
+		return false
+	}
+	// A poll waits for a new value, so it has no original value to preserve.
+	return p.isAltered(read) && !p.repeatsEarlierPoll(read)
+}
+
+// isSameCallAs reports whether the entry has the scope, the function and the arguments of c. A key is "DIGEST#COUNT".
+func (e Entry) isSameCallAs(c *pastCall) bool {
+	return e.Scope == c.Scope && strings.HasPrefix(e.Key, c.address().digest()+"#")
 }
 
 // isRepeatedLater reports whether a read is repeated in a loop: directly, or after a pause.
@@ -66,7 +75,7 @@ func (p *past) isRepeatedLater(read *pastCall) bool {
 		if e.Scope != read.Scope || e.Kind != Read {
 			continue
 		}
-		if strings.HasPrefix(e.Key, read.address().digest()+"#") {
+		if e.isSameCallAs(read) {
 			return direct || paused
 		}
 		direct = false
@@ -77,11 +86,10 @@ func (p *past) isRepeatedLater(read *pastCall) bool {
 
 // repeatsEarlierPoll reports whether a read repeats an earlier one after a pause, with no change between them.
 func (p *past) repeatsEarlierPoll(read *pastCall) bool {
-	digest, _, _ := strings.Cut(read.Key, "#")
 	paused := false
 	for i := read.position - 1; i >= 0 && p.entries[i].Kind != Change; i-- {
 		e := p.entries[i]
-		if paused && e.Scope == read.Scope && strings.HasPrefix(e.Key, digest+"#") {
+		if paused && e.isSameCallAs(read) {
 			return true
 		}
 		paused = paused || e.isPause()
@@ -95,7 +103,7 @@ func (e Entry) isPause() bool { return e.Kind == Read && e.On == "" }
 // followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {
 	for _, e := range p.entries[:read.position] {
-		if e.Kind == Change && e.On != People && read.On != "" {
+		if e.Kind == Change && !e.isMessage() && read.On != "" {
 			return true
 		}
 	}

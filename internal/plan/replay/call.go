@@ -30,8 +30,9 @@ type Call struct {
 
 	// The other fields are guarded by the log's mutex.
 
-	tasks         []string
-	begun, failed bool
+	tasks  []string // see AddTask
+	begun  bool     // Begin has nothing more to write
+	failed bool     // see Fail
 	// outcomeOf converts the argument of Report to an Outcome. reported means that this outcome is in the journal.
 	outcomeOf func(result any) Outcome
 	reported  bool
@@ -85,8 +86,7 @@ func (c *Call) AddTask(stem string) {
 }
 
 // Begin must be called before a change. It writes the script's reads so far to the journal. raw means that the change
-// is a command or a request, which cannot itself tell whether it is needed. The reads just before it may be its
-// condition, so they are held back until the call ends, unless the change may alter their results.
+// is a command or a request, which cannot itself tell whether it is needed.
 func (c *Call) Begin(ctx context.Context, raw bool) error {
 	if c == nil {
 		return nil
@@ -102,13 +102,10 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 		c.visit.changes = true
 	}
 	if raw {
-		isCondition := func(e pendingEntry) bool {
-			return e.mayBeCondition && e.Scope == s.name && !c.Changes.alters(e.On)
-		}
-		c.heldReads = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
-		s.pending = slices.DeleteFunc(s.pending, isCondition)
+		c.holdBackConditions()
 	}
 	entries := s.takePending()
+	// If another script has called this one, the change also begins that script's call.
 	for scope := s; scope != nil; scope = scope.outer {
 		if scope.caller != nil && !scope.caller.begun {
 			scope.caller.begun = true
@@ -116,6 +113,25 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 		}
 	}
 	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(Begun, "")}))
+}
+
+// holdBackConditions moves the reads that may be the condition of a command, as in "if the user is missing, add it",
+// to heldReads. If the command is interrupted, they are not in the journal, so a resume tests the condition again. A read
+// whose result the command may alter stays pending, because its original value would be lost. Call it with mu held.
+func (c *Call) holdBackConditions() {
+	s := c.scope
+	isCondition := func(e pendingEntry) bool {
+		return e.mayBeCondition && e.Scope == s.name && !c.Changes.alters(e.On)
+	}
+	c.heldReads = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
+	s.pending = slices.DeleteFunc(s.pending, isCondition)
+}
+
+// releaseHeldReads makes the held reads pending again. Call it with mu held.
+func (c *Call) releaseHeldReads() {
+	for _, e := range c.heldReads {
+		c.scope.addPending(e)
+	}
 }
 
 // Fail notes that a task of the call has failed or was refused. The steps around it are then not complete.
@@ -148,6 +164,9 @@ type Outcome struct {
 	Read Subject
 }
 
+// isPrivateRead reports whether the value of a read must stay out of the journal.
+func (o Outcome) isPrivateRead() bool { return !o.Harmless && !o.Textless }
+
 // Expect sets the function with which Report converts a result to an Outcome.
 func (c *Call) Expect(outcomeOf func(result any) Outcome) {
 	if c != nil {
@@ -175,21 +194,17 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	changed := c.begun || c.ChangedBefore()
 	switch {
 	case c.reported || !s.Records(): // there is nothing to write
-	case c.failed && o.Failed:
-		for _, e := range c.heldReads {
-			s.addPending(e)
-		}
+	case c.failed && o.Failed: // a task has failed, and the call has raised its error
+		c.releaseHeldReads()
 		s.addPending(pendingEntry{Entry: c.entry(Failure, o.Value)})
 	case c.failed: // a nested script has caught the failure
 	case changed && !o.Failed:
 		return s.write(ctx, append(c.heldReads, pendingEntry{Entry: c.entry(Change, o.Value), private: o.Confidential}))
-	case o.Selects && c.isFirst && !o.Failed:
+	case o.Selects && c.isFirst && !o.Failed: // a resume must work on the same guests, so their first list is kept
 		s.addPending(pendingEntry{Entry: c.readEntry(Selection, o)})
-	default:
-		for _, e := range c.heldReads {
-			s.addPending(e)
-		}
-		read := pendingEntry{Entry: c.readEntry(Read, o), private: !o.Harmless && !o.Textless, mayBeCondition: !o.Harmless}
+	default: // a read, or an error without a failed task
+		c.releaseHeldReads()
+		read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead(), mayBeCondition: !o.Harmless}
 		if o.Withheld != "" {
 			read.privateChecksum = s.checksumOf(o.Withheld)
 		}
@@ -205,7 +220,8 @@ func (c *Call) entry(kind Kind, value string) Entry {
 func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	e := c.entry(kind, o.Value)
 	e.On = o.Read
-	if o.Comparable != "" && o.Read != "" && !o.Harmless && !o.Textless {
+	// Another controller will not have a private value, but can recognise it by the checksum.
+	if o.Comparable != "" && o.Read != "" && o.isPrivateRead() {
 		e.Checksum = c.scope.checksumOf(o.Comparable)
 	}
 	return e

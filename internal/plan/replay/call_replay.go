@@ -16,13 +16,14 @@ func (c *Call) Replay(line func() string) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kept := s.past.keptFiles[c.fileWrite]; kept != nil && kept.keepsFile {
-		return c.replayKeptFile(kept)
+		return c.replayKeptFile(kept) // somebody has changed the file that the call writes, and chose to keep it
 	}
 	if recorded == nil || recorded.Kind == Begun {
 		return "", nil
 	}
-	startsAgain := (recorded.mustRepeat || s.resultsOutdated) && recorded.Kind != Selection && s.rerun == nil
+	startsAgain := s.startsAgain(recorded)
 	replaysAll := s.dryRun != nil && s.dryRun.replaysAll
+	// Even in code that starts again, a read keeps its result if the run has overwritten the data since.
 	if startsAgain && !replaysAll && !s.past.keepsAnswer(recorded) {
 		return "", nil
 	}
@@ -30,11 +31,23 @@ func (c *Call) Replay(line func() string) (string, error) {
 	if value == "" {
 		return "", s.handleLostResult(recorded, line)
 	}
-	if startsAgain && !recorded.revised {
+	if isFirstResult := !recorded.revised; startsAgain && isFirstResult {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
 	}
 	c.noteReplayed(recorded, line)
 	return value, nil
+}
+
+// startsAgain reports whether a recorded call belongs to work that the resume repeats. Call it with mu held.
+func (s *Scope) startsAgain(recorded *pastCall) bool {
+	switch {
+	case s.rerun != nil:
+		return false // the step is complete
+	case recorded.Kind == Selection:
+		return false // the repeated work must cover the same guests
+	}
+	followsRepeatedChange := s.resultsOutdated
+	return recorded.mustRepeat || followsRepeatedChange
 }
 
 // noteReplayed updates the scope as if the recorded call had just been made. Call it with mu held.
@@ -56,6 +69,7 @@ func (c *Call) noteReplayed(recorded *pastCall, line func() string) {
 	s.skipTasks(recorded)
 }
 
+// skipTasks reports the tasks of a replayed call, which do not run in this process.
 func (s *Scope) skipTasks(recorded *pastCall) {
 	if s.cfg.Skip != nil {
 		for _, task := range recorded.Tasks {
@@ -72,13 +86,15 @@ var ErrLost = errors.New("the run cannot be resumed: the run's own changes may h
 // handleLostResult decides whether a call may run again when this controller lacks its recorded results.
 func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
 	if s.rerun != nil {
-		return nil
+		return nil // nothing runs again in a completed step; see Diverge
 	}
 	isRead := recorded.Kind == Read || recorded.Kind == Selection
 	if isRead && s.dryRun == nil && s.past.isAltered(recorded) {
 		return ErrLost
 	}
-	s.resultsOutdated = s.resultsOutdated || recorded.Kind == Change
+	if recorded.Kind == Change {
+		s.resultsOutdated = true // the change is made again, so the scope's later results no longer hold
+	}
 	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
 	return nil
 }

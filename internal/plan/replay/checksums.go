@@ -29,15 +29,17 @@ func (l *Log) recordedChecksum(e Entry) string {
 // entryAtStop returns the journal entry for a call that was checked again when the run stopped, and gave the answer
 // now.
 func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
+	// Data from a host stays on the controller. The mere fact that a declared state is in effect may enter the journal.
 	e := pendingEntry{Entry: c.decision(AtStop, now.Value), private: !isEffect(now.Value)}
 	if now.Secret {
 		e.Value = ""
 	}
-	if now.Comparable == "" {
+	if now.Comparable == "" { // there is no text to make a checksum of
 		return e
 	}
 	checksum := r.log.checksumOf(now.Comparable)
-	mayBePublic := c.Checksum != "" && !now.Secret && !secret.InText(now.Text)
+	firstWasPublic := c.Checksum != ""
+	mayBePublic := firstWasPublic && !now.Secret && !secret.InText(now.Text)
 	if mayBePublic {
 		e.Checksum = checksum
 	} else {
@@ -46,6 +48,7 @@ func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 	if first := r.log.recordedChecksum(c.Entry); first != "" {
 		e.Altered = first != checksum
 	} else {
+		// Without a checksum, the answers themselves are compared, if this controller has the first one.
 		e.Altered = r.firstAnswer(c) != "" && r.hasNewAnswer(c)
 	}
 	return e

@@ -18,30 +18,41 @@ func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (second
 	nth := s.clockReads
 	s.clockReads++
 	s.mu.Unlock()
-	at := address{s.name, key}
-	text, journaled := s.planned[at], false
-	if c := s.past.calls[at]; c != nil {
-		text = c.Value
-		journaled = true
-	} else if earlier := s.past.clocks[s.name]; nth < len(earlier) && (s.cfg.Edited || s.rerun != nil) {
-		text = earlier[nth] // the line was edited
-		journaled = s.rerun != nil
-	}
-	seconds, err := strconv.ParseFloat(text, 64)
-	if !journaled && s.rerun != nil {
+	text, journaled := s.earlierReading(address{s.name, key}, nth)
+	if !journaled && s.IsRerun() {
 		return 0, false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil {
+	seconds, err := strconv.ParseFloat(text, 64)
+	if isReplayed := err == nil; isReplayed {
 		s.clockLag = actual - seconds
 	} else {
-		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000
+		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000 // rounded to milliseconds
 	}
-	if !journaled && (s.Records() || !s.awaitsDeadline(address{s.name, digest}, incomplete)) {
-		s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
+	if journaled {
+		return seconds, true
 	}
+	if isPlan := !s.Records(); isPlan && s.awaitsDeadline(address{s.name, digest}, incomplete) {
+		return seconds, true // the run must not replay this reading
+	}
+	s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
 	return seconds, true
+}
+
+// earlierReading returns what an earlier pass got for the scope's nth reading, or "". journaled means that the reading
+// need not be recorded again.
+func (s *Scope) earlierReading(at address, nth int) (text string, journaled bool) {
+	if recorded := s.past.calls[at]; recorded != nil {
+		return recorded.Value, true
+	}
+	// An edit can move the line, which changes its address. The readings are then matched by their order.
+	inCompletedStep := s.IsRerun()
+	mayHaveMoved := s.cfg.Edited || inCompletedStep
+	if readings := s.past.clocks[s.name]; mayHaveMoved && nth < len(readings) {
+		return readings[nth], inCompletedStep
+	}
+	return s.planned[at], false
 }
 
 // clockLoop follows one place at which a plan reads the clock.

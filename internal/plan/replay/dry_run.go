@@ -26,7 +26,7 @@ type Answer struct {
 	Blank, Extended string
 	// Whole is the answer if it is a single string, and otherwise "".
 	Whole string
-	// Comparable has the form of Outcome.Comparable. Only a present answer has it.
+	// Comparable is the text from which a checksum is made. Only an answer that was just read from the host has it.
 	Comparable string
 }
 
@@ -38,6 +38,7 @@ const (
 
 // Description has the facts about a call that the journal lacks.
 type Description struct {
+	// Function is the name of the Lua function. Work and Host describe the call in the plan of a resume.
 	Function, Work, Host string
 	// Machine is the host or guest that the call works on. Reads is "" for a call that is made for its effect.
 	Machine, Reads Subject
@@ -133,10 +134,14 @@ func (dry *dryRun) failed() bool { return dry.err != nil }
 
 // getsFurther reports whether this dry run passes the point at which the other one failed.
 func (dry *dryRun) getsFurther(other *dryRun) bool {
-	if !other.failed() || !dry.failed() {
-		return other.failed()
+	if !other.failed() {
+		return false
 	}
-	if len(dry.visits) <= len(other.visits) || len(dry.remainingWork()) <= len(other.remainingWork()) {
+	if !dry.failed() {
+		return true
+	}
+	doesMore := len(dry.visits) > len(other.visits) && len(dry.remainingWork()) > len(other.remainingWork())
+	if !doesMore {
 		return false
 	}
 	last := dry.visits[len(dry.visits)-1] // a detour that ends at the same check is no progress

@@ -90,10 +90,13 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	defer c.scope.mu.Unlock()
 	dry := c.scope.dryRun
 	dry.repeats[c.Digest]++
+	// A dry run with atStop only needs the recorded calls. In a parallel, other items may still have some.
 	beyondRecord := dry.atStop && c.recordedCall() == nil && !inParallel
-	if beyondRecord || dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending {
+	seemsEndless := dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending
+	if beyondRecord || seemsEndless {
 		return "", ErrDryRunEnded
 	}
+	// InEffect and NotInEffect are only for the review. They are not results that a script could receive.
 	if value := dry.present[c.Digest].Value; !isEffect(value) {
 		return value, nil
 	}

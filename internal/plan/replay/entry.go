@@ -31,8 +31,8 @@ const (
 	Result Kind = "result"
 	// Undo says that the script registers the undo with the ID in Key.
 	Undo Kind = "undo"
-	// Restart says that the scope has raised an error after a change. Recheck says that it has raised one after a read
-	// or a failure, which explains that error.
+	// Restart and Recheck both say that the scope has raised an error. With Recheck, a read or a failed task came just
+	// before the error and explains it. With Restart, the cause is not known.
 	Restart Kind = "restart"
 	Recheck Kind = "recheck"
 	// AtStop has the answer that a call gave when the run had stopped.
@@ -106,6 +106,9 @@ type Entry struct {
 	On Subject `json:"on,omitempty"`
 	Use
 }
+
+// isMessage reports whether the call only sends a message or a report to people, and so changes no machine.
+func (e Entry) isMessage() bool { return e.On == People }
 
 // Use is what earlier releases have recorded about a script's use of an answer. No decision depends on it.
 type Use struct {

@@ -27,7 +27,7 @@ func (s *Scope) HasFailed() bool {
 func (l *Log) HasEntries() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.seeded
+	return l.seeded // the seed of the random numbers is written with the first entry
 }
 
 // RecordGuests writes the state of the script's guests to the journal.

@@ -54,8 +54,8 @@ type Config struct {
 type Log struct {
 	cfg     Config
 	past    *past
-	dryRun  *dryRun // nil unless the pass is a dry run
-	planned map[address]string
+	dryRun  *dryRun            // nil unless the pass is a dry run
+	planned map[address]string // the values of Config.Planned
 	// file is the key in Files to which this pass appends: one JSON object on each line.
 	file string
 
@@ -73,7 +73,7 @@ type Log struct {
 	failures []string
 	// readings are the clock readings of a plan that a change follows.
 	readings []Entry
-	loops    map[address]clockLoop
+	loops    map[address]clockLoop // the places at which a plan reads the clock
 	// turns holds the ID of each Turn that is not yet in the journal.
 	turns []string
 	// redone has the steps that Reopen has accepted.
@@ -212,7 +212,9 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 	batch := l.beginBatch()
 	private := map[string]string{}
 	for _, e := range entries {
-		if e.Value != "" && (e.private || len(e.Value) > maxInline) && e.Kind != Result {
+		// The result of a step always stays in the journal, because Scope.Result does not look in Files.
+		staysOnController := (e.private || len(e.Value) > maxInline) && e.Kind != Result
+		if e.Value != "" && staysOnController {
 			private[e.Scope+"\n"+e.Key] = e.Value
 			e.Value = ""
 			e.File = l.file
@@ -222,7 +224,7 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 			e.File = l.file
 		}
 		if e.On != "" && l.IsSecret(string(e.On)) {
-			e.On = Anything
+			e.On = Anything // the subject, such as a file's path, would reveal the secret
 		}
 		l.begun = l.begun || e.Kind == Begun || e.Kind == Undo
 		batch.Entries = append(batch.Entries, e.Entry)

@@ -20,9 +20,10 @@ type pastCall struct {
 	position int
 	// mustRepeat means that the call must run again, unless its step is complete.
 	mustRepeat bool
-	// undone means that an undo is the reason for mustRepeat. afresh means that a read is repeated even if the run itself
-	// has changed the data.
-	undone, afresh bool
+	// undone means that an undo is the reason for mustRepeat.
+	undone bool
+	// afresh means that a read is repeated even if the run itself has changed the data.
+	afresh bool
 	// surelyUndone is like undone, but for an `always` undo it covers only the calls up to the first change after the
 	// undo's registration.
 	surelyUndone bool
@@ -31,7 +32,7 @@ type pastCall struct {
 	// atStop and sources are the call's latest entries of the kinds AtStop and Sources. stopPosition is where atStop is.
 	atStop, sources Entry
 	stopPosition    int
-	// keepsOld is resume.Item.KeepsOld in the present review.
+	// keepsOld says that a read whose result has changed keeps the recorded result if the user chooses to continue.
 	keepsOld bool
 	// keepsFile says that somebody has changed the file which the call wrote, and has chosen to keep that file.
 	keepsFile bool
@@ -40,6 +41,9 @@ type pastCall struct {
 }
 
 func (c *pastCall) address() address { return address{c.Scope, c.Key} }
+
+// isFinished reports whether the call has ended without a failed task.
+func (c *pastCall) isFinished() bool { return c.Kind != Begun && c.Kind != Failure }
 
 // decision returns an entry that records a resume's decision about the call.
 func (c *pastCall) decision(kind Kind, value string) Entry {
@@ -52,27 +56,35 @@ type past struct {
 	calls   map[address]*pastCall
 	// order is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
 	order []*pastCall
-	steps map[string]Entry
+	steps map[string]Entry // the entry with which each step began, by its name
 	// keptFiles has the calls with a Kept entry, by the key of their write.
 	keptFiles map[address]*pastCall
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
 	reopened map[string]bool
 	seed     string
-	// lastChange, completedAt and endedAt are the positions of the last change of each subject, of the completion of each
-	// step, and of the run's last failure. completedAt lacks the steps that a release without replay has completed.
-	lastChange  map[Subject]int
+	// lastChange has the position of the last change of each subject.
+	lastChange map[Subject]int
+	// completedAt has the position at which each step was completed, unless a release without replay did that.
 	completedAt map[string]int
-	endedAt     int
-	// settledAt is the position up to which a resume has handled the failures. errorPositions has the script's
-	// later errors.
-	settledAt      int
+	// endedAt is the position of the run's last failure.
+	endedAt int
+	// settledAt is the position up to which a resume has reviewed the failures.
+	settledAt int
+	// errorPositions has the errors that the script has raised after settledAt.
 	errorPositions []int
 	// clocks has the readings of each scope, in order.
 	clocks map[string][]string
 	// changes counts the changes in the last attempt of each step.
 	changes map[string]int
-	turns   map[string]int
+	// turns gives each Turn, by its ID, its place in the order in which parallel items ran.
+	turns map[string]int
 }
+
+// hasUnreviewedFailure reports whether the run has failed since a resume last reviewed its failures.
+func (p *past) hasUnreviewedFailure() bool { return p.endedAt > p.settledAt }
+
+// isUnreviewed reports whether a call was made after a resume last reviewed the run's failures.
+func (p *past) isUnreviewed(c *pastCall) bool { return c.position > p.settledAt }
 
 // readPast goes through the entries in the order of the journal.
 func readPast(entries []Entry) *past {
@@ -85,7 +97,7 @@ func readPast(entries []Entry) *past {
 	for i, e := range entries {
 		p.index(i, e)
 		switch e.Kind {
-		case Turns:
+		case Turns: // only indexed
 		case Ended:
 			p.retryFailures(i)
 		case Restart, Recheck:
@@ -137,7 +149,7 @@ func (p *past) index(position int, e Entry) {
 	case Step:
 		delete(p.changes, e.Scope)
 	case Completed:
-		if p.seed != "" {
+		if recordsCalls := p.seed != ""; recordsCalls { // a release with replay writes the seed first
 			p.completedAt[e.Scope] = position
 		}
 	case Ended:
@@ -160,15 +172,18 @@ func (p *past) retryFailures(end int) {
 }
 
 // applyLegacyResume reproduces the effect of a resume by an older release, which recorded no decisions and repeated
-// every scope with a Restart.
+// every scope with a Restart. It is called for each change: one that follows an unreviewed failure reveals such a resume.
 func (p *past) applyLegacyResume() {
-	if p.endedAt <= p.settledAt {
+	if !p.hasUnreviewedFailure() {
 		return
 	}
 	for _, position := range p.errorPositions {
 		e := p.entries[position]
+		if e.Kind != Restart || position >= p.endedAt {
+			continue
+		}
 		for _, c := range p.order[:p.endedAt] {
-			if c != nil && e.Kind == Restart && position < p.endedAt && p.restartsWith(c.Scope, e.Scope) {
+			if c != nil && p.restartsWith(c.Scope, e.Scope) {
 				c.mustRepeat = true
 			}
 		}
@@ -196,13 +211,15 @@ func (p *past) applyDecision(position int, e Entry) {
 		c.Value, c.File = e.Value, e.File
 		c.Checksum = e.Checksum
 		c.revised = true
-		c.atStop = e
+		c.atStop = e // the next resume compares the host with this result
 		c.stopPosition = position
 	default: // Retry or Redo
 		c.mustRepeat = true
-		c.keepsFile = c.keepsFile && e.Kind != Retry
-		c.afresh = c.afresh || e.Kind == Retry
-		if c.afresh || c.Kind == Change {
+		if e.Kind == Retry {
+			c.keepsFile = false
+			c.afresh = true
+		}
+		if c.afresh || c.Kind == Change { // the Redo of a read alone does not make a completed step run again
 			p.reopenSteps(e.Scope)
 		}
 	}

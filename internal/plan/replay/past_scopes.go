@@ -30,6 +30,9 @@ func (p *past) isInside(scope, outer string) bool {
 	return slices.Contains(p.outerScopes(scope), outer)
 }
 
+// isInStepOf reports whether scope lies within the innermost step around other. That is always so if other is in no step.
+func (p *past) isInStepOf(scope, other string) bool { return p.isInside(scope, p.stepAround(other)) }
+
 // stepsAround lists the steps that a scope is in, the innermost first.
 func (p *past) stepsAround(scope string) []string {
 	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != Step })
@@ -46,7 +49,8 @@ func (p *past) stepAround(scope string) string {
 // itemAround is the item of a parallel that a scope is in, or "".
 func (p *past) itemAround(scope string) string {
 	for _, outer := range p.outerScopes(scope) {
-		if p.steps[outer].Kind != Step && strings.HasPrefix(outer[strings.LastIndex(outer, "/")+1:], "#") {
+		lastPart := outer[strings.LastIndex(outer, "/")+1:]
+		if p.steps[outer].Kind != Step && strings.HasPrefix(lastPart, "#") {
 			return outer
 		}
 	}
@@ -57,8 +61,11 @@ func (p *past) itemAround(scope string) string {
 // parallel items and the runbooks that it has called, but not for a nested step, which has its own record.
 func (p *past) restartsWith(scope, restarted string) bool {
 	for _, outer := range p.outerScopes(scope) {
-		if outer == restarted || p.steps[outer].Kind == Step {
-			return outer == restarted
+		if outer == restarted {
+			return true
+		}
+		if p.steps[outer].Kind == Step {
+			return false
 		}
 	}
 	return false

@@ -14,7 +14,7 @@ import (
 // applyUndo invalidates the calls that an undo has reverted. registered and now are the positions at which the undo
 // was registered and run.
 func (p *past) applyUndo(registered, now int) {
-	if p.entries[registered].Kind == Undo {
+	if isScriptUndo := p.entries[registered].Kind == Undo; isScriptUndo {
 		p.markCallsUndone(registered, now)
 		p.reopenLaterSteps(registered, now)
 		return
@@ -28,15 +28,21 @@ func (p *past) applyUndo(registered, now int) {
 }
 
 // markCallsUndone marks the calls between two positions as reverted by the undo that ran at the position to.
+//
+// An `always` undo is only sure to revert the first change after it. In "register unmount, mount, back up", it reverts
+// the mount, but perhaps not the backup.
 func (p *past) markCallsUndone(from, to int) {
 	always := p.entries[from].Kind == Undo && p.entries[to].Value == Always
-	upToFirstChange := true
+	certain := true
 	for _, c := range p.order[from:to] {
-		if c != nil {
-			c.mustRepeat = true
-			c.undone = true
-			c.surelyUndone = c.surelyUndone || !always || upToFirstChange
-			upToFirstChange = upToFirstChange && (c.Kind != Change || c.On == People)
+		if c == nil {
+			continue // the entry is not a call
+		}
+		c.mustRepeat = true
+		c.undone = true
+		c.surelyUndone = c.surelyUndone || certain
+		if always && c.Kind == Change && !c.isMessage() {
+			certain = false
 		}
 	}
 }
@@ -49,9 +55,11 @@ func (p *past) reopenLaterSteps(registered, now int) {
 	around := p.stepsAround(scope)
 	isFirstAfterAlways := p.entries[now].Value == Always
 	for _, e := range p.entries[registered:now] {
-		if e.Kind != Begun || e.On == People || !p.isInside(e.Scope, scope) {
+		beginsChange := e.Kind == Begun && !e.isMessage()
+		if !beginsChange || !p.isInside(e.Scope, scope) {
 			continue
 		}
+		// These steps contain the change, but not the registration of the undo.
 		inner := slices.DeleteFunc(p.stepsAround(e.Scope), func(step string) bool { return slices.Contains(around, step) })
 		if isFirstAfterAlways && len(inner) == 0 {
 			return

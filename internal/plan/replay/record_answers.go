@@ -29,6 +29,7 @@ func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 			r.decided = append(r.decided, r.entryAtStop(c, now))
 		}
 	}
+	// The answers are written in the same way as the decisions of a resume.
 	r.log.cfg.Review.entries = r.decided
 	return r.log.RecordReview(ctx)
 }
@@ -36,25 +37,28 @@ func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 // selectCallsToRecheck chooses the calls whose present answers are needed. After a crash, these are only the reads
 // that a repeated change may depend on, and the changes that may be repeated.
 func (r *reviewer) selectCallsToRecheck() {
-	firstLost := slices.IndexFunc(r.calls, func(c *pastCall) bool { return c.Kind == Change && r.log.valueOf(c.Entry) == "" })
-	nextChange := map[string]Kind{}       // by scope
-	reads := map[string]map[string]bool{} // by scope, the digests up to that change
+	isLost := func(c *pastCall) bool { return r.log.valueOf(c.Entry) == "" } // this controller lacks the result
+	firstLostChange := slices.IndexFunc(r.calls, func(c *pastCall) bool { return c.Kind == Change && isLost(c) })
+	// The loop goes backwards, so these maps tell, by scope, what follows the current call.
+	nextChange := map[string]Kind{}            // the kind of the next call that is not a Read
+	laterReads := map[string]map[string]bool{} // the digests of the calls up to that one
 	for i, c := range slices.Backward(r.calls) {
 		at := c.address()
-		if c.Kind != Read || reads[c.Scope] == nil {
+		if c.Kind != Read || laterReads[c.Scope] == nil {
 			nextChange[c.Scope] = c.Kind
-			reads[c.Scope] = map[string]bool{}
+			laterReads[c.Scope] = map[string]bool{}
 		}
-		lost := r.log.valueOf(c.Entry) == ""
-		earlierPoll := !lost && reads[c.Scope][at.digest()] && r.past.isRepeatedLater(c)
-		reads[c.Scope][at.digest()] = true
-		needed := c.Kind == Read && (c.mustRepeat || nextChange[c.Scope] == Begun || lost)
-		if c.Kind == Change || c.isPause() {
-			followsLost := firstLost >= 0 && i >= firstLost
-			needed = needed || c.mustRepeat || followsLost
+		// Of the equal reads in a polling loop, only the last one is expected to hold.
+		isSuperseded := !isLost(c) && laterReads[c.Scope][at.digest()] && r.past.isRepeatedLater(c)
+		laterReads[c.Scope][at.digest()] = true
+		if !c.isFinished() || isSuperseded {
+			continue
 		}
-		finished := c.Kind != Begun && c.Kind != Failure
-		if finished && !earlierPoll && (needed || !r.afterCrash) {
+		precedesInterruption := nextChange[c.Scope] == Begun
+		isNeededRead := c.Kind == Read && (c.mustRepeat || precedesInterruption || isLost(c))
+		followsLostChange := firstLostChange >= 0 && i >= firstLostChange // the work runs again from that change on
+		mayBeRepeated := (c.Kind == Change || c.isPause()) && (c.mustRepeat || followsLostChange)
+		if !r.afterCrash || isNeededRead || mayBeRepeated {
 			r.needsAnswer[at] = true
 		}
 	}
@@ -70,7 +74,7 @@ func (r *reviewer) repeatCachedReads(ctx context.Context) {
 		return
 	}
 	for _, c := range cached {
-		delete(r.present, c.address().digest())
+		delete(r.present, c.address().digest()) // a dry run fetches only the answers that are missing
 	}
 	r.executeDryRun(&dryRun{replaysAll: true, atStop: true}, nil)
 }

@@ -12,8 +12,9 @@ type Divergence int
 
 // The reasons.
 const (
+	notDiverged Divergence = iota
 	// Lost says that this controller does not have a recorded result.
-	Lost Divergence = iota + 1
+	Lost
 	// OtherCalls says that the function has come to a call that it did not make before.
 	OtherCalls
 )
@@ -52,7 +53,7 @@ func (s *Scope) IsRerun() bool { return s.rerun != nil }
 func (s *Scope) Diverge(why Divergence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.rerun.diverged == 0 {
+	if s.rerun.diverged == notDiverged {
 		s.rerun.diverged = why
 		if s.dryRun != nil && why == OtherCalls {
 			s.dryRun.diverged = append(s.dryRun.diverged, s.rerun.step)
@@ -65,7 +66,7 @@ func (s *Scope) Divergence() Divergence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.rerun == nil {
-		return 0
+		return notDiverged
 	}
 	return s.rerun.diverged
 }
@@ -74,13 +75,14 @@ func (s *Scope) Divergence() Divergence {
 func (s *Scope) HasNewAnswer() bool { return s.rerun.revised }
 
 // HasDiverged reports whether there is a Divergence.
-func (s *Scope) HasDiverged() bool { return s.Divergence() != 0 }
+func (s *Scope) HasDiverged() bool { return s.Divergence() != notDiverged }
 
 // FollowsRetry reports whether a completed step has the same code as before, but perhaps other values: the run has
 // failed since, and its resume has tried the failures again.
 func (s *Scope) FollowsRetry() bool {
 	completed, recorded := s.past.completedAt[s.name]
-	return recorded && completed < s.past.endedAt && !s.cfg.Edited && !s.HasNewAnswer()
+	runFailedSince := recorded && completed < s.past.endedAt
+	return runFailedSince && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
 // Reopen allows a completed step that has diverged with OtherCalls to run again. It returns false if that would repeat
@@ -89,9 +91,11 @@ func (s *Scope) Reopen() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	insideCompletedStep := s.outer.rerun != nil
-	if s.rerun.advanced || insideCompletedStep || s.past.changes[s.name] > 1 {
+	madeSeveralChanges := s.past.changes[s.name] > 1 // the new call replaces at most one of them
+	if s.rerun.advanced || insideCompletedStep || madeSeveralChanges {
 		return false
 	}
+	// The function starts again, so its calls must be numbered from 1 again.
 	maps.DeleteFunc(s.callCounts, func(at address, _ int) bool { return at.scope == s.name })
 	s.redone[s.name] = true
 	return true

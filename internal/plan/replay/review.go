@@ -23,6 +23,9 @@ type Review struct {
 	entries []pendingEntry
 }
 
+// noChoice means that the user has not answered the questions of the resume.
+const noChoice resume.Choice = ""
+
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
 func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFunc) Review {
 	r := newReviewer(cfg, run)
@@ -36,20 +39,21 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.releaseEditedFiles()
 	r.current = r.dryRunWith()
 	r.reopenEditedSteps()
+	// Edits are found in this dry run, because later ones also differ from the record through retried calls.
 	beforeRetry := r.current
-	hasNewFailure := r.past.endedAt > r.past.settledAt
+	hasNewFailure := r.past.hasUnreviewedFailure()
 	if hasNewFailure {
 		r.reviewFailures()
 	}
 	r.reviewAlwaysUndos()
 	r.reviewAdditions(beforeRetry)
 	r.reviewEdits(beforeRetry)
-	r.startOver()
+	r.startOver() // the next two reviews must know which calls run again
 	r.reviewAnswers()
 	r.reviewFiles()
 	r.startOver() // the answers and files may have added work that starts over
 	if hasNewFailure {
-		r.addDecisions(Entry{Kind: Settled})
+		r.addDecisions(Entry{Kind: Settled}) // later resumes do not review this failure again
 	}
 	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided}
 }
@@ -133,7 +137,7 @@ func (r *reviewer) addDecisions(entries ...Entry) {
 // factsOf gives the facts about a call, for the caller to add to.
 func (r *reviewer) factsOf(c *pastCall) *resume.History {
 	if r.facts[c] == nil {
-		r.facts[c] = &resume.History{Finished: c.Kind != Begun && c.Kind != Failure}
+		r.facts[c] = &resume.History{Finished: c.isFinished()}
 	}
 	return r.facts[c]
 }
@@ -148,8 +152,8 @@ func (r *reviewer) actionFor(c *pastCall) resume.Action {
 // isFinishedChange reports whether a call has changed a machine or a server, and no earlier event has reverted it.
 func (r *reviewer) isFinishedChange(c *pastCall) bool {
 	v := r.current.reached[c.address()]
-	holds := !c.mustRepeat || (v != nil && v.inFinishedStep)
-	return c.Kind == Change && c.On != People && holds
+	holds := !c.mustRepeat || (v != nil && v.inFinishedStep) // a completed step repeats none of its calls
+	return c.Kind == Change && !c.isMessage() && holds
 }
 
 func (r *reviewer) machineOf(c *pastCall) Subject {
@@ -170,8 +174,11 @@ func (r *reviewer) shareMachine(a, b *pastCall) bool {
 func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
 	item := r.past.itemAround(c.Scope)
 	return lists.Filter(r.calls, func(later *pastCall) bool {
-		if later.position <= c.position || item == "" {
-			return later.position > c.position
+		if later.position <= c.position {
+			return false
+		}
+		if item == "" { // c is not in a parallel
+			return true
 		}
 		other := r.past.itemAround(later.Scope)
 		return other == "" || other == item
@@ -187,7 +194,7 @@ func (r *reviewer) startOver() {
 		}
 		c.redone = true
 		r.addDecisions(c.decision(Redo, ""))
-		if !r.facts[c].FollowsChange {
+		if !r.facts[c].FollowsChange { // a follower has no followers of its own
 			r.markFollowers(c)
 		}
 	}
@@ -200,11 +207,12 @@ func (r *reviewer) startOver() {
 func (r *reviewer) markFollowers(c *pastCall) {
 	facts := r.facts[c]
 	if c.Kind != Change && !facts.AnswerChanged && !facts.WorkReverted {
-		return
+		return // a read that is merely repeated does not affect later work
 	}
 	around := r.past.stepsAround(c.Scope)
 	for _, later := range r.callsAfter(c) {
 		step := r.past.stepAround(later.Scope)
+		// A step that starts over because it has cleaned up after a failure leaves the other steps alone.
 		independent := facts.CleanedUp && step != "" && !slices.Contains(around, step)
 		isWork := r.isFinishedChange(later) || later.Kind == Read
 		if isWork && !independent && r.shareMachine(c, later) {

@@ -21,9 +21,12 @@ func (r *reviewer) reviewAnswers() {
 	var changed []*pastCall
 	for _, c := range r.calls {
 		now, visited := r.presentAnswer(c).Value, r.current.reached[c.address()]
+		hasDerivedAnswer := r.derived[c.address()].Value != "" // made from the recorded result, as for a list of guests
 		switch {
-		case now == "" || !r.factsOf(c).Finished || c.keepsFile:
-		// There is nothing to compare.
+		case now == "" || !r.factsOf(c).Finished:
+		// The call was not checked or has failed, so there is nothing to compare.
+		case c.keepsFile:
+			// The user has already accepted that the file differs.
 		case visited == nil && c.mustRepeat:
 			// The recorded answer is invalid, and the script no longer reaches the call.
 		case r.firstAnswer(c) == "":
@@ -32,7 +35,7 @@ func (r *reviewer) reviewAnswers() {
 			// The call runs again anyway.
 		case isEffect(now):
 			r.reviewEffect(c)
-		case r.derived[c.address()].Value != "": // guests are never looked up afresh, which would skip their identity check
+		case hasDerivedAnswer: // guests are never looked up afresh, which would skip their identity check
 			if now != r.firstAnswer(c) && !r.afterCrash {
 				changed = append(changed, c)
 			}
@@ -46,6 +49,7 @@ func (r *reviewer) reviewAnswers() {
 		case r.afterCrash || r.isOwnChange(c) || r.isOnlyVolatile(c):
 			// The difference is expected, so the first answer stays.
 		case !c.mustRepeat && !c.redone && r.looksReverted(c):
+			// The read is not repeated, and the script treats the present answer like the first one.
 			r.reviewUnchangedAnswer(c)
 		default:
 			r.removeOwnChanges(c)
@@ -55,6 +59,7 @@ func (r *reviewer) reviewAnswers() {
 	r.reviewNewAnswers(changed)
 }
 
+// presentAnswer returns the zero Answer if the call was not checked again.
 func (r *reviewer) presentAnswer(c *pastCall) Answer {
 	if !r.needsAnswer[c.address()] {
 		return Answer{}
@@ -65,6 +70,7 @@ func (r *reviewer) presentAnswer(c *pastCall) Answer {
 	return r.present[c.address().digest()]
 }
 
+// firstAnswer returns "" if the answer is lost: it was secret, or is stored on another controller.
 func (r *reviewer) firstAnswer(c *pastCall) string {
 	if isEffect(r.presentAnswer(c).Value) {
 		return InEffect
@@ -84,7 +90,7 @@ func (r *reviewer) answerAtStop(c *pastCall) string { return r.log.valueOf(c.atS
 func (r *reviewer) isResultOfStep(c *pastCall) bool {
 	step := r.past.stepAround(c.Scope)
 	return slices.ContainsFunc(r.calls, func(other *pastCall) bool {
-		return other.Kind == Change && other.On != People && r.past.isInside(other.Scope, step)
+		return other.Kind == Change && !other.isMessage() && r.past.isInside(other.Scope, step)
 	})
 }
 
@@ -112,29 +118,43 @@ func (r *reviewer) isOwnChange(c *pastCall) bool {
 	})
 }
 
-// isConditionOfRepeatedWork reports whether the present answer only skips changes that the run has begun before, or
-// fails the check of a change that is repeated. Such a read is a condition rather than a value to restore, so it runs
-// again.
+// isConditionOfRepeatedWork reports whether a read only controls work that the resume repeats, as in "if the user is
+// missing, add it". Such a read is a condition rather than a value to restore, so it runs again.
 func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
-	isNew := func(at address) bool { return r.past.calls[at] == nil }
-	before := r.current.remainingWork()
-	if c.Kind != Read || len(lists.Filter(before, isNew)) == len(before) {
+	repeatsWork := slices.ContainsFunc(r.current.remainingWork(), r.wasMadeBefore)
+	if c.Kind != Read || !repeatsWork {
 		return false
 	}
-	dry := r.dryRunWith(c.decision(Revised, r.presentAnswer(c).Value))
-	after := dry.remainingWork()
+	dry := r.dryRunWithPresentAnswers(c)
 	hasNewError := dry.failed() && (!r.current.failed() || dry.err.Error() != r.current.err.Error())
 	if hasNewError {
-		precedes := func(at address) bool { return !isNew(at) && r.past.calls[at].position < c.position }
-		checksRepeated := len(after) > 0 && precedes(after[len(after)-1])
-		return (c.mustRepeat || c.redone) && checksRepeated && !dry.crashed
+		return r.checksRepeatedChange(c, dry)
 	}
-	skipped := lists.Filter(r.calls, func(other *pastCall) bool {
-		at := other.address()
-		return other.Kind != Read && r.current.reached[at] != nil && dry.reached[at] == nil
-	})
-	halfDone := len(skipped) > 1 && slices.ContainsFunc(skipped, func(other *pastCall) bool {
-		return !r.factsOf(other).Finished
-	})
-	return len(after) < len(before) && !halfDone && slices.Equal(lists.Filter(before, isNew), lists.Filter(after, isNew))
+	return r.skipsOnlyRepeatedWork(dry)
+}
+
+func (r *reviewer) wasMadeBefore(at address) bool { return r.past.calls[at] != nil }
+
+// checksRepeatedChange reports whether a read has failed a dry run because it verifies a change that is yet to be
+// repeated, as in "start the service, assert that it runs".
+func (r *reviewer) checksRepeatedChange(read *pastCall, dry *dryRun) bool {
+	work := dry.remainingWork()
+	startsOver := read.mustRepeat || read.redone
+	if !startsOver || dry.crashed || len(work) == 0 {
+		return false
+	}
+	lastChange := r.past.calls[work[len(work)-1]]
+	return lastChange != nil && lastChange.position < read.position
+}
+
+// skipsOnlyRepeatedWork reports whether a dry run makes fewer changes than r.current, but the same new ones.
+func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
+	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
+	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }
+	if len(skipped) > 1 && slices.ContainsFunc(skipped, isUnfinished) {
+		return false // the condition guards several changes, and would leave them half done
+	}
+	isNew := func(at address) bool { return !r.wasMadeBefore(at) }
+	before, after := r.current.remainingWork(), dry.remainingWork()
+	return len(after) < len(before) && slices.Equal(lists.Filter(before, isNew), lists.Filter(after, isNew))
 }

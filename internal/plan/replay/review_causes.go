@@ -15,11 +15,14 @@ import (
 
 // findCauses returns the substituted results that the script needs to get past its error. Their calls are the causes
 // of the error.
+//
+// It substitutes all suspects at once, and then leaves out one at a time to see whether that one makes a difference.
 func (r *reviewer) findCauses() (causes []Entry) {
 	suspects := r.findSuspects()
 	withAll := r.dryRunWithResults(suspects)
 	for i, e := range suspects {
 		without := r.dryRunWithResults(slices.Delete(slices.Clone(suspects), i, i+1))
+		// A command also counts if its success only leads to another error: the script has at least checked its status.
 		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == Change
 		otherError := withAll.failed() && without.failed() && withAll.err.Error() != without.err.Error()
 		if withAll.getsFurther(without) || (isCommand && otherError) {
@@ -33,61 +36,76 @@ func (r *reviewer) findCauses() (causes []Entry) {
 // an expired wait, and the present answer for a read whose answer has changed.
 func (r *reviewer) findSuspects() (suspects []Entry) {
 	for _, c := range r.calls {
-		d, now := r.described[c.address()], r.presentAnswer(c)
-		var substitute Entry
+		withStatusZero := r.described[c.address()].AsSuccess
+		hadBadStatus := c.Kind == Change && withStatusZero != ""
+		var substitute Entry // a Revised entry replaces the call's result, and a Retry entry discards it
 		switch {
 		case !r.current.replays(c):
-			continue
-		case c.Kind == Change && d.AsSuccess != "":
-			substitute = c.decision(Revised, d.AsSuccess)
+			continue // the resume does not use this recorded result
+		case hadBadStatus:
+			substitute = c.decision(Revised, withStatusZero)
 		case c.Value == TimedOut:
 			substitute = c.decision(Retry, "")
 		case c.Kind == Read && r.hasNewAnswer(c):
-			substitute = c.decision(Revised, now.Value)
+			substitute = c.decision(Revised, r.presentAnswer(c).Value)
 		default:
 			continue
 		}
-		if !r.stopsAt(c, r.dryRunWithResults([]Entry{substitute})) {
+		if !r.breaksScript(c, substitute) {
 			suspects = append(suspects, substitute)
 		}
 	}
 	return suspects
 }
 
-// stopsAt reports whether a dry run fails directly after a call that the real run got past.
-func (r *reviewer) stopsAt(c *pastCall, dry *dryRun) bool {
-	if !dry.failed() || dry.getsFurther(r.current) || dry.err.Error() == r.current.err.Error() {
-		return false
+// breaksScript reports whether a substitute for the result of c makes the script fail at a point that the real run got
+// past. For example, the script expects a command to fail, and raises an error if it succeeds.
+func (r *reviewer) breaksScript(c *pastCall, substitute Entry) bool {
+	dry := r.dryRunWithResults([]Entry{substitute})
+	if !dry.failed() || dry.getsFurther(r.current) {
+		return false // the substitute helps
 	}
-	later := lists.Filter(r.callsAfter(c), r.isFinishedChange)
-	return len(later) > 0 && !slices.ContainsFunc(later, dry.replays)
+	if dry.err.Error() == r.current.err.Error() {
+		return false // the script ends as it does without the substitute
+	}
+	laterChanges := lists.Filter(r.callsAfter(c), r.isFinishedChange)
+	runWentOn := len(laterChanges) > 0
+	dryRunGoesOn := slices.ContainsFunc(laterChanges, dry.replays)
+	return runWentOn && !dryRunGoesOn
 }
 
-// findBadOutputs handles one command that ran on several machines. If the output of one machine lets the script pass,
-// the other outputs have failed its check.
+// findBadOutputs is the fallback if findCauses finds nothing. It handles one command that ran on several machines, and
+// printed, say, "active" on two and "failed" on the third. It gives each output in turn to all machines. If the script
+// then passes, it returns the substitutes for the outputs that the script has rejected.
 func (r *reviewer) findBadOutputs() []Entry {
-	tried := map[[2]string]bool{}
+	type candidate struct{ command, result string }
+	tried := map[candidate]bool{}
 	for _, c := range r.calls {
-		good := r.described[c.address()]
-		id := [2]string{good.Work, good.First.Value}
-		if !r.outputUsed[c.address()] || tried[id] {
+		d := r.described[c.address()]
+		good := candidate{command: d.Work, result: d.First.Value}
+		if !r.outputUsed[c.address()] || tried[good] {
 			continue
 		}
-		tried[id] = true
-		var results []Entry
+		tried[good] = true
+		var substitutes []Entry
 		for _, peer := range r.peersOf(c) {
-			if r.described[peer.address()].First.Value != good.First.Value {
-				results = append(results, peer.decision(Revised, good.First.Value))
+			if r.described[peer.address()].First.Value != good.result {
+				substitutes = append(substitutes, peer.decision(Revised, good.result))
 			}
 		}
-		if withAll := r.dryRunWithResults(results); withAll.getsFurther(r.current) {
-			return lists.Filter(results, func(e Entry) bool {
-				others := lists.Filter(results, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
-				return withAll.getsFurther(r.dryRunWithResults(others))
-			})
+		if withAll := r.dryRunWithResults(substitutes); withAll.getsFurther(r.current) {
+			return r.neededSubstitutes(substitutes, withAll)
 		}
 	}
 	return nil
+}
+
+// neededSubstitutes returns the substitutes without which the script does not get as far as with all of them.
+func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Entry {
+	return lists.Filter(substitutes, func(e Entry) bool {
+		others := lists.Filter(substitutes, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
+		return withAll.getsFurther(r.dryRunWithResults(others))
+	})
 }
 
 // peersOf lists the runs of the same command on other machines, if the script has used their output.
@@ -95,6 +113,7 @@ func (r *reviewer) peersOf(c *pastCall) []*pastCall {
 	d := r.described[c.address()]
 	return lists.Filter(r.calls, func(peer *pastCall) bool {
 		other := r.described[peer.address()]
-		return r.outputUsed[peer.address()] && other.Work == d.Work && other.Machine != d.Machine
+		sameCommand := other.Work == d.Work
+		return r.outputUsed[peer.address()] && sameCommand && other.Machine != d.Machine
 	})
 }

@@ -14,12 +14,16 @@ import (
 //
 // A call is identified by its arguments, so an edited call looks like one call removed and another added. To pair them,
 // the recorded calls (r.calls) are compared with the calls ("visits") of a dry run, which executes the edited script
-// without making changes. r.described has every call that the edited script makes.
+// without making changes. r.described has every call that the edited script makes, and r.current is the dry run with
+// the decisions so far. A position is an index into the journal, and a scope is a step or an item of a parallel.
 
 // reopenEditedSteps lets the completed steps run that now make other calls. Their finished calls are still replayed.
 func (r *reviewer) reopenEditedSteps() {
+	if !r.cfg.Edited {
+		return
+	}
 	reopened := map[string]bool{}
-	for r.cfg.Edited {
+	for { // a reopened step lets the next dry run go further, where more steps may differ
 		before := len(reopened)
 		for _, step := range r.current.diverged {
 			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
@@ -37,37 +41,46 @@ func (r *reviewer) reopenEditedSteps() {
 // reviewEdits records which finished changes were edited. An edit inside a loop also affects the machines and items
 // that are already done.
 func (r *reviewer) reviewEdits(dry *dryRun) {
-	removed := lists.Filter(r.calls, r.wasRemoved)
-	edits := r.findEdits(dry)
+	outdated := lists.Filter(r.calls, r.wasRemoved)
+	replacements := r.findEdits(dry)
 	for _, c := range lists.Filter(r.calls, r.hasOtherSources) {
-		removed = append(removed, c)
-		edits[c] = c.address()
+		outdated = append(outdated, c)
+		replacements[c] = c.address() // only a source file differs, so the call keeps its address
 		r.addDecisions(c.decision(Sources, r.sources[c.address().digest()]))
 	}
-	if len(edits) == 0 {
+	if len(replacements) == 0 {
 		return
 	}
-	stoppedAt := lists.Filter(r.calls, func(c *pastCall) bool { return c.position > r.past.settledAt && !r.factsOf(c).Finished })
-	if len(stoppedAt) == 0 {
-		stoppedAt = r.calls[len(r.calls)-1:]
-	}
-	for _, old := range removed {
-		at, edited := edits[old]
-		if !edited {
-			continue
+	stoppedAt := r.callsAtStop()
+	for _, old := range outdated {
+		replacement, isReplaced := replacements[old]
+		if !isReplaced {
+			continue // the call was deleted
 		}
-		r.described[old.address()] = r.described[at]
+		r.described[old.address()] = r.described[replacement] // must come first: touchesAny takes the machine from it
+		// A single edit on the machine where the run stopped is taken as the repair. Any other edited command may have
+		// done its work already.
+		isRepair := len(outdated) == 1 && r.touchesAny(old, stoppedAt)
 		facts := r.factsOf(old)
 		facts.Edited = true
-		facts.HostFinished = r.described[at].Command && (len(removed) > 1 || !r.touchesAny(old, stoppedAt))
-		if resume.Decide(*facts, "").Action == resume.Ask {
+		facts.HostFinished = r.described[replacement].Command && !isRepair
+		if resume.Decide(*facts, noChoice).Action == resume.Ask {
 			r.markPreparations(old)
 		}
-		if r.actionFor(old) == resume.Skip && at != old.address() {
-			r.recordUnder(at, old)
+		if r.actionFor(old) == resume.Skip && replacement != old.address() {
+			r.recordUnder(replacement, old) // without a record, the new call would run
 		}
 	}
 	r.current = r.dryRunWith()
+}
+
+// callsAtStop returns the calls at which the run has stopped: the unfinished ones, or else the last call.
+func (r *reviewer) callsAtStop() []*pastCall {
+	unfinished := lists.Filter(r.calls, func(c *pastCall) bool { return r.past.isUnreviewed(c) && !r.factsOf(c).Finished })
+	if len(unfinished) == 0 {
+		return r.calls[len(r.calls)-1:]
+	}
+	return unfinished
 }
 
 // hasOtherSources reports whether a source file of a finished task was edited after the stop.
@@ -75,6 +88,7 @@ func (r *reviewer) hasOtherSources(c *pastCall) bool {
 	return r.isFinishedChange(c) && r.hasEditedSources(c)
 }
 
+// hasEditedSources compares the digests of a task's source files at the stop and now. An unknown digest is "".
 func (r *reviewer) hasEditedSources(c *pastCall) bool {
 	before, now := r.log.valueOf(c.sources), r.sources[c.address().digest()]
 	return before != "" && now != "" && !identity.Equal(before, now)
@@ -83,50 +97,57 @@ func (r *reviewer) hasEditedSources(c *pastCall) bool {
 // wasRemoved reports whether the edited script no longer makes a change that the run has begun.
 func (r *reviewer) wasRemoved(c *pastCall) bool {
 	_, stillMade := r.described[c.address()]
-	failed := (c.Kind == Begun || c.Kind == Failure) && c.position > r.past.settledAt
+	failed := !c.isFinished() && r.past.isUnreviewed(c)
 	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
 }
 
 // markPreparations marks the earlier commands on the same machine as possible preparations for the edited call, so
 // that the user is asked about them. It does so only if a later change may have ended their effect.
+// For example, in "mount, copy, unmount", an edited copy needs the mount again.
 func (r *reviewer) markPreparations(edited *pastCall) {
 	if !r.touchesAny(edited, lists.Filter(r.callsAfter(edited), r.isFinishedChange)) {
 		return
 	}
 	for _, c := range r.calls {
-		isAround := r.past.isInside(edited.Scope, r.past.stepAround(c.Scope))
-		isCommand := r.isFinishedChange(c) && r.described[c.address()].Command
-		if c.position < edited.position && isAround && isCommand && r.shareMachine(c, edited) {
+		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.described[c.address()].Command
+		if isEarlierCommand && r.past.isInStepOf(edited.Scope, c.Scope) && r.shareMachine(c, edited) {
 			r.factsOf(c).MayHavePrepared = true
 		}
 	}
 }
 
-// findEdits maps each recorded change that the script no longer makes to the new change at the same position.
+// findEdits maps each recorded change that the script no longer makes to the new change that takes its place. Like a
+// diff, it walks through both sequences: if the record has A B C and the dry run has A X C, then X replaces B.
 func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
-	lastRecorded := map[string]int{} // by scope, the position of the last recorded change
+	matchedUpTo := map[string]int{} // by scope, the position that the walk has reached in the record
 	for _, v := range dry.visits {
-		if c := r.past.calls[v.address]; c != nil {
-			if c.Kind != Read {
-				lastRecorded[v.scope] = c.position
+		if unedited := r.past.calls[v.address]; unedited != nil {
+			if unedited.Kind != Read {
+				matchedUpTo[v.scope] = unedited.position
 			}
 			continue
 		}
-		next := slices.IndexFunc(r.calls, func(c *pastCall) bool {
-			return c.Scope == v.scope && c.position > lastRecorded[v.scope] && (r.isFinishedChange(c) || r.wasRemoved(c))
-		})
-		if !v.changes || next < 0 {
+		if !v.changes {
 			continue
 		}
-		old, d := r.calls[next], r.described[v.address]
-		if !r.wasRemoved(old) || !d.Machine.alters(old.On.machine()) {
-			continue
+		old := r.nextRecordedChange(v.scope, matchedUpTo[v.scope])
+		if old == nil || !r.wasRemoved(old) {
+			continue // the new change was inserted, and replaces nothing
 		}
-		lastRecorded[v.scope] = old.position
-		edits[old] = v.address
+		if sameMachine := r.described[v.address].Machine.alters(old.On.machine()); sameMachine {
+			matchedUpTo[v.scope] = old.position
+			edits[old] = v.address
+		}
 	}
 	return edits
+}
+
+// nextRecordedChange returns a scope's first finished or removed change after a position, or nil.
+func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
+	return lists.First(r.calls, func(c *pastCall) bool {
+		return c.Scope == scope && c.position > after && (r.isFinishedChange(c) || r.wasRemoved(c))
+	})
 }
 
 // reviewAdditions puts finished work in doubt if an edit has inserted a change before it on the same machine. The new
@@ -136,7 +157,9 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 		return
 	}
 	replacements := slices.Collect(maps.Values(r.findEdits(dry)))
-	retried := map[string]bool{} // by parallel item: from the first retry on, calls are new without an edit
+	// Once a call runs again, its new result may lead to new calls, which are not insertions. Each item of a parallel
+	// reaches that point on its own.
+	retried := map[string]bool{}
 	for i, v := range dry.visits {
 		item := r.past.itemAround(v.scope)
 		switch {
@@ -165,7 +188,7 @@ func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 		return
 	}
 	for _, v := range lists.Filter(earlier, isRelated) {
-		if r.described[v.address].Command && r.past.isInside(added.scope, r.past.stepAround(v.scope)) {
+		if r.described[v.address].Command && r.past.isInStepOf(added.scope, v.scope) {
 			r.factsOf(r.past.calls[v.address]).MayHavePrepared = true
 		}
 	}

@@ -27,16 +27,22 @@ func (r *reviewer) reviewFiles() {
 
 // isFileInDoubt reports whether somebody else has changed the file of a finished, unedited call.
 func (r *reviewer) isFileInDoubt(c *pastCall) bool {
-	if r.described[c.address()].fileWrite.key == "" || r.presentAnswer(c).Value != NotInEffect {
+	writesFile := r.described[c.address()].fileWrite.key != ""
+	if !writesFile || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
 	facts := r.factsOf(c)
-	if c.keepsFile || facts.Edited || r.hasEditedSources(c) {
-		return false
+	switch {
+	case c.keepsFile:
+		return false // the user has already chosen
+	case facts.Edited || r.hasEditedSources(c):
+		return false // the file differs because the script now declares other content
+	case facts.WorkReverted:
+		return true // reviewAnswers has found the change
 	}
-	v := r.current.reached[c.address()]
+	v := r.current.reached[c.address()] // nil if the dry run of the resume did not get to the call
 	mayRunAgain := v == nil || (!v.replayed && !v.inFinishedStep)
-	return facts.WorkReverted || (mayRunAgain && r.shouldBeInEffect(c))
+	return mayRunAgain && r.shouldBeInEffect(c)
 }
 
 // shouldBeInEffect reports whether the run has left a file as the call declares it. That requires that no change or undo
@@ -45,14 +51,25 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 	if r.answerAtStop(c) == NotInEffect {
 		return false
 	}
-	subject := cmp.Or(c.On, r.machineOf(c))
-	lastSeen := max(c.position, c.stopPosition)
-	return !slices.ContainsFunc(r.past.entries[lastSeen+1:], func(e Entry) bool {
-		if write := r.described[address{e.Scope, e.Key}].fileWrite; e.Kind == Begun && write.key != "" {
-			return write.digest() == r.described[c.address()].fileWrite.digest() || (e.On == c.On && e.On != Anything)
-		}
-		return e.Kind == Reverted || (e.Kind == Begun && e.On.alters(subject))
-	})
+	lastSeen := max(c.position, c.stopPosition) // the write itself, or the check when the run stopped
+	return !slices.ContainsFunc(r.past.entries[lastSeen+1:], func(e Entry) bool { return r.mayAffectFile(e, c) })
+}
+
+// mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
+func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
+	if e.Kind == Reverted {
+		return true // an undo may change anything
+	}
+	if e.Kind != Begun {
+		return false
+	}
+	write := r.described[address{e.Scope, e.Key}].fileWrite
+	if writesFile := write.key != ""; !writesFile {
+		return e.On.alters(cmp.Or(c.On, r.machineOf(c)))
+	}
+	sameHostsAndPath := write.digest() == r.described[c.address()].fileWrite.digest()
+	sameSubject := e.On == c.On && e.On != Anything
+	return sameHostsAndPath || sameSubject
 }
 
 // keepFile keeps all finished writes of the file with this digest from running again.

@@ -43,12 +43,13 @@ func (r *reviewer) items() (items []resume.Item) {
 // shownDecision returns the decision that the plan shows for a call. It completes the facts with what the last dry run
 // of the script has done with the call.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
-	if c.fileChanged {
+	if c.fileChanged { // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
 	}
-	if c.keepsFile {
+	if c.keepsFile { // the user has chosen to keep such a file
 		return resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
 	}
+	// An undo or an earlier resume may have marked the change for repetition, which the facts do not show.
 	if c.Kind == Change && c.mustRepeat && !r.current.replays(c) {
 		facts.Undone = c.undone
 		facts.FollowsChange = true
@@ -67,7 +68,7 @@ func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
 		return InEffect, NotInEffect
 	case first.Value == "":
 		return "(not stored on this controller)", answer.Text
-	case first.Value == answer.Value:
+	case first.Value == answer.Value: // somebody has restored the first value
 		return "(changed by the run)", answer.Text
 	}
 	return first.Text, answer.Text
@@ -88,11 +89,15 @@ func (r *reviewer) updateRetries(dry *dryRun) {
 	before, after := r.current.remainingWork(), dry.remainingWork()
 	for i, at := range before {
 		c := r.past.calls[at]
+		isRetry := c != nil && !r.factsOf(c).Finished
+		isGone := !dry.failed() && dry.reached[at] == nil
+		if !isRetry || !isGone {
+			continue
+		}
 		switch {
-		case c == nil || r.factsOf(c).Finished || dry.failed() || dry.reached[at] != nil:
-		case len(before) == len(after):
+		case len(before) == len(after): // the call at the same place has other arguments now
 			r.described[at] = r.described[after[i]]
-		case len(before) > len(after):
+		case len(before) > len(after): // without a description, the call counts as no longer made
 			delete(r.described, at)
 		}
 	}

@@ -22,20 +22,16 @@ func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 	if late := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position }); len(late) > 0 {
 		return late
 	}
-	unfinished := func(c *pastCall) bool { return c.Kind == Begun && c.position > r.past.settledAt }
-	innerError := slices.ContainsFunc(r.past.errorPositions, func(other int) bool {
-		return other < position && r.past.isInside(r.past.entries[other].Scope, raised.Scope)
-	})
-	explained := innerError || slices.ContainsFunc(known, isInside) || slices.ContainsFunc(calls, unfinished)
-	if raised.Kind == Recheck || explained || len(calls) == 0 {
+	if len(calls) == 0 || slices.ContainsFunc(known, isInside) || r.recordExplainsError(position, calls) {
 		return nil
 	}
 	if raised.Value == runtimeError { // a script does not clean up before an unintended error
 		if r.cfg.Edited && !r.current.crashed {
-			return nil
+			return nil // the edit has fixed the script's bug
 		}
 		calls = calls[len(calls)-1:]
 	}
+	// A call with a visible finding is preferred, even to a later call without one.
 	for _, isCheck := range []func(*pastCall) bool{r.hasFinding, r.mayBeSilentCheck} {
 		for i, c := range slices.Backward(calls) {
 			if isCheck(c) {
@@ -46,14 +42,27 @@ func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
 	return nil
 }
 
+// recordExplainsError reports whether the error at a position needs no guess. calls are those of its scope.
+func (r *reviewer) recordExplainsError(position int, calls []*pastCall) bool {
+	raised := r.past.entries[position]
+	followsReadOrFailure := raised.Kind == Recheck
+	followsInnerError := slices.ContainsFunc(r.past.errorPositions, func(other int) bool {
+		return other < position && r.past.isInside(r.past.entries[other].Scope, raised.Scope)
+	})
+	neverEnded := func(c *pastCall) bool { return c.Kind == Begun && r.past.isUnreviewed(c) }
+	return followsReadOrFailure || followsInnerError || slices.ContainsFunc(calls, neverEnded)
+}
+
 // hasFinding reports whether a call has told the script something about the effect of its work.
 func (r *reviewer) hasFinding(c *pastCall) bool {
 	d, known := r.described[c.address()]
 	if c.Kind == Read {
 		return c.Value == TimedOut || r.past.followsChange(c)
 	}
-	removed := !known && r.cfg.Edited // also if an undo has run since
-	return c.Kind == Change && (removed || d.AsSuccess != "" || (d.HasOutput && r.outputUsed[c.address()]))
+	removedByEdit := !known && r.cfg.Edited // probably the user's correction; it counts even if an undo has run since
+	hadBadStatus := d.AsSuccess != ""
+	outputWasRead := d.HasOutput && r.outputUsed[c.address()]
+	return c.Kind == Change && (removedByEdit || hadBadStatus || outputWasRead)
 }
 
 // mayBeSilentCheck reports whether the script may have judged a command although its result shows no problem.

@@ -20,15 +20,20 @@ import (
 // confirms that answer, or if a person chooses so. No choice lets the script pass on a value that the run has overwritten.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	visited, now := r.current.reached[c.address()], r.presentAnswer(c)
-	if visited == nil || visited.inFinishedStep || !r.past.isAltered(c) {
-		return
+	if visited == nil || visited.inFinishedStep {
+		return // the resume does not execute the read
 	}
+	if !r.past.isAltered(c) {
+		return // the run has not changed the data, so reading it again is safe
+	}
+	// After a crash, a read that would run again even with its first answer needs no question.
 	if isReadAfresh := c.mustRepeat && c.Kind == Read && !r.past.keepsAnswer(c); isReadAfresh && r.afterCrash {
 		return
 	}
 	confirmed := r.isConfirmed(c)
 	if !confirmed {
-		if r.afterCrash && !r.cfg.Attended && r.choice == "" {
+		nobodyChooses := !r.cfg.Attended && r.choice == noChoice
+		if r.afterCrash && nobodyChooses {
 			return // handleLostResult refuses the resume
 		}
 		if r.refusal == nil && r.isOverwritten(c) {
@@ -62,20 +67,26 @@ func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 func (r *reviewer) isConfirmed(c *pastCall) bool {
 	now, first := r.presentAnswer(c), r.log.recordedChecksum(c.Entry)
 	switch {
-	case first == "":
+	case first == "": // no checksum was recorded
 		return r.isQuotedByRecordedCall(c)
 	case first != r.log.checksumOf(now.Comparable):
 		return false
 	case r.afterCrash || first == r.log.recordedChecksum(c.atStop):
-		return true
+		return true // nobody has intervened, or the run had not changed the answer when it stopped
 	}
-	// The answer may be the same only because somebody has reverted the run's work. That is harmless if the script has
-	// used the answer in its recorded calls, and does not restore it later.
-	blank, extended := r.dryRunWith(c.decision(Revised, now.Blank)), r.dryRunWith(c.decision(Revised, now.Extended))
-	if blank.crashed || len(r.callsMissedBy(blank)) == 0 {
-		return false
-	}
-	return len(r.callsMissedBy(extended)) > 0 || slices.Equal(extended.remainingWork(), r.current.remainingWork())
+	return r.isRevertHarmless(c)
+}
+
+// isRevertHarmless handles an answer that may be the same only because somebody has reverted the run's work. That is
+// harmless if the script has used the answer in its recorded calls, and does not restore it later.
+func (r *reviewer) isRevertHarmless(c *pastCall) bool {
+	now := r.presentAnswer(c)
+	withOtherText := r.dryRunWith(c.decision(Revised, now.Blank))
+	withLongerText := r.dryRunWith(c.decision(Revised, now.Extended))
+	recordDependsOnAnswer := !withOtherText.crashed && len(r.callsMissedBy(withOtherText)) > 0
+	recordUsesExactText := len(r.callsMissedBy(withLongerText)) > 0
+	restUsesExactText := !slices.Equal(withLongerText.remainingWork(), r.current.remainingWork())
+	return recordDependsOnAnswer && (recordUsesExactText || !restUsesExactText)
 }
 
 // isQuotedByRecordedCall reports whether a recorded call had the whole present answer in an argument. A part, such as one
@@ -83,6 +94,7 @@ func (r *reviewer) isConfirmed(c *pastCall) bool {
 func (r *reviewer) isQuotedByRecordedCall(c *pastCall) bool {
 	now := r.presentAnswer(c)
 	whole := strings.TrimSpace(now.Whole)
+	// If the script no longer makes one of its finished changes, the present answer may have led it another way.
 	isDropped := func(later *pastCall) bool {
 		return later.Scope == c.Scope && r.isFinishedChange(later) && r.current.reached[later.address()] == nil
 	}
@@ -123,14 +135,15 @@ func (e *OverwrittenError) Error() string {
 func (r *reviewer) isOverwritten(c *pastCall) bool {
 	now := r.presentAnswer(c)
 	present := r.log.checksumOf(now.Comparable)
-	differs := c.atStop.Altered
+	differs := c.atStop.Altered // found when the run stopped; used if this controller lacks the first checksum
 	if first := r.log.recordedChecksum(c.Entry); first != "" {
 		differs = first != present
 	}
 	if atStop := r.log.recordedChecksum(c.atStop); atStop != "" && atStop != present {
 		return false // Somebody else has changed the value since.
 	}
-	if !differs || c.afresh || r.described[c.address()].Volatile {
+	mayDiffer := c.afresh || r.described[c.address()].Volatile // the read is retried, or contains the time or random numbers
+	if !differs || mayDiffer {
 		return false
 	}
 	return r.passesAnswerOn(c) && r.isStableAnswer(c)
@@ -151,7 +164,7 @@ func (r *reviewer) passesAnswerOn(c *pastCall) bool {
 func (r *reviewer) isStableAnswer(c *pastCall) bool {
 	digest := c.address().digest()
 	before := r.present[digest]
-	delete(r.present, digest)
+	delete(r.present, digest) // makes the dry run ask the host again
 	r.executeDryRun(&dryRun{replaysAll: true}, nil)
 	again, answered := r.present[digest]
 	r.present[digest] = before

@@ -33,7 +33,7 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 		return
 	}
 	value := textdiff.Revert(r.firstAnswer(c), r.answerAtStop(c), now.Value)
-	if value == now.Value || !json.Valid([]byte(value)) {
+	if value == now.Value || !json.Valid([]byte(value)) { // answers are stored as JSON, which a textual revert can break
 		return
 	}
 	dry := r.dryRunWith(c.decision(Revised, value))
@@ -45,7 +45,7 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 	isUnknownChange := func(at address) bool { return !slices.Contains(digests, at.digest()) }
 	if !slices.ContainsFunc(dry.remainingWork(), isUnknownChange) {
 		now.Value = value
-		r.derived[c.address()] = now
+		r.derived[c.address()] = now // presentAnswer returns this from now on
 	}
 }
 
@@ -56,7 +56,8 @@ func (r *reviewer) looksReverted(c *pastCall) bool {
 		return false
 	}
 	atStop := r.dryRunWith(c.decision(Revised, r.answerAtStop(c)))
-	if atStop.failed() || len(atStop.visits) >= len(r.current.visits) {
+	findsWorkDone := !atStop.failed() && len(atStop.visits) < len(r.current.visits) // the script makes fewer calls
+	if !findsWorkDone {
 		return false
 	}
 	now := r.dryRunWith(c.decision(Revised, r.presentAnswer(c).Value))
@@ -64,15 +65,18 @@ func (r *reviewer) looksReverted(c *pastCall) bool {
 }
 
 // mayBeSavedValue reports whether the run may still need a first answer that cannot be read again. The run may have
-// overwritten the value, or used it in a command, like a date in a name. dry is the dry run with the present answer, and
-// must not have failed.
+// overwritten the value, or used it in a command, like a date in a name. dry is the dry run with the present answer.
 func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
-	if dry.failed() || r.derived[c.address()].Value != "" {
-		return false
+	if dry.failed() {
+		return false // the script rejects the present answer, which the first one must not hide
 	}
-	if r.answerAtStop(c) == "" {
+	if r.derived[c.address()].Value != "" {
+		return false // the answer already allows for the run's own changes
+	}
+	if r.answerAtStop(c) == "" { // nothing shows who has changed the value, so any later change may have
 		return r.touchesAny(c, r.laterChangesAffecting(c))
 	}
+	// replacedIn has the finished changes that would get other arguments from the present answer.
 	isCommand := func(at address) bool { return r.described[at].Command }
 	return r.isMixed(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(dry))), isCommand)
 }

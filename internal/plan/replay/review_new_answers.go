@@ -18,48 +18,60 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	if len(changed) == 0 {
 		return
 	}
-	// Doubts need a choice, and harmless answers are used without one. kept are the doubts that keep their first answer
-	// if the user chooses to continue. A call in none of the lists keeps its first answer too.
-	var doubts, harmless, kept []*pastCall
-	for _, c := range changed {
-		dry := r.dryRunWithPresentAnswers(c)
-		mayBeOverwritten := r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
-		showsPartOfWork := dry.failed() && len(dry.remainingWork()) > 0
-		switch {
-		case r.passesCheck(dry):
-			harmless = append(harmless, c)
-		case r.altersWork(dry) || (mayBeOverwritten && showsPartOfWork):
-			doubts = append(doubts, c)
-			r.remarks[c] = r.describeOmitted(dry)
-			if r.mayBeSavedValue(c, dry) {
-				kept = append(kept, c)
-				c.keepsOld = true
-			}
-		case !mayBeOverwritten && slices.Equal(dry.remainingWork(), r.current.remainingWork()):
-			harmless = append(harmless, c)
-		}
-	}
-	if len(doubts) == 0 && r.altersWork(r.dryRunWithPresentAnswers(changed...)) {
-		doubts, harmless = changed, nil
-	}
+	answers := r.classifyNewAnswers(changed)
+	doubts := answers.doubts
 	for _, c := range doubts {
-		facts := r.factsOf(c)
-		*facts = resume.History{Finished: true, AnswerChanged: true}
-		c.redone = false
+		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
+		c.redone = false // startOver must consider the call again, with these facts
 	}
 	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
-		for _, c := range kept {
+		for _, c := range answers.savedValues {
 			r.keepFirstAnswer(c)
 		}
-		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(kept, c) })
+		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(answers.savedValues, c) })
 		r.keepFinished(r.dryRunWithPresentAnswers(doubts...))
 	}
-	for _, c := range slices.Concat(doubts, harmless) { // a dry run cannot see what depends on the output of a change
+	// Harmless answers are replaced too, because a dry run cannot see what depends on the output of a change.
+	for _, c := range slices.Concat(doubts, answers.harmless) {
 		r.usePresentAnswer(c)
 	}
 	if len(doubts) > 0 {
 		r.updateRetries(r.dryRunWith())
 	}
+}
+
+// newAnswers groups the reads whose answers have changed. A read in none of the lists keeps its first answer.
+type newAnswers struct {
+	harmless    []*pastCall // get the present answer without a question
+	doubts      []*pastCall // need a choice
+	savedValues []*pastCall // the doubts that keep their first answer if the user chooses to continue
+}
+
+// classifyNewAnswers tries each new answer in a dry run. For a doubt, it also notes the details of the question.
+func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) {
+	for _, c := range changed {
+		dry := r.dryRunWithPresentAnswers(c)
+		mayBeOverwritten := r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
+		// A dry run that fails halfway hides the rest of the script, which might restore the overwritten value.
+		failsHalfway := dry.failed() && len(dry.remainingWork()) > 0
+		switch {
+		case r.passesCheck(dry):
+			answers.harmless = append(answers.harmless, c)
+		case r.altersWork(dry) || (mayBeOverwritten && failsHalfway):
+			answers.doubts = append(answers.doubts, c)
+			r.remarks[c] = r.describeOmitted(dry)
+			if r.mayBeSavedValue(c, dry) {
+				answers.savedValues = append(answers.savedValues, c)
+				c.keepsOld = true
+			}
+		case !mayBeOverwritten && slices.Equal(dry.remainingWork(), r.current.remainingWork()):
+			answers.harmless = append(answers.harmless, c)
+		}
+	}
+	if len(answers.doubts) == 0 && r.altersWork(r.dryRunWithPresentAnswers(changed...)) {
+		return newAnswers{doubts: changed} // the answers only matter together, as in "if a and b"
+	}
+	return answers
 }
 
 func (r *reviewer) dryRunWithPresentAnswers(calls ...*pastCall) *dryRun {
@@ -95,7 +107,7 @@ func (r *reviewer) altersWork(dry *dryRun) bool {
 func (r *reviewer) replacedIn(dry *dryRun) map[address]*pastCall {
 	before, after := r.current.visitsByScope(), dry.visitsByScope()
 	if len(before) != len(after) {
-		return nil
+		return nil // the calls cannot be paired by their order
 	}
 	replaced := map[address]*pastCall{}
 	for i, v := range after {
@@ -126,6 +138,7 @@ func (r *reviewer) keepFinished(dry *dryRun) {
 func (r *reviewer) recordUnder(at address, old *pastCall) {
 	e := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
 	r.decided = append(r.decided, pendingEntry{Entry: e, private: old.File != ""})
+	// The old record no longer counts. The new call never ran, so a later resume must not take its state for reverted.
 	r.addDecisions(old.decision(Redo, ""), Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
 }
 
