@@ -12,5 +12,5 @@ func KeepsGoing(setbacks ...salvage.Setback) Fact {
 	}
 }
 
-// Ledger implements salvage.Keeper.
-func (t *Target) Ledger() *salvage.SetbackLog { return t.ledger }
+// SetbackLog implements salvage.Keeper.
+func (t *Target) SetbackLog() *salvage.SetbackLog { return t.ledger }
