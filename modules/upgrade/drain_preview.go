@@ -24,14 +24,15 @@ const previewNodeCount = 3
 // previewGates returns a refusal for each lasting problem that would stop the drain of the given nodes. If an earlier
 // task of the plan may repair the cluster, it only warns.
 func (w *world) previewGates(t module.Target, block module.Roll, nodes []string) (refusals module.Refusals) {
-	facts := w.seen
+	facts := w.seen // the states of the nodes, in the form that the gates take
 	facts.HA = w.HA
+	drained := slices.Collect(maps.Keys(w.ledgers))
 	options := gateOptions{
-		Away:   slices.Concat(block.Away, block.Failed, slices.Collect(maps.Keys(w.ledgers))),
+		Away:   slices.Concat(block.Away, block.Failed, drained),
 		Ours:   nodes, // the drain of each node refuses a maintenance mode that pxrun did not enable
 		Policy: blockArgsOf(block.Hosts).gatePolicy(t, nodes),
 	}
-	condition := ""
+	condition := "" // when a problem stops the run; empty if it always does
 	if forecast.Of(t).Some(mayRepair) {
 		condition = unlessRepaired
 	}
@@ -73,7 +74,7 @@ func mayRepair(c forecast.Change) bool {
 func oncePerProblem(all module.Refusals) module.Refusals {
 	offered := map[string]bool{}
 	return slices.DeleteFunc(all, func(r *module.Refusal) bool {
-		if p, _ := permit.Of(r); p != permit.Accept(r.Problem) {
+		if advice, _ := permit.Of(r); advice != permit.Accept(r.Problem) {
 			return false
 		}
 		repeated := offered[r.Problem]

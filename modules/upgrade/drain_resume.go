@@ -43,7 +43,8 @@ func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, 
 		}
 		return drainRecordConn{Conn: conn, node: node, onRecords: collect}, err
 	}
-	w, err := lookThrough(ctx, t, avoid, away, true, connect)
+	const withLinks = true
+	w, err := lookThrough(ctx, t, avoid, away, withLinks, connect) // runs one command on each node, through connect
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
 		if record == nil {
 			continue
 		}
-		if !record.InPlace {
+		if !record.InPlace { // a node that is upgraded in place still has its guests
 			s.Loads[node] = record.Load
 		}
 		s.Suspended = append(s.Suspended, record.SuspendedIDs(w.Site)...)

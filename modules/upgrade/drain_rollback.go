@@ -27,7 +27,7 @@ import (
 // repair them. This only affects the simulation of the drains. The gates read the real state of the cluster.
 func (w *world) assumeRejoined(nodes []string) {
 	for i, member := range w.Members.Nodes {
-		n := w.answers[member.Name]
+		n := w.answers[member.Name] // unlike w.Nodes, this includes nodes that the cluster does not see
 		reachable := n != nil && n.Err == nil
 		drained := w.ledgers[member.Name] != nil
 		if reachable && drained && slices.Contains(nodes, member.Name) {
@@ -69,7 +69,8 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 	ask := transport.Command{Argv: []string{"systemctl", "is-active", "pve-ha-lrm"}, Timeout: askTimeout}
 	start := transport.Command{Argv: []string{"systemctl", "start", "pve-ha-lrm"}, Mutates: true, Timeout: 2 * time.Minute}
 	for _, node := range nodes {
-		if w.ledgers[node] != nil || !w.Members.Online(node) {
+		drained := w.ledgers[node] != nil
+		if drained || !w.Members.Online(node) {
 			continue
 		}
 		if r, _ := members.Try(ctx, t, node, ask); !slices.Contains([]string{"inactive", "failed"}, r.Out()) {
@@ -98,7 +99,8 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 func nodesAwaitingRollback(t module.Target, r module.Roll) (nodes []string) {
 	for _, h := range r.Hosts {
 		begun := slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name)
-		if rollbacks.Tolerates(t).BrokenNodes && h.Idle == "" && !begun {
+		hasWork := h.Idle == ""
+		if rollbacks.Tolerates(t).BrokenNodes && hasWork && !begun {
 			nodes = append(nodes, h.Name)
 		}
 	}
@@ -126,7 +128,7 @@ func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) 
 	s.Ceph = nil
 	s.Max = rolling.Limit{Count: 1} // one node at a time
 	for i, n := range s.Nodes {
-		s.Nodes[i].Canary = slices.Contains(broken, n.Name)
+		s.Nodes[i].Canary = slices.Contains(broken, n.Name) // canaries go first
 	}
 }
 
@@ -144,7 +146,8 @@ func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string
 func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
 	left := nodesAwaitingRollback(t, r)
 	drained := drainedAmong(ctx, t, left)
-	if len(drained) == 0 || len(r.Away) > 0 {
+	nodeInProgress := len(r.Away) > 0
+	if len(drained) == 0 || nodeInProgress {
 		return module.Course{}, unread
 	}
 	c := module.Course{Order: lists.AppendNew(slices.Clone(drained), left...), Next: drained[:1]}
@@ -168,5 +171,6 @@ func drainWithoutClusterState(ctx context.Context, t module.Target, args drainAr
 	}
 	record.TakeOver(t.Run())
 	record.QuorumLoss = args.QuorumLoss
-	return []module.Change{emptying{node: record.Node}.note(*record)}, nil
+	writeRecord := emptying{node: record.Node}.note(*record)
+	return []module.Change{writeRecord}, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -32,12 +33,12 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 	var waited time.Duration
 	for {
 		w, err := readClusterWithRecords(ctx, t, node, away)
-		if err != nil || !module.Performing(t) {
+		if err != nil || !module.Performing(t) { // a plan does not wait
 			return w, err
 		}
-		down := slices.DeleteFunc(slices.Clone(w.Guests), func(g guest.Guest) bool {
+		down := lists.Filter(w.Guests, func(g guest.Guest) bool {
 			runs, known := w.Runs(g)
-			return g.Node != node || g.Template || runs || !known
+			return g.Node == node && !g.Template && known && !runs
 		})
 		if len(down) == 0 {
 			return w, nil

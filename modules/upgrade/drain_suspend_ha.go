@@ -16,7 +16,7 @@ import (
 
 // An HA guest that cannot migrate stays on its drained node, and HA must leave it alone meanwhile. The drain (type
 // emptying) therefore "suspends" HA for that guest: it sets the guest's HA state to "ignored". The return to service
-// (type filling) restores the earlier state, which the drain record keeps in its field Ignored. A sid is a guest's ID
+// (type filling) restores the earlier state, which the drain record keeps in f.l.Ignored. A sid is a guest's ID
 // in HA, such as vm:100.
 
 // haIgnored is the HA state of a suspended guest (docs/adr/0023). In other states, HA would force a VM off after 60 s
@@ -91,7 +91,8 @@ func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 func (f filling) resumeHA(starts []module.Change) (out []module.Change) {
 	for _, g := range f.w.Guests {
 		id := suspendHAChangeID(f.node, g.SID())
-		if !f.l.Suspended(g) || slices.ContainsFunc(starts, func(c module.Change) bool { return slices.Contains(c.Undoes, id) }) {
+		resumesHA := func(c module.Change) bool { return slices.Contains(c.Undoes, id) }
+		if !f.l.Suspended(g) || slices.ContainsFunc(starts, resumesHA) {
 			continue
 		}
 		out = append(out, module.Change{
@@ -124,7 +125,11 @@ func (f filling) awaitHA(ctx context.Context, t module.Target) error {
 		}
 		for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
 			resource, configured := status.Resource(sid)
-			if _, known := status.Service(sid); configured && (!known || resource.State == haIgnored) {
+			_, knownToManager := status.Service(sid)
+			if !configured { // somebody has removed the guest from HA
+				continue
+			}
+			if !knownToManager || resource.State == haIgnored {
 				return fmt.Errorf("the HA manager does not manage %s yet (check: ha-manager status)", sid)
 			}
 		}

@@ -46,7 +46,11 @@ func (w *world) expectCurrentVersions(nodes []rolling.Node) {
 	}
 	for i, n := range nodes {
 		now := w.Nodes[n.Name]
-		if now == nil || n.Work.Packages == 0 || current.Behind(now.Versions()) {
+		installsNothing := n.Work.Packages == 0
+		if now == nil || installsNothing {
+			continue
+		}
+		if current.Behind(now.Versions()) { // the assumption would downgrade this node
 			continue
 		}
 		nodes[i].Work.QEMU = cmp.Or(n.Work.QEMU, current.QEMU)
@@ -59,12 +63,12 @@ func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolli
 	var names []string
 	var coming []guest.Versions
 	for _, n := range nodes {
-		if n.Idle == "" {
+		if hasWork := n.Idle == ""; hasWork {
 			names, coming = append(names, n.Name), append(coming, n.Work.Versions())
 		}
 	}
 	for node, err := range w.ReadMachines(ctx, t.Conn, names, coming...) {
-		w.unreadQueries.add(node, forms.NeededIn(err))
+		w.unreadQueries.add(node, forms.NeededIn(err)) // output that was not understood is refused later
 	}
 }
 

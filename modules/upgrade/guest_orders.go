@@ -38,14 +38,15 @@ var ordersFile string
 //go:embed guest_tasks.sh
 var tasksFile string
 
-// The outputs of last_order. It prints nothing if there was no order.
+// The outputs of last_order.
 const (
+	orderNone        = ""
 	orderStart       = "start"
 	orderStop        = "stop"
 	orderStopAndMove = "stop-and-move"
 )
 
-// lastOrder returns the last order for a guest on a node since the given Unix time, or "".
+// lastOrder returns the last order for a guest on a node since the given Unix time, or orderNone.
 func lastOrder(ctx context.Context, t module.Target, node string, id int, since int64) (string, error) {
 	r, err := members.Try(ctx, t, node, transport.Command{
 		Script: ordersScript + `sh -c "$(tasks_of "$1" "$2")" | last_order "$1" "$2"`,
@@ -61,15 +62,19 @@ func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since in
 		return g.Managed.State == "stopped" || g.Managed.State == "disabled", nil
 	}
 	order, err := lastOrder(ctx, t, g.Node, g.ID, since)
-	if order != "" || err != nil {
+	if order != orderNone || err != nil {
 		return order == orderStop || order == orderStopAndMove, err
 	}
 	for _, node := range earlier {
 		if node == "" || node == g.Node {
 			continue
 		}
-		if order, err := lastOrder(ctx, t, node, g.ID, since); order == orderStopAndMove || err != nil {
-			return err == nil, err
+		order, err := lastOrder(ctx, t, node, g.ID, since)
+		if err != nil {
+			return false, err
+		}
+		if order == orderStopAndMove {
+			return true, nil
 		}
 	}
 	return false, nil
@@ -84,7 +89,7 @@ func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) 
 		if w.Type == "vzdump" { // a job for several guests names none
 			return g.Lock == "backup"
 		}
-		return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy"
+		return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" // an open console holds no lock
 	})
 }
 
@@ -108,10 +113,10 @@ func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Mo
 	}
 	_, hangs := errors.AsType[*members.HungError](failed)
 	_, lost := errors.AsType[*members.LostError](failed)
-	if failed == nil || hangs || lost {
+	if failed == nil || hangs || lost { // a hung or lost migration may still be running
 		return ""
 	}
-	site, err := moves.Again(ctx, t, move.Actor, move.Guest.Node, move.Target)
+	site, err := moves.Again(ctx, t, move.Actor, move.Guest.Node, move.Target) // reads the guests afresh
 	if err != nil {
 		return ""
 	}
@@ -144,9 +149,13 @@ func wasChangedExternally(ctx context.Context, t module.Target, was guest.Guest,
 		return false
 	}
 	g, exists := site.Guest(was.ID)
-	if !exists || (g.Node != was.Node && !g.ByHA()) {
+	if !exists {
+		return true
+	}
+	if g.Node != was.Node && !g.ByHA() { // an HA guest may move without a person
 		return true
 	}
 	byHand, _ := stoppedByHand(ctx, t, g, since) // in doubt the start has failed
-	return byHand && since > 0
+	timeKnown := since > 0                       // otherwise the stop may be an old one
+	return byHand && timeKnown
 }

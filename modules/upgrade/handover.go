@@ -79,7 +79,8 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	}
 	h := &manualHandover{host: host, args: args, resumed: heldBy != ""}
 	if !h.resumed {
-		if refusals := planNextBoot(ctx, t, host, args.Decided, false); len(refusals) > 0 {
+		const repin = false // a handover does not repair the boot loader
+		if refusals := planNextBoot(ctx, t, host, args.Decided, repin); len(refusals) > 0 {
 			return nil, refusals
 		}
 	}
@@ -109,7 +110,7 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	options := gateOptionsOf(ctx, t, h.host, rebootArgs{Tolerate: h.args.Tolerate, Accept: h.args.Accept, Ignore: h.args.Ignore})
 	options.Gate = "hand over " + h.host
 	if !h.resumed {
-		options.Settle = h.args.Wait
+		options.Settle = h.args.Wait // how long to wait for a closed gate
 	}
 	var bootRefusals module.Refusals
 	checkBoot := func() { bootRefusals = gates.NextBoot(ctx, t, h.host, h.args.Decided, boot.Ahead{}) }
@@ -137,7 +138,8 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	return writeReservation(ctx, t, h.host)
 }
 
-// handoverState tells the person what they may do with the node.
+// handoverState tells the person what they may do with the node. running lists the guests that remain on it, and
+// closed the gates that have failed. A single node, or one of two with quorumLoss, goes down without any redundancy.
 func handoverState(host string, running []string, closed module.Refusals, single, quorumLoss bool) string {
 	ready := "the cluster tolerates losing " + host
 	empty := host + " is empty and the cluster tolerates losing it"

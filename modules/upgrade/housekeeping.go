@@ -30,18 +30,19 @@ func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, planTask func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
-	state, err := readUnbound(ctx, t, host)
+	state, err := readUnbound(ctx, t, host) // everything that apt offers; Bind limits it to the versions that the run has fixed
 	if err != nil {
 		return nil, err
 	}
-	if _, running := state.Running(Job); running {
+	if _, running := state.Running(Job); running { // an installation is in progress, so it is too late for housekeeping
 		return planTask(minorUpgrade.Bind(t, host, state))
 	}
 	_, alreadyPlanned := rejected.Allowed(t, host)
-	pinsOutdated := state.Misinformed() && !alreadyPlanned
+	pinsOutdated := state.Misinformed() && !alreadyPlanned // Misinformed: apt's pins differ from the blocked versions
 	changes := rejected.Plan(host, state.Boot, pinsOutdated, h.allow)
 	state = state.Allowing(h.allow)
-	upgradeBegun := state.Interrupted || len(state.Unfinished) > 0 || len(summaryOfRun(t, state).Packages) > 0
+	dpkgUnfinished := state.Interrupted || len(state.Unfinished) > 0
+	upgradeBegun := dpkgUnfinished || len(summaryOfRun(t, state).Packages) > 0 // or this run has installed packages
 	if h.removeKernels && !upgradeBegun {
 		candidates := approvedKernels(t, findOldKernels(ctx, t, host, state))
 		if old := apt.Removable(ctx, t, host, candidates); len(old) > 0 {
@@ -49,7 +50,7 @@ func (h housekeeping) planBefore(
 			state = state.Without(old)
 		}
 	}
-	state = minorUpgrade.Bind(t, host, state) // limits the upgrade to the versions that the run has fixed
+	state = minorUpgrade.Bind(t, host, state)
 	if err := rejected.Report(ctx, t, host, state, h.allow); err != nil {
 		return nil, err
 	}
@@ -84,7 +85,10 @@ func downloadPlanned(t module.Target) bool {
 const blockedVersionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
 
 // awaitsBlockedVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
-func awaitsBlockedVersions(s packages.State) bool { return s.MayOfferOthers() && !s.Terms.Pinned }
+func awaitsBlockedVersions(s packages.State) bool {
+	versionsFixed := s.Terms.Pinned
+	return s.MayOfferOthers() && !versionsFixed
+}
 
 // readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that
 // must be blocked, so it also updates apt's pins.
@@ -136,7 +140,9 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 // reconcilePins removes the pins that a package change has made unnecessary, and restores a pin that an update of the
 // boot loader has dropped. before is the state before the package change.
 func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
-	if len(before.Boot.Rejected) == 0 && !before.Boot.Fixed() {
+	hasBlockedVersions := len(before.Boot.Rejected) > 0
+	hasKernelPin := before.Boot.Fixed()
+	if !hasBlockedVersions && !hasKernelPin {
 		return nil
 	}
 	return rejected.Settle(ctx, t, t.Host().Name)

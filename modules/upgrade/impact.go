@@ -23,53 +23,67 @@ func packageVersions(s packages.Simulation) []module.Version {
 
 // impactOf summarizes the migrations, downtimes and warnings of the simulated run p for the end of a plan.
 func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
-	duration := func(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
-	impact := module.Impact{Takes: duration(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
+	impact := module.Impact{Takes: fromSeconds(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
 	if p.LosesQuorum {
 		impact.Outages = []string{"quorum while a node is down (no guest can start, and backups fail)"}
 	}
-	var guests, notes []string           // in the order of their first appearance
-	secondsDown := map[string]float64{}  // by guest
+	var plans []rolling.Plan             // each says what one drain does with one guest
 	unknownDowntime := map[string]bool{} // the guests that stay down during manual work
-	guestsByNote := map[string][]string{}
 	for _, batch := range p.Rounds {
 		for _, drain := range batch.Steps {
 			manual := slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Name == drain.Node && n.Work.Manual })
 			for _, g := range slices.Concat(drain.Guests, drain.Home) { // Home holds the migrations back to the node
-				impact.Migrations = append(impact.Migrations, migrationOf(g)...)
-				for _, note := range g.Notes {
-					if guestsByNote[note] == nil {
-						notes = append(notes, note)
-					}
-					guestsByNote[note] = lists.AppendNew(guestsByNote[note], g.Guest)
-				}
-				if !g.Stopping() {
-					continue
-				}
-				if secondsDown[g.Guest] == 0 {
-					guests = append(guests, g.Guest)
-				}
-				if g.StaysDown {
-					impact.Outages = append(impact.Outages, g.Guest+" stays down, because it cannot start again.")
-				}
-				secondsDown[g.Guest] += g.Downtime // a container stops for each of its moves
-				if manual && g.Fate != rolling.Moves {
+				plans = append(plans, g)
+				if manual && g.Stopping() && g.Fate != rolling.Moves {
 					unknownDowntime[g.Guest] = true
 				}
 			}
 		}
 	}
-	for _, guest := range guests {
-		stop := module.Stop{Guest: guest}
-		if !unknownDowntime[guest] {
-			stop.For = duration(secondsDown[guest])
+	for _, g := range plans {
+		impact.Migrations = append(impact.Migrations, migrationOf(g)...)
+		if g.Stopping() && g.StaysDown {
+			impact.Outages = append(impact.Outages, g.Guest+" stays down, because it cannot start again.")
 		}
-		impact.Stops = append(impact.Stops, stop)
 	}
-	for _, note := range notes {
-		impact.Warnings = append(impact.Warnings, warningAbout(guestsByNote[note], note))
-	}
+	impact.Stops = sumDowntimes(plans, unknownDowntime)
+	impact.Warnings = append(impact.Warnings, warningsFromNotes(plans)...)
 	return impact
+}
+
+// sumDowntimes returns the guests that stop, in the order of their first stop, each with its total downtime if known.
+func sumDowntimes(plans []rolling.Plan, unknownDowntime map[string]bool) (stops []module.Stop) {
+	secondsDown := map[string]float64{} // by guest
+	for _, g := range plans {
+		if !g.Stopping() {
+			continue
+		}
+		if secondsDown[g.Guest] == 0 {
+			stops = append(stops, module.Stop{Guest: g.Guest})
+		}
+		secondsDown[g.Guest] += g.Downtime // a container stops for each of its moves
+	}
+	for i, stop := range stops {
+		if !unknownDowntime[stop.Guest] {
+			stops[i].For = fromSeconds(secondsDown[stop.Guest])
+		}
+	}
+	return stops
+}
+
+func fromSeconds(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
+
+// warningsFromNotes returns one warning for each distinct note about guests, in the order of first appearance.
+func warningsFromNotes(plans []rolling.Plan) []string {
+	var notes []string
+	guestsByNote := map[string][]string{}
+	for _, g := range plans {
+		for _, note := range g.Notes {
+			notes = lists.AppendNew(notes, note)
+			guestsByNote[note] = lists.AppendNew(guestsByNote[note], g.Guest)
+		}
+	}
+	return lists.Map(notes, func(note string) string { return warningAbout(guestsByNote[note], note) })
 }
 
 // warningAbout turns a note that is worded for one guest into a warning about all guests that share it.

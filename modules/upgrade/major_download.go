@@ -141,7 +141,7 @@ func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptStat
 		return sources, "", err
 	}
 	switch {
-	case !a.hasCurrentLists(s, sources), !s.Staged.Stocked():
+	case !a.hasCurrentLists(s, sources), !s.Staged.Stocked(): // Stocked: all packages are downloaded
 		return sources, "the packages are known after the Proxmox VE 9 package lists are fetched", nil
 	case planned(t, forecast.Stages):
 		return sources, "the node is prepared first", nil
@@ -165,8 +165,10 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 	return sources, asError(rs)
 }
 
+// hasCurrentLists reports whether the staged package lists were fetched from these sources, and are recent enough.
 func (a MajorArgs) hasCurrentLists(s major.AptState, sources major.Sources) bool {
-	return s.Fetched == sources.Digest() && (s.FetchedAge <= a.MaxAge || s.Staged.Terms.Pinned)
+	versionsFixed := s.Staged.Terms.Pinned // newer lists would not change what the run installs
+	return s.Fetched == sources.Digest() && (s.FetchedAge <= a.MaxAge || versionsFixed)
 }
 
 // checkMajorUpgrade refuses an upgrade that would not result in a complete Proxmox VE 9 node. options are the apt
@@ -206,7 +208,10 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 	}
 	// If apt chooses the versions, check its choice now. Versions that the run has fixed, or that a staging cluster has
 	// tested, are only checked by the downloader.
-	if terms := s.Staged.Terms; !terms.Pinned && (terms.Tested == nil || s.Staged.Unknown != "") {
+	versionsFixed := s.Staged.Terms.Pinned
+	simulated := s.Staged.Unknown == ""
+	followsTestedVersions := s.Staged.Terms.Tested != nil && simulated
+	if !versionsFixed && !followsTestedVersions {
 		if _, err := check(ctx, s.Staged, major.StagedOptions); err != nil {
 			return err
 		}
@@ -229,6 +234,8 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 	return err
 }
 
+// newDownloader returns a downloader whose Fill fetches the packages. The caller sets two callbacks: Refresh fetches
+// the package lists again, and Judge checks the resulting upgrade.
 func (a MajorArgs) newDownloader() apt.Stock {
 	return apt.Stock{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
 }

@@ -78,24 +78,23 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		ID: host + "/finish", Host: host, Action: module.Update, Undoes: []string{host + "/sources"}, Apply: finishMajor,
 		Summary: "disable an unused enterprise repository, check LVM's filter, remove the staged lists",
 	}
-	// apt may have stopped between two runs of dpkg, after the packages from which the stage is read.
-	packagesRemain := s.Stage == major.Installed && s.Staging && (!s.Live.Upgrade.Nothing() || s.Live.Unknown != "")
 	switch {
 	case s.Stage <= major.Switched:
 		sources, predicted, err := args.preview(ctx, t, s)
 		if err != nil {
 			return nil, err
 		}
-		if install.Predicted = predicted; predicted == "" {
+		install.Predicted = predicted
+		if packagesKnown := predicted == ""; packagesKnown {
 			install.Summary += ": " + s.Staged.Upgrade.Count()
 			install.Before, install.After = versions(s.Staged.Upgrade)
-			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged})
+			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged}) // the run installs exactly these versions
 			install.Varies = true
 			install.Impact.Packages = packageVersions(s.Staged.Upgrade)
-			install.Intent = arriving(s.Staged.Upgrade)
+			install.Intent = arriving(s.Staged.Upgrade) // tells the plans of later tasks
 		}
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, cleanUp)
-	case s.Stage == major.Torn, packagesRemain:
+	case s.Stage == major.Torn, majorPackagesRemain(s):
 		install.Summary, install.Predicted = "finish the interrupted installation of Proxmox VE 9", "the remaining work is known when dpkg has finished"
 		if job, running := s.Live.Running(Job); running {
 			install.Summary = "wait for the installation of Proxmox VE 9 started by run " + job.Run
@@ -103,9 +102,20 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 		}
 		return oneNodeOnly(t, install, cleanUp)
 	case s.Staging, s.Stage == major.Installed && len(major.WithoutStrayEnterprise(s.Live.Files)) > 0:
+		// Only the staging folder or an unused enterprise repository is left.
 		return []module.Change{cleanUp}, nil
 	}
 	return nil, nil
+}
+
+// majorPackagesRemain reports whether an installation may only look complete. apt may have stopped between two runs of
+// dpkg, after the packages from which the stage is read.
+func majorPackagesRemain(s major.AptState) bool {
+	if s.Stage != major.Installed || !s.Staging {
+		return false
+	}
+	simulationFailed := s.Live.Unknown != ""
+	return !s.Live.Upgrade.Nothing() || simulationFailed
 }
 
 // oneNodeOnly returns the changes, unless the task would upgrade several nodes of a cluster at once.
@@ -126,7 +136,7 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 			Command: transport.Command{Script: major.RestoreScript(detach.Unit(host, Job), module.UndoCaveat), Timeout: time.Minute},
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
-			if predicted != "" {
+			if predicted != "" { // the plan found no downloaded and checked upgrade
 				if err := a.stageUpgrade(ctx, t, s.Live, sources); err != nil {
 					return module.Untouched(err)
 				}
@@ -158,7 +168,7 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 	}
 	err = a.resume(ctx, t, s)
 	if untouched, ok := errors.AsType[*module.UntouchedError](err); ok {
-		return untouched.Cause
+		return untouched.Cause // an earlier attempt has already changed the node
 	}
 	return err
 }
@@ -167,7 +177,8 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 // installation.
 func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
 	host := t.Host().Name
-	if !s.Terms.Pinned && !s.Estimated() {
+	aptChoosesVersions := !s.Terms.Pinned && !s.Estimated() // fixed or tested versions are only checked by the downloader
+	if aptChoosesVersions {
 		if _, err := checkMajorUpgrade(ctx, t, s, limits, nil); err != nil {
 			return module.Untouched(err)
 		}
@@ -209,14 +220,17 @@ func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.A
 		if s, err = readAptState(ctx, t); err != nil {
 			return errors.Join(failure, err)
 		}
-		if failure != nil && (s.Live.Interrupted || s.Live.Upgrade.Nothing()) {
+		aptCanContinue := !s.Live.Interrupted && !s.Live.Upgrade.Nothing()
+		if failure != nil && !aptCanContinue {
 			return failure
 		}
 	}
 	if err := disableStrayEnterprise(ctx, t, s); err != nil {
 		return err
 	}
-	if !s.Live.Stocked() && (len(s.Live.Missing) > 0 || !s.Staging) { // the mirror may no longer have the versions of the lists
+	downloaded := s.Live.Stocked()
+	mayNeedMirror := len(s.Live.Missing) > 0 || !s.Staging
+	if !downloaded && mayNeedMirror { // the mirror may no longer have the versions of the lists
 		if err := refreshLists(ctx, t, host, majorGate); err != nil {
 			return err
 		}

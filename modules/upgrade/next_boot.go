@@ -37,25 +37,26 @@ type nextBoot struct {
 	start // the node's kernels and pins, and pxrun's note of its last reboot (sent)
 	// drain is nil if the node is in service, or if its record is damaged.
 	drain       *ledger
-	recordErr   error
-	answers     frame.Answers
-	bootReadErr error
+	recordErr   error         // why the drain record cannot be parsed
+	answers     frame.Answers // the output of nextBootProbe
+	bootReadErr error         // why that output cannot be parsed
 }
 
 // plan returns the repair of the next boot, or refuses a hazard that only the admin can remove.
 func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Change, error) {
 	policy := accept.PolicyOf(t).With(checks.Overrides{Decided: decided})
-	if n.Stays() && n.pinned == nil && len(n.Choices) == 0 {
+	loaderUnreadable := len(n.Choices) == 0
+	if n.Stays() && n.pinned == nil && loaderUnreadable {
 		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
 	}
 	summary := "end the attempt to boot a new kernel on " + n.node
 	repairs := n.mustRemoveFallback() || n.mustPin()
 	if n.mustPin() {
-		n.Boot = n.Settled()
+		n.Boot = n.Settled() // from here on, only the hazards that remain after the repair count
 		summary = "make kernel " + n.Intended() + " the boot loader's default on " + n.node
 	}
 	var refusals module.Refusals
-	if !n.mustRemoveFallback() {
+	if !n.mustRemoveFallback() { // otherwise Apply looks for hazards, once the fallback pins are gone
 		for _, h := range n.hazards() {
 			refusals = append(refusals, accept.RefuseProblem(t, policy, h.problem, h.refusal)...)
 		}
@@ -86,6 +87,8 @@ func SecureNextBoot(ctx context.Context, conn transport.Conn, node string, accep
 	return secureNextBoot(ctx, conn, node, func(p checks.Problem) bool { return accepted(p.Name()) }, log)
 }
 
+// secureNextBoot removes the fallback pins, corrects the lasting pin, and refuses the remaining hazards. Each repair
+// reads the node again, so that the next step sees its result.
 func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accepted func(checks.Problem) bool, log func(string)) error {
 	n, err := readNextBoot(ctx, conn, node)
 	if err == nil && n.mustRemoveFallback() {
@@ -134,12 +137,14 @@ func readNextBoot(ctx context.Context, conn transport.Conn, node string) (n next
 	if err != nil {
 		return n, fmt.Errorf("%s: cannot read %s: %w", node, ledgerFile, err)
 	}
-	if n.drain, _, n.recordErr = parseLedgers(node, results[0]); n.drain == nil && n.recordErr == nil {
+	record, bootState, notes := results[0], results[1], results[2]
+	n.drain, _, n.recordErr = parseLedgers(node, record)
+	if inService := n.drain == nil && n.recordErr == nil; inService {
 		return n, nil
 	}
 	n.node = node
-	n.sent, n.pinned = parseNotes(results[2].Out())
-	if n.answers, n.bootReadErr = frame.Split(results[1]); n.bootReadErr == nil {
+	n.sent, n.pinned = parseNotes(notes.Out())
+	if n.answers, n.bootReadErr = frame.Split(bootState); n.bootReadErr == nil {
 		n.Boot, n.bootReadErr = packages.ParseBoot(n.answers)
 	}
 	return n, nil
@@ -164,7 +169,7 @@ func readForRelease(ctx context.Context, t module.Target, node string) (nextBoot
 func (n nextBoot) gate() string { return "return " + n.node + " to service" }
 
 // hazards returns the reasons to expect that the node's next boot fails.
-func (n nextBoot) hazards() (all []bootHazard) {
+func (n nextBoot) hazards() []bootHazard {
 	if n.bootReadErr != nil {
 		return []bootHazard{n.unreadable(n.bootReadErr)}
 	}
@@ -180,6 +185,12 @@ func (n nextBoot) hazards() (all []bootHazard) {
 		refusal.Fix = "finish the rollback: pxrun apply rollback"
 		return []bootHazard{{problem, refusal}}
 	}
+	return n.otherKernelHazards()
+}
+
+// otherKernelHazards checks each installed kernel that the next boot may use instead of the running one. Such a kernel
+// must have the node's drivers, and must not have failed to boot.
+func (n nextBoot) otherKernelHazards() (all []bootHazard) {
 	for _, kernel := range n.MayBoot() {
 		if kernel == n.Running || !slices.Contains(n.Kernels, kernel) {
 			continue
@@ -204,15 +215,16 @@ func (n nextBoot) hazards() (all []bootHazard) {
 
 // failedToBoot reports whether the node was rebooted into a kernel during this drain, and runs another one.
 func (n nextBoot) failedToBoot(kernel string) bool {
-	if n.sent == nil || n.sent.BootID == n.BootID || n.sent.Expect != kernel {
+	rebooted := n.sent != nil && n.sent.BootID != n.BootID
+	if !rebooted || n.sent.Expect != kernel {
 		return false
 	}
-	return n.drainedBy(n.sent.Run) && n.Selects(kernel)
+	return n.drainedBy(n.sent.Run) && n.Selects(kernel) // the boot loader is known to choose that kernel
 }
 
 // halfRolledBack reports whether a rollback has rejected the running kernel, and stopped before it pinned the old one.
 func (n nextBoot) halfRolledBack() bool {
-	running := packages.RejectKernel("", n.Running)
+	running := packages.RejectKernel("", n.Running) // only builds the key to look the kernel up
 	rejection, found := n.Rejected.Find(running.Package, running.Version)
 	begun := bytes.Contains(n.answers.Text(rollbackRead.Name), []byte("begun"))
 	return found && begun && n.drainedBy(rejection.Run) && slices.Contains(n.MayBoot(), n.Running)
@@ -263,7 +275,11 @@ func (n nextBoot) mustRemoveFallback() bool {
 // mustPin reports whether a pin that is already decided is missing from the node or its boot loader.
 func (n nextBoot) mustPin() bool {
 	settled := n.Settled()
-	return n.bootReadErr == nil && !n.SamePin(settled) && (settled.Stays() || n.LoaderOutdated())
+	if n.bootReadErr != nil || n.SamePin(settled) {
+		return false
+	}
+	needsLastingPin := settled.Stays()
+	return needsLastingPin || n.LoaderOutdated() // an update of the boot loader can drop a pin
 }
 
 func (n nextBoot) removeFallback(ctx context.Context, conn transport.Conn) (nextBoot, error) {

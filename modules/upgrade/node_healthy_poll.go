@@ -22,7 +22,7 @@ type healthPoll struct {
 
 	facts       gates.Facts
 	verdicts    []gates.Verdict
-	statusPolls int
+	statusPolls int // the number of polls since the last full reading
 }
 
 func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts func(gates.Verdict) bool) *healthPoll {
@@ -64,5 +64,6 @@ func (p *healthPoll) awaitsOnlyRecovery() bool {
 			return false
 		}
 	}
-	return len(failing) > 0 && lacksOf(p.facts.Ceph) != nil
+	cephAnswers := lacksOf(p.facts.Ceph) != nil
+	return len(failing) > 0 && cephAnswers
 }

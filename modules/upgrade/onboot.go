@@ -24,10 +24,11 @@ func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]gues
 	histories := guestHistories(t)
 	for _, g := range e.w.Guests {
 		history := histories[g.ID]
-		if g.Node != e.node || !g.Autostarts() || history == nil || history.running {
+		stoppedDuringRun := history != nil && !history.running // only guests that were seen running have a history
+		if g.Node != e.node || !g.Autostarts() || !stoppedDuringRun {
 			continue
 		}
-		if entry, _ := e.old.Find(g.SID()); entry.DownWithNode() {
+		if entry, _ := e.old.Find(g.SID()); entry.DownWithNode() { // e.old is the existing drain record
 			continue // stopped for this drain
 		}
 		byHand, err := stoppedByHand(ctx, t, g, history.since, history.node)
@@ -48,14 +49,7 @@ func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 func (e emptying) suspendOnboot(record *ledger) []module.Change {
 	var changes []module.Change
 	for _, g := range e.guestsNotToAutostart(record) {
-		why := "it was stopped outside this run"
-		if e.startsAfterServer(record, g) {
-			why = "the guest must wait for an infrastructure guest"
-		} else if _, ran := record.Find(g.SID()); ran {
-			why = "the guest must start after another guest that has no onboot"
-		} else if e.w.isSmallCluster() {
-			why = "the guest must stay stopped"
-		}
+		why := e.whyNoAutostart(record, g)
 		record.OnbootOff = union(record.OnbootOff, []string{g.SID()})
 		changes = append(changes, module.Change{
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
@@ -78,6 +72,20 @@ func (e emptying) suspendOnboot(record *ledger) []module.Change {
 		})
 	}
 	return changes
+}
+
+// whyNoAutostart returns the reason that the plan shows for turning off a guest's onboot.
+func (e emptying) whyNoAutostart(record *ledger, g guest.Guest) string {
+	if e.startsAfterServer(record, g) {
+		return "the guest must wait for an infrastructure guest"
+	}
+	if _, ranBeforeDrain := record.Find(g.SID()); ranBeforeDrain {
+		return "the guest must start after another guest that has no onboot"
+	}
+	if e.w.isSmallCluster() {
+		return "the guest must stay stopped"
+	}
+	return "it was stopped outside this run"
 }
 
 // hibernated is the lock of a VM that is suspended to disk. It lasts until the VM is started.

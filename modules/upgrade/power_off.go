@@ -97,12 +97,13 @@ func (s *clusterStop) readAndSchedule(ctx context.Context, t module.Target, with
 	s.powerView = readPowerViewWithServers(ctx, t, s.declaredNodes, within)
 	needed, servers := s.lastGuests()
 	stopsLast := func(g guest.Guest) bool { return slices.Contains(needed, g.ID) || slices.Contains(servers, g.ID) }
-	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: s.site.HA.Armed() != ""}
+	haActive := s.site.HA.Armed() != ""
+	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: haActive}
 	s.Last = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && stopsLast(g) })
 	s.LastServers = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })
 	s.Stages = power.Stages(s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && !stopsLast(g) }))
 	slices.Reverse(s.Stages) // guests stop in the reverse of their startup order
-	if len(s.Stages) == 0 {
+	if len(s.Stages) == 0 {  // an emergency stop also waits for HA in its last stage, so there must be one
 		s.Stages = [][]guest.Guest{nil}
 	}
 	s.Waves = s.powerOffWaves()

@@ -25,20 +25,37 @@ import (
 // findProblems returns a verdict for each problem of the nodes, the quorum, the guests and Ceph. The verdict says
 // whether policy accepts the problem. Its Gate is the name that the older argument "ignore" uses. cephState and cephErr
 // are the result of askCeph.
-func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, policy checks.Policy) (all []gates.Verdict) {
-	add := func(gate string, p checks.Problem, saw, want, checkCommand string) {
-		p.Legacy = gate
-		all = append(all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: checkCommand, Fault: p})
+func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, policy checks.Policy) []gates.Verdict {
+	var found stopProblems
+	s.addNodeProblems(&found)
+	s.addGuestProblems(&found)
+	if cephErr != nil {
+		found.add("ceph", shutdownProblem("ceph"), cephErr.Error(), "a healthy Ceph", "ceph -s")
+	} else if cephState != nil {
+		s.addCephProblems(&found, cephState, policy)
 	}
+	return gates.Decide("", policy, append(found, s.serverVerdicts()...)...)
+}
+
+// stopProblems collects the failed checks before a cluster's stop.
+type stopProblems []gates.Verdict
+
+func (all *stopProblems) add(gate string, p checks.Problem, saw, want, checkCommand string) {
+	p.Legacy = gate
+	*all = append(*all, gates.Verdict{Reading: module.Reading{Gate: gate, Saw: saw, Want: want}, Look: checkCommand, Fault: p})
+}
+
+// addNodeProblems adds the nodes that pxrun cannot power off, and a missing quorum.
+func (s *clusterStop) addNodeProblems(found *stopProblems) {
 	for _, node := range s.unreachableNodes {
 		p := pve.OfflineProblem(node)
 		if s.site.Online(node) {
 			p = pve.ReachableProblem(node)
 		}
-		add("nodes", p, fmt.Sprintf("cannot reach %s: %v", node, s.unreachableErr), "all nodes are reachable", "pxrun status")
+		found.add("nodes", p, fmt.Sprintf("cannot reach %s: %v", node, s.unreachableErr), "all nodes are reachable", "pxrun status")
 	}
 	for _, node := range s.undeclaredNodes() {
-		add("nodes", shutdownProblem("undeclared:"+node), "the site does not declare "+node,
+		found.add("nodes", shutdownProblem("undeclared:"+node), "the site does not declare "+node,
 			"all members are in the site", "pvecm nodes")
 	}
 	if !s.quorate() {
@@ -46,14 +63,18 @@ func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, polic
 		if s.HA && !s.args.Urgent() {
 			saw += ": HA cannot stop, and the watchdog resets a node with HA guests within a minute"
 		}
-		add("quorum", shutdownProblem("quorum"), saw, "quorum", "pvecm status")
+		found.add("quorum", shutdownProblem("quorum"), saw, "quorum", "pvecm status")
 	}
+}
+
+// addGuestProblems adds the guests that cannot be read, do not exist, or are too busy to shut down.
+func (s *clusterStop) addGuestProblems(found *stopProblems) {
 	if why := s.site.Missing("configs"); why != "" {
-		add("guests", shutdownProblem("guests"), why, "all guests can be read", "pxrun status")
+		found.add("guests", shutdownProblem("guests"), why, "all guests can be read", "pxrun status")
 	}
 	for _, id := range s.args.Last {
-		if _, exists := s.site.Guest(id); !exists && s.quorate() {
-			add("guests", shutdownProblem(fmt.Sprintf("last:%d", id)),
+		if _, exists := s.site.Guest(id); !exists && s.quorate() { // without quorum, the list of guests may be stale
+			found.add("guests", shutdownProblem(fmt.Sprintf("last:%d", id)),
 				fmt.Sprintf("the argument \"last\" lists guest %d, which does not exist", id), "IDs of existing guests", "pxrun status")
 		}
 	}
@@ -63,26 +84,24 @@ func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, polic
 			why = "paused"
 		}
 		if why != "" {
-			add("guests", shutdownProblem(fmt.Sprintf("%s%d", g.Kind, g.ID)), fmt.Sprintf("%s is busy: %s", g, why),
+			found.add("guests", shutdownProblem(fmt.Sprintf("%s%d", g.Kind, g.ID)), fmt.Sprintf("%s is busy: %s", g, why),
 				"no running guest is locked or paused", fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID))
 		}
 	}
-	if cephErr != nil {
-		add("ceph", shutdownProblem("ceph"), cephErr.Error(), "a healthy Ceph", "ceph -s")
-	} else if cephState != nil {
-		f := gates.Facts{Ceph: gates.CephOf(cephState.Status, cephState.Map, cephState.Conf)}
-		f.Offline = lists.Filter(s.unreachableNodes, func(node string) bool { return !s.site.Online(node) })
-		for _, v := range gates.Decide("", policy, f.CephHealth(gateOptions{})) {
-			// A shutdown must stay possible even with a Ceph problem that no upgrade may accept.
-			if v.Stops() && !v.Fault.Acceptable() {
-				v.Fault = shutdownProblem("ceph")
-			}
-			if !v.OK {
-				add("ceph", v.Fault, "Ceph: "+v.Saw, "a healthy Ceph", "ceph health detail")
-			}
+}
+
+func (s *clusterStop) addCephProblems(found *stopProblems, cephState *ceph.Cluster, policy checks.Policy) {
+	f := gates.Facts{Ceph: gates.CephOf(cephState.Status, cephState.Map, cephState.Conf)}
+	f.Offline = lists.Filter(s.unreachableNodes, func(node string) bool { return !s.site.Online(node) })
+	for _, v := range gates.Decide("", policy, f.CephHealth(gateOptions{})) {
+		// A shutdown must stay possible even with a Ceph problem that no upgrade may accept.
+		if v.Stops() && !v.Fault.Acceptable() {
+			v.Fault = shutdownProblem("ceph")
+		}
+		if !v.OK {
+			found.add("ceph", v.Fault, "Ceph: "+v.Saw, "a healthy Ceph", "ceph health detail")
 		}
 	}
-	return gates.Decide("", policy, append(all, s.serverVerdicts()...)...)
 }
 
 // undeclaredNodes returns the cluster members that the site does not declare.
@@ -117,7 +136,8 @@ func (s *clusterStop) siteGates(t module.Target) []module.Gate {
 	if len(all) == 0 {
 		return nil
 	}
-	if down := s.guestsWhere(func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }); len(down) > 0 {
+	stillDown := func(g guest.Guest) bool { return s.record.Has(power.Ran, g.SID()) && !s.runs(g) }
+	if len(s.guestsWhere(stillDown)) > 0 {
 		t.Warn("", fmt.Sprintf("the site's gates (safety checks) are skipped: guests are still down after the cluster stop of %s", s.record.Since()))
 		return nil
 	}

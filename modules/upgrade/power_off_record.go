@@ -30,13 +30,18 @@ func onlyForBackup(g guest.Guest) bool { return g.Lock == "backup" && g.Status =
 
 // mustStayStopped reports whether a guest must not start before cluster_start.
 func (s *clusterStop) mustStayStopped(g guest.Guest) bool {
-	switch {
-	case !s.wasRunning(g) && !s.record.Has(power.Ran, g.SID()) && g.Managed.State != "started":
-		return true // the guest was already stopped, and not by an earlier attempt to stop the cluster
-	case s.args.Autostart, s.args.Urgent():
+	meantToRun := s.wasRunning(g) ||
+		s.record.Has(power.Ran, g.SID()) || // an earlier attempt to stop the cluster has shut it down
+		g.Managed.State == "started" // HA is asked to run it
+	if !meantToRun {
+		return true
+	}
+	if s.args.Autostart || s.args.Urgent() {
 		return false
 	}
-	return !slices.ContainsFunc(s.Last, func(l guest.Guest) bool { return l.ID == g.ID })
+	// A guest that stops last, such as a router, must start by itself: cluster_start may need it.
+	stopsLast := slices.ContainsFunc(s.Last, func(l guest.Guest) bool { return l.ID == g.ID })
+	return !stopsLast
 }
 
 // autostartsToDisable returns the guests whose onboot must be turned off, and the HA guests that must be set to

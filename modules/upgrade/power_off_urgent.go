@@ -38,8 +38,9 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	if situation := module.SituationOf(t); !module.Performing(t) && !situation.Urgent { // somebody reads this plan
 		s.readAndSchedule(ctx, t, urgentTimeout)
 		s.Within = s.args.Deadline
-		c.Varies, c.After = true, s.timetable()
-		c.Prose = []string{"then", "without quorum"}
+		c.After = s.timetable()
+		c.Varies = true                              // the stages may differ when the plan is applied
+		c.Prose = []string{"then", "without quorum"} // the wording of these rows is not compared
 		c.Facts = append(c.Facts, s.powerOffFacts())
 	}
 	changes := []module.Change{c}
@@ -47,7 +48,9 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 		confirm := powerStep(node, "confirm/"+node, "confirm that "+node+" is going to power off", func(ctx context.Context, _ module.Target) error {
 			return module.Untouched(h.confirm(ctx, node))
 		})
-		confirm.Group, confirm.Asks, confirm.Impact.Takes = "confirm", true, time.Millisecond
+		confirm.Group = "confirm"
+		confirm.Asks = true // it is a check, on which later tasks do not build
+		confirm.Impact.Takes = time.Millisecond
 		changes = append(changes, confirm)
 	}
 	return changes, nil
@@ -118,7 +121,7 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 	var retries, preparation conc.WaitGroup
 	defer retries.Wait()
 	defer preparation.Wait()
-	defer cancel()
+	defer cancel()                                             // runs first, so that both waits end
 	_ = onEach(ctx, h.up, 3*urgentTimeout, h.schedulePowerOff) // failures are retried below
 	for _, node := range h.declaredNodes {
 		retries.Go(func() { h.keepScheduled(background, node) })
@@ -158,6 +161,7 @@ func (h *emergencyStop) confirm(ctx context.Context, node string) error {
 	if !slices.Contains(scheduled, node) {
 		return errors.New("the power-off command did not reach " + node + byHand)
 	}
+	// Undeclared nodes have no confirmation of their own, so the first scheduled node reports them.
 	if others := h.undeclaredNodes(); len(others) > 0 && node == scheduled[0] {
 		return fmt.Errorf("the power-off command did not reach %s, which the site does not declare%s", strings.Join(others, ", "), byHand)
 	}
@@ -171,7 +175,7 @@ func (h *emergencyStop) confirm(ctx context.Context, node string) error {
 	case len(h.uncertainNodes(v)) > 0:
 		return errors.New(node + " accepted the power-off command and is now unreachable. " +
 			"It powers off automatically unless it has rebooted" + byHand)
-	case !slices.Contains(h.scheduledNodes(), node):
+	case !slices.Contains(h.scheduledNodes(), node): // it has just rebooted, and so has lost its schedule
 		return onEach(ctx, v.up, urgentTimeout, h.schedulePowerOff)
 	}
 	return nil
@@ -186,12 +190,12 @@ func (h *emergencyStop) updateScheduledNodes(scheduled []string, v *powerView) e
 	defer h.mu.Unlock()
 	for _, node := range scheduled {
 		switch n, reachable := v.nodes[node]; {
-		case !reachable:
+		case !reachable: // nothing new is known
 		case n.poweringOff:
 			h.poweringOff = union(h.poweringOff, []string{node})
 		case n.offScheduled:
 			h.boots[node] = n.bootID
-		case n.bootID == cmp.Or(h.boots[node], h.nodes[node].bootID):
+		case n.bootID == cmp.Or(h.boots[node], h.nodes[node].bootID): // the schedule is gone without a reboot
 			return errPowerOffCancelled
 		default:
 			h.warnAndContinue(node, node+" rebooted during the stop: its guests may not have shut down cleanly")
@@ -213,10 +217,12 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 	if _, err := h.t.Conn(ctx, node); err != nil {
 		return err
 	}
-	if err := onEach(ctx, []string{node}, urgentTimeout, func(ctx context.Context, node string) error {
+	recordErr := onEach(ctx, []string{node}, urgentTimeout, func(ctx context.Context, node string) error {
 		return runOn(ctx, h.t, node, "write the shutdown record", power.Append(h.shutdownRecord()))
-	}); err != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
-		h.warnAndContinue(node, err.Error())
+	})
+	// The node must power off even without a record. begin has already warned about the nodes outside h.up.
+	if recordErr != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
+		h.warnAndContinue(node, recordErr.Error())
 	}
 	if err := runOn(ctx, h.t, node, "schedule the power-off", h.Order(node, h.spent())); err != nil {
 		return err
@@ -242,7 +248,7 @@ func (h *emergencyStop) prepareNextBoot(ctx context.Context) {
 		cephErr = h.setNoout(ctx, h.t, c.From)
 	}
 	for _, v := range h.findProblems(c, cephErr, checks.Policy{}) {
-		if v.Gate == gates.Ceph {
+		if v.Gate == gates.Ceph { // begin has reported the other problems
 			h.warnAndContinue("", v.Saw)
 		}
 	}
@@ -291,7 +297,7 @@ func (h *emergencyStop) awaitStage(ctx context.Context, stage int, bootPrepared 
 		return cancelled
 	}
 	if err != nil {
-		if stop := module.GoOn(ctx, h.t, h.declaredNodes[0]); stop != nil {
+		if stop := module.GoOn(ctx, h.t, h.declaredNodes[0]); stop != nil { // the run itself must end
 			return stop
 		}
 		h.warnAndContinue("", err.Error())

@@ -118,7 +118,10 @@ func awaitNodes(ctx context.Context, t module.Target, nodes []string, within tim
 		}
 		return nil
 	}})
-	if err == nil || ctx.Err() != nil || !readPowerView(ctx, t, nodes, powerReadTimeout).quorate() {
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if afterTimeout := readPowerView(ctx, t, nodes, powerReadTimeout); !afterTimeout.quorate() {
 		return err
 	}
 	t.Warn(nodes[0], "continuing with the nodes that have quorum: "+err.Error())

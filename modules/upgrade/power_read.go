@@ -131,6 +131,7 @@ func readPowerView(ctx context.Context, t module.Target, nodes []string, within 
 		}
 		mu.Lock()
 		defer mu.Unlock()
+		// Keep an answer without quorum until a better one arrives. The error makes Ask go on to other nodes.
 		if !v.quorate() && s.Members != nil {
 			v.site = s
 		}
@@ -190,9 +191,9 @@ func (v *powerView) askCeph(ctx context.Context, t module.Target) (*ceph.Cluster
 		switch {
 		case err != nil, c.Answers:
 			return c, err
-		case c.Conf == nil && len(c.Unread) == 0:
+		case c.Conf == nil && len(c.Unread) == 0: // everything was read, and there is no ceph.conf
 			return nil, nil
 		}
-		return nil, errors.New("cannot query Ceph: " + c.Silence)
+		return nil, errors.New("cannot query Ceph: " + c.Silence) // Silence says why Ceph gave no answer
 	})
 }

@@ -55,12 +55,12 @@ type clusterRestore struct {
 }
 
 func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArgs) ([]module.Change, error) {
-	held.Ends(t)
+	held.Ends(t) // later tasks need not leave out changes to the settings that this task restores
 	nodes, err := nodesExceptDead(t, args.Dead)
 	if err != nil {
 		return nil, err
 	}
-	if forecast.Of(t).Will(forecast.PowersOn) {
+	if forecast.Of(t).Will(forecast.PowersOn) { // the nodes may still be off
 		c := powerStep(t.Cluster().Nodes[0], "restore", "start the guests that ran before the cluster stopped, and revert the temporary settings",
 			func(context.Context, module.Target) error { return errors.New("a forecast cannot be applied") })
 		c.Predicted = "the shutdown record is read when the nodes are on"
@@ -70,10 +70,10 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 	switch {
 	case len(r.up) == 0:
 		return nil, errors.Join(errNoQuorum, r.unreachableErr)
-	case r.record.Since() == "":
+	case r.record.Since() == "": // no entry is open
 		t.Warn(r.up[0], "no shutdown record was found on "+strings.Join(r.up, ", ")+": no guest is started")
 		return nil, nil
-	case !r.quorate() || r.site.Missing("configs") != "":
+	case !r.hasCurrentConfigs():
 		return nil, module.Refusals{{
 			Gate: startGate, Saw: "the guests cannot be read from a node with quorum", Want: "quorum", Look: "pvecm status", Fix: "power on more nodes",
 		}}
@@ -85,8 +85,13 @@ func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArg
 		}
 	}
 	r.warnOfStopProblems(t)
-	r.orderServers(t, nil)
+	r.orderServers(t, nil) // guests that provide storage or DNS start first; steps relies on this order
 	return r.steps(), nil
+}
+
+// hasCurrentConfigs reports whether the guests' configurations were read from a node with quorum.
+func (r clusterRestore) hasCurrentConfigs() bool {
+	return r.quorate() && r.site.Missing("configs") == ""
 }
 
 // warnOfStopProblems repeats the problems of the cluster's stop, because its output may not have been read.
@@ -200,7 +205,7 @@ func onlyWarn(ctx context.Context, t module.Target, err error) error {
 func (r clusterRestore) awaitCeph(ctx context.Context, t module.Target) error {
 	err := t.WaitFor(ctx, module.Condition{Name: "all Ceph data is available", Timeout: r.args.CephWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
 		c, err := r.askCeph(ctx, t)
-		if c != nil && c.Status.Serving() != "" {
+		if c != nil && c.Status.Serving() != "" { // Serving says why data is unavailable
 			return errors.New(c.Status.Serving())
 		}
 		return err
@@ -230,9 +235,27 @@ func (r clusterRestore) markDone(ctx context.Context, t module.Target, done func
 // verifyAndCloseRecord reads the cluster again, marks the restored entries as done, and fails if any entry remains.
 func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Target) error {
 	r.powerView = readPowerView(ctx, t, r.expectedNodes, powerReadTimeout)
-	if !r.quorate() || r.site.Missing("configs") != "" {
+	if !r.hasCurrentConfigs() {
 		return errNoQuorum
 	}
+	open, problems := r.findUnrestored(t)
+	if err := r.markDone(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
+		return err
+	}
+	if len(problems) > 0 {
+		return fmt.Errorf("%s\nThese items stay in the shutdown record. Fix the cause, then run: pxrun apply cluster_start\n"+
+			"If a node stays off, add --arg 'dead=[\"NODE\"]' to let HA recover its guests. "+
+			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(problems, "\n"))
+	}
+	if len(r.up) < len(t.Cluster().Nodes) { // keep the record: its done entries must override the old copy on a node that returns
+		return nil
+	}
+	return runOnEach(ctx, t, r.up, "remove the shutdown record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})
+}
+
+// findUnrestored returns the entries that must stay open, keyed by kind and name only, and the reasons for the user.
+// It also warns about guests that run although they did not before the stop.
+func (r clusterRestore) findUnrestored(t module.Target) (map[power.Entry]bool, []string) {
 	open := map[power.Entry]bool{}
 	var problems []string
 	keepOpen := func(name, why string, kinds ...string) {
@@ -262,16 +285,5 @@ func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Targe
 	for _, name := range r.record.Open(power.Serves) { // the next attempt needs the order too
 		open[power.Entry{Kind: power.Serves, Name: name}] = len(problems) > 0
 	}
-	if err := r.markDone(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
-		return err
-	}
-	if len(problems) > 0 {
-		return fmt.Errorf("%s\nThese items stay in the shutdown record. Fix the cause, then run: pxrun apply cluster_start\n"+
-			"If a node stays off, add --arg 'dead=[\"NODE\"]' to let HA recover its guests. "+
-			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(problems, "\n"))
-	}
-	if len(r.up) < len(t.Cluster().Nodes) { // keep the record: its done entries must override the old copy on a node that returns
-		return nil
-	}
-	return runOnEach(ctx, t, r.up, "remove the shutdown record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})
+	return open, problems
 }

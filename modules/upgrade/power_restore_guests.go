@@ -101,24 +101,25 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 			return err
 		}
 	}
-	if g.ByHA() && r.usable(g.Node) {
+	if !g.ByHA() {
+		return runScript(startOnceScript)
+	}
+	if r.usable(g.Node) { // otherwise the node is dead, and HA recovers the guest elsewhere
 		if err := runScript(prepareHAStartScript); err != nil {
 			return err
 		}
 	}
-	if g.ByHA() && g.Managed.Service.State == "error" {
+	if g.Managed.Service.State == "error" {
 		if err := r.clearError(ctx, t, g); err != nil {
 			return err
 		}
 	}
-	if g.ByHA() {
-		return setHAState(ctx, t, r.site.From, g.SID(), "started")
-	}
-	return runScript(startOnceScript)
+	return setHAState(ctx, t, r.site.From, g.SID(), "started")
 }
 
 // clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
 func (r clusterRestore) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
+	// Only "disabled" clears the error. Record that first, so that a later run starts the guest after an interruption.
 	note := power.Append(power.Record{{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}: false})
 	if err := runOnEach(ctx, t, r.up, "write the shutdown record", note); err != nil {
 		return err

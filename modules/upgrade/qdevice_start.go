@@ -32,7 +32,7 @@ func startQDevice(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return fmt.Errorf("cannot start %s after its upgrade: %w", qdevice, err)
 	}
-	if len(r.Stdout) == 0 {
+	if started := len(r.Stdout) > 0; !started {
 		return nil
 	}
 	t.Log(host, "started "+qdevice+", which the package upgrade had stopped")
@@ -66,7 +66,10 @@ func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gat
 	if _, replaced := installs.Find(qdevice); !replaced || slices.Contains(a.Hold, qdevice) {
 		return nil
 	}
-	if module.Performing(t) || len(offline.Nodes(t)) == 0 {
+	if module.Performing(t) {
+		return nil
+	}
+	if len(offline.Nodes(t)) == 0 { // with all nodes online, quorum does not depend on the QDevice
 		return nil
 	}
 	o := gateOptions{Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), Only: []string{}, NoCeph: true, StaysUp: true, StopsQDevice: true}

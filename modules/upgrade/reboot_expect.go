@@ -19,8 +19,8 @@ import (
 
 // predictRebootNeed says whether a node will need a reboot once the earlier changes are made.
 func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
-	demand := sumOfDemands(earlier)
-	certain, possible := demand.Reboot, slices.Concat(demand.MayReboot, demand.Foreign)
+	demand := sumOfDemands(earlier)                                                     // what the packages to be installed require
+	certain, possible := demand.Reboot, slices.Concat(demand.MayReboot, demand.Foreign) // Foreign: packages of unknown origin
 	if _, due := forecast.Last[kernel.NeedsReboot](earlier); due {
 		certain = append(certain, "kernel settings")
 	}
@@ -47,7 +47,7 @@ func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Ea
 	case mode == packages.RebootAlways:
 		return expect.Reboot{Likelihood: expect.Certain, Why: "as requested"}
 	case demand.Unsure || len(possible) > 0:
-		return expect.Reboot{Why: humanize.Few(possible, 2)}
+		return expect.Reboot{Likelihood: expect.Possible, Why: humanize.Few(possible, 2)}
 	}
 	return expect.Reboot{Likelihood: expect.Unexpected}
 }
@@ -63,7 +63,9 @@ func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 		reboots := func(c module.Change) bool { return c.Action == module.Reboot }
 		return !slices.ContainsFunc(module.SituationOf(t).Approved, reboots)
 	}
-	return d.predicted != "" && !d.unpin && d.expected.Likelihood == expect.Unexpected
+	// The plan omits a reboot that it does not expect, unless the pins of a fallback kernel must be removed.
+	unexpected := d.predicted != "" && d.expected.Likelihood == expect.Unexpected
+	return unexpected && !d.unpin
 }
 
 func (d decision) warnOfSkippedReboot(t module.Target) {

@@ -58,8 +58,10 @@ func unpinFallbackChange(host string, planned start, args rebootArgs, d decision
 			return err
 		}
 		err = removeFallbackPins(ctx, t, host, s)
-		// A run on the node itself resumes with nobody reading its plan, so it must fail to be noticed.
-		if failed, ok := errors.AsType[fellBackError](err); ok && planned.fellBack() && !d.own {
+		// A failed kernel that the plan has shown only causes a warning. But a run on the node itself (d.own) resumes with
+		// nobody reading its plan, so it must fail to be noticed.
+		userKnows := planned.fellBack() && !d.own
+		if failed, ok := errors.AsType[fellBackError](err); ok && userKnows {
 			t.Warn(host, failed.what()+". To roll back the rest of the upgrade: pxrun apply rollback")
 			return nil
 		}

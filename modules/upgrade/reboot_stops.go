@@ -21,19 +21,23 @@ import (
 // running during the installation, and only notes them in the drain record. The module reboot shuts them down just
 // before the reboot, with the drain's own code (type emptying). If no reboot is needed, they never stop.
 
-// deferredStops plans the postponed shutdowns. A check of the reboot's gates precedes them, and a check that the guests
-// are down follows them.
+// deferredStops plans the shutdowns that this run's drain of the node has postponed, if there are any.
 func deferredStops(ctx context.Context, t module.Target, node string, args rebootArgs) ([]module.Change, error) {
 	block, cluster := t.Block(), t.Cluster()
-	if block == nil || cluster == nil || len(cluster.Nodes) > 2 || !slices.Contains(cluster.Nodes, node) {
+	inSmallCluster := cluster != nil && len(cluster.Nodes) <= 2 && slices.Contains(cluster.Nodes, node)
+	if block == nil || !inSmallCluster {
 		return nil, nil
 	}
 	if block.Planning {
 		return predictStops(ctx, t, node), nil
 	}
 	record, err := readLedger(ctx, t, node)
-	if err != nil || record == nil || record.Deferred == nil || record.Run != t.Run() {
+	if err != nil {
 		return nil, err
+	}
+	deferredByThisRun := record != nil && record.Deferred != nil && record.Run == t.Run()
+	if !deferredByThisRun {
+		return nil, nil
 	}
 	w, err := readClusterAfterStarts(ctx, t, node, block.Out())
 	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
@@ -42,6 +46,12 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	if err != nil {
 		return nil, err
 	}
+	return deferredStopChanges(w, node, record, args), nil
+}
+
+// deferredStopChanges returns the postponed shutdowns of the guests that still run in the cluster state w. A check of
+// the reboot's gates precedes them, and a check that the guests are down follows them.
+func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs) []module.Change {
 	drain := emptying{
 		node: node, w: w, old: record, workers: record.Deferred.Workers,
 		args: drainArgs{Shutdown: record.Deferred.Shutdown, Lock: record.Deferred.Lock, Wait: args.Wait},
@@ -52,7 +62,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	for _, g := range w.Guests {
 		entry, _ := record.Find(g.SID())
 		if runs, _ := w.Runs(g); runs && g.Node == node && entry.AtReboot == rolling.Shutdown {
-			entry.Fate = rolling.StopsIt
+			entry.Fate = rolling.StopsIt // so that the return to service starts the guest
 			stopping = append(stopping, g)
 			entries = append(entries, entry)
 			running = append(running, entry.SID)
@@ -61,9 +71,9 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	updatedRecord := record.With(entries)
 	shutdowns := drain.planShutdowns(&updatedRecord, stopping)
 	if len(shutdowns) == 0 {
-		return nil, nil
+		return nil
 	}
-	for i := range shutdowns {
+	for i := range shutdowns { // after a failure before the reboot, the engine starts the guests again
 		shutdowns[i].Prepares, shutdowns[i].Interim = true, true
 	}
 	checkGates := module.Change{
@@ -86,7 +96,7 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 			return drain.ensureGuestsStopped(ctx, t, stopping)
 		},
 	}
-	return slices.Concat([]module.Change{checkGates}, shutdowns, []module.Change{verifyStopped}), nil
+	return slices.Concat([]module.Change{checkGates}, shutdowns, []module.Change{verifyStopped})
 }
 
 // checkGuestTools refuses to stop guests if the update has broken a tool that must start them again. A rollback is
@@ -147,7 +157,9 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 // checkRebootGates checks the gates of a reboot before the guests in running are stopped.
 func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
 	o := gateOptionsOf(ctx, t, e.node, args)
-	o.Stay, o.Settle = append(o.Stay, running...), e.gateWait(true)
+	o.Stay = append(o.Stay, running...) // the guests that may still run
+	const performing = true
+	o.Settle = e.gateWait(performing) // how long to wait for a closed gate
 	refusals, _, err := mayGoDown(ctx, t, e.node, o)
 	if err != nil {
 		return err

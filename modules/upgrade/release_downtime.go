@@ -62,12 +62,13 @@ func parseAutostarts(text string) map[string]module.Downtime {
 		if len(words) < 3 {
 			continue
 		}
+		sid, shutdownTime, startTasks := words[0], words[1], words[2:]
 		var started int64
-		for _, task := range tasklog.Parse(strings.Join(words[2:], "\n")) {
+		for _, task := range tasklog.Parse(strings.Join(startTasks, "\n")) {
 			started = max(started, task.Start.Unix())
 		}
-		if stopped, err := strconv.ParseInt(words[1], 10, 64); err == nil && stopped < started && started <= now {
-			out[words[0]] = module.Downtime{
+		if stopped, err := strconv.ParseInt(shutdownTime, 10, 64); err == nil && stopped < started && started <= now {
+			out[sid] = module.Downtime{
 				How: "stopped", Took: time.Duration(started-stopped) * time.Second, Ago: time.Duration(now-started) * time.Second,
 			}
 		}

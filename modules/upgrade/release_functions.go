@@ -43,7 +43,7 @@ func (f filling) afterFunctionTest(changes []module.Change) []module.Change {
 // testFunctionsOnce runs the test for the first caller. Other callers wait for its result.
 func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	test := f.functions
-	if !test.begun.Swap(true) {
+	if isFirst := !test.begun.Swap(true); isFirst {
 		defer close(test.done)
 		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
 		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, f.l.GuestsAwaySince(), startGuests)

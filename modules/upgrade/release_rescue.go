@@ -40,7 +40,7 @@ func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, las
 	if ctx.Err() != nil {
 		return failure
 	}
-	site, err := moves.Again(ctx, t, f.w.actor, f.node, last)
+	site, err := moves.Again(ctx, t, f.w.actor, f.node, last) // reads the guests of both nodes afresh
 	if err != nil {
 		return errors.Join(failure, err)
 	}
@@ -83,22 +83,14 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 		return "", err
 	}
 	t.Warn(f.node, fmt.Sprintf("%s is not running after its migration: starting it on %s, where it last ran", g, last))
-	err := unlockGuest(ctx, t, g)
-	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
-	switch {
-	case err == nil: // the node's tool works, so no fallback is needed
-	case g.Node != last && onlyConfigMoves:
-		err = reassignGuest(ctx, t, g, last)
-	default:
-		err = deleteMigrationLock(ctx, t, g)
-	}
-	if err != nil {
+	if err := unlockForRescue(ctx, t, g, move, last); err != nil {
 		return "", err
 	}
 	if err := f.migrateAndStart(ctx, t, g, last); err != nil {
 		return "", err
 	}
-	if site, err = moves.Again(ctx, t, f.w.actor, site.Names()...); err != nil {
+	site, err := moves.Again(ctx, t, f.w.actor, site.Names()...)
+	if err != nil {
 		return "", err
 	}
 	now, _ := site.Guest(g.ID)
@@ -109,6 +101,19 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 		t.Record(f.node, module.Moved{Guest: g.String(), From: g.Node, To: now.Node, Way: string(move.Way), Why: "put back"})
 	}
 	return now.Node, nil
+}
+
+// unlockForRescue unlocks a guest with qm or pct. If that tool fails, it hands the guest to last, whose tool works. If
+// that would need a copy of disks or would bypass HA, it deletes the lock from the configuration instead.
+func unlockForRescue(ctx context.Context, t module.Target, g guest.Guest, move guest.Move, last string) error {
+	if unlockGuest(ctx, t, g) == nil {
+		return nil
+	}
+	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
+	if g.Node != last && onlyConfigMoves {
+		return reassignGuest(ctx, t, g, last)
+	}
+	return deleteMigrationLock(ctx, t, g)
 }
 
 // migrateAndStart starts an unlocked guest on its last node. If qm or pct cannot migrate the guest there, the API may.
@@ -211,10 +216,10 @@ func (f filling) returnedFrom(g guest.Guest) string {
 	if g.Node != f.node {
 		return ""
 	}
-	if before, _ := f.guest(g.SID()); before.Node != f.node {
+	if before, _ := f.guest(g.SID()); before.Node != f.node { // where it was when this task was planned
 		return before.Node
 	}
-	recorded, _ := f.l.Find(g.SID())
+	recorded, _ := f.l.Find(g.SID()) // it was already back then, so ask the drain record
 	return recorded.To
 }
 
