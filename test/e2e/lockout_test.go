@@ -25,7 +25,7 @@ func startNode(t *testing.T, name string, files map[string]string, networks ...s
 	h := newHost(t, hostSpec{name: name, networks: networks, files: files, setup: `
 		mkdir -p /etc/pve/priv /etc/pve/nodes/` + name + `
 		ln -s nodes/` + name + ` /etc/pve/local
-		printf '#!/bin/sh\n[ "$3" = /etc/pve/local ] && echo 755 || exec /usr/bin/stat "$@"\n' >/usr/local/bin/stat
+		printf '#!/bin/sh\n[ "$3" = /etc/pve/local ] || exec /usr/bin/stat "$@"\n/usr/bin/stat "$@" | sed s/777/755/\n' >/usr/local/bin/stat
 		chmod 755 /usr/local/bin/stat`})
 	h.write("/etc/hosts", "127.0.0.1 localhost\n"+h.address+" "+name+"\n")
 	return h
