@@ -54,6 +54,24 @@ func TestAStepThatStartsOverAsksAboutARepairedFile(t *testing.T) {
 	}
 }
 
+func TestAKeptFileWithNewContentSurvivesAnAddedCall(t *testing.T) {
+	const src = `step("s", function() h:write("/conf", h:run("show x").stdout)
+		if not pcall(h.run, h, "need ready") then h:run("tidy") error("failed") end end)`
+	r := newRecordedRun(t, "x")
+	r.choice = resume.ChoiceContinue
+	for range 2 {
+		_, err := r.process(src)
+		require.ErrorContains(t, err, "failed")
+		r.conf = "repaired"
+		r.flags["x"] = false
+	}
+	r.edited = true
+	r.flags["ready"] = true
+	_, err := r.process(`h:run("prepare") ` + src)
+	require.NoError(t, err)
+	assert.Equal(t, "repaired", r.conf)
+}
+
 func TestAnEditReachesAFileThatWasKept(t *testing.T) {
 	const src = `h:write("/conf", "v1") h:run("need ready")`
 	r := newRecordedRun(t)

@@ -55,6 +55,7 @@ func (c *Call) noteReplayed(recorded *pastCall, line func() string) {
 	s := c.scope
 	if c.visit != nil {
 		c.visit.replayed = true
+		c.visit.source = recorded
 	}
 	if recorded.revised && s.rerun != nil {
 		s.rerun.revised = true

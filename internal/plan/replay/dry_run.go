@@ -82,6 +82,9 @@ type visit struct {
 	replayed       bool // the call returned its recorded result
 	changes        bool // the call would make a change
 	inFinishedStep bool // the call is inside a step that an earlier process has completed
+	// source is the record that a replayed call has returned. A write to a file that the user chose to keep may have
+	// new content, and then has no record at its own address.
+	source *pastCall
 }
 
 // dryRun holds the settings and the results of one dry run.

@@ -178,6 +178,9 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 	isRelated := func(v *visit) bool {
 		c := r.past.calls[v.address]
+		if c == nil {
+			return false // a new call, or new content for a file that the user chose to keep
+		}
 		return v.replayed && r.isFinishedChange(c) && r.described[added.address].Machine.alters(r.machineOf(c))
 	}
 	followers := lists.Filter(later, isRelated)

@@ -112,6 +112,7 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	}
 	if c.visit != nil {
 		c.visit.replayed = true
+		c.visit.source = kept
 	}
 	c.scope.markAdvanced()
 	c.scope.skipTasks(kept)

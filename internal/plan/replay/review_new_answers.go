@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -114,10 +115,10 @@ func (r *reviewer) replacedIn(dry *dryRun) map[address]*pastCall {
 		old := before[i]
 		a, b := r.described[old.address], r.described[v.address]
 		samePlace := old.scope == v.scope && a.Function == b.Function && a.Machine == b.Machine
-		wasChange := old.replayed && r.past.calls[old.address].Kind == Change
+		wasChange := old.replayed && old.source.Kind == Change
 		swapped := dry.reached[old.address] == nil && r.current.reached[v.address] == nil
 		if samePlace && wasChange && v.changes && swapped {
-			replaced[v.address] = r.past.calls[old.address]
+			replaced[v.address] = cmp.Or(r.past.calls[old.address], old.source)
 		}
 	}
 	return replaced

@@ -39,7 +39,7 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 // steersDryRun reports whether the script may depend on the call's result. With different arguments the call has no
 // recorded result, so the rest of the dry run is then meaningless.
 func (r *reviewer) steersDryRun(v *visit) bool {
-	wasChange := v.replayed && r.past.calls[v.address].Kind == Change
+	wasChange := v.replayed && v.source.Kind == Change
 	calledForEffect := r.described[v.address].Reads == ""
 	isRead := !v.changes && !wasChange && !calledForEffect
 	return isRead || v.inFinishedStep || r.outputUsed[v.address]
