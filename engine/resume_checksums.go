@@ -58,7 +58,8 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 	}
 	machine := pc.node.actsOn(w.b, pc.call.host).Name
 	isLater := func(change *certainty.Change) bool { return change.Task > pc.node.index }
-	if w.changed.Affecting(pc.node.readerOf(machine, footprintOf(pc.call.args)), isLater) == nil {
+	read := pc.node.readerOf(machine, footprintOf(pc.call.args))
+	if w.changed.Affecting(read, isLater) == nil { // No later change of the run can have altered the answer.
 		return found
 	}
 	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
@@ -70,7 +71,7 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 	found.oldLost = true
 	found.oldValue = w.showAnswer(pc, cty.NilVal)
 	found.newValue = "does not pass"
-	if now.state == progress.Intact {
+	if now.state == progress.Intact { // The read has succeeded.
 		found.newValue = w.showAnswer(pc, now.outputs)
 		found.overwritten = w.wouldPassOnOwnValue(ctx, pc, now.outputs)
 	}
@@ -95,7 +96,8 @@ func (w *pastWork) firstAnswerDigest(pc pastCall) string {
 // It leaves out the reads that hasOverwrittenAnswer can judge: those that have a digest and are not volatile.
 func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 	n := pc.node
-	if !isRead(footprintOf(pc.call.args)) || r.result.Outputs != cty.NilVal {
+	isStored := r.result.Outputs != cty.NilVal
+	if !isRead(footprintOf(pc.call.args)) || isStored {
 		return false
 	}
 	isNeeded := false
@@ -104,7 +106,7 @@ func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 		isNeeded = w.needsOutput(n, pc.host)
 	case resume.FollowsChange:
 		hadAnswer := n.outputsUsed() && pc.recorded.Ending == progress.Completed
-		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.startsOver(n, pc.host, pc.recorded.Latest())
+		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.callStartsOver(pc)
 	default:
 	}
 	return isNeeded && (w.firstAnswerDigest(pc) == "" || footprintOf(pc.call.args).Volatile)
@@ -121,10 +123,15 @@ func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
 // argument of a change. A task that restores a saved value would then write the temporary value.
 func (w *pastWork) wouldPassOnOwnValue(ctx context.Context, pc pastCall, present cty.Value) bool {
 	n := pc.node
-	if pc.recorded.Checksums[pc.call.item] == "" || footprintOf(pc.call.args).Volatile || w.compareArguments(pc) == identity.Different {
+	if pc.recorded.Checksums[pc.call.item] == "" {
+		return false // Nothing proves that the answer has changed.
+	}
+	// A volatile read, or one with other arguments, is expected to give another answer.
+	if footprintOf(pc.call.args).Volatile || w.compareArguments(pc) == identity.Different {
 		return false
 	}
-	if n.task.OnFailure != Stop || len(n.place) > 0 { // The run would go on after a refusal, but not after a question.
+	isInBlock := len(n.place) > 0
+	if n.task.OnFailure != Stop || isInBlock { // The run would go on after a refusal, but not after a question.
 		return false
 	}
 	if atStop := w.Checks[pc.work()].Checksum; atStop != "" && atStop != w.e.checksumOf(n, present) {

@@ -29,7 +29,7 @@ func (w *pastWork) decide(pc pastCall, h resume.History, when occasions) resume.
 	}
 	continued := progress.Choice{Work: pc.work(), Decision: resume.Decide(h, resume.ChoiceContinue), Occasion: when[decision.Reason]}
 	isSameDoubt := func(c progress.Choice) bool {
-		c.Position = 0
+		c.Position = 0 // It does not matter when the choice was made.
 		return c == continued
 	}
 	mayAsk := w.mayAsk(pc.node) || h.AnswerChanged // after a crash, only confirmLostAnswer finds that
@@ -77,18 +77,29 @@ func (w *pastWork) startsOver(n *node, host string, position int) bool {
 			return false
 		}
 		from := w.b.byPath(c.Step)
-		if from == nil || (c.Host != host && !from.once()) {
+		if from == nil { // An edit has removed the task.
 			return false
 		}
-		return from.index < n.index || (from == n && n.task.Items == nil)
+		if c.Host != host && !from.once() { // Only a choice about a run_once task applies to all hosts.
+			return false
+		}
+		if from == n { // A choice about one for_each item does not repeat the other items.
+			return n.task.Items == nil
+		}
+		return from.index < n.index
 	})
+}
+
+// callStartsOver reports whether the user has chosen to start over at or before a call, since its task last ran.
+func (w *pastWork) callStartsOver(pc pastCall) bool {
+	return w.startsOver(pc.node, pc.host, pc.recorded.Latest())
 }
 
 // choiceOn returns the newest choice about the call itself that is yet to be carried out, or the zero value.
 func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
 	position := pc.recorded.End
 	if made := pc.recorded.MadeAt(pc.call.item); made > 0 && !pc.recorded.IsDone() {
-		position = made
+		position = made // The task has not finished, but this item has run.
 	}
 	for _, c := range slices.Backward(w.listChoices()) {
 		if c.Work == pc.work() && c.Position > position {
@@ -105,6 +116,7 @@ func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 		if !usesCurrentAnswer(c) || c.Position < pc.recorded.LastChange || !slices.ContainsFunc(pc.node.task.refers(nil), usesIt) {
 			continue
 		}
+		// The call uses another host's answer if the read runs only once, or not on this host.
 		if read := w.b.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
 			return c, true
 		}

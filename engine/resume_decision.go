@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -65,11 +66,11 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	if result, applies := w.resultWithoutOutput(n, c); applies {
 		return resumption{superseded: true, result: result}
 	}
-	if w.Temporary[n.task.Path] {
+	if w.Temporary[n.task.Path] { // The task has an undo, which may have reverted its work.
 		return resumption{decision: resume.Decide(resume.History{Finished: pc.recorded.IsDone(), Undone: true}, "")}
 	}
-	if !n.isGeneral() { // the hosts show its state
-		if !w.e.cfg.Edited && !w.startsOver(n, pc.host, pc.recorded.Latest()) {
+	if !n.isGeneral() { // Unlike a command, a Proxmox module can read from the hosts whether its work is done.
+		if !w.e.cfg.Edited && !w.callStartsOver(pc) {
 			r, _ = w.resumeInBlock(n, c, s, fresh)
 		}
 		return r
@@ -113,8 +114,9 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	if decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditOfFinishedBlock {
 		return w.skipCall(pc, decision)
 	}
-	mayNowPass := h.Edited || (w.edited && h.FollowsChange) || w.startsOver(pc.node, pc.host, pc.recorded.Latest())
-	if mayNowPass {
+	// After an edit or a choice to start over, a recorded result or failure no longer applies.
+	followsEdit := w.edited && h.FollowsChange
+	if h.Edited || followsEdit || w.callStartsOver(pc) {
 		return w.repeatCall(pc, decision)
 	}
 	r, inBlock := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh)
@@ -136,21 +138,27 @@ func (w *pastWork) resumeWithOtherArguments(pc pastCall, h resume.History) (_ re
 	choice, renewed := w.choiceOnAnswer(pc)
 	isSameWork := renewed && h.Finished && pc.call.known() && !w.hasNewList(pc)
 	if isSameWork && w.compareArguments(pc) != identity.Same {
-		_, wasPerformed := pc.recorded.Identities[pc.call.item]
-		isWork := pc.node.causesWork() && !isRead(footprintOf(pc.call.args)) && (wasPerformed || pc.recorded.HasMade(pc.call.item))
-		if isWork && choice.Action == resume.Skip {
-			return w.skipCall(pc, choice.Decision), true
-		}
-		if isWork {
-			return w.repeatCall(pc, choice.Decision), true
-		}
-		return w.repeatCall(pc, finished), true
+		return w.resumeWithNewAnswer(pc, choice), true
 	}
 	if !h.Edited {
 		return resumption{}, false
 	}
 	result, moved := w.resultOfMovedItem(pc)
 	return resumption{decision: finished, superseded: true, result: result}, moved
+}
+
+// resumeWithNewAnswer decides on a finished call whose arguments come from a repeated read. choice is about that read.
+func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
+	_, wasPerformed := pc.recorded.Identities[pc.call.item]
+	hasRun := wasPerformed || pc.recorded.HasMade(pc.call.item)
+	changesHost := pc.node.causesWork() && !isRead(footprintOf(pc.call.args))
+	switch {
+	case !changesHost || !hasRun: // Running the call repeats no change, so the choice does not apply.
+		return w.repeatCall(pc, resume.Decide(resume.History{Finished: true}, ""))
+	case choice.Action == resume.Skip:
+		return w.skipCall(pc, choice.Decision)
+	}
+	return w.repeatCall(pc, choice.Decision)
 }
 
 // skipCall leaves a call finished, and gives later tasks its recorded result.
@@ -161,7 +169,7 @@ func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
 // repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
 func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
 	r := resumption{decision: decision}
-	if pc.recorded.Latest() > 0 {
+	if !pc.hasNoRecord() {
 		r.result = w.itemResult(pc.node, pc.host, pc.call, pc.recorded)
 		r.problem = w.checkCondition(pc.node, pc.call, pc.recorded)
 	}

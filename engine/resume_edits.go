@@ -24,6 +24,7 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 		return identity.Unknown
 	}
 	match := w.b.identities.Compare(pc.recorded.Identities[c.item], c.args)
+	// Arguments that use facts were evaluated again when the run stopped (w.Checks). Those count as unedited too.
 	if match == identity.Same || w.b.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
 		return identity.Same
 	}
@@ -58,17 +59,23 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 			return false
 		}
 		return slices.ContainsFunc(w.callsOf(later, pc.call.host, w.originalResults()), func(other pastCall) bool {
-			matters := other.recorded.Ending == progress.Failed || (later.causesWork() && !isRead(footprintOf(other.call.args)))
-			return matters && w.compareArguments(other) == identity.Different
+			changesHost := later.causesWork() && !isRead(footprintOf(other.call.args))
+			needsEarlierWork := changesHost || other.recorded.Ending == progress.Failed
+			return needsEarlierWork && w.compareArguments(other) == identity.Different
 		})
 	})
 }
 
 // isInFinishedBlock reports whether a command would run again without an earlier command of its block, although later work
 // of that block may have reverted the earlier one. The block's rescue shows that these tasks belong together.
+// In "stop, convert, start", an edited conversion would run without the stop.
 func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 	n := pc.node
-	if n.place.Rescuer() == nil || !w.mayAsk(n) || !pc.isFinishedCommand() || w.mayBeReverted(n, pc.host) {
+	hasRescue := n.place.Rescuer() != nil
+	if !hasRescue || !w.mayAsk(n) || !pc.isFinishedCommand() {
+		return false
+	}
+	if w.mayBeReverted(n, pc.host) { // The block has cleaned up, which isBlockEdited handles.
 		return false
 	}
 	staysFinished := func(earlier *node) bool {
@@ -83,7 +90,7 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, pc.host)
 	}
 	tasks := w.blocks[n.place.Outermost()]
-	if w.startsOver(n, pc.host, pc.recorded.Latest()) {
+	if w.callStartsOver(pc) {
 		return false
 	}
 	return slices.ContainsFunc(tasks, staysFinished) && slices.ContainsFunc(tasks, mayHaveReverted)
@@ -103,7 +110,8 @@ func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 		return !other.call.runs() || w.b.identities.Compare(commandIdentity, other.call.args) == identity.Same
 	}
 	for step := range w.hostsOf {
-		if step == pc.node.task.Path || len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[commandIdentity]) == 0 {
+		hasRunCommand := len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[commandIdentity]) > 0
+		if step == pc.node.task.Path || !hasRunCommand {
 			continue
 		}
 		if n := w.b.byPath(step); n == nil || !slices.ContainsFunc(w.callsOf(n, pc.host, nil), mayHaveCommand) {

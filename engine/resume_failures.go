@@ -64,8 +64,11 @@ func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
 // encodeFailure gives nil if a resume must not replay the outcome.
 func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	status := o.result.Status
-	goesOn := n.goesOnAfter(o.err) || (len(n.place) > 0 && isFailure(statusOf(o.err)))
-	if !goesOn || status == event.Unreachable || errors.As(o.err, new(*transport.LostError)) {
+	failedInBlock := len(n.place) > 0 && isFailure(statusOf(o.err))
+	if !n.goesOnAfter(o.err) && !failedInBlock { // No later task handles this outcome.
+		return nil
+	}
+	if status == event.Unreachable || errors.As(o.err, new(*transport.LostError)) { // The connection has failed, not the task.
 		return nil
 	}
 	f := replayedError{Status: status, Text: o.err.Error()}
@@ -90,16 +93,25 @@ func (w *pastWork) shouldReplayFailure(n *node, host string) bool {
 	if w.Tasks[key].Ending != progress.Failed {
 		return false
 	}
-	repairBegun, repairUnfinished := false, false
-	for _, repair := range w.b.usersOf(n) {
-		if slices.Contains(repair.task.Handles, key.Step) && repair.left == "" && repair.includes(host) {
-			_, t := w.taskOn(repair, host)
-			repairBegun = repairBegun || len(t.Made) > 0
-			mustFinish := !repair.keepsGoing() && repair.spec.Purpose != module.Check
-			repairUnfinished = repairUnfinished || (repairBegun && !t.IsDone() && mustFinish)
+	return w.hasUnfinishedRepair(n, host) || w.FailedBeforeKill(key) || w.shouldReplayInBlock(n, host)
+}
+
+// hasUnfinishedRepair reports whether the tasks that handle a failure have made a change, but have not all finished.
+func (w *pastWork) hasUnfinishedRepair(failed *node, host string) bool {
+	begun := false
+	for _, repair := range w.b.usersOf(failed) {
+		isSelected := repair.left == "" // by --tags, for example
+		if !slices.Contains(repair.task.Handles, failed.task.Path) || !isSelected || !repair.includes(host) {
+			continue
+		}
+		_, recorded := w.taskOn(repair, host)
+		begun = begun || len(recorded.Made) > 0
+		mustFinish := !repair.keepsGoing() && repair.spec.Purpose != module.Check
+		if begun && mustFinish && !recorded.IsDone() {
+			return true
 		}
 	}
-	return repairUnfinished || w.FailedBeforeKill(key) || w.shouldReplayInBlock(n, host)
+	return false
 }
 
 // revertsForRetry reports whether a change belongs to the repair of a failure that this resume retries, and the failed

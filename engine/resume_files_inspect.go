@@ -39,10 +39,11 @@ func (n *node) managesFile() bool {
 
 // inspectFile checks the file of a call that the journal alone would let run again. The call may be unevaluated.
 func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) fileFinding {
-	if !pc.node.managesFile() || pc.host != pc.call.host || !w.repeatsFileTask(pc, r) {
+	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
+	if !pc.node.managesFile() || ranOnOtherHost || !w.repeatsFileTask(pc, r) {
 		return fileUnknown
 	}
-	if w.startsOver(pc.node, pc.host, pc.recorded.Latest()) || w.isFileRewritten(pc, fresh) {
+	if w.callStartsOver(pc) || w.isFileRewritten(pc, fresh) { // Overwriting the file is already decided.
 		return fileUnknown
 	}
 	finding := w.findChangeOfFile(ctx, pc, r.decision)
@@ -57,14 +58,17 @@ func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	switch r.decision.Reason {
 	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost:
 		return !r.superseded
-	case resume.Edited:
+	case resume.Edited: // An edit asks for the new content, but a new result of another task does not.
 		return !w.edited || w.b.argumentsUseResults(pc.node)
 	case resume.Failed: // A block that starts over also forgets the tasks that had nothing to do.
-		return pc.recorded.Latest() == 0 && w.stateAtStop(pc.node, pc.work()) != ""
+		return pc.hasNoRecord() && w.wasCheckedAtStop(pc)
 	default:
 		return false
 	}
 }
+
+// wasCheckedAtStop reports whether the run has recorded the call's state when it stopped. A killed run has not.
+func (w *pastWork) wasCheckedAtStop(pc pastCall) bool { return w.stateAtStop(pc.node, pc.work()) != "" }
 
 // findChangeOfFile chooses the source of evidence, and compares the file with it.
 func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
@@ -73,7 +77,7 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 	}
 	// If a person can be asked, a difference in a file that the resume would simply restore needs no further evidence.
 	isFinished := decision.Reason == resume.Finished && pc.call.runs()
-	isRestored := isFinished && w.mayAsk(pc.node) && w.stateAtStop(pc.node, pc.work()) == ""
+	isRestored := isFinished && w.mayAsk(pc.node) && !w.wasCheckedAtStop(pc)
 	if original, found := w.originalCall(pc); found && (isRestored || w.shouldBeInEffect(original)) {
 		return w.compareFileWith(ctx, original)
 	}
@@ -83,6 +87,7 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 // originalCall returns the call with the arguments that it had before the resume.
 func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
 	if !pc.call.runs() || w.compareArguments(pc) == identity.Different {
+		// Evaluate the task again, with the results that earlier tasks had before the resume.
 		pc.scope = w.e.scope(w.b, pc.node, w.b.host(pc.host), pc.scope.Item, w.originalResults())
 		pc.call = pc.node.evaluate(pc.scope, nil)
 	}
@@ -96,7 +101,8 @@ func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
 	if match != identity.Unknown {
 		return pc, match == identity.Same
 	}
-	hasSameResults := pc.recorded.Latest() > 0 && !w.usesLostOutput(pc.node)
+	// No digest can confirm the arguments. They are the original ones if neither the runbook nor their inputs have changed.
+	hasSameResults := !pc.hasNoRecord() && !w.usesLostOutput(pc.node)
 	return pc, !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.node))
 }
 
@@ -116,14 +122,16 @@ func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 	reader := n.readerOf(machine, footprintOf(pc.call.args))
 	finishedAt := cmp.Or(pc.recorded.MadeAt(pc.call.item), pc.recorded.End)
 	isLater := func(change *certainty.Change) bool {
-		if change.Task == n.index {
+		if change.Task == n.index { // The same task may have written the file for another host, through delegation.
 			return change.Subject != pc.host
 		}
 		return w.progressOf(w.b.nodes[change.Task], change.Subject).LastChange > finishedAt
 	}
-	if n.task.After != nil || w.changed.Affecting(reader, isLater) != nil {
+	hasAfterScript := n.task.After != nil
+	if hasAfterScript || w.changed.Affecting(reader, isLater) != nil {
 		return true
 	}
+	// Another for_each item of the task may have written the same file.
 	return slices.ContainsFunc(w.callsOf(n, pc.host, pc.scope.Results), func(other pastCall) bool {
 		isOtherItem := other.call.item != pc.call.item && pc.recorded.BegunItems[other.call.item] && other.call.runs()
 		return isOtherItem && w.b.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(reader)
@@ -133,7 +141,7 @@ func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 // compareFileWith plans a call, to see whether its file has the declared state.
 func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
 	switch now := w.e.checkCall(ctx, w.b, pc.node, pc.call); {
-	case now.state == "":
+	case now.state == "": // The check has failed.
 		return fileUnknown
 	case now.state == progress.Intact:
 		return fileUntouched
@@ -146,7 +154,8 @@ func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding
 // compareFingerprint compares the file of a call with the fingerprint from the time when the run stopped.
 func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
 	atStop := w.Checks[pc.work()].File
-	if atStop.State == "" || !w.e.cfg.Past.Ended {
+	wasKilled := !w.e.cfg.Past.Ended // The fingerprint is then from an earlier stop.
+	if atStop.State == "" || wasKilled {
 		return fileUnknown
 	}
 	args, _ := pc.node.argumentsOf(pc.scope) // Arguments that are not known yet have their zero values.

@@ -70,6 +70,7 @@ func (f *freshChanges) requiresRerun(b *book, n *node, host string, s Scope) boo
 // changes. Call it with mu held.
 func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) bool {
 	followsFresh := false
+	// In a copy of the results, mark each followed task as changed only where its change is fresh.
 	s.Results = maps.Clone(s.Results)
 	for _, path := range n.task.Follows {
 		source := b.byPath(path)
@@ -86,7 +87,7 @@ func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) 
 		}
 		s.Results[source.task.Name] = taskResult(hosts)
 	}
-	if !followsFresh || n.plainWhen == nil {
+	if !followsFresh || n.plainWhen == nil { // plainWhen is the task's own condition.
 		return followsFresh
 	}
 	holds, _, _ := n.plainWhen(s)
@@ -113,20 +114,26 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 	if decision.Action != resume.StartOver || !isUserTaskInBlock || !n.isImperative(pc.call.args) {
 		return false
 	}
-	if decision.Reason != resume.FollowsChange || w.startsOver(n, pc.host, pc.recorded.Latest()) {
-		return decision.Reason != resume.OutputLost
+	if decision.Reason == resume.OutputLost {
+		return false
 	}
-	return slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
-		isRepeated := w.Temporary[earlier.task.Path] || w.cleanedUp[progress.Key{Step: earlier.task.Path, Host: pc.host}]
-		if isRepeated || earlier.block == n.block || earlier.spec.Purpose != module.State {
-			return false
-		}
-		if w.edited && slices.Contains(w.b.usersOf(earlier), n) && fresh.has(earlier, "") {
-			return true
-		}
-		changesHost := fresh.has(earlier, pc.host) || w.progressOf(earlier, pc.host).LastChange > pc.recorded.End
-		return changesHost && (w.edited || !earlier.isImperative(nil))
-	})
+	if decision.Reason != resume.FollowsChange || w.callStartsOver(pc) {
+		return true
+	}
+	return slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool { return w.isCorrectionFor(pc, earlier, fresh) })
+}
+
+// isCorrectionFor reports whether a task before a call's rolling block corrects or restores something since the call ran.
+func (w *pastWork) isCorrectionFor(pc pastCall, earlier *node, fresh *freshChanges) bool {
+	isPreparation := w.Temporary[earlier.task.Path] || w.cleanedUp[progress.Key{Step: earlier.task.Path, Host: pc.host}]
+	if isPreparation || earlier.block == pc.node.block || earlier.spec.Purpose != module.State {
+		return false
+	}
+	if w.edited && slices.Contains(w.b.usersOf(earlier), pc.node) && fresh.has(earlier, "") {
+		return true // The call uses a result that the edit may have changed, on any host.
+	}
+	changesHost := fresh.has(earlier, pc.host) || w.progressOf(earlier, pc.host).LastChange > pc.recorded.End
+	return changesHost && (w.edited || !earlier.isImperative(nil)) // An unedited command only repeats its work.
 }
 
 // renewsOutputFor reports whether a task uses the output of a task that runs again on another host. Call it with mu held.
@@ -193,6 +200,7 @@ func (w *pastWork) hasNewArguments(pc pastCall) bool {
 	if match := w.compareArguments(pc); match != identity.Unknown {
 		return match == identity.Different
 	}
+	// The arguments cannot be compared. Assume that they differ if they use the output of a retried task.
 	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] && w.b.byPath(r.Path).outputsUsed() })
 }
 

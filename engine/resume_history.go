@@ -19,11 +19,16 @@ type callHistory struct {
 	occasions occasions
 }
 
+// hasNoRecord reports whether the journal has no progress of the task on this host. The task was not reached, is new, or
+// belongs to a block that starts over.
+func (pc pastCall) hasNoRecord() bool { return pc.recorded.Latest() == 0 }
+
 // historyOf collects the facts about a call. fresh has the tasks that make changes in this process.
 func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 	h := callHistory{occasions: occasions{}}
 	h.Finished = pc.recorded.IsDone() || (pc.node.task.Items != nil && pc.recorded.HasMade(pc.call.item))
 	h.FollowsChange = w.followsNewChange(pc, fresh)
+	// New arguments from a retried task or a repeated read count as an edit too.
 	h.Edited = w.hasNewArguments(pc) || (w.hasNewList(pc) && w.compareArguments(pc) != identity.Same)
 	if pc.call.runs() && (w.edited || w.hasEditedSource(pc)) {
 		w.addEditOfCall(&h, pc)
@@ -41,12 +46,12 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
 	n := pc.node
 	isOutdated := pc.recorded.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.recorded.End)
-	return isOutdated || w.startsOver(n, pc.host, pc.recorded.Latest()) || fresh.requiresRerun(w.b, n, pc.host, pc.scope)
+	return isOutdated || w.callStartsOver(pc) || fresh.requiresRerun(w.b, n, pc.host, pc.scope)
 }
 
 // wasCleanedUp reports whether the call's block has failed and cleaned up, and the call has not run again since.
 func (w *pastWork) wasCleanedUp(pc pastCall) bool {
-	return w.cleanedUp[progress.Key{Step: pc.node.task.Path, Host: pc.host}] && pc.recorded.Latest() == 0
+	return w.cleanedUp[progress.Key{Step: pc.node.task.Path, Host: pc.host}] && pc.hasNoRecord()
 }
 
 // addEditOfCall records whether an edit has changed the arguments of the call.
@@ -66,9 +71,10 @@ func (w *pastWork) addEditOfCall(h *callHistory, pc pastCall) {
 		h.Edited = true
 	case pc.node.isUserTask():
 		h.EditUnknown = true
-	default:
+	default: // The user is not asked about built-in tasks and hooks.
 		h.Edited = w.e.cfg.Edited
 	}
+	// A choice about an edit holds until the arguments change again.
 	arguments := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
 	h.occasions[resume.EditUnknown] = arguments
 	h.occasions[resume.EditOfFinishedHost] = arguments
@@ -80,7 +86,7 @@ func (w *pastWork) addEditOfBlock(h *callHistory, pc pastCall, fresh *freshChang
 	n := pc.node
 	h.CleanedUp = w.mayBeReverted(n, pc.host) && w.isBlockEdited(pc)
 	if w.hasFinishedHost(n, pc.call.host) {
-		isNewTask := pc.recorded.Latest() == 0
+		isNewTask := pc.hasNoRecord()
 		h.Finished = h.Finished || isNewTask
 		h.HostFinished = n.isImperative(pc.call.args) && !h.FollowsChange && !w.isReopened(n.block, pc.call.host)
 	}

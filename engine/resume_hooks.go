@@ -24,7 +24,7 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 	}
 	block := tasks.work[0].block
 	terms := e.earlierTerms().Of(block.Name, host)
-	if !terms.Open {
+	if !terms.Open { // No run has left its work on this host unfinished.
 		return nil
 	}
 	firstChanged := slices.IndexFunc(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) })
@@ -41,7 +41,8 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 		}
 		followsChange := n.index > tasks.work[firstChanged].index
 		isHookOrCheck := n.task.Aside || n.spec.Purpose == module.Check
-		if !followsChange || !isHookOrCheck || n.left != "" {
+		isExcluded := n.left != "" // by --tags, for example
+		if !followsChange || !isHookOrCheck || isExcluded {
 			continue
 		}
 		if n.includes(host) && !b.past.hasCompleted(n, host) {
@@ -59,13 +60,16 @@ func (b *book) repeatsOnResume(n *node) bool {
 	}
 	p, _ := b.partsOf(n.block)
 	followsWork := len(p.work) > 0 && n.index > p.work[0].index
-	return !followsWork || n.task.Point == nil || !strings.HasPrefix(n.task.Point.Name, string(module.After))
+	isAfterHook := n.task.Point != nil && strings.HasPrefix(n.task.Point.Name, string(module.After))
+	return !followsWork || !isAfterHook
 }
 
 // leftOutOfService reports whether the run has taken a host out of service, and has not begun to return it.
 func (w *pastWork) leftOutOfService(p parts, host string) bool {
 	hasChangedService := func(n *node) bool { return n.spec.Serves && w.hasChanged(n, host) }
-	if w == nil || !slices.ContainsFunc(p.after, func(n *node) bool { return n.spec.Serves }) || slices.ContainsFunc(p.after, hasChangedService) {
+	returnsToService := slices.ContainsFunc(p.after, func(n *node) bool { return n.spec.Serves })
+	returnHasBegun := slices.ContainsFunc(p.after, hasChangedService)
+	if w == nil || !returnsToService || returnHasBegun {
 		return false
 	}
 	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), hasChangedService)

@@ -24,7 +24,8 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 	if resumed.decision.Action == resume.Ask {
 		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
 	}
-	if _, reviewed := w.reviewed.LoadOrStore(pc.work(), true); reviewed || !n.isUserTask() || !c.runs() {
+	_, reviewed := w.reviewed.LoadOrStore(pc.work(), true) // by the plan, or by an earlier attempt of this call
+	if reviewed || !n.isUserTask() || !c.runs() {
 		return w.checkOverwritten(n, c)
 	}
 	switch {
@@ -32,7 +33,7 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.fileOccasion(pc))
 		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
 	case w.hasOverwrittenAnswer(ctx, pc, resumed.decision):
-		w.overwritten.Store(pc.work(), true)
+		w.overwritten.Store(pc.work(), true) // No choice is safe, so checkOverwritten refuses the call.
 	case w.confirmLostAnswer(ctx, pc, resumed).AnswerChanged:
 		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, currentAnswerPrefix)
 		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, and this controller does not have that value")

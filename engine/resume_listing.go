@@ -16,7 +16,8 @@ import (
 // recordResumeDecision adds the decision about a call to the plan. It leaves out the tasks that neither had nor have anything to do.
 func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	w := p.b.past
-	if w == nil || p.weighs || r.failure != nil {
+	isTrialPlan := p.weighs // It only finds out whether a host has work, and is not shown.
+	if w == nil || isTrialPlan || r.failure != nil {
 		return
 	}
 	w.recordCauseOfWork(n, r.decision, hp)
@@ -28,7 +29,9 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	listed := true
 	switch item.Reason {
 	case "", resume.Failed: // Started but unfinished work is listed as a retry.
-		listed = t.Latest() > 0 && (item.Reason != "" || !t.IsDone()) && hp.Skipped == ""
+		wasStarted := t.Latest() > 0
+		isUnfinished := item.Reason == resume.Failed || !t.IsDone()
+		listed = wasStarted && isUnfinished && hp.Skipped == ""
 		item.Decision = resume.Decide(resume.History{}, "")
 	case resume.Finished:
 		if hasWork { // the plan restores the state

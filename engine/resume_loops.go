@@ -23,7 +23,7 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 	if n.task.LoopItem == nil || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
 		return nil
 	}
-	if n.block != nil && w.e.finishedBefore(w.b, n.block, pc.call.host) {
+	if w.hasFinishedHost(n, pc.call.host) { // No later task runs on this host either.
 		return nil
 	}
 	original := pc.scope
@@ -32,6 +32,7 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 	if !now.IsWhollyKnown() || now.IsNull() || now.RawEquals(before) {
 		return nil
 	}
+	// If the original item is lost, only different arguments prove that the item has moved.
 	if !before.IsWhollyKnown() && (!pc.call.known() || w.compareArguments(pc) != identity.Different) {
 		return nil
 	}
@@ -55,7 +56,7 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 			delete(withoutAnswers, read.task.Name)
 		}
 	}
-	if len(withoutAnswers) == len(pc.scope.Results) {
+	if len(withoutAnswers) == len(pc.scope.Results) { // No read was repeated.
 		return false
 	}
 	if _, unknown, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, withoutAnswers); unknown == nil {
@@ -97,5 +98,9 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 		return HostResult{}, false
 	}
 	result := w.itemResult(pc.node, pc.host, &call{item: oldKeys[rank], args: pc.call.args}, pc.recorded)
-	return result, !pc.node.outputsUsed() || (result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[rank]))
+	if !pc.node.outputsUsed() {
+		return result, true
+	}
+	// Another item may have replaced the outputs that are stored under the old key.
+	return result, result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[rank])
 }

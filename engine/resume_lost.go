@@ -23,7 +23,7 @@ import (
 // needsOutput reports whether an unfinished task may use the output of task n on a host.
 func (w *pastWork) needsOutput(n *node, host string) bool {
 	return n.outputsUsed() && slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
-		if user.left != "" {
+		if user.left != "" { // It is excluded, for example by --tags.
 			return false
 		}
 		hosts, unknown, _ := w.e.hostsOf(w.b, user, Scope{})
@@ -33,7 +33,7 @@ func (w *pastWork) needsOutput(n *node, host string) bool {
 			return true
 		}
 		if perHost := n.hostKey(host) != "" && user.hostKey(host) != ""; perHost && slices.Contains(hosts, host) {
-			hosts = []string{host}
+			hosts = []string{host} // Each host uses only its own output.
 		}
 		return slices.ContainsFunc(hosts, func(h string) bool {
 			_, t := w.taskOn(user, h)
@@ -69,7 +69,7 @@ func (w *pastWork) resultWithoutOutput(n *node, c *call) (_ HostResult, applies 
 	if !t.IsDone() || !slices.ContainsFunc(n.task.refers(nil), isUnneeded) {
 		return HostResult{}, false
 	}
-	w.unneeded.Store(n.task.Path, true)
+	w.unneeded.Store(n.task.Path, true) // The users of this task cannot be evaluated either.
 	return w.itemResult(n, host, c, t), true
 }
 
@@ -87,7 +87,8 @@ func (w *pastWork) getsNewOutput(block *Rolling) bool {
 // checkGuardedUsers refuses to regenerate a lost output that a command with creates or unless has already used. That
 // command would not run with the new value, so a database and its client could end up with different passwords.
 func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error {
-	if !f.OutputsOfChange || f.Reads != traits.Nothing {
+	regeneratesOutput := f.OutputsOfChange && f.Reads == traits.Nothing // a command without creates or unless
+	if !regeneratesOutput {
 		return nil
 	}
 	for _, user := range w.b.usersOf(n) {
@@ -98,7 +99,8 @@ func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error
 				continue
 			}
 			args, _ := user.argumentsOf(Scope{Host: w.b.host(host)})
-			if own := footprintOf(args); own.OutputsOfChange && own.Reads != traits.Nothing {
+			own := footprintOf(args)
+			if isGuardedCommand := own.OutputsOfChange && own.Reads != traits.Nothing; isGuardedCommand {
 				return &module.Refusal{
 					Host: c.host, Gate: "resume task " + n.task.Name,
 					Saw: "the task's output is needed but was not saved. Task " + user.task.Name + " has already used the output. " +
@@ -161,7 +163,7 @@ func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decisi
 		return false
 	}
 	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	if now.state != progress.Intact {
+	if now.state != progress.Intact { // The read fails, so there is no answer to compare.
 		return false
 	}
 	present := w.b.answerDigest(pc.node, now.outputs)

@@ -35,7 +35,7 @@ func (w *pastWork) failedBlockAfter(pc pastCall) string {
 			latest = max(latest, stop)
 		}
 	}
-	if latest <= w.StopsBefore(pc.recorded.LastChange) {
+	if latest <= w.StopsBefore(pc.recorded.LastChange) { // No block has failed since the command ran.
 		return ""
 	}
 	return strconv.Itoa(latest)
@@ -66,9 +66,11 @@ func (w *pastWork) editedBlockAfter(pc pastCall) string {
 // mayLackPreparation reports whether work after a task may have reverted what an earlier call has prepared for that task.
 func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
 	host := earlier.host
+	// A rescue or always section has run, or later tasks have reacted to the result of n.
 	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
 		return true
 	}
+	// n lies between two commands, as in "stop, convert, start".
 	hasRunCommand := func(m *node) bool {
 		isCommand := m.isGeneral() && m.isUserTask() && !m.writesFiles()
 		return isCommand && m.causesWork() && w.progressOf(m, host).HasMade("")
@@ -76,6 +78,7 @@ func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
 	if n.isImperative(nil) && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
 		return true
 	}
+	// Both are in one block, in which a later task has changed more than a file.
 	block := n.place.Outermost()
 	return block == earlier.node.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
@@ -89,9 +92,7 @@ func (w *pastWork) changesAfterFailure(pc pastCall) string {
 		return ""
 	}
 	for _, later := range w.b.nodes[pc.node.index+1:] {
-		hasFailed := w.progressOf(later, pc.host).Ending == progress.Failed
-		isRetried := (hasFailed && !w.shouldReplayFailure(later, pc.host)) || (!hasFailed && w.failedCheckUses(later, pc.host))
-		if !isRetried || !later.isUserTask() {
+		if !w.retriesAfterFailure(later, pc.host) || !later.isUserTask() {
 			continue
 		}
 		if position := w.lastReactionTo(later, pc.host); position > pc.recorded.LastChange {
@@ -99,6 +100,14 @@ func (w *pastWork) changesAfterFailure(pc pastCall) string {
 		}
 	}
 	return ""
+}
+
+// retriesAfterFailure reports whether a task runs again because it has failed, or an assertion on its result has.
+func (w *pastWork) retriesAfterFailure(n *node, host string) bool {
+	if w.progressOf(n, host).Ending == progress.Failed {
+		return !w.shouldReplayFailure(n, host)
+	}
+	return w.failedCheckUses(n, host)
 }
 
 // lastReactionTo is the position of the last change that depended on a task's result, or of the last command that has run

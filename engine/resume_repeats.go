@@ -29,27 +29,43 @@ const (
 
 // recordCauseOfWork classifies the planned changes of a call, and stores the result in w.causes.
 func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
-	host, t := w.taskOn(n, hp.Host)
+	if !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
+		return // The call is not a cause itself.
+	}
+	_, recorded := w.taskOn(n, hp.Host)
 	key := progress.Key{Step: n.task.Path, Host: hp.Host}
 	hasChanges := len(acts(hp.Changes)) > 0
-	isAdded := w.edited && t.Latest() == 0 && decision.Reason != resume.CleanedUp
-	wasIntact := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
-	isFinished := decision.Reason == "" && t.IsDone()
-	isFinishedObject := isFinished && n.isUserTask() && n.footprint(nil).Reads == traits.Objects
-	isRestored := isFinishedObject || (wasIntact && decision.Reason == resume.Finished)
+	mayChange := hasChanges || hp.Deferred != "" // A deferred call is planned only during the run.
+	// A task without a record is new, unless its block has cleaned up and thereby dropped the record.
+	isAdded := w.edited && recorded.Latest() == 0 && decision.Reason != resume.CleanedUp
 	switch {
-	case !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask: // The call is not a cause itself.
-	case isAdded && hp.Deferred != "", (isAdded || isRestored) && hasChanges:
-		w.causes.LoadOrStore(key, laterWorkInDoubt)
+	case isAdded && mayChange, hasChanges && w.wasLeftInEffect(n, decision, hp):
+		w.causes.LoadOrStore(key, laterWorkInDoubt) // laterWorkFollows from another item takes precedence
 	case hasChanges:
 		w.causes.Store(key, laterWorkFollows)
+	}
+}
+
+// wasLeftInEffect reports whether the run has left a call's work in place, so that a planned change restores that work.
+func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPlan) bool {
+	host, recorded := w.taskOn(n, hp.Host)
+	switch decision.Reason {
+	case resume.Finished:
+		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
+	case "": // A task for a Proxmox object is simply planned again, and is not checked when the run stops.
+		return recorded.IsDone() && n.isUserTask() && n.footprint(nil).Reads == traits.Objects
+	default:
+		return false
 	}
 }
 
 // isRepeatInDoubt reports whether a finished command would run again only because it stands after added or restored work.
 func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
 	n := pc.node
-	if !pc.call.runs() || !isUnguardedCommand(footprintOf(pc.call.args)) || !w.isStillValid(n, pc.host, pc.recorded.MadeAt(pc.call.item)) {
+	if !pc.call.runs() || !isUnguardedCommand(footprintOf(pc.call.args)) { // creates or unless would decide
+		return false
+	}
+	if !w.isStillValid(n, pc.host, pc.recorded.MadeAt(pc.call.item)) { // it has not run, or is already due again
 		return false
 	}
 	if w.failedCheckUses(n, pc.host) { // it is retried in any case
@@ -69,24 +85,27 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 // decideOnFollowing applies the user's choice on whether to repeat a finished command, or marks the call as needing
 // that choice. Only the planner calls it. The run follows the recorded choice.
 func (w *pastWork) decideOnFollowing(pc pastCall) resume.Decision {
-	occasion := strconv.Itoa(w.StopsBefore(thisProcess))
-	return w.decide(pc, resume.History{Finished: true, MayFollow: true}, occasions{resume.MayFollow: occasion})
+	return w.decide(pc, resume.History{Finished: true, MayFollow: true}, occasions{resume.MayFollow: w.occasionOfThisResume()})
 }
+
+// occasionOfThisResume labels a choice with the number of stops so far. After another stop, the user is asked again.
+func (w *pastWork) occasionOfThisResume() string { return strconv.Itoa(w.StopsBefore(thisProcess)) }
 
 // staysFinished reports whether the user has chosen not to repeat a command after the change at this journal position.
 func (w *pastWork) staysFinished(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow
-		return isAboutTask && c.Action == resume.Skip && w.StopsBefore(c.Position) == w.StopsBefore(position)
+		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)
+		return isAboutTask && c.Action == resume.Skip && inSameResume
 	})
 }
 
 // decideOnRepetition decides on a command that has run under another name, or that somebody has chosen not to repeat.
 func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
 	switch {
-	case h.CleanedUp || w.startsOver(pc.node, pc.host, pc.recorded.Latest()):
+	case h.CleanedUp || w.callStartsOver(pc): // The command runs again in any case.
 	case w.mayBeRenamed(pc):
-		occasion := strconv.Itoa(w.StopsBefore(thisProcess))
+		occasion := w.occasionOfThisResume()
 		if !h.FollowsChange { // the choice holds in later resumes
 			occasion = w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
 		}

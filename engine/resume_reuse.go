@@ -25,7 +25,7 @@ import (
 // runs again.
 func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
 	n, c, host, t := pc.node, pc.call, pc.host, pc.recorded
-	if r.failure = w.failureToReplay(n, c); r.failure != nil || t.Latest() == 0 {
+	if r.failure = w.failureToReplay(n, c); r.failure != nil || pc.hasNoRecord() {
 		return r
 	}
 	if hasRun := t.IsDone() && t.Ending == progress.Completed; n.once() && !hasRun && w.hasFinishedHost(n, c.host) {
@@ -34,13 +34,20 @@ func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
 	if w.failedCheckUses(n, host) {
 		return w.repeatCall(pc, resume.Decide(resume.History{}, ""))
 	}
-	r = w.repeatCall(pc, resume.Decision{})
+	return w.reuseOutputs(pc)
+}
+
+// reuseOutputs gives a call its recorded result, and decides what happens if the outputs of that result are lost.
+func (w *pastWork) reuseOutputs(pc pastCall) resumption {
+	n, c, host, t := pc.node, pc.call, pc.host, pc.recorded
+	r := w.repeatCall(pc, resume.Decision{})
 	r.ranUnchanged = t.UnchangedItems[c.item]
 	footprint := footprintOf(c.args)
 	ran := r.result.Changed || r.ranUnchanged
-	hadOutputs := r.result.Status != event.Skipped && (ran || !footprint.OutputsOfChange)
+	hadOutputs := r.result.Status != event.Skipped && (ran || !footprint.OutputsOfChange) // A command has outputs only if it ran.
 	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
 	superseded, doubt := w.isSuperseded(n, host, c, t)
+	// After an edit, even finished tasks need the outputs, so that their arguments can be compared.
 	servesComparison := w.e.cfg.Edited && !n.isImperative(c.args)
 	switch {
 	case !outputsLost:
@@ -69,13 +76,16 @@ func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) 
 	}
 	footprint := footprintOf(c.args)
 	declaresState := n.declaresState(footprint)
-	hostFinished := n.block != nil && w.e.finishedBefore(w.b, n.block, c.host)
-	if host != c.host || (hostFinished && !declaresState) {
+	hostFinished := w.hasFinishedHost(n, c.host)
+	ranOnOtherHost := host != c.host // possible with run_once
+	if ranOnOtherHost || (hostFinished && !declaresState) {
 		return true, nil
 	}
 	if !w.isStillValid(n, host, t.End) {
 		return false, nil
 	}
+	// later selects the changes that came after this call. A change is made for its Subject, and on its Host, which
+	// differs if the task is delegated.
 	later := func(change *certainty.Change) bool {
 		switch {
 		case change.Task == n.index:
@@ -101,12 +111,14 @@ func (w *pastWork) isSupersededBy(n *node, c *call, later func(*certainty.Change
 	checksAgain := declaresState && w.restoresState(n, c, func(wanted func(*certainty.Change) bool) *certainty.Change {
 		return w.changed.Affecting(reader, func(change *certainty.Change) bool { return later(change) && wanted(change) })
 	})
+	// The run has changed facts that the task uses, so the task would now get other arguments.
 	if n.task.NeedsFacts && !checksAgain && n.changeOfFacts(host, w.changed.Affecting, later) != nil {
 		return true, nil
 	}
 	if !c.runs() {
 		return false, nil
 	}
+	// There is no doubt if the later change names its paths (Listed), or comes from the same module.
 	concernsSameState := func(change *certainty.Change) bool {
 		return later(change) && (change.Reach == traits.Listed || w.b.nodes[change.Task].spec.Name == n.spec.Name)
 	}

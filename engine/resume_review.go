@@ -33,13 +33,14 @@ type externalChange struct {
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
 	w := p.b.past
 	r := w.decideResumption(n, c, s, &p.fresh)
-	if w == nil || p.weighs || !n.isUserTask() || c.skip != "" {
+	isTrialPlan := p.weighs // It only finds out whether a host has work.
+	if w == nil || isTrialPlan || !n.isUserTask() || c.skip != "" {
 		return r
 	}
 	pc := w.pastCallOf(n, c, s)
 	file := w.inspectFile(ctx, pc, r, &p.fresh)
 	if c.runs() || file != fileUnknown {
-		w.reviewed.Store(pc.work(), true)
+		w.reviewed.Store(pc.work(), true) // The run need not check this call again.
 	}
 	switch {
 	case file == fileChanged, file == fileMissing && w.mayAsk(n):
@@ -70,7 +71,7 @@ func (p *planner) reviewAfterStop(ctx context.Context, pc pastCall, r resumption
 		if r.decision = w.decideOnFollowing(pc); r.decision.Action != resume.StartOver {
 			return w.skipCall(pc, r.decision)
 		}
-	case pc.host != pc.call.host || !pc.node.isCheckable(pc.call):
+	case pc.host != pc.call.host || !pc.node.isCheckable(pc.call): // This host cannot show whether the work is in effect.
 	case r.decision.Reason == resume.OutputLost:
 		return p.decideOnExternalChange(pc, r, w.compareLostAnswer(ctx, pc))
 	case staysFinished:
@@ -83,6 +84,7 @@ func (p *planner) reviewAfterStop(ctx context.Context, pc pastCall, r resumption
 func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found externalChange) resumption {
 	w := p.b.past
 	found.Finished = true
+	// The occasion limits how long a choice holds: until the next stop checks the call, or until the read has run again.
 	occasion := strconv.Itoa(w.CheckCount[pc.work()])
 	if found.repeatsRead {
 		occasion = currentAnswerPrefix + strconv.Itoa(pc.recorded.End)
@@ -96,6 +98,7 @@ func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found extern
 		decision.Reason = resume.AnswerChanged
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
 	}
+	// Decide again, because a choice may have been recorded above.
 	r = w.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
 	r.decision = decision
 	r.oldValue = found.oldValue

@@ -69,6 +69,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progress.Check {
 	c := done.c
 	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
+	// The run may have changed the facts. Record the arguments that they give now, or a resume would see an edit.
 	if n.task.NeedsFacts && ctx.Err() == nil && !r.e.links.failed(c.host) {
 		r.gatherFacts(ctx, n, c.host, done.item)
 		c = n.evaluate(r.e.scope(r.b, n, r.b.host(c.host), done.item, r.results.view()), nil)
@@ -136,9 +137,13 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 	}
 	isDefiniteFailure := ctx.Err() == nil && (isRefusal(err) || (statusOf(err) == event.Failed && retryable(err)))
 	switch {
-	case err != nil && (!isDefiniteFailure || n.declaresState(f)):
+	case err != nil && !isDefiniteFailure: // for example, a lost connection
 		return checkResult{}
-	case err != nil, slices.ContainsFunc(changes, isVerifiable), len(changes) > 0 && !n.declaresState(f):
+	case err != nil && n.declaresState(f): // A file that cannot be read may still be intact.
+		return checkResult{}
+	case err != nil, // A read or an assertion now fails.
+		slices.ContainsFunc(changes, isVerifiable), // A state differs. A restart, which is always planned, does not count.
+		len(changes) > 0 && !n.declaresState(f):    // The guard of a command would let it run again.
 		replaces := func(change module.Change) bool { return change.Action != module.Create }
 		return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
 	}

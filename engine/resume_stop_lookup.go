@@ -55,7 +55,7 @@ func (w *pastWork) checkCount(work progress.Work) int {
 // restoresState reports whether a resume may bring a completed task to its declared state again, without reverting the run's
 // own later work. findLater searches the run's later changes that may have affected the state.
 func (w *pastWork) restoresState(n *node, c *call, findLater func(func(*certainty.Change) bool) *certainty.Change) bool {
-	if !w.e.cfg.Past.Ended {
+	if !w.e.cfg.Past.Ended { // A killed run has recorded no states.
 		return false
 	}
 	state := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: c.host, Item: c.item})

@@ -65,6 +65,7 @@ func (e *Engine) switchToRollback() *Runbook {
 		return nil
 	}
 	e.rollbacks.limit = cmp.Or(e.rollbacks.limit, new(e.cfg.Limit))
+	// The upgrade's selection, saved plan and window do not apply to its rollback.
 	e.cfg.Limit = last.Hosts
 	e.cfg.Tags = nil
 	e.cfg.SkipTags = nil
@@ -149,7 +150,7 @@ func (k *rollback) failureOn(host string) string {
 // announced it, so nobody is asked.
 func (k *rollback) performSteps(ctx context.Context) {
 	r := k.r
-	if r.b.rb.rescue || r.stopped() != nil {
+	if r.b.rb.rescue || r.stopped() != nil { // A rollback is never rolled back itself.
 		return
 	}
 	rb := r.e.switchToRollback()
@@ -220,18 +221,22 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 		return
 	}
 	report := r.e.rollbacks.read().Last
-	report.State, report.Problem = rollbacks.Healthy, ""
 	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) }
+	isIncomplete := failure != nil && !k.blockDone && slices.ContainsFunc(r.plan.Blocks, hasWork)
 	if failure == nil {
 		failure = k.checkHealth(ctx)
-	} else if !k.blockDone && slices.ContainsFunc(r.plan.Blocks, hasWork) {
-		report.State = rollbacks.Failed
 	}
-	if failure != nil {
+	switch {
+	case isIncomplete:
+		report.State = rollbacks.Failed
+	case failure != nil: // The packages are rolled back, but a problem remains.
+		report.State = rollbacks.Done
+	default:
+		report.State = rollbacks.Healthy
+	}
+	report.Problem = ""
+	if failure != nil { // A task's own error is more precise than the run's.
 		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, k.failureOn), endReason(failure))...)
-		if report.State == rollbacks.Healthy {
-			report.State = rollbacks.Done
-		}
 	}
 	r.e.reportRollback(ctx, report)
 }

@@ -25,7 +25,7 @@ type rollingSnapshot struct {
 	// notStarted are the hosts with work that this process has not begun, idle are the hosts without work, and inProgress
 	// are the hosts being worked on.
 	notStarted, idle, inProgress []string
-	// host is the candidate to start next, and takes is its estimated duration. If host is "", decide returns what must
+	// host is the candidate to start next, and estimate is its expected duration. If host is "", decide returns what must
 	// happen before a candidate is chosen.
 	host       string
 	estimate   time.Duration
@@ -172,15 +172,7 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	if !p.beginBy.IsZero() && !b.earliestStart(p.now).Add(p.estimate).Before(p.beginBy) {
 		return postpone("the work would not finish before the schedule's window ends, %s", formatDayAndTime(p.beginBy))
 	}
-	began, anyHostStarted := p.began, false
-	for _, h := range p.terms.Hosts {
-		if at := h.Attempt.StartedAt; !at.IsZero() {
-			anyHostStarted = true
-			if at.Before(began) {
-				began = at
-			}
-		}
-	}
+	began, anyHostStarted := p.firstStart()
 	if b.Hours != nil {
 		switch open, change := b.Hours.At(p.now); {
 		case !open && !anyHostStarted:
@@ -195,6 +187,20 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 		return postpone("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.estimate), formatDayAndTime(end))
 	}
 	return rollingDecision{}
+}
+
+// firstStart returns the time from which stop_after counts. After a takeover, that may be before this process began.
+func (p rollingSnapshot) firstStart() (began time.Time, anyHostStarted bool) {
+	began = p.began
+	for _, h := range p.terms.Hosts {
+		if at := h.Attempt.StartedAt; !at.IsZero() {
+			anyHostStarted = true
+			if at.Before(began) {
+				began = at
+			}
+		}
+	}
+	return began, anyHostStarted
 }
 
 // preferredHost chooses the next host: a host with unfinished work, else a host whose approval was requested or given,

@@ -44,7 +44,7 @@ func factsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
 
 // digestWithoutWording returns the plan's digest that ignores the wording of messages, or "" if a saved plan has none.
 func (p *Plan) digestWithoutWording() string {
-	if p.digest != "" {
+	if isFromFile := p.digest != ""; isFromFile {
 		return p.factsDigest
 	}
 	return p.withHosts((*HostPlan).keepComparedValues).sum(factsDigest)

@@ -25,7 +25,7 @@ func (v planValues) canCompare(other planValues) bool {
 }
 
 func (p *Plan) values() planValues {
-	if p.digest != "" {
+	if isFromFile := p.digest != ""; isFromFile {
 		return p.savedValues
 	}
 	hasHidden := false

@@ -29,7 +29,7 @@ type soakMonitor struct {
 	trip    context.CancelCauseFunc
 
 	mu     sync.Mutex
-	users  int
+	users  int // the calls of start that have not been stopped
 	cancel context.CancelFunc
 	poller conc.WaitGroup
 }

@@ -24,7 +24,9 @@ type undoQueue struct {
 func (e *Engine) newUndoQueue(site *inventory.Site, pending []event.Pending, mayContinue func() bool) *undoQueue {
 	q := &undoQueue{engine: e, site: site, mayContinue: mayContinue}
 	for _, p := range slices.Backward(pending) {
-		if guest := p.Undo.Guest; p.Undo.Apart && guest != nil && guest.From == guest.To {
+		guest := p.Undo.Guest
+		startsInPlace := guest != nil && guest.From == guest.To // as opposed to a migration
+		if p.Undo.Apart && startsInPlace {
 			q.starts = append(q.starts, p)
 		}
 	}

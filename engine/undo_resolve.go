@@ -72,12 +72,13 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	defer u.mu.Unlock()
 	o := p.Undo.Origin
 	f := undoFacts{kind: o.Kind, always: o.Always}
-	inherited, ofRun := p.begun == 0, false
+	inherited := p.begun == 0 // An earlier process has registered it, so later changes must be assumed.
+	ofRun := false
 	switch {
-	case n != nil && o.Hook != "":
+	case n != nil && o.Hook != "": // from the before or after hook of a task
 		f.afterHookPending = o.Hook == string(module.Before) && n.task.After != nil
 		f.hasLaterChanges = inherited || u.changed[event.Owed{Step: n.task.Path, Host: n.actingHost(o.Host)}] > p.begun
-	case n != nil && n.block != nil:
+	case n != nil && n.block != nil: // from a task of a rolling block
 		f.afterHookPending = n.matchingAfterHook() != nil
 		f.leftOut = slices.ContainsFunc(u.r.b.afterHookTasks(n), func(m *node) bool { return m.left != "" })
 		f.hasLaterChanges = inherited || u.lastBlockWork[o.Host] > p.begun
@@ -258,7 +259,7 @@ func (s *Series) resolveScriptUndos(r *run, failed error) error {
 	taskFailed := slices.ContainsFunc(s.steps, func(step event.StepSummary) bool { return isFailure(step.Status) })
 	r.undos.resolveUndos(s.work, func(o undo.Origin, from *node) workEnding {
 		switch {
-		case o.Task == "":
+		case o.Task == "": // from the runbook's own script
 			return endingOf(failed == nil && !taskFailed && r.stopped() == nil)
 		case from == nil:
 			return notEnded

@@ -58,7 +58,7 @@ func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) 
 		return s.callFunction(inputs.In(ctx), n, o)
 	case o.Kind != undo.AfterHook:
 		return fmt.Errorf("only a newer pxrun can run an undo of the kind %q", o.Kind)
-	case o.Hook != "":
+	case o.Hook != "": // the after hook of the task itself, not of its rolling block
 		return s.runAfterHook(ctx, n, o)
 	}
 	return s.runMatchingAfterHook(ctx, n, o.Host)
@@ -228,9 +228,11 @@ func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) 
 	var failures blockFailures
 	var failed *node
 	for _, n := range tasks {
+		// Judge failures on a copy of the task that has only the blocks inside the hook. The outer blocks are not running.
 		inHook := slices.DeleteFunc(slices.Clone(n.place), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, n.task.Point) })
 		hookTask := &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{place: inHook}}
-		if failures.decide(hookTask, host) != flow.Runs || (failed != nil && !n.cleansUpAfter(failed)) {
+		stoppedByFailure := failed != nil && !n.cleansUpAfter(failed)
+		if failures.decide(hookTask, host) != flow.Runs || stoppedByFailure {
 			s.r.results.put(n.task, map[string]HostResult{host: {Status: event.Skipped}})
 			continue
 		}

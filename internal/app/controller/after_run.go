@@ -58,7 +58,8 @@ func (s *session) clearWaveFailure(ctx context.Context) error {
 	cluster := s.book.Cluster.Name
 	o := schedule.Outcome{Firing: schedule.Firing{Run: s.run.ID(), StartedBy: s.c.Owner}, Status: s.problems.status}
 	inWaves := slices.ContainsFunc(s.doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == s.book.Name && info.InWaves })
-	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() || s.req.Superseded != nil { // the scheduler settles its own runs
+	isScheduled := s.req.Superseded != nil // The scheduler records the outcome of its own runs.
+	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() || isScheduled {
 		return nil
 	}
 	names := []string{s.book.Name + "." + cluster}

@@ -41,7 +41,7 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	if waitsElsewhere && len(r.Files) == 0 {
 		return id, q, Invalid("run %s is waiting on another controller: specify its site with -i", id)
 	}
-	if err != nil && len(r.Files) > 0 {
+	if err != nil && len(r.Files) > 0 { // No local run took the answer, so try the nodes of the site.
 		r.Lab = r.Lab || isLabRun(store, id)
 		failed := c.withSession(ctx, r, func(s *session) error {
 			id, q, err = s.answerOnNodes(ctx, store, word, question, yes)

@@ -17,47 +17,24 @@ import (
 func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
 	return func(ctx context.Context, p engine.PausePoint) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		type reply struct {
-			answer journal.Answer
-			err    error
-		}
-		replies := make(chan reply, 4)
+		replies := make(chan approvalReply, 4) // Only the first reply is read, and the other senders must not block.
 		var asking conc.WaitGroup
 		defer asking.Wait()
-		defer cancel()
+		defer cancel() // It runs before Wait, and ends the questions that are still open.
 		q := journal.Question{
 			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
 			Releases: p.Releases.Names(), Again: p.Again, Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
 		}
 		asking.Go(func() {
-			answer, err := s.mirror.Ask(ctx, q)
-			replies <- reply{answer, err}
+			answer, err := s.mirror.Ask(ctx, q) // through the run record on the nodes
+			replies <- approvalReply{answer, err}
 		})
 		asking.Go(func() {
-			answer, err := run.Ask(ctx, q, engine.SystemClock().Sleep)
-			replies <- reply{answer, err}
+			answer, err := run.Ask(ctx, q, engine.SystemClock().Sleep) // through the local state folder
+			replies <- approvalReply{answer, err}
 		})
 		if s.c.Prompter != nil && s.detacher == nil {
-			asking.Go(func() {
-				err := s.c.View.Suspend(func() error {
-					for _, line := range q.SoFar {
-						s.c.View.Info(line)
-					}
-					if p.Handover {
-						if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
-							replies <- reply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
-						}
-						return nil
-					}
-					yes, err := s.confirmAtTerminal(ctx, q, p.Prompt)
-					replies <- reply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
-					return nil
-				})
-				if err != nil {
-					replies <- reply{err: err}
-				}
-			})
+			asking.Go(func() { s.askAtRunTerminal(ctx, q, p, replies) })
 		}
 		got := <-replies
 		switch {
@@ -67,6 +44,31 @@ func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engi
 			return "", &engine.RejectedError{By: got.answer.By}
 		}
 		return got.answer.By, nil
+	}
+}
+
+type approvalReply struct {
+	answer journal.Answer
+	err    error
+}
+
+func (s *session) askAtRunTerminal(ctx context.Context, q journal.Question, p engine.PausePoint, replies chan<- approvalReply) {
+	err := s.c.View.Suspend(func() error {
+		for _, line := range q.SoFar {
+			s.c.View.Info(line)
+		}
+		if p.Handover {
+			if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
+				replies <- approvalReply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
+			}
+			return nil
+		}
+		yes, err := s.confirmAtTerminal(ctx, q, p.Prompt)
+		replies <- approvalReply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
+		return nil
+	})
+	if err != nil {
+		replies <- approvalReply{err: err}
 	}
 }
 
