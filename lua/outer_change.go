@@ -2,6 +2,7 @@ package lua
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	lua "github.com/yuin/gopher-lua"
@@ -10,179 +11,218 @@ import (
 
 // A script can group work with step(name, fn), and a resume does not repeat the work of a completed step. But fn may
 // also have set a variable that later code needs, as in step("count", function() total = 3 end). If fn cannot be
-// replayed from the journal, repeatStep uses this file to search its source for such assignments.
+// replayed from the journal, repeatStep uses this file to search its source for such modifications.
+//
+// The search tracks which tables and functions each variable and field may hold, so aliases make no difference. It takes
+// every branch, and an assignment only adds possibilities. It may therefore report a modification that never happens.
+// outer_change_values.go has the model of values, and outer_change_calls.go follows calls.
 
-// findOuterChange returns a line at which a step's function, or a function that it can call, modifies a variable or
-// table declared outside that function. It returns 0 if the source shows none. A resume cannot simply skip such a step,
-// because the modification would be lost.
+// findOuterChange returns a line at which a step's function, or a function that it calls, may modify a variable or
+// table from outside the step. It returns 0 if the source shows none.
 func (s *session) findOuterChange(f *lua.LFunction) (line int) {
-	s.indexFunctionDefinitions()
-	functions, _ := s.reachableFrom(f)
-	for _, reached := range functions {
-		// A compiled function is matched to its source by its first line. Only the main script is indexed, so a match
-		// for a function from another file is a coincidence.
-		for _, definition := range s.functionTexts[reached.Proto.LineDefined] {
-			if line := firstOuterChange(definition); line > 0 && reached.Proto.SourceName == s.script.Name {
-				return line
-			}
-		}
+	c := &changeSearch{
+		s: s, file: f.Proto.SourceName, line: max(f.Proto.LineDefined, 1),
+		held: map[valueSlot]referents{}, captured: map[sourceFunction]visibleNames{},
 	}
-	return 0
+	c.indexDefinitions()
+	c.indexBuiltins()
+	for c.grown = true; c.grown && c.found == 0; { // in a loop, a later assignment affects earlier statements
+		c.grown = false
+		c.visited = map[any]bool{}
+		c.call(&ast.FuncCallExpr{}, referents{f: true}, referentList{})
+	}
+	return c.found
 }
 
-// indexFunctionDefinitions fills s.functionTexts, once, with the syntax trees of the script's functions by first line.
-func (s *session) indexFunctionDefinitions() {
-	if s.functionTexts != nil {
-		return
-	}
-	s.functionTexts = map[int][]*ast.FunctionExpr{}
-	walk(s.script.statements(), func(node any) {
-		if definition, ok := node.(*ast.FunctionExpr); ok {
-			s.functionTexts[definition.Line()] = append(s.functionTexts[definition.Line()], definition)
-		}
-	})
+// changeSearch is the state of findOuterChange.
+type changeSearch struct {
+	s           *session
+	definitions map[definitionLine][]*ast.FunctionExpr
+	builtins    map[any]string // the names of the Go functions that callBuiltin knows
+	held        map[valueSlot]referents
+	captured    map[sourceFunction]visibleNames // the locals around each function that the step creates
+
+	grown   bool         // this pass has added to held
+	visited map[any]bool // the functions and metatables that this pass has searched
+
+	file  string // the step's file
+	line  int    // the current line in that file; inside a required file, the line of the call
+	found int    // the line of the first modification, or 0
 }
 
-// reachableFrom returns the Lua functions that f can reach through upvalues and globals, and the set of all tables and
-// functions that the search visited.
-func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen map[lua.LValue]bool) {
-	seen = map[lua.LValue]bool{s.state.G.Global: true} // _G would lead to every global, even those that f never reads
-	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
-		if seen[queue[0]] {
+func (c *changeSearch) reportChange() { c.found = cmp.Or(c.found, c.line) }
+
+// visibleNames resolves the variables at one place in the source.
+type visibleNames struct {
+	function sourceFunction
+	locals   map[string]valueSlot
+}
+
+// declare returns the names that are visible after a declaration.
+func (c *changeSearch) declare(in visibleNames, declaration any, names []string, values referentList) visibleNames {
+	locals := map[string]valueSlot{}
+	maps.Copy(locals, in.locals)
+	for i, name := range names {
+		locals[name] = valueSlot{declaration, name}
+		c.hold(locals[name], values.at(i))
+	}
+	return visibleNames{in.function, locals}
+}
+
+// searchBlock returns the names that are visible at the end of the block.
+func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNames {
+	for _, statement := range block {
+		if in.function.within.Proto.SourceName == c.file {
+			c.line = cmp.Or(statement.Line(), c.line)
+		}
+		local, declares := statement.(*ast.LocalAssignStmt)
+		if !declares {
+			c.searchStatement(in, statement)
 			continue
 		}
-		switch v := queue[0].(type) {
-		case *lua.LTable:
-			seen[v] = true
-			queue = append(queue, v.Metatable)
-			v.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
-		case *lua.LFunction:
-			seen[v] = true
-			if v.IsG { // implemented in Go
-				continue
-			}
-			all = append(all, v)
-			for _, upvalue := range v.Upvalues {
-				queue = append(queue, upvalue.Value())
-			}
-			for _, name := range globalsOf(v.Proto) {
-				queue = append(queue, s.state.G.Global.RawGetString(name))
-			}
+		if len(local.Names) == 1 && len(local.Exprs) == 1 && is[*ast.FunctionExpr](local.Exprs[0]) {
+			in = c.declare(in, local, local.Names, referentList{}) // a local function can call itself
+		}
+		in = c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
+	}
+	return in
+}
+
+func (c *changeSearch) searchStatement(in visibleNames, statement ast.Stmt) {
+	switch n := statement.(type) {
+	case *ast.AssignStmt:
+		values := c.evaluateList(in, n.Rhs...)
+		for i, target := range n.Lhs {
+			c.assign(in, target, values.at(i))
+		}
+	case *ast.FuncDefStmt:
+		target := n.Name.Func
+		if target == nil { // function t:method()
+			target = &ast.AttrGetExpr{Object: n.Name.Receiver, Key: &ast.StringExpr{Value: n.Name.Method}}
+		}
+		c.assign(in, target, c.evaluate(in, n.Func))
+	case *ast.FuncCallStmt:
+		c.evaluate(in, n.Expr)
+	case *ast.ReturnStmt:
+		c.hold(valueSlot{in.function, returnedSlot}, c.evaluateList(in, n.Exprs...).all())
+	case *ast.DoBlockStmt:
+		c.searchBlock(in, n.Stmts)
+	case *ast.IfStmt:
+		c.evaluate(in, n.Condition)
+		c.searchBlock(in, n.Then)
+		c.searchBlock(in, n.Else)
+	case *ast.WhileStmt:
+		c.evaluate(in, n.Condition)
+		c.searchBlock(in, n.Stmts)
+	case *ast.RepeatStmt:
+		c.evaluate(c.searchBlock(in, n.Stmts), n.Condition)
+	case *ast.NumberForStmt:
+		c.evaluateList(in, n.Init, n.Limit, n.Step)
+		c.searchBlock(c.declare(in, n, []string{n.Name}, referentList{}), n.Stmts)
+	case *ast.GenericForStmt:
+		c.searchBlock(c.declare(in, n, n.Names, c.loopValues(in, n)), n.Stmts)
+	}
+}
+
+// loopValues returns what the variables of a for loop may hold. For pairs and ipairs, it keeps keys and values apart.
+func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) referentList {
+	values := c.evaluateList(in, loop.Exprs...)
+	tables, results := referents{}, referents{}
+	for f := range values.at(0) {
+		if iterator, ok := f.(tableIterator); ok {
+			tables[iterator.table] = true
+		} else {
+			maps.Copy(results, c.call(loop.Exprs[0], referents{f: true}, values.from(1)))
 		}
 	}
-	return all, seen
+	keys := unionOf(results, c.rawField(tables, keysSlot))
+	return referentList{first: []referents{keys}, rest: unionOf(results, c.rawField(tables, computedSlot))}
 }
 
-// globalsOf names the global variables that a function, or one inside it, reads.
-func globalsOf(p *lua.FunctionProto) (names []string) {
-	var uses globalUses
-	uses.scanCode(p)
-	for _, read := range uses.firstReads {
-		names = append(names, read.name)
-	}
-	return names
-}
-
-// tableChangers are the functions of Lua that change their first argument.
-var tableChangers = []string{"insert", "remove", "sort", "rawset", "setmetatable"}
-
-// firstOuterChange is the first line of a function that assigns to a variable from outside, or changes a table from outside.
-func firstOuterChange(f *ast.FunctionExpr) (line int) {
-	origins := variableOrigins(f)
-	note := func(target ast.Expr) { line = min(cmp.Or(line, target.Line()), target.Line()) }
-	walk(f.Stmts, func(node any) {
-		switch n := node.(type) {
-		case *ast.AssignStmt:
-			for _, target := range n.Lhs {
-				if origins.assignsOutside(target) {
-					note(target)
-				}
-			}
-		case *ast.FuncCallExpr:
-			changesTable := len(n.Args) > 0 && slices.Contains(tableChangers, lastName(n.Func))
-			if changesTable && origins.mayBeOuterTable(n.Args[0]) {
-				note(n.Args[0])
-			}
-		}
-	})
-	return line
-}
-
-// variableOrigin says where a variable that a function uses, and its value, come from.
-type variableOrigin int
-
-const (
-	declaredOutside variableOrigin = iota // a global or an upvalue
-	localAlias                            // a parameter or local that may refer to a table from outside: local t = totals
-	localValue                            // a local whose value was created inside: local t = {}
-)
-
-// originsByName has the parameters and locals of a function. Any other name is declaredOutside.
-type originsByName map[string]variableOrigin
-
-// assignsOutside reports whether an assignment to target may be visible outside the function.
-func (o originsByName) assignsOutside(target ast.Expr) bool {
-	if isField := is[*ast.AttrGetExpr](target); isField {
-		return o.mayBeOuterTable(target)
-	}
-	name := rootName(target)
-	return name != "" && o[name] == declaredOutside
-}
-
-// mayBeOuterTable reports whether an expression begins with a variable that may hold a table from outside.
-func (o originsByName) mayBeOuterTable(e ast.Expr) bool {
-	name := rootName(e)
-	return name != "" && o[name] != localValue
-}
-
-// declare adds the variables of one declaration. If any of the values may be from outside, all count as aliases.
-func (o originsByName) declare(names []string, values []ast.Expr) {
-	origin := localValue
-	if slices.ContainsFunc(values, o.mayBeOuterTable) {
-		origin = localAlias
-	}
-	for _, name := range names {
-		o[name] = origin
+func (c *changeSearch) assign(in visibleNames, target ast.Expr, value referents) {
+	if field, isField := target.(*ast.AttrGetExpr); isField {
+		tables := c.evaluate(in, field.Object)
+		c.setField(tables, keysSlot, c.evaluate(in, field.Key))
+		c.setField(tables, fieldSlot(field.Key), value)
+	} else if local, isLocal := in.locals[lastName(target)]; isLocal {
+		c.hold(local, value)
+	} else {
+		c.reportChange()
 	}
 }
 
-// variableOrigins classifies the parameters and locals of a function. It ignores block scopes, so the last declaration
-// of a name decides.
-func variableOrigins(f *ast.FunctionExpr) originsByName {
-	origins := originsByName{}
-	for _, name := range f.ParList.Names {
-		origins[name] = localAlias
-	}
-	var nodes []any
-	walk(f.Stmts, func(node any) { nodes = append(nodes, node) })
-	for _, node := range slices.Backward(nodes) { // walk goes from the last statement to the first
-		switch n := node.(type) {
-		case *ast.LocalAssignStmt:
-			origins.declare(n.Names, n.Exprs)
-		case *ast.NumberForStmt:
-			origins.declare([]string{n.Name}, nil)
-		case *ast.FunctionExpr:
-			origins.declare(n.ParList.Names, nil)
-		case *ast.GenericForStmt:
-			if call, isCall := n.Exprs[0].(*ast.FuncCallExpr); isCall {
-				origins.declare(n.Names, call.Args) // in `for k, v in pairs(t)`, the values come from t
-			} else {
-				origins.declare(n.Names, n.Exprs)
-			}
+func (c *changeSearch) evaluateList(in visibleNames, exprs ...ast.Expr) (list referentList) {
+	for i, e := range exprs {
+		value := c.evaluate(in, e)
+		list.first = append(list.first, value)
+		if i == len(exprs)-1 && (is[*ast.FuncCallExpr](e) || is[*ast.Comma3Expr](e)) {
+			list.rest = value
 		}
 	}
-	return origins
+	return list
 }
 
-// rootName returns "a" for the expression a.b[c], and "" if the expression does not begin with a variable.
-func rootName(e ast.Expr) string {
-	switch e := e.(type) {
+// evaluate searches the calls in an expression, and returns what the expression may refer to.
+func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
+	switch e := expr.(type) {
 	case *ast.IdentExpr:
-		return e.Value
+		return c.variable(in, e.Value)
+	case *ast.Comma3Expr:
+		return c.held[valueSlot{in.function, varargsSlot}]
 	case *ast.AttrGetExpr:
-		return rootName(e.Object)
-	case *ast.LogicalOpExpr:
-		return rootName(e.Lhs)
+		c.evaluate(in, e.Key)
+		return c.field(c.evaluate(in, e.Object), fieldSlot(e.Key))
+	case *ast.TableExpr:
+		table := referents{e: true}
+		for _, field := range e.Fields {
+			c.setField(table, keysSlot, c.evaluate(in, field.Key))
+			c.setField(table, fieldSlot(field.Key), c.evaluate(in, field.Value))
+		}
+		return table
+	case *ast.FunctionExpr:
+		f := sourceFunction{e, in.function.within}
+		c.captured[f] = in
+		return referents{f: true}
+	case *ast.FuncCallExpr:
+		args := c.evaluateList(in, e.Args...)
+		if e.Receiver == nil {
+			return c.call(e, c.evaluate(in, e.Func), args)
+		}
+		self := c.evaluate(in, e.Receiver)
+		args.first = slices.Insert(args.first, 0, self)
+		return c.call(e, c.field(self, e.Method), args)
 	}
-	return ""
+	return c.evaluateOperator(in, expr)
+}
+
+// evaluateOperator assumes that a metamethod such as __add may return an operand.
+func (c *changeSearch) evaluateOperator(in visibleNames, expr ast.Expr) referents {
+	switch e := expr.(type) {
+	case *ast.LogicalOpExpr:
+		return c.evaluateList(in, e.Lhs, e.Rhs).all()
+	case *ast.ArithmeticOpExpr:
+		return c.evaluateList(in, e.Lhs, e.Rhs).all()
+	case *ast.UnaryMinusOpExpr:
+		return c.evaluate(in, e.Expr)
+	case *ast.StringConcatOpExpr:
+		c.evaluateList(in, e.Lhs, e.Rhs)
+	case *ast.RelationalOpExpr:
+		c.evaluateList(in, e.Lhs, e.Rhs)
+	case *ast.UnaryNotOpExpr:
+		c.evaluate(in, e.Expr)
+	case *ast.UnaryLenOpExpr:
+		c.evaluate(in, e.Expr)
+	}
+	return nil
+}
+
+func (c *changeSearch) variable(in visibleNames, name string) referents {
+	if local, isLocal := in.locals[name]; isLocal {
+		return c.held[local]
+	}
+	f := in.function.within
+	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
+		return c.outerValue(f.Upvalues[i].Value())
+	}
+	return c.field(referents{c.s.state.G.Global: true}, name)
 }

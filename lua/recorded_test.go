@@ -125,6 +125,16 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	return lua.Output{}, nil
 }
 
+// helperFile is the file that the scripts of a recordedRun can require.
+type helperFile struct{}
+
+func (helperFile) Source(string) (string, []byte, error) {
+	return "lib.lua", []byte(`local M, n = {}, 0
+		function M.add(to, v) to[v] = true end
+		function M.count() n = n + 1 end
+		return M`), nil
+}
+
 var errDoubt = errors.New("the resume asks")
 
 // reopenedSteps treats steps as the controller does.
@@ -165,7 +175,7 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Attended: r.attended, Write: r.write, Files: r,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
 	}
-	script := compile(r.t, lua.New(nil), "x.lua", "local h = host('pve1') "+src)
+	script := compile(r.t, lua.New(helperFile{}), "x.lua", "local h = host('pve1') "+src)
 	trial := func(root *replay.Scope) error {
 		_, err := script.Run(root.In((&preview.Tracker{}).In(ctx)), lua.Call{API: lua.Declare(env), Seed: root.Seed()})
 		return err
@@ -295,8 +305,41 @@ func TestAStepThatCannotBeReplayedMustNotChangeOuterVariables(t *testing.T) {
 	for body, refused := range map[string]bool{
 		`seen = v`: true, `t[v] = 1`: true, `table.insert(t, v)`: true, `local u = t u.x = v`: true, `add(t, v)`: true,
 		`local u = {} u.x = v table.insert(u, v) return u`: false,
+
+		`local u = getShared(); u.x = 1`:                  true,
+		`getShared().x = 1`:                               true,
+		`local u; u = t; u.x = 1`:                         true,
+		`local u = {t = t}; u.t.x = 1`:                    true,
+		`local x; local u = x or t; u.x = 1`:              true,
+		`local function set(u) u.x = 1 end set(t)`:        true,
+		`object:set()`:                                    true,
+		`local put = table.insert; put(t, v)`:             true,
+		`pcall(table.insert, t, v)`:                       true,
+		`function t.f() end`:                              true,
+		`do local t = {} end t.x = 1`:                     true,
+		`lib.add(t, v)`:                                   true,
+		`require("lib").count()`:                          true,
+		`_G.seen = v`:                                     true,
+		`local u = {} local w = u; w.t = t; u.t.x = 1`:    true,
+		`for _, u in ipairs({t}) do u.x = 1 end`:          true,
+		`local u = {} for i = 1, 2 do u.x = 1; u = t end`: true,
+		`parallel({t}, function(u) u.x = 1 end)`:          true,
+		`setmetatable({}, {__index = {t = t}}).t.x = 1`:   true,
+		`v:gsub(".", function(c) t[c] = 1 end)`:           true,
+
+		`local u = {list = {}, t = t} table.insert(u.list, v) return u`:                               false,
+		`local u = {} add(u, v) lib.add(u, v) return u`:                                               false,
+		`local u = {} u[v] = u[v] or {} table.insert(u[v], h.name) return u`:                          false,
+		`local u = cluster():guests() table.sort(u, function(a, b) return a.id < b.id end) return #u`: false,
+		`local u = json.decode('{"a":[2,1]}') table.sort(u.a) return u`:                               false,
+		`local u = {[h.name] = {2, 1}} for _, list in pairs(u) do table.sort(list) end`:               false,
+		`local u = {} for _, g in ipairs(cluster():guests()) do u[g.id] = {at = h} u[g.id].n = 1 end`: false,
+		`local u = h:facts() u.x = 1`:                                                                 false,
+		`local t = {} t.x = 1`:                                                                        false,
 	} {
 		src := `local t = {} local function add(to, v) to[v] = true end
+			local function getShared() return t end
+			local lib, object = require("lib"), {} function object:set() self.x = 1 end
 			step("s", function() local ok, v = pcall(h.query, h, "get x") ` + body + ` end)
 			h:run("die")`
 		r := newRecordedRun(t)

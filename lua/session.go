@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua/pattern"
 	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/ast"
 )
 
 // Call is one run of a script.
@@ -72,12 +71,11 @@ type session struct {
 	scopes map[*lua.LState]*replay.Scope // in which scope each thread is
 	waits  map[*lua.LState]int           // in how many calls of wait each thread is
 	// explained says that the error under way comes from a call or from a step, and not from the code at hand.
-	explained     bool
-	lines         [][]byte                    // of the script
-	functionTexts map[int][]*ast.FunctionExpr // by their first line
-	onPurpose     bool                        // the error under way comes from error, assert or fail
-	guestChecks   guestChecks
-	order         *itemOrder // nil outside a parallel
+	explained   bool
+	lines       [][]byte // of the script
+	onPurpose   bool     // the error under way comes from error, assert or fail
+	guestChecks guestChecks
+	order       *itemOrder // nil outside a parallel
 
 	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
 	guests    map[lua.LValue]guestObject // by their tables

@@ -124,3 +124,43 @@ func (s *session) guestFinder(f *lua.LFunction) func(int, any) *lua.LTable {
 		return found
 	}
 }
+
+// reachableFrom returns the Lua functions that f can reach through upvalues and globals, and the set of all tables and
+// functions that the search visited.
+func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen map[lua.LValue]bool) {
+	seen = map[lua.LValue]bool{s.state.G.Global: true} // _G would lead to every global, even those that f never reads
+	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
+		if seen[queue[0]] {
+			continue
+		}
+		switch v := queue[0].(type) {
+		case *lua.LTable:
+			seen[v] = true
+			queue = append(queue, v.Metatable)
+			v.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
+		case *lua.LFunction:
+			seen[v] = true
+			if v.IsG { // implemented in Go
+				continue
+			}
+			all = append(all, v)
+			for _, upvalue := range v.Upvalues {
+				queue = append(queue, upvalue.Value())
+			}
+			for _, name := range globalsOf(v.Proto) {
+				queue = append(queue, s.state.G.Global.RawGetString(name))
+			}
+		}
+	}
+	return all, seen
+}
+
+// globalsOf names the global variables that a function, or one inside it, reads.
+func globalsOf(p *lua.FunctionProto) (names []string) {
+	var uses globalUses
+	uses.scanCode(p)
+	for _, read := range uses.firstReads {
+		names = append(names, read.name)
+	}
+	return names
+}

@@ -1,0 +1,189 @@
+package lua
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// referents is the set of tables and functions that an expression may refer to, as findOuterChange sees it without running
+// the step. A lua.LValue or unknownOuter is from outside the step. The step's own values are represented by the code that
+// creates them: *ast.TableExpr, sourceFunction, goResult and tableIterator.
+type referents map[any]bool
+
+type (
+	// unknownOuter is a value from outside that cannot be inspected, such as a field that a metamethod computes.
+	unknownOuter struct{}
+	// goResult is the result of one of pxrun's functions, including the tables nested in it.
+	goResult struct{ call ast.Expr }
+	// tableIterator is the result of pairs(table).
+	tableIterator struct{ table any }
+	// sourceFunction is a function's source. within is the existing closure that is, or creates, this function.
+	sourceFunction struct {
+		definition *ast.FunctionExpr
+		within     *lua.LFunction
+	}
+)
+
+func unionOf(sets ...referents) referents {
+	all := referents{}
+	for _, set := range sets {
+		maps.Copy(all, set)
+	}
+	return all
+}
+
+// referentList is a list of arguments or assigned values. rest stands for any further values from a final call or "...".
+type referentList struct {
+	first []referents
+	rest  referents
+}
+
+func (l referentList) at(i int) referents {
+	if i < len(l.first) {
+		return l.first[i]
+	}
+	return l.rest
+}
+
+func (l referentList) from(i int) referentList {
+	return referentList{l.first[min(i, len(l.first)):], l.rest}
+}
+
+func (l referentList) all() referents { return unionOf(unionOf(l.first...), l.rest) }
+
+// valueSlot is a variable of a declaration, or a field of one of the step's own tables.
+type valueSlot struct {
+	owner any
+	name  string
+}
+
+// The slots that have no name in Lua.
+const (
+	computedSlot  = "(computed)" // the fields whose key is not a literal string
+	fieldsSlot    = "(fields)"   // all fields together
+	keysSlot      = "(keys)"
+	metatableSlot = "(metatable)"
+	returnedSlot  = "(returned)"
+	varargsSlot   = "(varargs)"
+	raisedSlot    = "(raised)" // the arguments of error()
+)
+
+func fieldSlot(key ast.Expr) string {
+	if text, ok := key.(*ast.StringExpr); ok {
+		return cmp.Or(text.Value, computedSlot)
+	}
+	return computedSlot
+}
+
+// hold adds to the values that a slot may hold.
+func (c *changeSearch) hold(slot valueSlot, values referents) {
+	if all := unionOf(c.held[slot], values); len(all) > len(c.held[slot]) {
+		c.held[slot] = all
+		c.grown = true
+	}
+}
+
+// setField records an assignment to a field, and reports it if the table may be from outside.
+func (c *changeSearch) setField(tables referents, name string, values referents) {
+	for table := range tables {
+		switch table.(type) {
+		case lua.LValue, unknownOuter:
+			c.reportChange()
+		}
+		c.hold(valueSlot{table, name}, values)
+		if name != keysSlot && name != metatableSlot {
+			c.hold(valueSlot{table, fieldsSlot}, values)
+		}
+	}
+}
+
+// field returns what table[name] may be, including what the tables inherit through __index.
+func (c *changeSearch) field(tables referents, name string) referents {
+	tables = unionOf(tables)
+	values := referents{}
+	for known := 0; known < len(tables); {
+		known = len(tables)
+		for table := range unionOf(tables) {
+			one := referents{table: true}
+			maps.Copy(values, c.rawField(one, name))
+			if t, isOuter := table.(*lua.LTable); isOuter && t.RawGetString(name) != lua.LNil {
+				continue // Lua uses __index only for missing fields.
+			}
+			maps.Copy(tables, c.rawField(c.rawField(one, metatableSlot), "__index"))
+		}
+	}
+	return values
+}
+
+func (c *changeSearch) rawField(tables referents, name string) referents {
+	values := referents{}
+	for table := range tables {
+		switch t := table.(type) {
+		case *lua.LTable:
+			maps.Copy(values, c.outerField(t, name))
+		case lua.LValue, unknownOuter, sourceFunction: // userdata, or a function that serves as __index
+			values[unknownOuter{}] = true
+		case goResult:
+			values[t] = true
+		}
+		switch name {
+		case keysSlot, metatableSlot:
+			maps.Copy(values, c.held[valueSlot{table, name}])
+		case computedSlot:
+			maps.Copy(values, c.held[valueSlot{table, fieldsSlot}])
+		default:
+			maps.Copy(values, unionOf(c.held[valueSlot{table, name}], c.held[valueSlot{table, computedSlot}]))
+		}
+	}
+	return values
+}
+
+func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
+	values := referents{}
+	switch name {
+	case metatableSlot:
+		return c.outerValue(t.Metatable)
+	case keysSlot:
+		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
+	case computedSlot:
+		t.ForEach(func(_, item lua.LValue) { maps.Copy(values, c.outerValue(item)) })
+	default:
+		return c.outerValue(t.RawGetString(name))
+	}
+	return values
+}
+
+// entries returns the keys and values of tables.
+func (c *changeSearch) entries(tables referents) referents {
+	return unionOf(c.rawField(tables, keysSlot), c.rawField(tables, computedSlot))
+}
+
+// outerValue returns nothing for a value that cannot be modified, such as a string.
+func (c *changeSearch) outerValue(value lua.LValue) referents {
+	switch v := value.(type) {
+	case *lua.LTable:
+		if metatable, ok := v.Metatable.(*lua.LTable); ok {
+			c.searchMetamethods(metatable)
+		}
+		return referents{v: true}
+	case *lua.LFunction, *lua.LUserData:
+		return referents{v: true}
+	}
+	return nil
+}
+
+// searchMetamethods assumes that any use of a table calls all its metamethods, with arguments from outside.
+func (c *changeSearch) searchMetamethods(metatable any) {
+	if c.visited[metatable] {
+		return
+	}
+	c.visited[metatable] = true
+	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
+		methods := c.rawField(referents{metatable: true}, "__"+name)
+		c.callBack(methods, referents{unknownOuter{}: true})
+	}
+}
