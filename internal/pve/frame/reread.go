@@ -14,7 +14,7 @@ const withoutStderr = `sh -c '"$@" 2>/dev/null' sh `
 
 // Rereading returns a connection on which a warning does not make an answer unread. An answer mixes both output streams, so
 // a warning with unknown words looks like a new format. The connection repeats such a read without its standard error,
-// and uses the second answer if that is understood (ADR 145).
+// and uses the second answer if that is understood (ADR 144).
 func Rereading(next transport.Conn) transport.Conn {
 	return &rereading{Conn: next}
 }
