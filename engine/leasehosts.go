@@ -12,7 +12,8 @@ import (
 // acquireGroupLease takes the lease for a group of hosts. A host may accept the login but run no command, because sudo
 // refuses or its shell is nologin. If dispensable allows it, that host is excluded like an unreachable host, and the
 // lease is taken without it.
-func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseGroup, connect Connect, dispensable func(*transport.UnreachableError) bool) (Lease, error) {
+func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseGroup, connect Connect,
+	dispensable func(*transport.UnreachableError) bool) (Lease, error) {
 	for hosts := g.hosts; ; {
 		lease, err := e.cfg.Locker.Acquire(ctx, e.owner(runbook), g.cluster, hosts, connect)
 		if _, locked := errors.AsType[*LockedError](err); err == nil || locked || ctx.Err() != nil {

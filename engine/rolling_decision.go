@@ -184,7 +184,8 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 		}
 	}
 	if end := began.Add(b.StopAfter); b.StopAfter > 0 && done.After(end) {
-		return postpone("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time", minutes(p.estimate), formatDayAndTime(end))
+		return postpone("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time",
+			minutes(p.estimate), formatDayAndTime(end))
 	}
 	return rollingDecision{}
 }

@@ -26,7 +26,8 @@ func parseDate(text string, now time.Time) (time.Time, bool) {
 	case "tomorrow":
 		return now.AddDate(0, 0, 1), true
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02", "Jan _2 15:04:05 2006 MST", time.RFC1123,
+	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05", "2006-01-02T15:04:05",
+		"2006-01-02 15:04", "2006-01-02", "Jan _2 15:04:05 2006 MST", time.RFC1123,
 		"2006-01-02 15:04:05 MST", "Mon 2006-01-02 15:04:05 MST"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t, true

@@ -204,7 +204,8 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 	case len(storage.NodesOf(s, []string{node})) == 0:
 		l.Saw, l.Fix = fmt.Sprintf("storage %s is available only on %s", name, s.Values["nodes"]), "choose another storage or node"
 	case storage.Rejects(s, content):
-		l.Saw, l.Fix = fmt.Sprintf("storage %s does not allow the content type %s", name, content), "add "+content+" to the storage's content types, or choose another storage"
+		l.Saw, l.Fix = fmt.Sprintf("storage %s does not allow the content type %s", name, content),
+			"add "+content+" to the storage's content types, or choose another storage"
 	case planned:
 		l.Saw = fmt.Sprintf("storage %s is created by an earlier task", name)
 		l.coming = l.Saw

@@ -103,7 +103,8 @@ func (p *planning) compareConfig(g guest.Guest, have guestconf.Config, editing g
 	case len(refusals) > 0:
 		return edit, refusals
 	case len(edit.Destroy) > 0 && !p.named:
-		return edit, p.refuse("the task destroys a disk, but does not set the \"name\" argument", "the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
+		return edit, p.refuse("the task destroys a disk, but does not set the \"name\" argument",
+			"the guest's name as well as its id", fmt.Sprintf("set name = %q", p.name))
 	}
 	for _, v := range edit.Destroy {
 		if err := p.unshared(v.ID); err != nil {

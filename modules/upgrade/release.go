@@ -312,9 +312,11 @@ func (f filling) starts() (out []module.Change, away []string) {
 			continue
 		}
 		out = append(out, module.Change{
-			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: startupGroup(f.node+"/start", g), Slots: map[string]int{"start on " + f.node: f.maxParallelStarts(g)},
-			Summary: "start " + g.String() + " again", Before: "stopped", After: "running", Undoes: []string{f.node + "/drain/" + d.SID, suspendHAChangeID(f.node, d.SID)},
-			Facts: []any{g.String()},
+			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: startupGroup(f.node+"/start", g),
+			Slots:   map[string]int{"start on " + f.node: f.maxParallelStarts(g)},
+			Summary: "start " + g.String() + " again", Before: "stopped", After: "running",
+			Undoes: []string{f.node + "/drain/" + d.SID, suspendHAChangeID(f.node, d.SID)},
+			Facts:  []any{g.String()},
 			Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 				return f.start(ctx, t, g, d, onLocked)
 			}).Run,

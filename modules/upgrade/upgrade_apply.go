@@ -214,7 +214,8 @@ func configure(ctx context.Context, t module.Target) error {
 		if err == nil {
 			err = errors.New("dpkg --configure -a succeeded")
 		}
-		return fmt.Errorf("%w, and dpkg has not finished with %s%s\n  check: dpkg --audit\n  next: %s", err, describeBrokenPackages(after.Unfinished), apt.Failures(r), packages.RepairAdvice)
+		return fmt.Errorf("%w, and dpkg has not finished with %s%s\n  check: dpkg --audit\n  next: %s", err,
+			describeBrokenPackages(after.Unfinished), apt.Failures(r), packages.RepairAdvice)
 	}
 	t.Log(host, "dpkg has finished the interrupted installation")
 	return nil

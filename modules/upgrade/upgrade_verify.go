@@ -72,7 +72,8 @@ func verifyInstallation(r transport.Result, after packages.State, missing []stri
 	}
 	var failed []error
 	if len(after.Unfinished) > 0 {
-		failed = append(failed, fmt.Errorf("apt-get succeeded, but dpkg has not finished with %s%s", describeBrokenPackages(after.Unfinished), failedUpgradeAdvice(after, "")))
+		failed = append(failed,
+			fmt.Errorf("apt-get succeeded, but dpkg has not finished with %s%s", describeBrokenPackages(after.Unfinished), failedUpgradeAdvice(after, "")))
 	}
 	if len(missing) > 0 {
 		failed = append(failed, fmt.Errorf("apt-get succeeded, but not every package has its new version: %s", strings.Join(missing, "; ")))
@@ -106,7 +107,8 @@ func failedUpgradeAdvice(after packages.State, out string) string {
 	}
 	switch {
 	case len(after.Unfinished) > 0 || after.Interrupted:
-		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and try again; pxrun first runs dpkg --configure -a", describeBrokenPackages(after.Unfinished), logDir)
+		fmt.Fprintf(&b, "\n  left behind: packages that dpkg has not finished with: %s\n  check: dpkg --audit; the output is in %s"+
+			"\n  next: fix the cause and try again; pxrun first runs dpkg --configure -a", describeBrokenPackages(after.Unfinished), logDir)
 	default:
 		b.WriteString("\n  no package is left half installed; the output is in " + logDir)
 	}

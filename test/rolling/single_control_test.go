@@ -77,7 +77,8 @@ var controlFaults = []single{
 	{
 		name: "a person interrupts while a node is emptied", shape: three(),
 		what: when(isOn(100, "pve3"), func(m *mix) { m.first.interrupt() }),
-		code: interrupted, says: []string{"Interrupted: finishing the running changes, reverting", "pve1: reverting the temporary changes", "3 temporary changes reverted, 1 not fully reverted", "pxrun resume"}, stands: putBack,
+		code: interrupted, says: []string{"Interrupted: finishing the running changes, reverting", "pve1: reverting the temporary changes",
+			"3 temporary changes reverted, 1 not fully reverted", "pxrun resume"}, stands: putBack,
 	},
 	{
 		name: "a person takes another node into maintenance", shape: three(both),

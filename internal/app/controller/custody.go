@@ -70,7 +70,8 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 		}
 		if end.IsZero() {
 			end = other.Expires.Add(slack)
-			k.s.warn(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for the lease to expire", other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
+			k.s.warn(fmt.Sprintf("%s has the lease (lock) of this run until %s: waiting for the lease to expire",
+				other.Owner.Controller, other.Expires.Format(time.TimeOnly)))
 		}
 		renewed := other.Expires.After(end)
 		if renewed || time.Now().After(end) {

@@ -40,8 +40,9 @@ func (s *session) planWithObligations(ctx context.Context) (*engine.Plan, error)
 		return plan, nil
 	}
 	if s.req.Saved != nil {
-		return nil, Fail(engine.ExitRefused, fmt.Errorf("run %s has unfinished tasks that run between one host and the next. A saved plan does not include these tasks\n"+
-			"Fix: pxrun resume %[1]s%s, or apply the runbook without a saved plan", tasksOf, s.c.Hint(s.req)))
+		return nil, Fail(engine.ExitRefused,
+			fmt.Errorf("run %s has unfinished tasks that run between one host and the next. A saved plan does not include these tasks\n"+
+				"Fix: pxrun resume %[1]s%s, or apply the runbook without a saved plan", tasksOf, s.c.Hint(s.req)))
 	}
 	return s.plan(ctx)
 }

@@ -32,7 +32,8 @@ func TestARecordFromANodeNamesNothingOnThisMachine(t *testing.T) {
 }
 
 func TestValuesWithSecretsStayOffTheNodesAndAreAskedFor(t *testing.T) {
-	m := exportMeta(journal.Meta{Vars: map[string]string{"url": "a:hunter2"}, Arguments: []string{"word=hunter2", "n=1"}}, strings.NewReplacer("hunter2", "***").Replace)
+	m := exportMeta(journal.Meta{Vars: map[string]string{"url": "a:hunter2"}, Arguments: []string{"word=hunter2", "n=1"}},
+		strings.NewReplacer("hunter2", "***").Replace)
 	require.NotContains(t, fmt.Sprint(m), "hunter2")
 	c := &Controller{AskSecret: func(context.Context, string) (string, error) { return "typed", nil }}
 	r, err := c.askForWithheldValues(t.Context(), Request{}, m)

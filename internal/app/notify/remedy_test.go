@@ -54,7 +54,9 @@ func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
 }
 
 func TestNoReleaseIsAdvisedAfterAnIncidentOrAFailedFunction(t *testing.T) {
-	for r, want := range map[*module.Refusal]bool{{Gate: "any words", Code: reasons.Incident}: false, {Problem: "function:pve1:pct"}: false, {Problem: "time:pve1"}: true} {
+	for r, want := range map[*module.Refusal]bool{
+		{Gate: "any words", Code: reasons.Incident}: false, {Problem: "function:pve1:pct"}: false, {Problem: "time:pve1"}: true,
+	} {
 		s := event.Summary{Refused: module.Refusals{r}, Left: []module.Undo{{State: "pve1 is in maintenance"}}}
 		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})
 		require.Equal(t, want, strings.Contains(m.Body, "pxrun release"), m.Body)

@@ -89,7 +89,8 @@ func (t *tracker) chores(b event.RunDone) []chore {
 	if succeeded(b.Status) || b.Status == event.Deferred { // after a failure, resuming sees to them
 		hosts := slices.Sorted(maps.Keys(t.rebootDue))
 		for _, host := range hosts {
-			reboots = append(reboots, chore{"reboot " + humanize.Few(hosts, 3), fmt.Sprintf("%s still needs a reboot: %s. Drain and reboot it, or let the runbook do so.", host, summary.Gist(t.rebootDue[host]))})
+			reboots = append(reboots, chore{"reboot " + humanize.Few(hosts, 3),
+				fmt.Sprintf("%s still needs a reboot: %s. Drain and reboot it, or let the runbook do so.", host, summary.Gist(t.rebootDue[host]))})
 		}
 	}
 	for f, hosts := range t.kept {
@@ -124,7 +125,8 @@ func (t *tracker) diverged() []chore {
 	}
 	names := slices.Sorted(maps.Keys(differ))
 	return []chore{{"package versions differ", fmt.Sprintf("the nodes now differ in %s (%s: %s). "+
-		"Check /var/log/apt/history.log to see who installed these versions, then upgrade again.", humanize.Few(names, maxItems), names[0], summary.Gist(differ[names[0]]))}}
+		"Check /var/log/apt/history.log to see who installed these versions, then upgrade again.",
+		humanize.Few(names, maxItems), names[0], summary.Gist(differ[names[0]]))}}
 }
 
 // leftOut are the packages that dropped out of one host's set, as after a hold by hand, while other hosts get them.

@@ -53,7 +53,8 @@ func TestTheLiveViewOfARollingBlock(t *testing.T) {
 	frameAt(0, "", event.RunStarted{Command: "apply", Tasks: 11})
 	require.Contains(t, frameAt(10, "pve1", event.NodeStarted{Index: 1, Of: 3}), "host 1 of 3  0:00")
 	require.Contains(t, frameAt(15, "pve1", event.Waiting{For: event.SoakOver, Code: reasons.Soak, Limit: 5 * time.Minute}), "soak until 01:20:00")
-	require.Contains(t, frameAt(20, "pve1", event.Waited{For: event.SoakOver, Code: reasons.Soak}, event.NodeDone{Status: event.OK}, event.Paused{Reason: "approve pve2"}),
+	require.Contains(t, frameAt(20, "pve1", event.Waited{For: event.SoakOver, Code: reasons.Soak},
+		event.NodeDone{Status: event.OK}, event.Paused{Reason: "approve pve2"}),
 		"1 of 3 hosts done  10:00\n  approve pve2")
 	require.Contains(t, frameAt(30, "pve2", event.NodeStarted{Index: 2, Of: 3}, event.NodeDone{Status: event.Failed}), "1 of 3 hosts done")
 }

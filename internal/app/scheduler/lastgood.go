@@ -111,7 +111,8 @@ func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.
 func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) error {
 	return s.notifyLastGood(ctx, good, notify.Message{
 		Event: event.MomentMissed, Subject: "pxrun: schedules cannot run on " + s.controller.Owner + ", fix the site's files",
-		Body: fmt.Sprintf("%s cannot load the site, so it cannot start any schedule. To see why, run on that machine: %s\n%s", s.controller.Owner, s.command("schedule check"), cause),
+		Body: fmt.Sprintf("%s cannot load the site, so it cannot start any schedule. To see why, run on that machine: %s\n%s",
+			s.controller.Owner, s.command("schedule check"), cause),
 	})
 }
 

@@ -16,7 +16,8 @@ import (
 // so it takes effect on all controllers.
 
 // editEntry changes the entry of a schedule.
-func (s *Scheduler) editEntry(ctx context.Context, name string, change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
+func (s *Scheduler) editEntry(ctx context.Context, name string,
+	change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
 	sch, err := s.findSchedule(name)
 	if err != nil {
 		return status, err
@@ -111,7 +112,8 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 		case entry.Claim != nil && entry.Claim.Due.Equal(request.Due):
 			return refused("the run has started already, approved by %s", request.By)
 		case yes && !request.Covers(sch):
-			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request", request.Terms, sch.Terms(), request.AskedBy)
+			return refused("the approval request is for %s, but your files specify %s\nUse the same files as %s, or reject the request",
+				request.Terms, sch.Terms(), request.AskedBy)
 		case yes && !now.Before(request.Until):
 			return refused("the approval request expired %s\nTo start the run now: %s", sch.Stamp(request.Until), s.command("schedule run", name))
 		case isRejectedByOther(request, s.controller.Owner):

@@ -88,7 +88,8 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{
-		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Event: cmp.Or(moment, defaultMoment), Run: outcome.Run, Subject: w.subject(what), Body: body,
+		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Event: cmp.Or(moment, defaultMoment),
+		Run: outcome.Run, Subject: w.subject(what), Body: body,
 	}
 }
 

@@ -96,7 +96,8 @@ func kernelReads() []frame.Read {
 		{Name: "boot_since", Seconds: 10, Command: `sh -c 'grep ^btime /proc/stat; ` + frame.Glob(strings.Join(info, " ")) +
 			`[ $# = 0 ] || stat -c "%Y %n" "$@" 2>/dev/null; true'`},
 		{Name: "boot_maps", Seconds: 10, Command: `sh -c '` + staleLibraries + `' sh ` + strings.Join(staleDaemons, " ")},
-		{Name: "boot_flag", Seconds: 10, Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
+		{Name: "boot_flag", Seconds: 10,
+			Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},
 		kernel.NotedRead(),
 		{Name: "boot_needrestart", Seconds: 60, Command: "needrestart -b -r l", EmptyIf: "! command -v needrestart >/dev/null"},
 	}...)

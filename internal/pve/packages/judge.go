@@ -105,7 +105,8 @@ func (s State) sources(l Limits) Objections {
 	major := pve.Major(s.Installed["pve-manager"])
 	if want := codenames[major]; s.IsNode() && want != s.OS.Codename {
 		out = append(out, Objection{About: "sources", Diagnosis: checks.Diagnosis{
-			Saw: fmt.Sprintf("Proxmox VE %s on Debian %q", s.Installed["pve-manager"], s.OS.Codename), Want: "a supported Proxmox VE release (8, 9) on its matching Debian release",
+			Saw:  fmt.Sprintf("Proxmox VE %s on Debian %q", s.Installed["pve-manager"], s.OS.Codename),
+			Want: "a supported Proxmox VE release (8, 9) on its matching Debian release",
 			Look: "cat /etc/os-release; pveversion", Fix: "install matching releases of Debian and Proxmox VE",
 		}})
 	}
@@ -160,7 +161,8 @@ func (s State) dpkg() Objections {
 	}
 	if s.Unknown != "" && !s.Interrupted && len(s.Unfinished) == 0 {
 		out = append(out, Objection{About: "dpkg", Diagnosis: checks.Diagnosis{
-			Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulated upgrade without an error", Look: simulate, Fix: "resolve the error that apt reports",
+			Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulated upgrade without an error",
+			Look: simulate, Fix: "resolve the error that apt reports",
 		}})
 	}
 	return out
@@ -200,7 +202,8 @@ func (s State) jumps() Objections {
 		case compare(to, have) < 0:
 			if c, ok := s.Upgrade.Find(name); ok {
 				out = append(out, Objection{About: "release", Diagnosis: checks.Diagnosis{
-					Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade", Look: simulate, Fix: "check the pins in /etc/apt/preferences.d",
+					Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade",
+					Look: simulate, Fix: "check the pins in /etc/apt/preferences.d",
 				}})
 			}
 		}
@@ -309,7 +312,8 @@ func (s State) space(l Limits) Objections {
 		need += s.Download()
 	} else if a, ok := s.Free[archives]; ok && a.Free < s.Download() {
 		out = append(out, Objection{Disk: a, About: "space", Diagnosis: checks.Diagnosis{
-			Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the package download", Look: "df -h " + archives, Fix: "free up space: apt-get clean",
+			Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the package download",
+			Look: "df -h " + archives, Fix: "free up space: apt-get clean",
 		}})
 	}
 	if root.Free < need {

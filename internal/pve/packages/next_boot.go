@@ -13,8 +13,9 @@ import (
 // NextBootReads are the part of BootReads that says which kernel boots next.
 func NextBootReads() []frame.Read {
 	return []frame.Read{
-		{Name: "boot_pins", Seconds: 10, Command: `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "$p $(head -n 1 /etc/kernel/$p)"; fi; done; ` +
-			armedKernel + `; true'`},
+		{Name: "boot_pins", Seconds: 10,
+			Command: `sh -c 'for p in next-boot-pin proxmox-boot-pin; do if [ -s /etc/kernel/$p ]; then echo "$p $(head -n 1 /etc/kernel/$p)"; fi; done; ` +
+				armedKernel + `; true'`},
 		{Name: "boot_files", Seconds: 10, Command: `sh -c 'for f in /boot/initrd.img-* /boot/vmlinuz-*; do [ ! -e "$f" ] || echo "$f"; done'`},
 		kernel.ChoiceRead,
 	}

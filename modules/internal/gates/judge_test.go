@@ -409,7 +409,8 @@ func TestGatesOfCeph(t *testing.T) {
 		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "state") }), want: map[string]string{Ceph: "Ceph is not responding"}},
 		"nothing":             {exit: 1, want: map[string]string{Ceph: "Ceph is not responding"}},
 		"an error":            {out: "\n#status\nError connecting to cluster: TimedOut\n", exit: 1, want: map[string]string{Ceph: "Ceph is not responding (status): Error connecting to cluster: TimedOut"}},
-		"no sense":            {out: cephSays(func(p map[string]string) { p["dump"] = "{" }), want: map[string]string{Ceph: "does not understand the output of ceph osd dump"}},
+		"no sense": {out: cephSays(func(p map[string]string) { p["dump"] = "{" }),
+			want: map[string]string{Ceph: "does not understand the output of ceph osd dump"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

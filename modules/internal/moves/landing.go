@@ -105,7 +105,8 @@ func (m *Move) judge(s *guest.Site) verdict {
 	stillThere, _ := runsAt(m.Guest.Node)
 	switch {
 	case g.Node == m.Target && g.Lock == "migrate":
-		return verdict{text: fmt.Sprintf("%s is on %s and still locked (migrate). If no migration is running: %s unlock %d on %s", g, m.Target, g.Kind.Tool(), g.ID, m.Target)}
+		return verdict{text: fmt.Sprintf("%s is on %s and still locked (migrate). If no migration is running: %s unlock %d on %s",
+			g, m.Target, g.Kind.Tool(), g.ID, m.Target)}
 	case g.Node == m.Target && !hereKnown:
 		return verdict{unread: true, text: fmt.Sprintf("%s is on %s, but its state there is unknown", g, m.Target)}
 	case g.Node == m.Target && m.running && !here:
