@@ -2,6 +2,7 @@ package provision
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -69,6 +70,7 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 	slices.SortFunc(waiting, guest.StartOrder)
 	passed, delay := -1, time.Duration(0)
 	queue := &moves.StartQueue{}
+	edits := &postponedEdits{remaining: len(waiting)}
 	for _, g := range waiting {
 		if rank := g.Startup.Rank(); starts[g.ID] && rank > passed {
 			changes = append(changes, r.planWaits(passed, rank, delay)...)
@@ -80,7 +82,7 @@ func (r *recovery) planStarts() (changes []module.Change, err error) {
 		if starts[g.ID] {
 			delay = max(delay, g.Startup.Up)
 		}
-		changes = append(changes, r.releasing(queue, g, starts[g.ID], withheld[g.ID]))
+		changes = append(changes, r.releasing(queue, edits, g, starts[g.ID], withheld[g.ID]))
 	}
 	for i := range changes {
 		if forecast.Of(r.t).Will(forecast.Guests) {
@@ -132,41 +134,22 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 	return changes
 }
 
-func (r *recovery) releasing(queue *moves.StartQueue, g guest.Guest, starts bool, restrained restraint) module.Change {
-	l, reused := r.of(g.ID).lifecycle, r.Reused
-	oldNodes := r.OldNodes
+func (r *recovery) releasing(queue *moves.StartQueue, edits *postponedEdits, g guest.Guest, starts bool, restrained restraint) module.Change {
+	l := r.of(g.ID).lifecycle
+	release := r.releaseAction(l, starts, restrained)
+	retry := module.Change{Apply: retryWhileLocked(g, r.releaseAction(l, false, restrained))}
+	r.alone(&retry, g, "its last config edit", permit.Permission{})
 	c := module.Change{
 		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("complete the recovery of %s, which stays stopped", g),
 		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
-		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
-			now.Unfinished = false // only the mark is left
-			var originals []original
-			if !now.Running() { // without its mark, a boot or HA may start even a guest that stays stopped
-				originals = oldCluster(oldNodes, now.Node)
+		Apply: func(ctx context.Context, t module.Target) error {
+			err := release(ctx, t)
+			if errors.Is(err, errEditLocked) {
+				edits.postpone(retry)
+				return nil
 			}
-			boots := starts && !now.Running()
-			if boots {
-				originals = append(originals, originalOf(t, now.Guest, now.config()))
-			}
-			if err := stillAlive(ctx, t, originals, reused); err != nil {
-				return module.Untouched(err)
-			}
-			if boots {
-				if err := l.switchTo(ctx, t, now.Detail, stateRunning); err != nil {
-					return err
-				}
-			}
-			now, err := observe(ctx, t, l.ID) // HA may have started it elsewhere
-			if err != nil {
-				return err
-			}
-			description, _ := cutMark(now.config(), l.ID)
-			last := lastEdit(now, description)
-			if restrained == losesOnboot {
-				last.Del("onboot")
-			}
-			return members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, last, "config"), nil)
-		}),
+			return err
+		},
 	}
 	if starts {
 		c.ID, c.Summary = guestID(g.ID)+"/start", "start "+g.String()
@@ -180,5 +163,44 @@ func (r *recovery) releasing(queue *moves.StartQueue, g guest.Guest, starts bool
 		c.Apply = start.Run
 	}
 	r.alone(&c, g, "its start", permit.Permission{})
+	c.Apply = edits.after(c.Apply)
 	return c
+}
+
+// releaseAction returns the action that starts a guest, if it is to start, and then removes the recovery's mark.
+func (r *recovery) releaseAction(l *lifecycle, starts bool, restrained restraint) applyFunc {
+	reused, oldNodes := r.Reused, r.OldNodes
+	return l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
+		now.Unfinished = false // only the mark is left
+		var originals []original
+		if !now.Running() { // without its mark, a boot or HA may start even a guest that stays stopped
+			originals = oldCluster(oldNodes, now.Node)
+		}
+		boots := starts && !now.Running()
+		if boots {
+			originals = append(originals, originalOf(t, now.Guest, now.config()))
+		}
+		if err := stillAlive(ctx, t, originals, reused); err != nil {
+			return module.Untouched(err)
+		}
+		if boots {
+			if err := l.switchTo(ctx, t, now.Detail, stateRunning); err != nil {
+				return err
+			}
+		}
+		now, err := observe(ctx, t, l.ID) // HA may have started it elsewhere
+		if err != nil {
+			return err
+		}
+		description, _ := cutMark(now.config(), l.ID)
+		last := lastEdit(now, description)
+		if restrained == losesOnboot {
+			last.Del("onboot")
+		}
+		err = members.Call(ctx, t, now.Node, guestCall(http.MethodPut, now.Guest, last, "config"), nil)
+		if guest.FailedOnLock(err) {
+			return fmt.Errorf("%w: %w", errEditLocked, err)
+		}
+		return err
+	})
 }

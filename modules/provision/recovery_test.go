@@ -317,6 +317,12 @@ func TestARecoveryStartsOneOrderAfterTheOther(t *testing.T) {
 		"a locked guest does not delay the next": {Given: locked, Fails: "locked", Does: "200/status/start"},
 		"a locked guest opens no gate":           {Args: gated, Given: canned.All(locked, closed), Fails: "locked", Never: "qemu/200"},
 		"an unknown gate":                        {Args: gated, Refused: `no gate block "dns"`},
+		"a locked config is edited after the last start": {
+			Args:  gated,
+			Given: canned.All(canned.Gate("dns", nil), canned.Fails(`300/config`, "VM is locked (backup)")),
+			Fails: "locked",
+			Does:  "200/status/start.*300/config",
+		},
 		"a person says no": {
 			Args:  `gates = { 1 = "ask" }`,
 			Fails: "Start the next guests",
