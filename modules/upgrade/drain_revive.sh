@@ -1,11 +1,16 @@
 eval "$start_function"
 exec 7>&1 # Reports must reach pxrun at once, even if a caller captures the output.
-since=
+since= later_entries=
+# find_node sets at to the guest's node. It fails if the list of guests cannot be read.
+find_node() {
+	at=
+	list=$(timeout -k 1 10 cat /etc/pve/.vmlist) || return 1
+	at=$(printf '%s\n' "$list" | sed -n "s/^\"$id\": *{ *\"node\": *\"\([^\"]*\)\".*/\1/p")
+}
 # locate sets at and status: where the guest is, and how. A guest that was removed is "gone".
 locate() {
-	at= status=unknown
-	list=$(timeout -k 1 10 cat /etc/pve/.vmlist) || return 0
-	at=$(printf '%s\n' "$list" | sed -n "s/^\"$id\": *{ *\"node\": *\"\([^\"]*\)\".*/\1/p")
+	status=unknown
+	find_node || return 0
 	[ -n "$at" ] || { status=gone; return 0; }
 	status=$(on "$at" "$tool status $id" 2>/dev/null | sed -n 's/^status: //p')
 	status=${status:-unknown}
@@ -25,6 +30,7 @@ within() {
 	until "$@"; do
 		rounds=$((rounds - 1))
 		[ "$rounds" -gt 0 ] || return 1
+		[ $((rounds % 10)) != 5 ] || report_later_guests
 		sleep 2
 	done
 }
@@ -47,6 +53,18 @@ ha_done() {
 	fi
 	[ "$status" = running ] || service_has state error || [ "$(ha_state "$sid")" != started ]
 }
+# report_later_guests reports the failed HA starts of the guests that revive_all has not reached yet.
+report_later_guests() (
+	for later in $later_entries; do
+		sid=${later%=*}
+		id=${sid#*:} tool=qm
+		[ "${sid%:*}" = vm ] || tool=pct
+		[ "$(ha_state "$sid")" = started ] || continue
+		find_node || break
+		if ha_failed || start_has_failed; then ha_done; fi
+	done
+	exit 0
+)
 # Only "disabled" ends the state error. The note tells a later attempt that no person has asked for that.
 by_ha() {
 	note=@stopped@$sid

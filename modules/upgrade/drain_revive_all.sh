@@ -7,11 +7,13 @@ revive_all() {
 	for config in $in_backups; do
 		here=$(printf '%s\n' "$here" | grep -vx "vm:$(basename "$config" .conf)")
 	done
-	for entry in $(tr '{' '\n' | sed -nE "s/^\"sid\":\"((vm|ct):[0-9]+)\".*\"fate\":\"($2)\"(,\"to\":\"([^\"]*)\")?.*/\1=\5/p"); do
+	entries=$(tr '{' '\n' | sed -nE "s/^\"sid\":\"((vm|ct):[0-9]+)\".*\"fate\":\"($2)\"(,\"to\":\"([^\"]*)\")?.*/\1=\5/p")
+	for entry in $entries; do
 		if printf '%s\n' "$here" | grep -qx "${entry%=*}"; then
 			report_guest "${entry%=*}" '' >&7
 			continue
 		fi
+		later_entries=${entries#*"$entry"}
 		why=$(revive "${entry%=*}" "$1" "${entry#*=}" 2>&1 >/dev/null) && continue
 		[ $? != "$locked" ] || failure=$locked
 		failed="${failed:+$failed; }$why"

@@ -268,3 +268,29 @@ func TestHAIsAskedToStartAContainerOnlyAfterItsBackup(t *testing.T) {
 		tgt.Must("pve2", "! grep vzstart:100 /var/log/pve/tasks/index | grep -v OK$")
 	})
 }
+
+func TestAnUndoReportsALaterHAGuestWhileItWaitsForTheFirst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		addGuest(t, tgt, "pve2", onSAN(101))
+		const forBoth = "for id in 100 101; do "
+		tgt.Must("pve2", forBoth+"ha-manager add vm:$id --state stopped --max_restart 10; done; sleep 90")
+		tgt.Must("pve2", forBoth+"sed -i '1i net5: virtio,bridge=gone' /etc/pve/qemu-server/$id.conf; done")
+		var meanwhile sync.WaitGroup
+		defer meanwhile.Wait()
+		meanwhile.Go(func() {
+			tgt.Eventually("pve2", "grep qmstart:101 /var/log/pve/tasks/index | grep -qv OK$")
+			<-time.After(50 * time.Second)
+			assert.Equal(t, []string{"down"}, tgt.StartReports(101))
+			tgt.Must("pve2", forBoth+"sed -i /^net5/d /etc/pve/qemu-server/$id.conf; done")
+		})
+		undo := &module.Undo{Host: "pve2"}
+		undo.Command.Script = reviveAllScript + "\n" + forBoth + "ha-manager set vm:$id --state started; done\n" +
+			`echo '{"sid":"vm:100","fate":"stops"},{"sid":"vm:101","fate":"stops"}' | revive_all pve2 stops`
+		undo.Command.Timeout = time.Hour
+		require.NoError(t, revertWithEngine(tgt, []module.Change{{ID: "revive", Undo: undo}}))
+		require.Equal(t, []string{"down", "running"}, tgt.StartReports(101))
+	})
+}
