@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
@@ -239,6 +240,10 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 			for _, id := range all {
 				if p, answered := said[id]; answered {
 					w.unreadQueries.add(node, forms.In(p.NotUnderstood))
+					if p.NotUnderstood != nil && rollbacks.Tolerates(t).BrokenTools {
+						// Such an answer is no reason to stop the VM. pxrun's own checks decide, and the migration repeats this one.
+						continue
+					}
 					if managed[id] {
 						p.Not = nil // whom its rules keep it apart from moves too: where it may go then is foretold by the rules
 					}

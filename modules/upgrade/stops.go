@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -28,7 +29,7 @@ ask() {
 }
 full() { n=$((n+1)); if [ $((n % 16)) -eq 0 ]; then wait; fi; }
 n=1 i=0
-( echo "$(q mgr stat -f json | grep '{' | tr -d '\n')" ) &
+( if out=$(q mgr stat -f json); then echo "mgr $(printf '%s\n' "$out" | tr '\n' ' ')"; fi ) &
 for set in "$@"; do
 	if [ -n "${set%%/*}" ]; then ask "$i" osd ${set%%/*} & full; fi
 	if [ -n "${set#*/}" ]; then ask "$i" mon ${set#*/} & full; fi
@@ -174,8 +175,10 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 			_, why, _ := strings.Cut(strings.TrimPrefix(line, fmt.Sprintf("%d %s", i, said)), " ")
 			answers[i] = append(answers[i], rolling.StopAnswer{Nodes: asked[i], OK: said == "yes", Said: strings.TrimSpace(why)})
 		}
-		if _, rest, ok := strings.Cut(line, `"active_name":"`); ok {
-			c.Manager, _, _ = strings.Cut(rest, `"`)
+		if stat, ok := strings.CutPrefix(line, "mgr"); ok {
+			if c.Manager, err = parseActiveManager(stat); err != nil {
+				t.Warn(w.ceph.From, err.Error()) // the manager only affects the order of the nodes
+			}
 		}
 		ended = ended || line == "end"
 	}
@@ -196,4 +199,14 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 		c.Unknown = "Ceph did not respond to all queries"
 		w.cephUnread = refuseOutput(w.ceph.From, forms.In(forms.CephStops(r.Out())))
 	}
+}
+
+// parseActiveManager returns the name in the output of "ceph mgr stat". The name is empty if no manager is active.
+func parseActiveManager(stat string) (string, error) {
+	_, rest, _ := strings.Cut(stat, `"active_name":"`)
+	name, _, found := strings.Cut(rest, `"`)
+	if !found {
+		return "", unread.Output("ceph mgr stat -f json", stat)
+	}
+	return name, nil
 }

@@ -11,7 +11,7 @@ var (
 		where(`^`+serverKinds+` \S+ \S+ +\S`, `^\S+ \S+ \S+ +(routed$|[[:xdigit:].:]+ (.* )?dev \S)`))
 	ownAddresses = where(`^own `, `^own - [[:xdigit:]]*[.:]`)
 	rebootNotes  = all(some(`^# /`), sections("# /", "# /", keywords("run boot_id kernel expect at old new before way tried")))
-	cephStops    = rows(`^(\d+ (yes$|no )|end$)|\{`)
+	cephStops    = rows(`^(\d+ (yes$|no )|mgr\b|end$)|\{`)
 	cephState    = some(`^#(status|failed)`)
 )
 

@@ -60,6 +60,19 @@ func MayExport(node string, locations []Location) bool {
 	return slices.ContainsFunc(locations, func(l Location) bool { return owners.serverOf(l) == node })
 }
 
+// MayExportUnseen reports whether a node's addresses are unknown, while another node uses a storage server that could
+// have one of them.
+func MayExportUnseen(node string, locations []Location) bool {
+	isOwnAddress := func(l Location) bool { return l.node == node && l.kind == ownKind && l.address.IsValid() }
+	if slices.ContainsFunc(locations, isOwnAddress) {
+		return false
+	}
+	owners := ownersOf(locations)
+	return slices.ContainsFunc(locations, func(l Location) bool {
+		return l.node != node && l.isStorageServer() && len(owners[l.address]) == 0
+	})
+}
+
 // FindExports returns the storages and shares whose server is a node.
 func FindExports(site *guest.Site, locations []Location) Exports {
 	if site.Members == nil {

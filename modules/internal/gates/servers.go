@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -92,6 +93,7 @@ func (r *reader) addLocations(host string, found []infra.Location, err error) {
 // readClients finds the running guests that need a storage of the node. For a node that serves none, it reads nothing.
 func (r *reader) readClients(ctx context.Context) {
 	slices.SortFunc(r.unlocated, func(a, b infra.Harm) int { return cmp.Compare(a.Problem.Node, b.Problem.Node) })
+	r.unlocated = append(r.unlocated, r.unseenExports()...)
 	r.f.served.Harms = r.unlocated
 	if len(r.f.States) < 2 || !infra.MayExport(r.node, r.locations) {
 		return
@@ -110,6 +112,22 @@ func (r *reader) readClients(ctx context.Context) {
 	r.f.served = servers.WithNodeDown(infra.Outage{}, r.node, servers.RunsOn)
 	r.f.served.Harms = append(r.f.served.Harms, r.unlocated...)
 	r.o.AllBackups = r.o.AllBackups || r.f.served.Backups
+}
+
+// unseenExports returns a harm if a rollback tolerates the node's unread addresses, although other nodes may depend on
+// a storage of the node. The rollback then continues only if the user accepts the problem.
+func (r *reader) unseenExports() []infra.Harm {
+	tolerated := func(h infra.Harm) bool { return h.Problem.Node == r.node && rollbacks.Tolerates(r.t).BrokenTools }
+	if !slices.ContainsFunc(r.unlocated, tolerated) || !infra.MayExportUnseen(r.node, r.locations) {
+		return nil
+	}
+	problem := forms.Problem(r.node, "ip")
+	problem.Repairable = false
+	return []infra.Harm{{Problem: problem, Diagnosis: checks.Diagnosis{
+		Saw:  "the node's addresses cannot be read, so it may be the server of a storage that other nodes use",
+		Want: "the addresses of the node", Look: "ip -o addr; cat /etc/pve/storage.cfg",
+		Fix: "repair the ip command, or verify that the node serves no storage and accept the problem",
+	}}}
 }
 
 // readGuests reads the guests' configurations, from a quorate node if there is one, and asks the nodes which guests run.

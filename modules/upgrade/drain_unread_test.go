@@ -1,0 +1,41 @@
+package upgrade
+
+import (
+	"testing"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/testkit/canned"
+	"github.com/stretchr/testify/require"
+)
+
+// rollbackTarget is the target of a task in a rollback.
+type rollbackTarget struct {
+	module.Target
+	rollbacks.Informed
+}
+
+func (rollbackTarget) RollsBack() bool { return true }
+
+func TestAnUnreadMigrationCheckIsNoObstacleInARollback(t *testing.T) {
+	target := canned.New(t, canned.Missing("conf"), canned.Guest(100, "pve1"), canned.Running(100),
+		canned.Says("100/migrate", "changed")).Target
+	w, err := look(t.Context(), target, "", nil)
+	require.NoError(t, err)
+	nodes := []string{"pve1"}
+	require.Error(t, w.consult(t.Context(), target, nodes)[100].NotUnderstood)
+	require.Empty(t, w.consult(t.Context(), rollbackTarget{Target: target}, nodes))
+}
+
+func TestAnUnknownManagerStatusIsUnread(t *testing.T) {
+	for _, want := range []string{"pve2", ""} {
+		name, err := parseActiveManager(`{"epoch":3,"active_name":"` + want + `"}`)
+		require.NoError(t, err)
+		require.Equal(t, want, name)
+	}
+	for _, stat := range []string{"changed", "{}", `{"active_name":"pv`} {
+		_, err := parseActiveManager(stat)
+		require.NotEmpty(t, forms.In(err), stat)
+	}
+}
