@@ -15,8 +15,9 @@ import (
 var startFile string
 
 // StartFunc defines the shell function start_guest and its helpers. It also sets lock_timeout, the number of seconds for
-// which a detached job waits for a lock.
-var StartFunc = shellfile.Fill(startFile, "locked", strconv.Itoa(gueststart.LockedExit)) +
+// which a detached job waits for a lock, and locked_status, the exit status when a wait ends in vain.
+var StartFunc = shellfile.Fill(startFile) +
+	"\nlocked_status=" + strconv.Itoa(gueststart.LockedExit) +
 	"\nlock_timeout=" + strconv.Itoa(int(gueststart.LockTimeout.Seconds())) + "\n"
 
 // HAStartCommand asks the HA manager to start a guest, unless a running task has locked the guest. The manager would use

@@ -25,13 +25,13 @@ report_failed_start() {
 }
 
 # await_unlock TOOL ID [SECONDS] waits while a guest is held. It reports the guest after ten seconds, and ends with the
-# status @locked@ after SECONDS.
+# status locked_status after SECONDS.
 await_unlock() (
 	waited=0
 	while is_held "$1" "$2"; do
 		cause="guest $2 is locked ($lock) by a running task, and cannot start until that task ends"
 		[ "$waited" != 10 ] || report_failed_start "$1" "$2" "$cause"
-		[ "$waited" -lt "${3:-10}" ] || { echo "$cause" >&2; exit @locked@; }
+		[ "$waited" -lt "${3:-10}" ] || { echo "$cause" >&2; exit "$locked_status"; }
 		sleep 10
 		waited=$((waited + 10))
 	done

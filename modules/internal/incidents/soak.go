@@ -30,7 +30,7 @@ func (w *Watch) Poll(ctx context.Context, t module.Target) error {
 	if err := w.look(ctx, t); err != nil {
 		return err
 	}
-	if len(w.halfDone(t)) > 0 { // such a node explains doubts, as in BeforeTurn
+	if len(w.halfDone(t)) > 0 { // such a node explains doubts, as in BeforeHost
 		return w.conclude(ctx, t, nil)
 	}
 	return w.settle(ctx, t)
