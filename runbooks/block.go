@@ -7,9 +7,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // This file builds `block "NAME" { … }`, which groups steps as in Ansible. The steps inherit the block's when, hosts
@@ -49,15 +47,14 @@ func (bu *builder) block(b *hcl.Block, pos position) ([]engine.Step, map[string]
 
 	blocks := bu.splitSections(content.Blocks)
 	tasks := map[string]taskInfo{}
-	buildSection := func(section int) []engine.Step {
-		steps, done := bu.steps(blocks[section], pos)
-		pos = pos.with(done) // the next section can use the results of this one
-		maps.Copy(tasks, done)
-		return steps
+	var steps [sectionCount][]engine.Step
+	for section := range sectionCount {
+		sectionSteps, sectionTasks := bu.steps(blocks[section], pos)
+		steps[section] = sectionSteps
+		pos = pos.with(sectionTasks) // the next section can use the results of this one
+		maps.Copy(tasks, sectionTasks)
 	}
-	body := buildSection(bodySection)
-	rescue := buildSection(rescueSection)
-	always := buildSection(alwaysSection)
+	body, rescue, always := steps[bodySection], steps[rescueSection], steps[alwaysSection]
 	if len(rescue)+len(always) == 0 && pos.parallel == nil {
 		return body, tasks
 	}
@@ -99,49 +96,4 @@ func flattenBlocks(steps hcl.Blocks) (all hcl.Blocks) {
 		all = append(all, flattenBlocks(content.Blocks)...)
 	}
 	return all
-}
-
-// checkSections refuses the steps that cannot be rescued, or cannot run after a failure.
-func (bu *builder) checkSections(b *hcl.Block, pos position, body, rescue, always []engine.Step) {
-	const summary = "Step not allowed in this block"
-	hasRollingOrBuiltIn := func(steps []engine.Step) bool {
-		builtIn := func(t *engine.Task) bool { return t.Procedure != bu.procedure }
-		return len(engine.RollingBlocks(steps)) > 0 || slices.ContainsFunc(tasksIn(steps...), builtIn)
-	}
-	all := slices.Concat(body, rescue, always)
-	isCheckpoint := func(s engine.Step) bool { _, is := s.(*engine.Checkpoint); return is }
-	isRunByRollingBlock := func(t *engine.Task) bool { return t.Module.Spec().Serves }
-	switch {
-	case slices.ContainsFunc(all, isCheckpoint):
-		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block "+
-			"with \"rescue\" or \"always\".", b.DefRange))
-	case len(rescue) > 0 && hasRollingOrBuiltIn(body):
-		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because the failure may leave a "+
-			"host out of service. Use an \"always\" block to clean up after the failure. "+
-			"Alternatively, use \"rescue\" inside the rolling block or inside a hook.", b.DefRange))
-	case hasRollingOrBuiltIn(slices.Concat(rescue, always)):
-		bu.l.report(diag.Error(summary, "A rolling block or a built-in runbook must not start after a failure, so it cannot be in "+
-			"\"rescue\" or \"always\" blocks. Put this step after the block.", b.DefRange))
-	case pos.rolling != nil && slices.ContainsFunc(tasksIn(all...), isRunByRollingBlock):
-		bu.l.report(diag.Error(summary, "The rolling block decides when the \"drain\", \"node_healthy\" and \"release\" tasks run. "+
-			"Move these tasks out of this block.", b.DefRange))
-	case len(rescue) > 0:
-		for _, t := range tasksIn(body...) {
-			bu.checkMayFail(t, pos.rolling)
-		}
-	}
-}
-
-// checkMayFail refuses to rescue or ignore a task on which the safety of a node's maintenance rests.
-func (bu *builder) checkMayFail(t *engine.Task, rolling *engine.Rolling) {
-	drains := func(t *engine.Task) bool { _, is := t.Module.(module.Roller); return is }
-	bu.checks = append(bu.checks, func() { // by then the rolling block has its steps
-		spec := t.Module.Spec()
-		isGate := traits.Of(t.Module).Guards && spec.Name != "assert"
-		inMaintenance := rolling != nil && slices.ContainsFunc(tasksIn(rolling), drains)
-		if spec.Serves || (inMaintenance && (isGate || spec.Purpose == module.Procedure)) {
-			bu.l.report(diag.Error("Failure cannot be ignored or rescued", fmt.Sprintf("During node maintenance, the run cannot ignore "+
-				"a failure of %s. To continue with the other nodes, set on_node_failure in the rolling block.", spec.Name), t.Range))
-		}
-	})
 }

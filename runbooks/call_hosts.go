@@ -11,11 +11,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// This file decides on which hosts a runbook runs when a task of another runbook calls it. Without a `hosts` attribute,
-// the called runbook inherits the caller's. With one, it runs on the hosts that both runbooks select.
+// This file decides on which hosts a runbook (the callee) runs when a task of another runbook (the caller) calls it:
 //
-// Each runbook has its own builder. builder.hosts is the attribute in effect, and builder.hostsOwner is the builder of
-// the caller from which the attribute was inherited, or nil.
+//  1. A callee without a `hosts` attribute inherits the caller's. Its builder's hostsOwner then points to the builder of
+//     the runbook in which the attribute is written.
+//  2. A callee with its own attribute runs on the hosts that both runbooks select. Its builder's callerHosts has the limit.
+//
+// Each runbook has its own builder, and builder.hosts is the attribute in effect. A nil list of hosts means that the hosts
+// are not known, whereas an empty list means no host. An empty engine.Scope evaluates an expression before the run.
 
 // chooseHosts gives a called runbook its own hosts attribute, or else the caller's. If the call is inside the caller's
 // rolling block, that block selects the hosts instead of the caller's attribute.
@@ -30,9 +33,8 @@ func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, pos po
 // hasOwnHosts reports whether the runbook has a hosts attribute that is not inherited.
 func (bu *builder) hasOwnHosts() bool { return bu.hosts != nil && bu.hostsOwner == nil }
 
-// limitOwnHosts restricts a called runbook with its own hosts attribute to the hosts that the caller has too. Earlier
-// releases ran it on all the caller's hosts, so additional hosts would be a surprise, and fewer hosts cause a warning.
-// Hosts that the caller passes as an argument are not restricted. A task with for_each gets one message.
+// limitOwnHosts applies rule 2 to the callee of a task. bu builds the caller, and content is the callee's body. There is
+// no limit if all of the callee's tasks name their own hosts, or if the caller has chosen the callee's hosts itself.
 func (bu *builder) limitOwnHosts(callee *builder, content *hcl.BodyContent, task *hcl.Block, pos position) {
 	if !callee.hasOwnHosts() || !tasksWithoutHosts(content.Blocks) {
 		return
@@ -47,6 +49,13 @@ func (bu *builder) limitOwnHosts(callee *builder, content *hcl.BodyContent, task
 		callerHosts = bu.cluster.nodeNames()
 	}
 	callee.callerHosts = callerHosts
+	bu.reportHostsDroppedByCallee(callee, calleeHosts, task)
+}
+
+// reportHostsDroppedByCallee warns if the callee omits some of the caller's hosts, because earlier releases ran it on all
+// of them. It is an error if the two have no host in common. A task with for_each gets only one message.
+func (bu *builder) reportHostsDroppedByCallee(callee *builder, calleeHosts []string, task *hcl.Block) {
+	callerHosts := callee.callerHosts
 	shared := callee.withinCaller(calleeHosts)
 	bothKnown := calleeHosts != nil && callerHosts != nil
 	dropsHosts := bothKnown && len(shared) != len(callerHosts)
@@ -69,7 +78,7 @@ func (bu *builder) limitOwnHosts(callee *builder, content *hcl.BodyContent, task
 
 // runbookHosts evaluates the hosts attribute that applies to the runbook, once for all tasks. An inherited attribute
 // is evaluated in the runbook that contains it, with the arguments of that runbook.
-func (bu *builder) runbookHosts(task string) func(engine.Scope) ([]string, *engine.Unknown, diag.List) {
+func (bu *builder) runbookHosts(task string) hostSelector {
 	owner := cmp.Or(bu.hostsOwner, bu)
 	if owner.defaultHosts == nil {
 		owner.checkHostsAreFixed()
@@ -100,7 +109,7 @@ func (bu *builder) hostsAt(pos position) []string {
 		return bu.knownHosts()
 	}
 	over, _, _ := pos.rolling.Over(engine.Scope{})
-	if pos.ownsRolling() {
+	if pos.ownsRolling() { // the block is in this runbook, and not in a caller, so it overrides the runbook's hosts
 		return over
 	}
 	return sharedHosts(over, bu.knownHosts())
@@ -114,28 +123,6 @@ func (bu *builder) withinCaller(own []string) []string {
 	return slices.DeleteFunc(slices.Clone(bu.callerHosts), func(host string) bool { return !slices.Contains(own, host) })
 }
 
-// getsHostsFromCaller reports whether the runbook may lack hosts, because other runbooks call it and it is currently
-// built only for validation.
-func (bu *builder) getsHostsFromCaller() bool {
-	outermost, _, _ := strings.Cut(bu.name, "/")
-	return bu.l.opts.Runbook != outermost && bu.l.usedAsTask[outermost]
-}
-
-// findCalledRunbooks records in l.usedAsTask the runbooks and modules that a hook or another runbook uses.
-func (l *loader) findCalledRunbooks() {
-	l.usedAsTask = map[string]bool{}
-	for _, task := range taskBlocksIn(l.decls.hooks...) {
-		l.usedAsTask[task.Labels[0]] = true
-	}
-	for name, caller := range l.decls.runbooks.byName {
-		for _, task := range taskBlocksIn(caller) {
-			if task.Labels[0] != name {
-				l.usedAsTask[task.Labels[0]] = true
-			}
-		}
-	}
-}
-
 func summarizeHosts(names []string) string {
 	const listed = 5
 	switch {
@@ -147,10 +134,10 @@ func summarizeHosts(names []string) string {
 	return enumerate(names)
 }
 
-// checkHostsAreFixed refuses a result of the caller in the hosts attribute of a runbook.
+// checkHostsAreFixed refuses a hosts attribute that uses the result of one of the caller's tasks, through an argument.
 func (bu *builder) checkHostsAreFixed() {
 	for _, t := range bu.env.usesOf(bu.hosts.Expr.Variables()).tasks {
-		if t.env != bu.env {
+		if inOtherRunbook := t.env != bu.env; inOtherRunbook {
 			diags := t.unavailableResultError("The hosts attribute of the runbook", bu.hosts.Expr.Range())
 			diags[0].Detail += " Set \"hosts\" in each task of that runbook instead."
 			bu.l.report(diags)

@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 
@@ -19,8 +18,9 @@ import (
 //	task "check_disk" "disks" { for_each = split("\n", task.list.stdout) }
 //
 // The tasks of a run are fixed before it starts, when these items are still unknown. So the builder reserves one call
-// of the runbook, a slot, for each possible item (ADR 141). This file decides which slots there are, and assigns the
-// items to them during the run. call_slots.go makes each call use its item, or skip an empty slot.
+// of the runbook, a slot, for each possible item (ADR 141). This file reads the loop, and assigns the items to
+// the slots during the run. If the possible keys are known, each slot is named after a key. Otherwise the slots are
+// numbered, and are filled in order. call_slots.go makes each call use its item, or skip an empty slot.
 
 const (
 	// itemKind is the kind of the bindings that hold the items of slots. No expression can write this name.
@@ -42,7 +42,7 @@ type resultLoop struct {
 func (bu *builder) loopOverResults(body *hclsyntax.Body, pos position) *resultLoop {
 	attr := body.Attributes["for_each"]
 	sc := bu.scope(pos, "")
-	sc.self = true
+	sc.self = true // for_each may depend on the host
 	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, sc, pos)}
 	// Try for_each without a host or results. If it already has a value, its keys are the slots.
 	items, unknown, diags := emptyWhereSkipped(pos.inherited, loop.evaluate)(engine.Scope{})
@@ -52,9 +52,7 @@ func (bu *builder) loopOverResults(body *hclsyntax.Body, pos position) *resultLo
 		loop.slots, loop.numbered = bu.env.possibleSlots(attr.Expr)
 	}
 	if limit := body.Attributes["max_items"]; limit != nil {
-		count := defaultMaxItems
-		content := &hcl.BodyContent{Attributes: hcl.Attributes{limit.Name: limit.AsHCLAttribute()}}
-		bu.attributes(content).whole(limit.Name, 1, 1000, &count)
+		count := bu.readMaxItems(limit) // validated even if it is not needed
 		if loop.numbered {
 			loop.slots = numberedSlots(count)
 		}
@@ -62,60 +60,12 @@ func (bu *builder) loopOverResults(body *hclsyntax.Body, pos position) *resultLo
 	return loop
 }
 
-func itemKeys(items []engine.Item) []string {
-	return valuesOf(items, func(item engine.Item) string { return item.Key })
-}
-
-func numberedSlots(count int) (all []string) {
-	for i := range count {
-		all = append(all, strconv.Itoa(i))
-	}
-	return all
-}
-
-// possibleSlots derives the slots from the syntax of for_each. A for expression has at most as many items as its
-// collection, and task.NAME.items has at most the items of that task. If nothing is known, there are defaultMaxItems
-// numbered slots.
-func (e *environment) possibleSlots(expr hcl.Expression) (slots []string, numbered bool) {
-	if loop, ok := hcl.UnwrapExpression(expr).(*hclsyntax.ForExpr); ok {
-		slots, numbered = e.possibleSlots(loop.CollExpr)
-		keepsKeys := loop.KeyExpr != nil && loop.KeyVar != "" && hcl.ExprAsKeyword(loop.KeyExpr) == loop.KeyVar
-		if keepsKeys { // { for k, v in … : k => … }
-			return slots, numbered
-		}
-		return numberedSlots(len(slots)), true
-	}
-	if t, diags := hcl.AbsTraversalForExpr(expr); !diags.HasErrors() && len(t) == 3 && t.RootName() == "task" {
-		name, _ := step(t, 1)
-		if attr, _ := step(t, 2); attr == "items" && e.tasks[name] != nil {
-			return e.tasks[name].possibleSlots()
-		}
-	}
-	if v, diags := e.eval(expr); !diags.HasErrors() && v.IsWhollyKnown() && !v.IsMarked() {
-		if items, wrong := itemsOf(v, nil, expr.Range()); !wrong.HasErrors() {
-			return itemKeys(items), false
-		}
-	}
-	return numberedSlots(defaultMaxItems), true
-}
-
-// possibleSlots gives the slots for a loop over the items of this task.
-func (s *taskShape) possibleSlots() (slots []string, numbered bool) {
-	if s.usesRunbook {
-		slots, _ = inNumericOrder(slices.Sorted(maps.Keys(s.byItem)))
-		return slots, s.loop != nil && s.loop.numbered
-	}
-	for _, part := range s.engineTasks() {
-		if hasForEach := part.items; !hasForEach {
-			return numberedSlots(defaultMaxItems), true
-		}
-		items, unknown, _ := part.task.Items(engine.Scope{})
-		if unknown != nil {
-			return numberedSlots(defaultMaxItems), true
-		}
-		slots = append(slots, itemKeys(items)...)
-	}
-	return slots, false
+// readMaxItems evaluates max_items, and reports an error unless it is a whole number from 1 to 1000.
+func (bu *builder) readMaxItems(attr *hclsyntax.Attribute) int {
+	count := defaultMaxItems
+	content := &hcl.BodyContent{Attributes: hcl.Attributes{attr.Name: attr.AsHCLAttribute()}}
+	bu.attributes(content).whole(attr.Name, 1, 1000, &count)
+	return count
 }
 
 // assignItems gives the items by their slots; nil while they are not known. It fails if any item has no slot.
@@ -155,7 +105,8 @@ func (r *resultLoop) slotItems() []engine.Item {
 	return lists.Map(r.slots, func(slot string) engine.Item { return engine.Item{Key: slot, Value: cty.DynamicVal} })
 }
 
-// callsByKey gives the calls of a task by the keys of their items; nil while those are not known.
+// callsByKey returns the runbook calls of the task that s describes, by the keys of their items, or nil while those are
+// not known. s.byItem already has that form in an ordinary loop, but is indexed by slot in a loop over results.
 func (s *taskShape) callsByKey(current engine.Scope) map[string]*taskShape {
 	if s.loop == nil {
 		return s.byItem

@@ -9,13 +9,18 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // A task can call another runbook from inside a rolling block, a parallel block or a loop over results. Some steps of
-// the called runbook would be unsafe there: for example, two parallel calls could drain two nodes at once. The builder
-// tracks the enclosing calls in its position, and uses checkBuiltInCall and checkCalledTask to refuse such steps (ADR
-// 141).
+// the called runbook would be unsafe there, and this file refuses them (ADR 141):
+//
+//	called in                  refused
+//	any of the three           a built-in runbook that changes anything
+//	a parallel block or loop   a drain, since two nodes could be drained at once, or unchecked by the plan
+//	a rolling block            a task that affects other nodes than the current one
+//	a numbered loop            an object that is named after its task
+//
+// The builder tracks the enclosing calls in position.calledIn.
 
 // enclosingCalls records the constructs from which the current runbook is called. Each string is a sentence for error
 // messages that describes the outermost such call, or is empty if there is none.
@@ -53,7 +58,7 @@ func (bu *builder) checkBuiltInCall(called, call *hcl.Block, pos position) diag.
 	if where == "" || !bu.l.isBuiltIn(called.DefRange.Filename) {
 		return nil
 	}
-	acts := func(task *hcl.Block) bool {
+	acts := func(task *hcl.Block) bool { // anything but a check may change the cluster, including a further call (nil)
 		m, _ := bu.resolve(task)
 		return m == nil || m.Spec().Purpose != module.Check
 	}
@@ -93,66 +98,18 @@ func (bu *builder) checkCalledTask(t *engine.Task, pos position) {
 		bu.l.report(diag.Error("Task not allowed in this call", where+" "+why, t.Range))
 	}
 	enclosing, spec := pos.calledIn, t.Module.Spec()
-	_, drains := t.Module.(module.Roller)
+	inParallel, inLoop, inRolling := enclosing.parallel != "", enclosing.loop != "", enclosing.rolling != ""
 	switch {
-	case drains && enclosing.parallel != "":
+	case inParallel && taskDrainsNode(t):
 		refuse(enclosing.parallel, "A node must not be drained while other steps run. Move the call out of the parallel block.")
-	case drains && enclosing.loop != "":
+	case inLoop && taskDrainsNode(t):
 		refuse(enclosing.loop, `The plan must check each drain. Use one rolling block, and select its nodes with "over".`)
-	case enclosing.rolling != "" && slices.Contains(disruptOtherNodes, spec.Name):
+	case inRolling && slices.Contains(disruptOtherNodes, spec.Name):
 		refuse(enclosing.rolling, fmt.Sprintf("The module %q affects other nodes than the current one. Run this task outside the rolling block.", spec.Name))
 	case enclosing.numbered && bu.l.argumentsOf[t].namedAfterTask():
 		refuse(enclosing.loop, fmt.Sprintf("The object would be named after the item's position, which can change. Set %q.", nameArgument(t.Module)))
-	case enclosing.rolling != "":
+	case inRolling:
 		bu.warnOfHostsOutsideBlock(t, pos)
 		bu.restrictToCurrentHost(t, pos)
 	}
-}
-
-// warnOfHostsOutsideBlock points out a task that the rolling block never runs.
-func (bu *builder) warnOfHostsOutsideBlock(t *engine.Task, pos position) {
-	own, _, _ := t.Hosts(engine.Scope{})
-	over, _, _ := pos.rolling.Over(engine.Scope{})
-	if len(own) > 0 && len(over) > 0 && len(sharedHosts(over, own)) == 0 {
-		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("%s That block does not include %s, so this task never runs. "+
-			"Use delegate_to to act on another host.", pos.calledIn.rolling, summarizeHosts(own)), t.Range))
-	}
-}
-
-// restrictToCurrentHost refuses a change that is delegated to another host of the rolling block. It checks at once, and
-// also wraps t.Hosts to check again in the plan and the run, because task results may select the block's hosts.
-func (bu *builder) restrictToCurrentHost(t *engine.Task, pos position) {
-	if len(possibleDelegates(t, nil)) == 0 || onlyReads(t) {
-		return
-	}
-	hosts := t.Hosts
-	check := func(s engine.Scope) diag.List {
-		own, _, _ := hosts(s)
-		over, _, _ := pos.rolling.Over(s)
-		for _, name := range sharedHosts(over, own) {
-			host, _ := bu.l.site.Host(name)
-			delegate := cmp.Or(t.DelegateTo, t.Delegates[name])
-			if delegate != name && slices.Contains(over, delegate) && !switchedOff(t, engine.Scope{Host: &host}) {
-				return diag.Error("Task not allowed in this call", fmt.Sprintf("%s This task would change %s while the block works on %s. "+
-					"If that is intended, write the task directly in the rolling block or hook.", pos.calledIn.rolling, delegate, name), t.Range)
-			}
-		}
-		return nil
-	}
-	bu.l.report(check(engine.Scope{}))
-	t.Hosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
-		names, unknown, diags := hosts(s)
-		return names, unknown, slices.Concat(diags, check(s))
-	}
-}
-
-func onlyReads(t *engine.Task) bool {
-	args, _ := t.Values(engine.Scope{}).UnmarkDeep()
-	declared := args.IsKnown() && valueMap(args)["read_only"] == cty.True
-	return declared || t.Module.Spec().Purpose == module.Check
-}
-
-// sharedHosts returns the hosts that are also in limit. A nil limit allows all hosts.
-func sharedHosts(hosts, limit []string) []string {
-	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return limit != nil && !slices.Contains(limit, host) })
 }

@@ -51,16 +51,24 @@ func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expressi
 // onlyIfFilled returns pos with the added condition that the slot has an item. Steps built at pos inherit the condition.
 func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, pos position) position {
 	when := r.forEach.AsHCLAttribute()
-	when.Expr = dependingOnSlot(slot, r.forEach.Expr, func(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
-		return knownUnless(!each.IsKnown(), cty.BoolVal(!each.IsNull())), nil
-	})
+	when.Expr = dependingOnSlot(slot, r.forEach.Expr, slotIsFilled)
 	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
-	pos.inherited.taskFields.Condition += " has this item"
-	pos.inherited.taskFields.LoopItem = identifyItem(slot, pos.inherited.taskFields.LoopItem)
-	pos.inherited.hasItem = pos.inherited.when
+	everyTask := pos.inherited.taskFields   // these fields are copied to each task of the call
+	everyTask.Condition += " has this item" // the text for the plan, which so far quotes for_each
+	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem)
+	pos.inherited.hasItem = pos.inherited.when // for hostsWithItem
+	// Some tasks are not allowed in such a loop. call_places.go refuses them with this information.
 	pos.calledIn.loop = describeCall(call, "a loop over results")
 	pos.calledIn.numbered = pos.calledIn.numbered || r.numbered
 	return pos
+}
+
+// slotIsFilled computes the HCL condition `each != null`.
+func slotIsFilled(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
+	if !each.IsKnown() {
+		return cty.UnknownVal(cty.Bool), nil
+	}
+	return cty.BoolVal(!each.IsNull()), nil
 }
 
 // dependingOnSlot wraps expr so that it is evaluated by the function value, which gets the slot's `each`. The wrapper
@@ -74,6 +82,7 @@ func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Va
 		each, _ := reference.TraverseAbs(ctx)
 		return value(each, ctx)
 	})
+	// To the rest of the loader, the wrapper uses the slot's binding instead of `each`.
 	r.bound = "each"
 	r.implied = []hcl.Traversal{reference}
 	return r
@@ -81,7 +90,8 @@ func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Va
 
 // hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty.
 func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelector {
-	if hasItem.evaluate == nil || hasItem.facts {
+	inSlot := hasItem.evaluate != nil
+	if !inSlot || hasItem.facts { // facts are read only after the hosts are selected
 		return over
 	}
 	return func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
@@ -100,32 +110,5 @@ func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelec
 			}
 		}
 		return kept, nil, diags
-	}
-}
-
-// identifyItem returns the function for engine.Task.LoopItem, whose value identifies the slot's item in any run. outer
-// is the same function of an enclosing loop, or nil.
-//
-// An item of a map is identified by its key, and an item of a list by its index and value. A value that may contain a
-// task's result differs between runs, and is left out.
-func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine.Scope) cty.Value {
-	return func(current engine.Scope) cty.Value {
-		identity := slot.compute(current).value
-		if identity.IsKnown() && !identity.IsNull() {
-			key, value := identity.GetAttr("key"), identity.GetAttr("value")
-			_, isIndex := inNumericOrder([]string{key.AsString()})
-			mayContainResult := slot.uses.takesAllItems() && !value.Type().IsPrimitiveType()
-			if !isIndex || mayContainResult {
-				identity = key
-			}
-		}
-		if outer == nil || identity.IsNull() {
-			return identity
-		}
-		enclosing := outer(current)
-		if enclosing.IsNull() {
-			return enclosing
-		}
-		return cty.TupleVal([]cty.Value{enclosing, identity})
 	}
 }

@@ -43,13 +43,12 @@ func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
 	if element != cty.String && element != cty.Number {
 		return invalid(fmt.Sprintf("Choices need the type string or number, or a list or set of strings or numbers. However, the type of %q is %s.", v.Name, v.Type))
 	}
-	if v.nodes = isClusterNodes(attr.Expr); v.nodes {
+	v.nodes = isClusterNodes(attr.Expr)
+	if v.nodes { // the choices are filled in when the runbook's cluster is known
 		return diags
 	}
-	list, evalDiags := attr.Expr.Value(nil)
-	list, err := convert.Convert(list, cty.List(element))
-	isList := !evalDiags.HasErrors() && err == nil && !list.IsNull()
-	if !isList || list.LengthInt() == 0 || slices.ContainsFunc(list.AsValueSlice(), cty.Value.IsNull) {
+	list, ok := constantChoices(attr.Expr, element)
+	if !ok {
 		return invalid(fmt.Sprintf("Write a list of constants of the type %s, or cluster.nodes.", element.FriendlyName()))
 	}
 	v.choices = Words(list)
@@ -60,24 +59,29 @@ func (v *Variable) declareChoices(content *hcl.BodyContent) (diags diag.List) {
 	return diags
 }
 
+// constantChoices evaluates a list of constants. ok is false if it is empty, or has a null or an element of another type.
+func constantChoices(expr hcl.Expression, element cty.Type) (list cty.Value, ok bool) {
+	value, diags := expr.Value(nil)
+	list, err := convert.Convert(value, cty.List(element))
+	if diags.HasErrors() || err != nil || list.IsNull() {
+		return cty.NilVal, false
+	}
+	return list, list.LengthInt() > 0 && !slices.ContainsFunc(list.AsValueSlice(), cty.Value.IsNull)
+}
+
 func isClusterNodes(expr hcl.Expression) bool {
 	t, _ := hcl.AbsTraversalForExpr(expr)
 	name, _ := step(t, 1)
 	return len(t) == 2 && t.RootName() == "cluster" && name == "nodes"
 }
 
-// choiceViolation explains why a value, or one of its elements, is not among the choices. It returns "" for a valid
-// value. Null is always valid, and so is the empty string if the default is null.
+// choiceViolation explains why a value, or one of its elements, is not allowed. It returns "" for a valid value or null.
 func (v *Variable) choiceViolation(val cty.Value) string {
 	if len(v.choices) == 0 {
 		return ""
 	}
 	for _, word := range Words(val) {
-		meansUnset := word == "" && v.Default != cty.NilVal && v.Default.IsNull()
-		if slices.Contains(v.choices, word) || meansUnset {
-			continue
-		}
-		if v.selects != nil && v.selects(word) { // a group or a pattern of nodes
+		if v.allowsChoice(word) {
 			continue
 		}
 		allowed := strings.Join(v.choices, ", ")
@@ -90,6 +94,16 @@ func (v *Variable) choiceViolation(val cty.Value) string {
 		return fmt.Sprintf("%q is not one of %s.%s", word, allowed, diag.DidYouMean(word, v.choices))
 	}
 	return ""
+}
+
+// allowsChoice accepts a listed choice, and "" if the default is null. With `choices = cluster.nodes`, it also accepts
+// a group or a pattern of nodes: v.selects is then selectsNodes.
+func (v *Variable) allowsChoice(word string) bool {
+	defaultIsNull := v.Default != cty.NilVal && v.Default.IsNull()
+	if slices.Contains(v.choices, word) || (word == "" && defaultIsNull) {
+		return true
+	}
+	return v.selects != nil && v.selects(word)
 }
 
 // selectsNodes reports whether a pattern of hosts selects nodes of the runbook's cluster, and nothing else.

@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"fmt"
 	"maps"
 
 	"github.com/hashicorp/hcl/v2"
@@ -12,7 +11,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file parses and checks the dynamic blocks in a task while the site is loaded:
+// This file checks the dynamic blocks in a task while the site is loaded:
 //
 //	dynamic "disk" {
 //	  for_each = var.disks
@@ -21,17 +20,6 @@ import (
 //
 // The entry point is checkBodyStatically. Its receiver holds the unevaluated module arguments of one task, and a scope
 // lists the names that an expression may use. dynamic_expand.go generates the blocks later, for each host.
-
-// dynamicBlock is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
-// for_each.
-type dynamicBlock struct {
-	block    *hclsyntax.Block
-	header   hcl.BlockHeaderSchema // of the blocks that it generates
-	forEach  hclsyntax.Expression
-	iterator string
-	labels   []hcl.Expression
-	content  *hclsyntax.Body
-}
 
 // checkBodyStatically adds the errors that do not depend on a host to a.wrong, and the body's dynamic blocks to
 // a.dynamics. It returns the references in the body.
@@ -63,8 +51,8 @@ func (a *arguments) checkDynamic(l *loader, b *hclsyntax.Block, bodySchema *sche
 	firstNew := len(a.wrong)
 	d, diags := a.dynamicIn(b, bodySchema)
 	a.wrong = append(a.wrong, diags...)
-	a.dynamics[b] = nil
-	if d == nil { // the block is malformed, but its content may have further errors
+	a.dynamics[b] = nil // an invalid block; replaced below if all checks pass
+	if d == nil {       // the block is malformed, but its content may have further errors
 		hasContent := len(b.Body.Blocks) == 1 && b.Body.Blocks[0].Type == "content"
 		if f, declared := bodySchema.Field(generatedBlockType(b)); declared && f.Block && hasContent {
 			a.wrong = append(a.wrong, a.checkContent(b.Body.Blocks[0].Body, f.Body)...)
@@ -85,84 +73,8 @@ func (a *arguments) checkDynamic(l *loader, b *hclsyntax.Block, bodySchema *sche
 	return used
 }
 
-// dynamicIn reads a dynamic block in a body of the module.
-func (a *arguments) dynamicIn(b *hclsyntax.Block, bodySchema *schema.Body) (*dynamicBlock, diag.List) {
-	if len(b.Labels) != 1 {
-		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
-			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())
-	}
-	for _, header := range hcldec.ImpliedSchema(bodySchema.Spec()).Blocks {
-		if header.Type == b.Labels[0] {
-			return readDynamic(b, header)
-		}
-	}
-	// The module has no such block type. Report the same error as for a static block of that type.
-	at := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
-	p := a.placeOf(at)
-	static := withBody(b, &hclsyntax.Body{})
-	static.Type = b.Labels[0]
-	static.TypeRange = *at.Subject
-	static.Labels = nil
-	if len(b.Body.Blocks) > 0 {
-		static.Body = b.Body.Blocks[0].Body
-	}
-	p.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{static}}
-	return nil, diag.List{p.unknown(at)}
-}
-
-// readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
-func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
-	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
-		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
-			"a single content { … } block, next to for_each.", header.Type), b.DefRange())
-	}
-	if _, diags := contentOf(b.AsHCLBlock(), dynamicSchema(len(header.LabelNames) > 0)); diags.HasErrors() {
-		return nil, diags
-	}
-	attrs := b.Body.Attributes
-	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
-	d.content = b.Body.Blocks[0].Body
-	if d.iterator == "" {
-		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
-			attrs["iterator"].Expr.Range())
-	}
-	if labels := attrs["labels"]; labels != nil {
-		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
-			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels must be a list in brackets with the %s of each "+
-				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
-		}
-	}
-	return d, nil
-}
-
-// generatedBlockType is the type of the blocks that a dynamic block stands for; "" for any other block.
-func generatedBlockType(b *hclsyntax.Block) string {
-	if b.Type != "dynamic" || len(b.Labels) != 1 {
-		return ""
-	}
-	return b.Labels[0]
-}
-
-// iteratorOf returns the name of a dynamic block's iterator variable, or "" if the name is invalid.
-func iteratorOf(b *hclsyntax.Block) string {
-	if attr := b.Body.Attributes["iterator"]; attr != nil {
-		return hcl.ExprAsKeyword(attr.Expr)
-	}
-	return generatedBlockType(b)
-}
-
-func dynamicSchema(labelled bool) *hcl.BodySchema {
-	s := &hcl.BodySchema{
-		Attributes: []hcl.AttributeSchema{{Name: "for_each", Required: true}, {Name: "iterator"}},
-		Blocks:     []hcl.BlockHeaderSchema{{Type: "content"}},
-	}
-	if labelled {
-		s.Attributes = append(s.Attributes, hcl.AttributeSchema{Name: "labels", Required: true})
-	}
-	return s
-}
-
-// contentScope adds the iterator to sc, for checking the labels and the content.
+// contentScope adds the iterator to sc, for checking the labels and the content. A shape is what is known of a value's
+// structure before the run, so that a misspelled attribute of ITERATOR.value is found.
 func (d *dynamicBlock) contentScope(l *loader, sc scope) scope {
 	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
 	iterators := map[string]*shape{}
@@ -172,15 +84,18 @@ func (d *dynamicBlock) contentScope(l *loader, sc scope) scope {
 	return sc
 }
 
-// checkContent checks names and literal values. The collection may be empty or unknown until the run.
+// checkContent checks a content block without generating anything, because for_each may be empty or unknown until the
+// run. HCL first checks the names and types, and the module's schema then checks the literal values.
 func (a *arguments) checkContent(content *hclsyntax.Body, bodySchema *schema.Body) diag.List {
 	body := literalsOf(content)
 	v, diags := hcldec.Decode(body, bodySchema.Spec(), nil)
 	diags = a.explain(diags)
 	for _, e := range bodySchema.DecodeIn(a.dir, v, bodySchema.New()) {
 		at := bodySchema.RangeOf(body, e.Path)
-		concernsLiteral := e.Summary != schema.NotKnown && !e.Whole
-		if concernsLiteral && !a.follows(e, diags) && !overlaps(diags, at) { // report each mistake once
+		if e.Summary == schema.NotKnown || e.Whole { // the error concerns a computed value, or the block as a whole
+			continue
+		}
+		if alreadyReported := a.follows(e, diags) || overlaps(diags, at); !alreadyReported {
 			diags = append(diags, diag.Error(e.Summary, a.detail(e), at)...)
 		}
 	}

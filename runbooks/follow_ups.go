@@ -7,13 +7,19 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // A task with `when = task.conf.changed` is a follow-up of the task conf, like a handler in Ansible. The engine must
 // know that, so that the follow-up still runs if an earlier run stopped between the two tasks. Likewise, a task that
 // tests task.conf.failed handles that failure. This file finds both relations in the syntax of a task's expressions,
 // for engine.Task.Follows and engine.Task.Handles.
+//
+// The test may be far from the reference, as in `[for r in task.conf.results : r.changed]`. So an expression counts as
+// testing a task for an outcome if it does both of the following, anywhere:
+//
+//  1. It refers to a part of the task's result that contains the outcome: directly, through a local value or argument,
+//     or through an iterator such as `each`, whose for_each refers to it.
+//  2. It reads an attribute that reveals the outcome, such as `changed`, from any value.
 
 // statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. The main attribute
 // comes first.
@@ -89,42 +95,13 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
 	isTested := outcome.areReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
-		// t.attr is the ATTR of task.NAME.ATTR. The whole result (""), its hosts and its items contain the outcome too.
-		exposesOutcome := slices.Contains([]string{"", "results", "items"}, t.attr) || slices.Contains(outcome, t.attr)
-		testsOutcome := isTested || outcome.areReadInBinding(t)
-		if !exposesOutcome || !testsOutcome {
+		readsAttribute := isTested || outcome.areReadInBinding(t)
+		if !outcome.areContainedIn(t) || !readsAttribute {
 			continue
 		}
-		for _, shape := range t.shapes() {
+		for _, shape := range t.shapes() { // the task blocks that the reference may mean; each has one or more engine tasks
 			paths = append(paths, valuesOf(shape.engineTasks(), func(s *taskShape) string { return s.task.Path })...)
 		}
 	}
 	return paths
-}
-
-// areReadInBinding reports whether the test is inside a local value or an argument through which the task is
-// referenced.
-func (outcome statusAttributes) areReadInBinding(t taskUse) bool {
-	return (t.asksChange && slices.Equal(outcome, changeAttributes)) || (t.asksFailure && slices.Equal(outcome, failureAttributes))
-}
-
-// passesWholeResult recognises { conf = task.conf }, with which a template can read any attribute of the result.
-func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
-	reference, ok := item.ValueExpr.(*hclsyntax.ScopeTraversalExpr)
-	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
-}
-
-// areReadBy reports whether an expression reads one of the attributes from any value, including a loop variable.
-func (outcome statusAttributes) areReadBy(expr hclsyntax.Expression) (isTested bool) {
-	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
-		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok { // as in lookup(task.conf, "changed", false)
-			isTested = isTested || literal.Val.RawEquals(cty.StringVal(outcome[0]))
-		}
-		if object, ok := n.(*hclsyntax.ObjectConsExpr); ok && slices.Equal(outcome, changeAttributes) {
-			isTested = isTested || slices.ContainsFunc(object.Items, passesWholeResult)
-		}
-		isTested = isTested || slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(outcome, name) })
-		return nil
-	})
-	return isTested
 }

@@ -14,6 +14,9 @@ import (
 // The members of a group with guests = tag(…) are unknown until they have been read from the cluster. Until then, the
 // group is pending. A command should contact only the clusters whose guests it may use, so the controller asks
 // TagsToSelect which tags to read, and then loads the site again.
+//
+// A pending group that is used by name needs only its own cluster. All clusters are needed if guests may be used without
+// such a name: through a wildcard, an unknown host name, a group that lists other hosts, or the variables of a group.
 
 // pendingGroups are the groups that lack guests: those with a tag, and those that contain one.
 type pendingGroups []*groupDecl
@@ -27,26 +30,11 @@ func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string
 	if len(d.pending) == 0 {
 		return nil
 	}
-	// The walk follows references, and so finds the groups that are used by name.
-	w := d.newSourceWalk(d.declarationsByName())
-	needsAllClusters := false
-	for _, term := range input.List(strings.Join(patterns, ",")) {
-		if name := strings.TrimPrefix(term, "group:"); d.pending.hasTagGroup(name) {
-			w.reach("group." + name)
-		} else if _, err := inventory.Select(d.Site, term); err != nil || d.pending.mayMatch(patterns) {
-			needsAllClusters = true // an unknown name may be that of a guest
-		}
-	}
-	for _, rb := range d.built {
-		if slices.Contains(runbooks, rb.Name) {
-			w.reach("runbook." + rb.Name)
-			w.reach("gate")
-			needsAllClusters = needsAllClusters || hostsAwaitGuests(rb) || d.varsAwaitGuests(rb)
-		}
-	}
+	reached := d.partsUsedByName(runbooks, patterns)
+	needsAllClusters := d.patternsMayUseAnyGuest(patterns) || d.runbooksMayUseAnyGuest(runbooks)
 	usedClusters := map[string]bool{}
 	for _, g := range d.pending {
-		if _, reached := w.found["group."+g.name]; reached {
+		if _, used := reached["group."+g.name]; used {
 			usedClusters[g.cluster] = true
 			needsAllClusters = needsAllClusters || g.content.Attributes["hosts"] != nil // its members may be guests of any cluster
 		}
@@ -60,52 +48,45 @@ func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string
 	return tags
 }
 
-func (s *skeleton) pendingGroups() pendingGroups {
-	return lists.Filter(s.groups, func(g *groupDecl) bool { return g.pending })
+// partsUsedByName follows all references from the runbooks, their gates and the groups in the patterns. The keys of the
+// result name the parts of the site that it finds, such as "group.web".
+func (d *Document) partsUsedByName(runbooks, patterns []string) map[string][]byte {
+	w := d.newSourceWalk(d.declarationsByName())
+	for _, term := range input.List(strings.Join(patterns, ",")) {
+		if name := strings.TrimPrefix(term, "group:"); d.pending.hasTagGroup(name) {
+			w.reach("group." + name)
+		}
+	}
+	for _, rb := range d.built {
+		if slices.Contains(runbooks, rb.Name) {
+			w.reach("runbook." + rb.Name)
+			w.reach("gate")
+		}
+	}
+	return w.found
 }
 
-// mayMatch reports whether a list of host patterns may select or exclude guests of the groups.
-func (p pendingGroups) mayMatch(patterns []string) bool {
-	terms := input.List(strings.Join(patterns, ","))
-	if len(p) == 0 || len(terms) == 0 {
-		return false
-	}
-	startsFromAll := true // a list with only exclusions means "all hosts except these"
-	for _, term := range terms {
-		name, excludes := strings.CutPrefix(term, "!")
-		startsFromAll = startsFromAll && excludes
-		isWildcard := name == "all" || strings.ContainsAny(name, "*?[")
-		isNamed := func(g *groupDecl) bool { return g.name == strings.TrimPrefix(name, "group:") }
-		if (isWildcard && !excludes) || slices.ContainsFunc(p, isNamed) {
+func (d *Document) patternsMayUseAnyGuest(patterns []string) bool {
+	for _, term := range input.List(strings.Join(patterns, ",")) {
+		if d.pending.hasTagGroup(strings.TrimPrefix(term, "group:")) {
+			continue
+		}
+		_, err := inventory.Select(d.Site, term)
+		if mayNameGuest := err != nil; mayNameGuest || d.pending.mayMatch(patterns) {
 			return true
 		}
 	}
-	return startsFromAll
+	return false
 }
 
-// mayMatchValue is mayMatch for the value of a hosts attribute.
-func (p pendingGroups) mayMatchValue(hosts cty.Value) bool {
-	return len(p) > 0 && p.mayMatch(patternsIn(hosts))
+func (d *Document) runbooksMayUseAnyGuest(runbooks []string) bool {
+	return slices.ContainsFunc(d.built, func(rb *engine.Runbook) bool {
+		return slices.Contains(runbooks, rb.Name) && (hostsAwaitGuests(rb) || d.varsAwaitGuests(rb))
+	})
 }
 
-func patternsIn(v cty.Value) (patterns []string) {
-	v, _ = v.Unmark()
-	switch t := v.Type(); {
-	case v.IsNull(), !v.IsKnown():
-	case t == cty.String:
-		return []string{v.AsString()}
-	case t.IsObjectType() && t.HasAttribute("name"):
-		return patternsIn(v.GetAttr("name"))
-	case t.IsTupleType(), t.IsListType(), t.IsSetType():
-		for _, element := range v.AsValueSlice() {
-			patterns = append(patterns, patternsIn(element)...)
-		}
-	}
-	return patterns
-}
-
-func (p pendingGroups) hasTagGroup(name string) bool {
-	return slices.ContainsFunc(p, func(g *groupDecl) bool { return g.name == name && g.tag != "" })
+func (s *skeleton) pendingGroups() pendingGroups {
+	return lists.Filter(s.groups, func(g *groupDecl) bool { return g.pending })
 }
 
 // hostsAwaitGuests reports whether a host pattern of a runbook may match guests that have not been selected.
@@ -126,12 +107,14 @@ func hostsAwaitGuests(rb *engine.Runbook) bool {
 
 // varsAwaitGuests reports whether the selection may change the variables of a runbook's hosts.
 func (d *Document) varsAwaitGuests(rb *engine.Runbook) bool {
-	if lists.First(d.Runbooks, func(r RunbookInfo) bool { return r.Name == rb.Name }).BuiltIn {
+	if d.infoOf(rb.Name).BuiltIn {
 		return false
 	}
 	giveVars := slices.ContainsFunc(d.pending, func(g *groupDecl) bool { return len(g.group.Vars) > 0 })
 	return slices.ContainsFunc(hostsOfSteps(rb.Steps), func(name string) bool {
 		h, _ := d.Site.Host(name)
-		return (giveVars && h.Guest != nil) || !cty.ObjectVal(h.Vars).IsWhollyKnown()
+		mayJoinGroupWithVars := giveVars && h.Guest != nil
+		hasUnknownVars := !cty.ObjectVal(h.Vars).IsWhollyKnown()
+		return mayJoinGroupWithVars || hasUnknownVars
 	})
 }

@@ -1,13 +1,9 @@
 package runbooks
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -80,6 +76,7 @@ func (bu *builder) readAsTask(attrs hcl.Attributes, pos position, name string) (
 	available := bu.scope(pos, "")
 	available.self = true // the condition may depend on the host
 	when := bu.when(t, content, available, pos)
+	// The earlier tasks whose changes, failures or other results the attributes use.
 	t.Follows = bu.tasksTestedByBody(body, changeAttributes)
 	t.Handles = bu.tasksTestedByBody(body, failureAttributes)
 	bu.addTaskReferences(t, body, pos)
@@ -96,19 +93,11 @@ func (inherited inheritedSettings) applyToTask(t *engine.Task, own condition) co
 	}
 	t.Tags = lists.AppendNew(t.Tags, outer.Tags...)
 	t.LoopItem = outer.LoopItem
-	t.Follows = lists.AppendNew(t.Follows, outer.Follows...)
-	t.Handles = lists.AppendNew(t.Handles, outer.Handles...)
-	refers := t.Refers
-	t.Refers = func(item *engine.Item) []engine.Ref {
-		if refers == nil {
-			return outer.Refers(nil)
-		}
-		return append(outer.Refers(nil), refers(item)...)
-	}
-	if inherited.when.evaluate == nil {
+	inheritTaskDependencies(t, outer)
+	if unconditional := inherited.when.evaluate == nil; unconditional {
 		return own
 	}
-	if t.Condition == "" {
+	if t.Condition == "" { // the text that the plan shows
 		t.Condition = outer.Condition
 	} else {
 		t.Condition = outer.Condition + ", and if " + t.Condition
@@ -116,79 +105,23 @@ func (inherited inheritedSettings) applyToTask(t *engine.Task, own condition) co
 	both := inherited.when.and(own)
 	t.When = both.evaluate
 	t.NeedsFacts = t.NeedsFacts || both.facts
-	t.Items = emptyWhereSkipped(inherited, t.Items)
+	t.Items = emptyWhereSkipped(inherited, t.Items) // for_each need not be valid where the block is skipped
 	return both
 }
 
-// and returns the conjunction of two conditions, each of which is true, false or not known yet. Like &&, it does not
-// evaluate inner if c is false.
-func (c condition) and(inner condition) condition {
-	if inner.evaluate == nil {
-		return c
-	}
-	both := inner
-	both.self = c.self || inner.self
-	both.facts = c.facts || inner.facts
-	both.tasks = slices.Concat(c.tasks, inner.tasks)
-	both.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
-		holds, unknown, diags := c.evaluate(s)
-		switch {
-		case holds:
-			return inner.evaluate(s)
-		case unknown != nil && inner.isFalse(s):
-			return false, nil, nil
+// inheritTaskDependencies makes t depend on the earlier tasks whose changes (Follows), failures (Handles) or results
+// (Refers) the enclosing blocks use.
+func inheritTaskDependencies(t, outer *engine.Task) {
+	t.Follows = lists.AppendNew(t.Follows, outer.Follows...)
+	t.Handles = lists.AppendNew(t.Handles, outer.Handles...)
+	ownReferences := t.Refers
+	t.Refers = func(item *engine.Item) []engine.Ref {
+		refs := outer.Refers(nil) // a block has no for_each item
+		if ownReferences != nil {
+			refs = append(refs, ownReferences(item)...)
 		}
-		return false, unknown, diags
+		return refs
 	}
-	return both
-}
-
-// isFalse reports whether the condition is certainly false. With an empty scope, that means false on every host.
-func (c condition) isFalse(s engine.Scope) bool {
-	if c.evaluate == nil {
-		return false
-	}
-	holds, unknown, diags := c.evaluate(s)
-	return !holds && unknown == nil && !diags.HasErrors()
 }
 
 func (inherited inheritedSettings) isFalse(s engine.Scope) bool { return inherited.when.isFalse(s) }
-
-// inheritFromCall is inherit for a task that calls a runbook. It also returns the task without when, hosts and tags, so
-// that only the runbook's arguments remain. An attribute that the runbook declares as an argument is not inherited.
-func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, pos position) (*hcl.Block, inheritedSettings) {
-	body, isSyntax := b.Body.(*hclsyntax.Body)
-	if !isSyntax {
-		return b, pos.inherited
-	}
-	rest := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
-	attrs := hcl.Attributes{}
-	for _, common := range blockSchema.Attributes {
-		if attr := body.Attributes[common.Name]; attr != nil && !slices.Contains(namesOf(declared), attr.Name) {
-			attrs[attr.Name] = attr.AsHCLAttribute()
-			delete(rest.Attributes, attr.Name)
-		}
-	}
-	inherited := bu.inherit(attrs, pos, b.Labels[1])
-	if inherited.alwaysSkipped { // its arguments need not be valid
-		rest = withUnknownAttributes(rest)
-	}
-	call := *b
-	call.Body = rest
-	return &call, inherited
-}
-
-// forBuiltIn makes the inherited condition the same for all hosts, since a built-in runbook runs whole or not at all.
-func (bu *builder) forBuiltIn(inherited inheritedSettings, call *hcl.Block) inheritedSettings {
-	if inherited.hosts != nil || inherited.when.self {
-		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
-			"Do not restrict the runbook with \"hosts\", or with a \"when\" condition that uses \"self\". "+
-			"Select nodes with the runbook's arguments, or with --limit.", call.Labels[0]), call.DefRange))
-	}
-	if evaluate := inherited.when.evaluate; evaluate != nil {
-		inherited.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
-			return evaluate(engine.Scope{Results: s.Results})
-		}
-	}
-	return inherited
-}

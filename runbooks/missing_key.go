@@ -12,6 +12,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
+// When a lookup such as row["nmae"] fails, HCL does not say which keys exist. Its diagnostic does carry the expression
+// and the variables, so this file evaluates the collection again and lists the keys. explainMissingKey extends the message
+// for any object or map. explainItemKey replaces it for task.NAME.items, whose keys need an explanation.
+// A marked value is a secret, and its keys are never listed.
+
 // maxListedKeys is how many keys a message lists.
 const maxListedKeys = 12
 
@@ -50,13 +55,13 @@ func failedLookup(d *hcl.Diagnostic) (collection cty.Value, key string) {
 	var source hcl.Expression
 	var steps hcl.Traversal
 	switch e := d.Expression.(type) {
-	case *hclsyntax.ScopeTraversalExpr:
+	case *hclsyntax.ScopeTraversalExpr: // local.row.name
 		source = &hclsyntax.ScopeTraversalExpr{Traversal: e.Traversal[:1]}
 		steps = e.Traversal[1:]
-	case *hclsyntax.RelativeTraversalExpr:
+	case *hclsyntax.RelativeTraversalExpr: // f(x).name
 		source = e.Source
 		steps = e.Traversal
-	case *hclsyntax.IndexExpr:
+	case *hclsyntax.IndexExpr: // local.row[computed]
 		source = e.Collection
 	default:
 		return cty.DynamicVal, ""
@@ -68,7 +73,7 @@ func failedLookup(d *hcl.Diagnostic) (collection cty.Value, key string) {
 	if diags.HasErrors() {
 		return cty.DynamicVal, ""
 	}
-	for i, s := range steps {
+	for i, s := range steps { // descend until a step fails
 		next, diags := s.TraversalStep(collection)
 		if diags.HasErrors() {
 			key, _ = step(steps, i)
@@ -84,19 +89,11 @@ func explainItemKey(d *hcl.Diagnostic) {
 	if (d.Summary != diag.InvalidIndex && d.Summary != diag.UnsupportedAttribute) || d.Subject == nil {
 		return
 	}
-	expr := d.Expression
-	if index, ok := expr.(*hclsyntax.IndexExpr); ok {
-		expr = index.Collection
-	}
-	reference, ok := expr.(*hclsyntax.ScopeTraversalExpr)
-	if !ok {
+	t := referenceBeforeFailedKey(d)
+	if len(t) == 0 {
 		return
 	}
-	// Keep the part of the reference before the key that failed.
-	t := slices.DeleteFunc(slices.Clone(reference.Traversal), func(s hcl.Traverser) bool {
-		return s.SourceRange().Start.Byte >= d.Subject.Start.Byte
-	})
-	if name, _ := step(t, max(len(t)-1, 0)); name != "items" || t.RootName() != "task" {
+	if last, _ := step(t, len(t)-1); last != "items" || t.RootName() != "task" {
 		return
 	}
 	items, diags := t.TraverseAbs(d.EvalContext)
@@ -111,4 +108,19 @@ func explainItemKey(d *hcl.Diagnostic) {
 	d.Summary, d.Detail = diag.Unknown("item"),
 		fmt.Sprintf("%s has no such key. %s For a list, the key is the item's "+
 			"index. With for_each = toset(…), the key is the item's value.", written(t), has)
+}
+
+// referenceBeforeFailedKey returns task.a.items for an error about "x" in task.a.items["x"].stdout. It returns nil if the
+// expression is not a reference.
+func referenceBeforeFailedKey(d *hcl.Diagnostic) hcl.Traversal {
+	expr := d.Expression
+	if index, ok := expr.(*hclsyntax.IndexExpr); ok {
+		expr = index.Collection
+	}
+	reference, ok := expr.(*hclsyntax.ScopeTraversalExpr)
+	if !ok {
+		return nil
+	}
+	failedAt := d.Subject.Start.Byte
+	return slices.DeleteFunc(slices.Clone(reference.Traversal), func(s hcl.Traverser) bool { return s.SourceRange().Start.Byte >= failedAt })
 }

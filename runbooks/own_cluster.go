@@ -1,19 +1,19 @@
 package runbooks
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// A run holds the lease of one cluster, and modules that change cluster settings act on that cluster. In a site with
-// several clusters, a runbook with `cluster = cluster.test` must therefore not be called from a runbook for "prod", and
-// a task must not drain a node of another cluster. This file detects such mismatches.
+// A run holds the lease of one cluster, and modules that change cluster settings act on that cluster. So a runbook with
+// `cluster = cluster.test` must not be called from a runbook for "prod". This file detects such calls, and
+// own_cluster_tasks.go checks single tasks.
+//
+// builder.cluster is the run's cluster, which a called runbook always inherits. builder.own is the cluster that the
+// runbook itself names, or else its nearest caller.
 
 // ownCluster is the value and source range of a runbook's `cluster` attribute. The zero value allows every cluster.
 type ownCluster struct {
@@ -46,102 +46,17 @@ func (o ownCluster) requireSameCluster(cluster, who string, at hcl.Range) diag.L
 		o.runbook, o.name, place(o.at), who, cluster), at)
 }
 
-// warnOfHosts points out the nodes of other clusters than the one that the runbook, or its caller, names.
-func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
-	for _, cluster := range bu.l.clustersOf(names) {
-		if bu.own.name != "" && cluster != bu.own.name {
-			return diag.Warning("Node of another cluster", fmt.Sprintf(
-				"%s names a node of the cluster %q, but the runbook %q is for the cluster %q (%s). "+
-					"The run takes the lease (lock) and changes cluster settings only on the runbook's cluster.",
-				attr.Name, cluster, bu.own.runbook, bu.own.name, place(bu.own.at)), attr.Expr.Range())
-		}
-	}
-	return nil
-}
-
-// clusterBoundModules work on one host, but also use the runbook's cluster.
-var clusterBoundModules = []string{"drain", "fence_device", "handover", "release"}
-
-// restrictToCluster refuses a task whose module acts on the run's cluster, if the task's hosts or its runbook belong to
-// a different cluster.
-func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
-	if bu.cluster == nil || len(bu.l.skeleton.clusters) < 2 {
-		return
-	}
-	spec := t.Module.Spec()
-	oncePerCluster := spec.Scope == module.PerCluster && spec.Name != "pause" // a pause changes nothing
-	usesCluster := oncePerCluster || slices.Contains(clusterBoundModules, spec.Name)
-	if usesCluster || spec.Name == "lua" { // a script gets the cluster as a global
-		bu.l.report(bu.own.requireSameCluster(bu.cluster.name, "its caller", t.Range))
-	}
-	if !usesCluster {
-		return
-	}
-	bu.requireHostsInCluster(t, block, oncePerCluster)
-}
-
-// requireHostsInCluster checks a task's hosts at the end of the load, and again whenever the engine evaluates them.
-// For a task that runs once per cluster, one host in the run's cluster is enough.
-func (bu *builder) requireHostsInCluster(t *engine.Task, block *engine.Rolling, oncePerCluster bool) {
-	spec, hosts := t.Module.Spec(), t.Hosts
-	checkHosts := func(s engine.Scope, names []string) diag.List {
-		if names == nil && block != nil { // the task runs on the hosts of its rolling block
-			names, _, _ = block.Over(s)
-		}
-		// A delegated task acts on its delegate, which is either the same for all hosts or set for each.
-		if t.DelegateTo != "" {
-			names = []string{t.DelegateTo}
-		}
-		names = valuesOf(names, func(host string) string { return cmp.Or(t.Delegates[host], host) })
-		clusters := bu.l.clustersOf(names)
-		other := slices.IndexFunc(clusters, func(c string) bool { return c != bu.cluster.name })
-		if other < 0 || (oncePerCluster && slices.Contains(clusters, bu.cluster.name)) {
-			return nil
-		}
-		return diag.Error("Task for another cluster", fmt.Sprintf(
-			"This task refers to a node of the cluster %q, but %s works with the runbook's cluster, which is %q. "+
-				"Move the task to a runbook with cluster = cluster.%[1]s.", clusters[other], spec.Name, bu.cluster.name), t.Range)
-	}
-	t.Hosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
-		names, unknown, diags := hosts(s)
-		if unknown == nil {
-			diags = slices.Concat(diags, checkHosts(s, names))
-		}
-		return names, unknown, diags
-	}
-	bu.checks = append(bu.checks, func() {
-		if names, unknown, _ := hosts(engine.Scope{}); unknown == nil {
-			bu.l.report(checkHosts(engine.Scope{}, names))
-		}
-	})
-}
-
-// clustersOf are the clusters that have a node among some hosts.
-func (l *loader) clustersOf(names []string) (clusters []string) {
-	for _, name := range names {
-		if h, ok := l.site.Host(name); ok && h.Cluster != "" && !slices.Contains(clusters, h.Cluster) {
-			clusters = append(clusters, h.Cluster)
-		}
-	}
-	return clusters
-}
-
-// checkCallCluster refuses a call that would run a runbook on a cluster for which it was not written. A called runbook
-// inherits its caller's cluster, and also the hosts unless it has its own. inner builds the called runbook.
+// checkCallCluster refuses a call that would run a runbook on a cluster for which it was not written. Each cluster that the
+// call passes on (targets) must be among those that the called runbook names in `cluster` or `hosts` (intended). A runbook
+// that names none, or ignores what it is passed, can be called anywhere. inner builds the called runbook.
 func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos position) diag.List {
 	content, _, _ := called.Body.PartialContent(runbookSchema)
 	own := bu.l.ownClusterOf(called)
-	targets := bu.l.clustersOf(bu.hostsAt(pos)) // the clusters on which the caller would run the runbook
-	var intended []string                       // the clusters that the runbook names, in `cluster` or `hosts`
+	namesCluster := own.name != ""
+	targets := bu.clustersPassedToCallee(inner, pos, namesCluster)
+	var intended []string
 	if inner.hasOwnHosts() {
 		intended = bu.l.clustersOf(inner.knownHosts())
-		// The runbook does not inherit the caller's hosts, so only the run's cluster still matters.
-		targets = slices.DeleteFunc(targets, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
-	}
-	namesCluster := own.name != ""
-	callerUsesAllNodes := bu.hosts == nil
-	if bu.cluster != nil && (namesCluster || callerUsesAllNodes) {
-		targets = append(targets, bu.cluster.name)
 	}
 	if namesCluster {
 		inner.own = own // for the checks of the called runbook's tasks
@@ -154,6 +69,20 @@ func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos
 		return nil
 	}
 	return own.requireSameCluster(targets[i], "the task at "+place(task.DefRange), task.DefRange)
+}
+
+// clustersPassedToCallee returns the clusters that a called runbook gets from its caller: through the caller's hosts, and
+// as the run's cluster. calleeNamesCluster says that the called runbook has a `cluster` attribute.
+func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeNamesCluster bool) []string {
+	clusters := bu.l.clustersOf(bu.hostsAt(pos))
+	if callee.hasOwnHosts() { // it does not inherit the caller's hosts, so only the run's cluster still matters
+		clusters = slices.DeleteFunc(clusters, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
+	}
+	callerUsesAllNodes := bu.hosts == nil
+	if bu.cluster != nil && (calleeNamesCluster || callerUsesAllNodes) {
+		clusters = append(clusters, bu.cluster.name)
+	}
+	return clusters
 }
 
 // usesCallersTargets reports whether a runbook uses the hosts or the cluster that it is given.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks/stock"
@@ -22,25 +23,21 @@ import (
 // stays on its node would be lost.
 var runbooksInheritingPolicies = []string{"maintenance", rollbacks.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
 
-// inheritPolicies adds the upgrade's values for the arguments that have none, and notes their sources for the plan.
+// inheritPolicies fills the gaps in values, the arguments given to a runbook, with the upgrade's values. declared lists
+// the arguments that the runbook accepts. A note in the plan says where each policy comes from.
 func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable, runbook string) {
 	_, redefinedBySite := bu.l.decls.runbooks.get(runbook)
 	if redefinedBySite || !slices.Contains(runbooksInheritingPolicies, runbook) {
 		return
 	}
-	inherited := bu.effectiveDefaults().inheritedBy(runbook)
-	scheduled, agreed := bu.l.scheduledPolicies(bu.cluster)
-	if !agreed {
-		bu.notes = append(bu.notes, "The cluster's upgrade schedules have different guest policies, so pxrun does not use any of these policies.")
-	}
-	maps.Copy(inherited, scheduled)
-	bySource := map[string][]string{}
+	inherited := bu.collectUpgradePolicies(runbook)
+	bySource := map[string][]string{} // the names of the inherited policies
 	for name, g := range inherited {
 		if _, set := values[name]; set || !slices.Contains(namesOf(declared), name) {
 			continue
 		}
 		values[name] = g
-		if stock.Inherited.Includes(name) { // a guest policy, and not one of the rollback's overrides
+		if isGuestPolicyArgument(name) {
 			bySource[g.from] = append(bySource[g.from], name)
 		}
 	}
@@ -49,15 +46,29 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 	}
 }
 
+// collectUpgradePolicies returns the upgrade's defaults, overridden by its schedules. If those disagree, it adds a note instead.
+func (bu *builder) collectUpgradePolicies(runbook string) map[string]given {
+	inherited := bu.effectiveDefaults().inheritedBy(runbook)
+	scheduled, agreed := bu.l.scheduledPolicies(bu.cluster)
+	if !agreed {
+		bu.notes = append(bu.notes,
+			"The cluster's upgrade schedules have different guest policies, so pxrun does not use any of these policies.")
+	}
+	maps.Copy(inherited, scheduled)
+	return inherited
+}
+
+func isGuestPolicyArgument(name string) bool { return stock.Inherited.Includes(name) }
+
 // inheritedBy returns the arguments that a built-in runbook inherits from the defaults block of rolling_upgrade.
 func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 	inherited := map[string]given{}
 	for name, g := range d[rollbacks.Upgrade] {
-		policy := slices.Contains(runbooksInheritingPolicies, runbook) && stock.Inherited.Includes(name)
-		// The rollback also inherits the upgrade's overrides. Otherwise pxrun would refuse the rollback command that it
-		// suggests.
-		advised := runbook == rollbacks.Runbook && stock.Advised.Includes(name)
-		if policy || advised {
+		policy := slices.Contains(runbooksInheritingPolicies, runbook) && isGuestPolicyArgument(name)
+		// After a failed upgrade, pxrun suggests a rollback command. The rollback inherits further arguments, including the
+		// upgrade's overrides of safety checks, because pxrun would otherwise refuse that command.
+		neededByRollback := runbook == rollbacks.Runbook && stock.Advised.Includes(name)
+		if policy || neededByRollback {
 			g.from = fmt.Sprintf("defaults %q", rollbacks.Upgrade)
 			inherited[name] = g
 		}
@@ -68,7 +79,7 @@ func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 // scheduledPolicies are the guest policies of a cluster's upgrade schedules, if all that set any agree. They are taken
 // as a whole, since one argument may hold the exceptions to another.
 func (l *loader) scheduledPolicies(c *clusterDecl) (policies map[string]given, agreed bool) {
-	if _, own := l.decls.runbooks.get(rollbacks.Upgrade); own || c == nil {
+	if _, redefinedBySite := l.decls.runbooks.get(rollbacks.Upgrade); redefinedBySite || c == nil {
 		return nil, true
 	}
 	var all []map[string]given
@@ -89,19 +100,7 @@ func (l *loader) scheduledPolicies(c *clusterDecl) (policies map[string]given, a
 // policiesOfSchedule is empty unless the schedule is enabled and upgrades the cluster.
 func (l *loader) policiesOfSchedule(name string, c *clusterDecl) map[string]given {
 	content, _ := contentOf(l.decls.schedules.byName[name], scheduleSchema)
-	var s Schedule
-	if attr := content.Attributes["runbook"]; attr != nil {
-		s.Runbook = l.nameReference(attr.Expr, "runbook", stockNames(), "")
-	}
-	if s.Runbook != rollbacks.Upgrade {
-		return nil
-	}
-	schedules := scheduleLoader{loader: l}
-	clusters, several := schedules.clusters(s, content)
-	if !several {
-		clusters = []string{schedules.cluster(s, content.Attributes["cluster"])}
-	}
-	if !slices.Contains(clusters, c.name) {
+	if !slices.Contains(l.clustersUpgradedBySchedule(content), c.name) {
 		return nil
 	}
 	a := l.attributes(content, scope{cluster: c})
@@ -112,9 +111,25 @@ func (l *loader) policiesOfSchedule(name string, c *clusterDecl) map[string]give
 	policies := map[string]given{}
 	for argument, v := range values {
 		usable := v.IsWhollyKnown() && !v.IsNull() && !v.ContainsMarked() // secrets are marked
-		if enabled && usable && stock.Inherited.Includes(argument) {
+		if enabled && usable && isGuestPolicyArgument(argument) {
 			policies[argument] = given{value: v, from: fmt.Sprintf("schedule %q", name), at: a.from["arguments"].Expr.Range()}
 		}
 	}
 	return policies
+}
+
+// clustersUpgradedBySchedule returns the clusters of a schedule block, or nil if it does not run rolling_upgrade.
+func (l *loader) clustersUpgradedBySchedule(content *hcl.BodyContent) []string {
+	var s Schedule
+	if attr := content.Attributes["runbook"]; attr != nil {
+		s.Runbook = l.nameReference(attr.Expr, "runbook", stockNames(), "")
+	}
+	if s.Runbook != rollbacks.Upgrade {
+		return nil
+	}
+	schedules := scheduleLoader{loader: l}
+	if clusters, several := schedules.clusters(s, content); several {
+		return clusters
+	}
+	return []string{schedules.cluster(s, content.Attributes["cluster"])}
 }

@@ -17,6 +17,9 @@ import (
 //	task.NAME.results[HOST]               the result on another host
 //	task.NAME.items[KEY]                  the result of one for_each item (results_items.go)
 //
+// A host on which the task has run sees its own outcome and outputs. Any other host sees the outcome "on any host", and
+// sees outputs only if the task was executed just once.
+//
 // The taskShape describes the task; s.once means that it runs once for all its hosts, and s.items that it has for_each.
 // current has the host and the results so far, and usage says which attributes the reading expression uses.
 // The outcome is unknown while a result is only the plan's forecast.
@@ -37,19 +40,16 @@ func (s *taskShape) value(current engine.Scope, usage resultUsage, withHostResul
 	attrs := make(map[string]cty.Value, 7+len(s.outputs))
 	visible := s.visibleResult(current)
 	s.addOutputs(attrs, visible, usage)
-	outcome := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}
-	attrs["any_changed"] = knownUnless(outcome.Forecast, cty.BoolVal(outcome.Changed))
-	attrs["any_failed"] = knownUnless(outcome.Forecast, cty.BoolVal(outcome.Failed))
-	ranHere := s.hasOwnResult(current)
-	if ranHere {
-		outcome = *visible
+	onAnyHost := engine.HostResult{Changed: result.Changed, Failed: result.Failed, Status: result.Status, Forecast: result.Forecast}
+	attrs["any_changed"] = knownUnless(onAnyHost.Forecast, cty.BoolVal(onAnyHost.Changed))
+	attrs["any_failed"] = knownUnless(onAnyHost.Forecast, cty.BoolVal(onAnyHost.Failed))
+	if s.hasOwnResult(current) {
+		addStatus(attrs, *visible)
+	} else {
+		addStatus(attrs, onAnyHost)
 	}
-	addStatus(attrs, outcome)
-	switch {
-	case s.items && (ranHere || s.once):
-		attrs["items"] = usage.itemsValue(itemResults(visible, s.outputs, usage))
-	case s.items:
-		attrs["items"] = usage.itemsValue(s.itemsOfAll(result, visible, usage))
+	if hasForEach := s.items; hasForEach {
+		attrs["items"] = usage.itemsValue(s.visibleItems(current, visible, usage))
 	}
 	if withHostResults {
 		all := make(map[string]cty.Value, len(result.Hosts))
@@ -59,6 +59,14 @@ func (s *taskShape) value(current engine.Scope, usage resultUsage, withHostResul
 		attrs["results"] = cty.ObjectVal(all)
 	}
 	return cty.ObjectVal(attrs)
+}
+
+// visibleItems returns the items of the current host or of the only execution, and otherwise merges those of all hosts.
+func (s *taskShape) visibleItems(current engine.Scope, visible *engine.HostResult, usage resultUsage) itemsByKey {
+	if s.hasOwnResult(current) || s.once {
+		return itemResults(visible, s.outputs, usage)
+	}
+	return s.itemsOfAll(current.Results[s.name], visible, usage)
 }
 
 // hasOwnResult reports whether changed, failed and status are those of the current host. Otherwise they mean "on any host".
@@ -138,11 +146,11 @@ func addStatus(attrs map[string]cty.Value, r engine.HostResult) {
 
 // addOutputs adds the outputs of a module on a host. r may be nil.
 func (s *taskShape) addOutputs(attrs map[string]cty.Value, r *engine.HostResult, usage resultUsage) {
-	usage.addNulls(attrs, s.outputs)
+	usage.addNulls(attrs, s.outputs) // so that `task.NAME.stdout == null` works without an output
 	if r == nil || r.Outputs == cty.NilVal {
 		return
 	}
-	plain, marks := r.Outputs.Unmark()
+	plain, marks := r.Outputs.Unmark() // if the whole object is marked as secret, each output must be
 	if plain.IsNull() || !plain.IsKnown() || !plain.CanIterateElements() {
 		return
 	}

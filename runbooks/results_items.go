@@ -1,9 +1,7 @@
 package runbooks
 
 import (
-	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -26,26 +24,29 @@ func itemResults(r *engine.HostResult, outputs []string, usage resultUsage) item
 	if r.Items != cty.NilVal && !r.Items.IsKnown() {
 		return nil
 	}
-	for key, item := range valueMap(r.Items) {
+	for key, item := range valueMap(r.Items) { // the items that have succeeded
 		attrs := valueMap(item)
-		status := cty.UnknownVal(cty.String)
-		switch changed := attrs["changed"]; {
-		case changed.RawEquals(cty.True):
-			status = cty.StringVal(string(event.Changed))
-		case changed.RawEquals(cty.False):
-			status = cty.StringVal(string(event.OK))
-		}
-		all[key] = usage.withItemStatus(attrs, status, outputs)
+		all[key] = usage.withItemStatus(attrs, statusOfSuccessfulItem(attrs["changed"]), outputs)
 	}
 	for key, item := range valueMap(r.OtherItems) { // the items that were skipped or have failed
 		attrs := valueMap(item)
 		status := attrs["status"]
-		delete(attrs, "status")
+		delete(attrs, "status") // withItemStatus adds it again if the expression reads it
 		if usage.seesAllItems(outputs) || (isFailedStatus(status) && usage.seesFailedItem(attrs, outputs)) {
 			all[key] = usage.withItemStatus(attrs, status, outputs)
 		}
 	}
 	return all
+}
+
+func statusOfSuccessfulItem(changed cty.Value) cty.Value {
+	switch {
+	case changed.RawEquals(cty.True):
+		return cty.StringVal(string(event.Changed))
+	case changed.RawEquals(cty.False):
+		return cty.StringVal(string(event.OK))
+	}
+	return cty.UnknownVal(cty.String) // only a forecast
 }
 
 func isFailedStatus(status cty.Value) bool {
@@ -82,21 +83,24 @@ func (s *taskShape) itemsOfAll(result engine.TaskResult, visible *engine.HostRes
 				all[key] = map[string]cty.Value{}
 				usage.addNulls(all[key], s.outputs)
 			}
-			for _, name := range []string{"changed", "failed", "status"} {
-				if v, has := attrs[name]; has && !slices.Contains(s.outputs, name) {
-					all[key][name] = joinStatus(name, all[key][name], v)
-				}
-			}
+			mergeItemOutcome(all[key], attrs, s.outputs)
 		}
 	}
 	return all
 }
 
-func joinStatus(name string, outcome, v cty.Value) cty.Value {
-	if outcome == cty.NilVal {
-		return v
+// mergeItemOutcome adds an item's outcome on one host to merged, its outcome on the hosts so far.
+func mergeItemOutcome(merged, onHost map[string]cty.Value, outputs []string) {
+	for _, name := range []string{"changed", "failed", "status"} {
+		v, has := onHost[name]
+		if !has || slices.Contains(outputs, name) { // a module's output with such a name is not an outcome
+			continue
+		}
+		if earlier := merged[name]; earlier != cty.NilVal {
+			v = joinAttribute(name, []cty.Value{earlier, v})
+		}
+		merged[name] = v
 	}
-	return joinAttribute(name, []cty.Value{outcome, v})
 }
 
 // itemsValue makes task.NAME.items.
@@ -109,39 +113,4 @@ func (usage resultUsage) itemsValue(all itemsByKey) cty.Value {
 		objects[key] = cty.ObjectVal(attrs)
 	}
 	return usage.inOrder(cty.ObjectVal(objects))
-}
-
-// inOrder converts the items of a list from an object to a tuple, so that a for expression visits them in the list's
-// order. HCL visits an object's keys alphabetically, where 10 comes before 2. The object stays if its order is already
-// right, or if a tuple would renumber keys that the expression uses.
-func (usage resultUsage) inOrder(object cty.Value) cty.Value {
-	const firstMisplaced = 10
-	if !usage.onlyLoopsOverItems || !object.IsKnown() || !object.Type().IsObjectType() {
-		return object
-	}
-	byKey := valueMap(object)
-	keys, numeric := inNumericOrder(slices.Collect(maps.Keys(byKey)))
-	if !numeric || len(keys) == 0 {
-		return object
-	}
-	last, _ := strconv.Atoi(keys[len(keys)-1]) // it is numeric
-	alreadyInOrder := last < firstMisplaced
-	wouldRenumber := last != len(keys)-1
-	if alreadyInOrder || (wouldRenumber && usage.usesItemKeys) {
-		return object
-	}
-	return cty.TupleVal(valuesOf(keys, func(key string) cty.Value { return byKey[key] }))
-}
-
-// inNumericOrder sorts keys by their values, if all are indexes of a list.
-func inNumericOrder(keys []string) (sorted []string, numeric bool) {
-	values := make(map[string]int, len(keys))
-	for _, key := range keys {
-		n, err := strconv.Atoi(key)
-		if err != nil || n < 0 || strconv.Itoa(n) != key {
-			return keys, false
-		}
-		values[key] = n
-	}
-	return slices.SortedFunc(slices.Values(keys), func(a, b string) int { return values[a] - values[b] }), true
 }

@@ -11,7 +11,7 @@ import (
 
 // The value of task.NAME is adapted to the expression that reads it. If the task was skipped, task.a.stdout is an
 // error, but `task.a.stdout == null` is true. A loop over task.a.items gets the skipped items if it reads only their
-// status, but not if it reads their outputs. This file analyzes the syntax of expressions to make these decisions.
+// status, but not if it reads their outputs. This file collects the facts for these decisions from the syntax.
 
 // resultUsage describes how the expressions of a task use the results of earlier tasks.
 type resultUsage struct {
@@ -35,37 +35,49 @@ func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUs
 	if !ok {
 		return usage
 	}
-	wholeUses := 0 // references to X.items without a key
-	loops := 0     // those of them that are the collection of a for expression
-	_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
-		steps := attributeNamesIn(n)
-		for i, name := range steps {
+	nodes := syntaxNodesIn(node)
+	for _, n := range nodes {
+		for _, name := range attributeNamesIn(n) {
 			usage.names[name] = true
-			usage.usesItemKeys = usage.usesItemKeys || (name == "items" && i < len(steps)-1)
-		}
-		if endsInItems(n) {
-			wholeUses++
-		}
-		switch n := n.(type) {
-		case *hclsyntax.IndexExpr:
-			if endsInItems(n.Collection) {
-				wholeUses-- // X.items[KEY]: the visit of X.items itself counts it as a whole
-				usage.usesItemKeys = true
-			}
-		case *hclsyntax.ForExpr:
-			if endsInItems(n.CollExpr) {
-				loops++
-				usage.usesItemKeys = usage.usesItemKeys || (n.KeyVar != "" && n.KeyVar != "_")
-			}
 		}
 		for _, tested := range testedForNull(n) {
 			usage.addNullable(tested)
 		}
-		return nil
-	})
+	}
+	wholeUses, loops := countWholeItemsUses(nodes)
 	usage.takesAllItems = wholeUses > 0
 	usage.onlyLoopsOverItems = loops > 0 && loops == wholeUses
+	usage.usesItemKeys = slices.ContainsFunc(nodes, nodeUsesItemKey)
 	return usage
+}
+
+// countWholeItemsUses counts the references to X.items without a key, and those of them that a for expression loops over.
+func countWholeItemsUses(nodes []hclsyntax.Node) (wholeUses, loops int) {
+	references, withKey := 0, 0
+	for _, n := range nodes {
+		if endsInItems(n) {
+			references++
+		}
+		if index, ok := n.(*hclsyntax.IndexExpr); ok && endsInItems(index.Collection) {
+			withKey++
+		}
+		if loop, ok := n.(*hclsyntax.ForExpr); ok && endsInItems(loop.CollExpr) {
+			loops++
+		}
+	}
+	return references - withKey, loops
+}
+
+func nodeUsesItemKey(n hclsyntax.Node) bool {
+	switch n := n.(type) {
+	case *hclsyntax.IndexExpr: // X.items[each.key]
+		return endsInItems(n.Collection)
+	case *hclsyntax.ForExpr: // for key, item in X.items
+		return endsInItems(n.CollExpr) && n.KeyVar != "" && n.KeyVar != "_"
+	default: // X.items["a"]
+		names := attributeNamesIn(n)
+		return len(names) > 0 && slices.Contains(names[:len(names)-1], "items")
+	}
 }
 
 // attributeNamesIn lists the attribute names in a reference, with "" for a numeric index.
@@ -111,12 +123,11 @@ func isNullLiteral(expr hclsyntax.Expression) bool {
 }
 
 func (usage resultUsage) addNullable(expr hclsyntax.Expression) {
-	_ = hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
+	for _, n := range syntaxNodesIn(expr) {
 		for _, name := range attributeNamesIn(n) {
 			usage.nullable[name] = true
 		}
-		return nil
-	})
+	}
 }
 
 // addNulls gives null for each missing output that the expressions test for null.
@@ -126,45 +137,4 @@ func (usage resultUsage) addNulls(attrs map[string]cty.Value, outputs []string) 
 			attrs[name] = cty.NullVal(cty.DynamicPseudoType)
 		}
 	}
-}
-
-// seesAllItems reports whether task.NAME.items includes the items that were skipped or have failed. They may have no
-// outputs, so a loop gets them only if it asks for nothing but their status.
-func (usage resultUsage) seesAllItems(outputs []string) bool {
-	asksForStatus := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
-	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
-	return !usage.takesAllItems || (asksForStatus && !takesOutputs)
-}
-
-// seesFailedItem reports whether task.NAME.items includes a failed item with these attributes. A for_each that never
-// checks the outcome does not get the item, because its task would act as if the item had succeeded.
-func (usage resultUsage) seesFailedItem(attrs map[string]cty.Value, outputs []string) bool {
-	asksForStatus := usage.names["status"] && !slices.Contains(outputs, "status")
-	if asksForStatus || usage.names["failed"] || usage.names["exit"] {
-		return true
-	}
-	isMissing := func(name string) bool {
-		_, has := attrs[name]
-		return !has
-	}
-	hasOutputs := len(outputs) > 0 && !slices.ContainsFunc(outputs, isMissing)
-	return hasOutputs && !usage.selectsItems
-}
-
-// forItemsOf returns the reading of a for_each, extended by the attributes that the task's body takes of each.value.
-func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
-	usage.selectsItems = true
-	body, isSyntax := task.(*hclsyntax.Body)
-	if !isSyntax || usage.names == nil {
-		return usage
-	}
-	for _, t := range bodyVariables(body) {
-		if !isEach(t) || len(t) < 3 {
-			continue
-		}
-		if name, _ := step(t, 2); name != "changed" { // changed is false for a success too, so it reveals no failure
-			usage.names[name] = true
-		}
-	}
-	return usage
 }

@@ -1,21 +1,23 @@
 package runbooks
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
-	"github.com/zclconf/go-cty/cty"
-	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // Some decisions depend on what the whole site declares, and not only the current runbook: for example, whether any
 // task manages a user that exists in the cluster. This file searches all runbooks for such tasks, and evaluates their
 // arguments as far as that is possible without a run. A task whose arguments cannot be determined is returned as
 // Opaque, which means that it may declare any object of its module.
+//
+// In doubt, the search includes a task. It looks at each runbook in two ways:
+//
+//  1. As a schedule runs it. If the schedule passes arguments, they may change any task, so the tasks are Opaque.
+//  2. As it was loaded. This is skipped for a runbook that is complete only when called, since its callers contain its tasks.
 
 // Tasks returns a function that searches all runbooks for the tasks of given modules on given hosts, without running
 // anything. It shows which objects the site declares. running names the runbooks that the current command plans.
@@ -44,7 +46,7 @@ func (s taskSearch) findInAllRuns(planned bool) (all rights.Tasks) {
 	}
 	for _, t := range s.findTasks() {
 		t.Runbook = s.rb.Name
-		t.Running = planned && !t.Off
+		t.Running = planned && !t.Off // Off means that its condition is always false
 		all = append(all, t)
 	}
 	return all
@@ -73,7 +75,7 @@ func (s taskSearch) findTasks() (all rights.Tasks) {
 		return s.findInScript(script)
 	}
 	tasks := s.rb.Tasks()
-	ids := newKnownIDs(tasks, s.hosts[0])
+	ids := newKnownIDs(tasks, s.hosts[0]) // stands in for the IDs that tasks read from earlier results
 	for _, t := range tasks {
 		if !slices.Contains(s.modules, t.Module.Spec().Name) {
 			continue
@@ -105,82 +107,25 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 			own = s.hosts
 		}
 	}
-	if slices.ContainsFunc(possibleDelegates(t, nil), func(host string) bool { return slices.Contains(s.hosts, host) }) {
-		s.hosts = nil // any host may delegate to a searched host, so widen this copy of the search
-		for _, host := range s.d.Site.Hosts {
-			s.hosts = append(s.hosts, host.Name)
-		}
+	search := s
+	isSearched := func(host string) bool { return slices.Contains(s.hosts, host) }
+	if slices.ContainsFunc(possibleDelegates(t, nil), isSearched) { // the task acts on a searched host on behalf of others
+		search = s.onAllSiteHosts()
 	}
-	hosts := s.matchingHosts(own)
+	hosts := search.matchingHosts(own)
 	if t.Module.Spec().Scope == module.PerCluster && t.When == nil {
 		return hosts[:min(1, len(hosts))] // the task runs once, and no condition can exclude the first host
 	}
 	return hosts
 }
 
-// itemsOn evaluates a task for one host. A condition that only a run knows counts as true.
-func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
-	opaque := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
-	scopes := []engine.Scope{host}
-	if t.Items != nil {
-		items, unknown, problems := t.Items(host)
-		if unknown != nil || problems.HasErrors() {
-			return rights.Tasks{opaque}
-		}
-		scopes = lists.Map(items, func(item engine.Item) engine.Scope {
-			return engine.Scope{Host: host.Host, Item: &item, Results: host.Results}
-		})
+// onAllSiteHosts returns a copy of the search that matches every host.
+func (s taskSearch) onAllSiteHosts() taskSearch {
+	s.hosts = nil
+	for _, host := range s.d.Site.Hosts {
+		s.hosts = append(s.hosts, host.Name)
 	}
-	for _, scope := range scopes {
-		switch {
-		case !switchedOff(t, scope):
-			all = append(all, withValues(opaque, t.Values(scope)))
-		case switchedOff(t, engine.Scope{Results: host.Results}): // off regardless of host and item
-			named := withValues(opaque, t.Values(scope)).Values
-			all = append(all, rights.Task{Module: opaque.Module, Label: opaque.Label, Values: named, Off: true})
-		}
-	}
-	return all
-}
-
-// values implements engine.Task.Values: it returns the evaluated arguments, or an unknown value after an error.
-func (a *arguments) values(s engine.Scope) cty.Value {
-	v, _, problems := a.read(s)
-	if problems.HasErrors() {
-		return cty.DynamicVal
-	}
-	return v
-}
-
-// withValues returns t with the known parts of the evaluated arguments as strings, and the names of the unknown ones.
-func withValues(t rights.Task, args cty.Value) rights.Task {
-	args, _ = args.UnmarkDeep()
-	if !args.IsKnown() {
-		return t
-	}
-	t.Opaque, t.Values = false, map[string][]string{}
-	for name, v := range args.AsValueMap() {
-		if !v.IsWhollyKnown() {
-			t.Unknown = append(t.Unknown, name)
-		}
-		if v.IsKnown() && !v.IsNull() {
-			t.Values[name] = knownTexts(v)
-		}
-	}
-	return t
-}
-
-func knownTexts(v cty.Value) (texts []string) {
-	if !v.IsKnown() || v.IsNull() {
-		return nil
-	}
-	if v.CanIterateElements() {
-		return slices.Concat(lists.Map(v.AsValueSlice(), knownTexts)...)
-	}
-	if text, err := convert.Convert(v, cty.String); err == nil {
-		return []string{text.AsString()}
-	}
-	return nil
+	return s
 }
 
 // findInScheduledRuns returns the tasks that the runbook may have when a schedule passes arguments to it.

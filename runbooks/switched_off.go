@@ -1,8 +1,6 @@
 package runbooks
 
 import (
-	"slices"
-
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -15,10 +13,14 @@ import (
 //	when   = var.server != null
 //	server = var.server.address
 //
-// The task's arguments need not be valid while the condition is false. This file validates the arguments at load time
-// accordingly: for a task that will be skipped, it replaces the values with unknown ones, which pass every check. The
-// names of attributes, blocks and references are still checked.
+// The task's arguments need not be valid while the condition is false. So if the loader finds invalid arguments:
 //
+//  1. If the task will be skipped, it checks again with unknown values, which pass every check. Only wrong names of
+//     attributes, blocks and references remain.
+//  2. If a host's facts will decide that, it checks again without the host.
+//  3. Otherwise the errors stand.
+//
+// The loader validates in a scope whose Host or Item may be nil, which stands for all hosts or all items.
 // c.when.self, .each, .facts and .tasks say whether the condition depends on the host, the item, facts or task results.
 
 // conditionCheck evaluates the condition of a task for its hosts and items while the site is loaded.
@@ -46,7 +48,7 @@ func (c conditionCheck) validateArguments(a *arguments, s engine.Scope) diag.Lis
 // mayRun reports whether the condition may be true for any host and item that get the same arguments as s. u says
 // whether the arguments depend on the item.
 func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
-	if c.when.evaluate == nil {
+	if unconditional := c.when.evaluate == nil; unconditional {
 		return true
 	}
 	items := []*engine.Item{s.Item}
@@ -54,23 +56,34 @@ func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 	if c.when.each && standsForAllItems {
 		items = c.items
 	}
-	mayRunOn := func(host *inventory.Host) bool {
-		return slices.ContainsFunc(items, func(item *engine.Item) bool {
-			return c.mayBeTrue(engine.Scope{Host: host, Item: item})
-		})
-	}
 	standsForAllHosts := s.Host == nil && len(c.hosts) > 0
-	if !c.when.self || !standsForAllHosts {
-		return mayRunOn(s.Host)
+	if c.when.self && standsForAllHosts {
+		return c.mayRunOnAnyHost(items)
 	}
-	return slices.ContainsFunc(c.hosts, func(name string) bool {
-		host, _ := c.find(name)
-		return mayRunOn(&host)
-	})
+	return c.mayRunOnHost(s.Host, items)
 }
 
-// mayBeTrue is false for a false condition. It is also false for a condition that lacks only an argument of the runbook or
-// a secret: the site is loaded again with those before the task runs.
+func (c conditionCheck) mayRunOnAnyHost(items []*engine.Item) bool {
+	for _, name := range c.hosts {
+		if host, _ := c.find(name); c.mayRunOnHost(&host, items) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c conditionCheck) mayRunOnHost(host *inventory.Host, items []*engine.Item) bool {
+	for _, item := range items {
+		if c.mayBeTrue(engine.Scope{Host: host, Item: item}) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayBeTrue evaluates the condition. An error counts as true, and so does an unknown value that the run will decide.
+// Any other unknown value comes from a runbook argument or a secret that is not given yet. That counts as false, because
+// the site is loaded and checked again with it before the task runs.
 func (c conditionCheck) mayBeTrue(s engine.Scope) bool {
 	yes, unknown, diags := c.when.evaluate(s)
 	if unknown == nil {

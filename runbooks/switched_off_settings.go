@@ -36,21 +36,16 @@ func (bu *builder) withoutInvalidSettings(b *hcl.Block, each cty.Value) (valid *
 	if mod == nil {
 		return b, false
 	}
-	if each == cty.NilVal {
-		each = cty.DynamicVal
-	}
-	contextBeforeRun := func(traversals []hcl.Traversal) *hcl.EvalContext {
-		ctx := bu.env.fixedContext(traversals).NewChild()
-		ctx.Variables = map[string]cty.Value{"self": cty.DynamicVal, "task": cty.DynamicVal, "each": each, factsName: cty.DynamicVal}
-		return ctx
-	}
-	when := body.Attributes["when"].Expr
-	if _, isModuleArgument := mod.Args().Field("when"); isModuleArgument || !isFalse(when, contextBeforeRun(when.Variables())) {
+	if _, isModuleArgument := mod.Args().Field("when"); isModuleArgument { // then it is not a condition
 		return b, false
 	}
-	ctx := contextBeforeRun(bodyVariables(body))
-	common := commonSchema(mod)
-	settings := rewriteSettings(body, common, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+	if when := body.Attributes["when"].Expr; !isFalse(when, bu.contextForAnyHost(when.Variables(), each)) {
+		return b, false
+	}
+
+	// The task is switched off.
+	ctx := bu.contextForAnyHost(bodyVariables(body), each)
+	settings := rewriteSettings(body, commonSchema(mod), func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if bu.isValidSetting(attr, ctx) {
 			return attr.Expr
 		}
@@ -66,15 +61,27 @@ func (bu *builder) withoutInvalidSettings(b *hcl.Block, each cty.Value) (valid *
 	return valid, noHosts
 }
 
+// contextForAnyHost returns a context for the given references in which the host, facts and task results are unknown.
+// A value that is known in this context is therefore the same on every host.
+func (bu *builder) contextForAnyHost(references []hcl.Traversal, each cty.Value) *hcl.EvalContext {
+	unknown := cty.DynamicVal
+	if each == cty.NilVal {
+		each = unknown
+	}
+	ctx := bu.env.fixedContext(references).NewChild()
+	ctx.Variables = map[string]cty.Value{"self": unknown, "task": unknown, "each": each, factsName: unknown}
+	return ctx
+}
+
 // switchOff returns a copy of a task block with when = false, so that its settings need not be valid. It is for tasks
 // whose inherited condition is false on every host.
 func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
-	body, isSyntax := withTrue(b.Body, "when").(*hclsyntax.Body)
+	body, isSyntax := withTrue(b.Body, "when").(*hclsyntax.Body) // adds the attribute if it is missing, so that it can be replaced
 	m, _ := bu.resolve(b)
 	if !isSyntax || m == nil {
 		return b
 	}
-	if _, own := m.Args().Field("when"); own {
+	if _, isModuleArgument := m.Args().Field("when"); isModuleArgument {
 		return b
 	}
 	off := *b
@@ -94,6 +101,7 @@ func isFalse(expr hcl.Expression, ctx *hcl.EvalContext) bool {
 	return !diags.HasErrors() && err == nil && v.RawEquals(cty.False)
 }
 
+// isValidSetting reports whether a setting can stay as it is. A setting that cannot be judged yet counts as valid.
 func (bu *builder) isValidSetting(attr *hclsyntax.Attribute, ctx *hcl.EvalContext) bool {
 	v, diags := attr.Expr.Value(ctx)
 	v, _ = v.Unmark()

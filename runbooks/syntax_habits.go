@@ -3,15 +3,11 @@ package runbooks
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"unicode/utf8"
 
-	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // People who come from YAML, Jinja or the shell make typical mistakes in HCL, such as `name: value` or {{ item }}. The
@@ -19,17 +15,22 @@ import (
 // write.
 
 var (
-	heredocSpace      = lazy.Compile(`(<<-?\w+)[ \t]+$`)
-	heredocShell      = lazy.Compile(`=\s*(<<-?)[ '"]+(\w+)['"]?\s*$`)
-	yamlPair          = lazy.Compile(`^\s*(\w+):(\s|$)`)
+	// content = <<EOT, followed by a space
+	heredocSpace = lazy.Compile(`(<<-?\w+)[ \t]+$`)
+	// content = <<'EOT'
+	heredocShell = lazy.Compile(`=\s*(<<-?)[ '"]+(\w+)['"]?\s*$`)
+	// name: value
+	yamlPair = lazy.Compile(`^\s*(\w+):(\s|$)`)
+	// name = ${var.name}
 	bareInterpolation = lazy.Compile(`^[^"]*\$\{?((?:var|local|arg|secret|self|each|task|host|group|cluster)\.[\w.]+)`)
-	bareJinja         = lazy.Compile(`^[^"]*\{\{\s*(\w+)`)
-	jinjaVariable     = lazy.Compile(`\{\{\s*(?:var\.)?(\w+)\s*\}\}`)
-	computedLabel     = lazy.Compile(`^\s*(\w+)\s+(?:"[^"]*"\s+)?(?:"[^"]*\$\{|\w+\.\w+.*\{)`)
+	// name = {{ name }}
+	bareJinja = lazy.Compile(`^[^"]*\{\{\s*(\w+)`)
+	// task "user" "${each.key}" {, or task "user" each.key {
+	computedLabel = lazy.Compile(`^\s*(\w+)\s+(?:"[^"]*"\s+)?(?:"[^"]*\$\{|\w+\.\w+.*\{)`)
 )
 
-// explainHabit recognizes a first syntax error that comes from the habits of another language, or from a character that cannot be
-// seen. The parser's further errors mostly follow from it.
+// explainHabit returns a better message for the first of the parser's errors in src, or nil if it has none. It ignores
+// the further errors, which mostly follow from the first.
 func explainHabit(diags diag.List, src []byte) diag.List {
 	if len(diags) == 0 {
 		return nil
@@ -39,7 +40,8 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 		return nil
 	}
 	at := *first.Subject
-	line, _, _ := bytes.Cut(src[bytes.LastIndexByte(src[:at.Start.Byte], '\n')+1:], []byte("\n"))
+	lineStart := bytes.LastIndexByte(src[:at.Start.Byte], '\n') + 1
+	line, _, _ := bytes.Cut(src[lineStart:], []byte("\n"))
 	if hint := digitNameHint(src, at); hint != "" {
 		return diag.Error("Name begins with a digit", hint, at)
 	}
@@ -64,7 +66,8 @@ func explainHabit(diags diag.List, src []byte) diag.List {
 	return explainPasted(diags, src, at.Start.Line)
 }
 
-// explainPasted names a pasted character that has caused one of the syntax errors of a line.
+// explainPasted looks for a character from a web page or word processor, such as a curly quote or a no-break space, that
+// has caused one of the syntax errors of a line.
 func explainPasted(diags diag.List, src []byte, line int) diag.List {
 	for _, d := range diag.Sort(diags) {
 		if d.Subject == nil || d.Subject.Start.Line != line || d.Subject.Start.Byte > len(src) {
@@ -73,6 +76,7 @@ func explainPasted(diags diag.List, src []byte, line int) diag.List {
 		r, _ := utf8.DecodeRune(src[d.Subject.Start.Byte:])
 		pasted, found := input.LookUpPasted(r)
 		if d.Summary == diag.MultiLineString || d.Summary == diag.UnterminatedTemplate {
+			// The string may end in a curly quote. The error is then at the end of the line, so search the string's text.
 			before := src[:d.Subject.Start.Byte]
 			pasted, found = input.FindPastedQuote(before[bytes.LastIndexAny(before, "\"\n")+1:])
 		}
@@ -97,32 +101,4 @@ func labelHint(block string) string {
 	}
 	return fmt.Sprintf("A label must be a constant string. To compute the label of a block inside a task, write dynamic %q { … } with "+
 		`for_each = [ … ], labels = ["…${%[1]s.value}"] and the arguments in content { … }.`, block)
-}
-
-// warnOfJinja finds {{ name }} in strings, which would reach a host as it is. Only names that pxrun could fill in count: Proxmox VE
-// has templates of its own in this form.
-func (l *loader) warnOfJinja() {
-	for _, name := range l.src.order {
-		file := l.src.files[name]
-		body, ok := file.Body.(*hclsyntax.Body)
-		if !ok || !bytes.Contains(file.Bytes, []byte("{{")) {
-			continue
-		}
-		l.report(hclsyntax.VisitAll(body, func(n hclsyntax.Node) hcl.Diagnostics {
-			literal, ok := n.(*hclsyntax.LiteralValueExpr)
-			if !ok || literal.Val.Type() != cty.String || !literal.Val.IsKnown() {
-				return nil
-			}
-			for _, m := range jinjaVariable.FindAllStringSubmatch(literal.Val.AsString(), -1) {
-				ours := map[string]string{"item": "each.value", "inventory_hostname": "self.name"}[m[1]]
-				if l.variableBy[m[1]] != nil && !slices.Contains([]string{"{{cluster}}", "{{node}}", "{{vmid}}", "{{guestname}}"}, m[0]) {
-					ours = "var." + m[1]
-				}
-				if ours != "" {
-					return diag.Warning("Jinja syntax", fmt.Sprintf("%s is not expanded and stays in the string. To insert the value, write ${%s}.", m[0], ours), literal.Range())
-				}
-			}
-			return nil
-		}))
-	}
 }

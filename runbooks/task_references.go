@@ -1,7 +1,6 @@
 package runbooks
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -9,12 +8,14 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/zclconf/go-cty/cty"
-	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // The engine never sees HCL, but must know which earlier tasks a task depends on. This file finds references such as
 // task.disks.items["a"] in a task's expressions, and converts them to engine.Ref values: the path of a task and, if
 // only one for_each item is read, its key.
+//
+// A direct reference is written in the task itself. An indirect one is in a binding that the task uses: a local value, an
+// argument or a runbook's output. A taskShape describes an earlier task block, which may have become several engine tasks.
 
 // addTaskReferences extends t.Refers, which tells the engine the earlier tasks and for_each items whose results t uses.
 // node is the task's body, or the `over` expression of its rolling block.
@@ -32,9 +33,9 @@ func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, pos po
 
 // directRefs returns the references that are written in node, for one item of t. item may be nil.
 func (e *environment) directRefs(t *engine.Task, node hclsyntax.Node, item *engine.Item, earlier visibleTasks) (refs []engine.Ref) {
-	// keys has the KEY of each task.NAME.items[KEY], by the range of task.NAME.items. The walk visits parents first.
+	// keys has the KEY of each task.NAME.items[KEY], by the range of task.NAME.items, which the loop reaches afterwards.
 	keys := map[hcl.Range]hcl.Expression{}
-	_ = hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics {
+	for _, n := range syntaxNodesIn(node) {
 		switch n := n.(type) {
 		case *hclsyntax.Attribute:
 			// With for_each = task.NAME.items, each item depends only on the item with the same key.
@@ -46,15 +47,23 @@ func (e *environment) directRefs(t *engine.Task, node hclsyntax.Node, item *engi
 			keys[n.Collection.Range()] = n.Key
 		case *hclsyntax.ScopeTraversalExpr:
 			if n.Traversal.RootName() != "task" {
-				break
+				continue
 			}
 			if key, used := e.itemKey(n.Traversal, keys[n.Range()], item); used {
 				refs = append(refs, e.resolveTaskReference(n.Traversal, key, earlier)...)
 			}
 		}
+	}
+	return refs
+}
+
+// syntaxNodesIn lists root and all nodes below it, each parent before its children.
+func syntaxNodesIn(root hclsyntax.Node) (nodes []hclsyntax.Node) {
+	_ = hclsyntax.VisitAll(root, func(n hclsyntax.Node) hcl.Diagnostics {
+		nodes = append(nodes, n)
 		return nil
 	})
-	return refs
+	return nodes
 }
 
 // resolveTaskReference converts task.NAME. If the name is computed, the reference may mean any earlier task.
@@ -93,19 +102,23 @@ func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
 	return refs
 }
 
-// refs returns the references to the task's item with this key, or to the whole task if key is "".
+// refs returns references to the engine tasks that produce the item with this key, which may be anyItemKey.
 func (s *taskShape) refs(key string) (refs []engine.Ref) {
 	if s.loop != nil && s.loop.numbered {
-		key = "" // in a loop over results, only the run decides which call gets an item (call_loops.go)
+		key = anyItemKey // in a loop over results, only the run decides which call gets an item (call_loops.go)
 	}
-	if s.usesRunbook && key != "" { // all tasks of that item's call, or of all calls if no call has the key
-		return cmp.Or(s.byItem[key], s).refs("")
+	if s.usesRunbook && key != anyItemKey {
+		if callForItem := s.byItem[key]; callForItem != nil {
+			return callForItem.refs(anyItemKey)
+		}
+		return s.refs(anyItemKey)
 	}
-	if s.items { // one engine task runs all items
+	if oneTaskRunsAllItems := s.items; oneTaskRunsAllItems {
 		return []engine.Ref{{Path: s.task.Path, Key: key}}
 	}
 	for _, part := range s.engineTasks() { // a plain task, the tasks of a called runbook, or one task NAME[KEY] per item
-		if key == "" || !part.items || strings.HasSuffix(part.name, "["+key+"]") {
+		forOtherItem := key != anyItemKey && part.items && !strings.HasSuffix(part.name, "["+key+"]")
+		if !forOtherItem {
 			refs = append(refs, engine.Ref{Path: part.task.Path})
 		}
 	}
@@ -117,52 +130,4 @@ func forEachOf(node hclsyntax.Node) *hclsyntax.Attribute {
 		return body.Attributes["for_each"]
 	}
 	return nil
-}
-
-// itemKey returns the key in task.NAME.items[KEY], or "" if the reference may mean any item. index is the expression of
-// a computed KEY, or nil. used is false for a null key, which can occur only in a branch that is not taken.
-func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engine.Item) (key string, used bool) {
-	if part, _ := step(t, 2); part != "items" {
-		return "", true
-	}
-	v := cty.DynamicVal
-	if len(t) > 3 { // a literal key follows task.NAME.items, either a string or a number
-		if key, ok := step(t, 3); ok {
-			return key, true
-		}
-		if at, ok := t[3].(hcl.TraverseIndex); ok {
-			v = at.Key
-		}
-	} else if index != nil {
-		if computed, diags := index.Value(e.context(engine.Scope{Item: item}, e.usesOf(index.Variables()))); !diags.HasErrors() {
-			v = computed
-		}
-	}
-	text, err := convert.Convert(v, cty.String)
-	switch {
-	case err != nil || text.IsMarked() || !text.IsKnown():
-		return "", true
-	case text.IsNull():
-		return "", false
-	}
-	return text.AsString(), true
-}
-
-// itemsSource is the path of NAME in for_each = task.NAME.items; "" for any other expression.
-func (bu *builder) itemsSource(forEach hcl.Expression) string {
-	t, diags := hcl.AbsTraversalForExpr(forEach)
-	if diags.HasErrors() || len(t) != 3 || t.RootName() != "task" {
-		return ""
-	}
-	name, _ := step(t, 1)
-	attribute, _ := step(t, 2)
-	source := bu.env.tasks[name]
-	if attribute != "items" || source == nil || source.usesRunbook {
-		return ""
-	}
-	first := source.engineTasks()[0]
-	if !first.items { // the task has no for_each
-		return ""
-	}
-	return cmp.Or(source.path, first.task.Path) // source.path is set if there is one engine task per item
 }

@@ -1,10 +1,8 @@
 package upgrade
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,36 +16,20 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
 
-// apt's exit status does not prove that an upgrade is complete. After the installation, this file compares the host's
-// packages with the planned versions, reports the configuration files that dpkg has kept, and stores a summary on the
-// host.
+// apt's exit status does not prove that an upgrade is complete. So after the installation, this file reads the host's
+// packages again, compares them with the planned versions, and checks that the node can still boot. What was installed
+// is recorded even if apt has failed.
 
-// upgradeSummary is what an upgrade has done, kept on the node.
-type upgradeSummary struct {
-	Run      string            `json:"run"`
-	Packages []packages.Change `json:"packages"`
-	Kept     []string          `json:"kept,omitempty"`
-}
-
-// verifyAndRecordUpgrade verifies and records the result of the upgrade job, and returns apt's failure as an error.
+// verifyAndRecordUpgrade returns an error unless the upgrade is complete. before is the host's state before the
+// installation, with the planned changes in before.Upgrade. r is the result of the job that ran apt.
 func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before packages.State, r transport.Result) error {
 	host := t.Host().Name
 	after, earlier, err := readOutcome(ctx, t)
 	if err != nil {
 		return err
 	}
-	done := upgradeSummary{Run: t.Run()}
-	var missing []string
-	for _, c := range slices.Concat(before.Upgrade.Installs, before.Upgrade.Removes) {
-		if version := after.Configured[c.Name]; version != c.To {
-			missing = append(missing, fmt.Sprintf("%s is %s and should be %s", c.Name, orAbsent(version), orAbsent(c.To)))
-			continue
-		}
-		t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
-		if removed := c.To == ""; !removed {
-			done.Packages = append(done.Packages, c)
-		}
-	}
+	installed, missing := recordInstalledVersions(t, before, after)
+	done := upgradeSummary{Run: t.Run(), Packages: installed}
 	done.Kept = reportKeptConfigFiles(t, before, after, r)
 	if took, ok := parseJobDuration(string(r.Stdout)); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})
@@ -59,9 +41,25 @@ func verifyAndRecordUpgrade(ctx context.Context, t module.Target, before package
 	samePackages := len(done.Packages) == 0 && len(after.Versions) == len(before.Versions)
 	dpkgClean := len(after.Unfinished) == 0 && !after.Interrupted
 	if r.Exit != 0 && samePackages && dpkgClean {
-		return module.Untouched(err) // for example, apt did not get dpkg's lock
+		return module.Untouched(err) // the host is unchanged, for example because apt did not get dpkg's lock
 	}
 	return err
+}
+
+// recordInstalledVersions adds each planned package change that has happened to the run's report. It returns the
+// installations among them, and a message for each change that has not happened.
+func recordInstalledVersions(t module.Target, before, after packages.State) (installed []packages.Change, missing []string) {
+	for _, c := range slices.Concat(before.Upgrade.Installs, before.Upgrade.Removes) {
+		if version := after.Configured[c.Name]; version != c.To {
+			missing = append(missing, fmt.Sprintf("%s is %s and should be %s", c.Name, orAbsent(version), orAbsent(c.To)))
+			continue
+		}
+		t.Record(t.Host().Name, module.Version{Package: c.Name, Before: c.From, After: c.To})
+		if removed := c.To == ""; !removed {
+			installed = append(installed, c)
+		}
+	}
+	return installed, missing
 }
 
 // verifyInstallation returns an error unless the upgrade is completely installed and the node can boot.
@@ -117,91 +115,10 @@ func failedUpgradeAdvice(after packages.State, out string) string {
 
 func orAbsent(version string) string { return cmp.Or(version, "not installed") }
 
-// keptConfigFiles returns the configuration files that dpkg kept although their package has a new version. They are
-// named in dpkg's output, or a new version has appeared next to them.
-func keptConfigFiles(before, after packages.State, out string) []string {
-	var list []string
-	for line := range strings.Lines(out) {
-		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "Configuration file '"); ok {
-			path, _, _ = strings.Cut(path, "'")
-			list = append(list, path)
-		}
-	}
-	for _, path := range after.Offered { // such as /etc/issue.dpkg-dist
-		if !slices.Contains(before.Offered, path) {
-			list = append(list, path[:strings.LastIndexByte(path, '.')])
-		}
-	}
-	slices.Sort(list)
-	return slices.DeleteFunc(slices.Compact(list), func(path string) bool { return newConfigPath(after, path) == "" })
-}
-
-// reportKeptConfigFiles records and returns the files that a run of dpkg has kept.
-func reportKeptConfigFiles(t module.Target, before, after packages.State, r transport.Result) []string {
-	host, paths := t.Host().Name, keptConfigFiles(before, after, string(r.Stdout)+"\n"+string(r.Stderr))
-	for _, path := range paths {
-		t.Record(host, module.KeptFile{Path: path, New: newConfigPath(after, path)})
-		t.Warn(host, fmt.Sprintf("%s was modified on this node and is kept; compare it with the package's version in %s", path, newConfigPath(after, path)))
-	}
-	return paths
-}
-
-// newConfigPath returns the path of the package's version of a kept file, or "". It ignores .dpkg-new files, because
-// every configuration file of an unpacked package has one.
-func newConfigPath(after packages.State, path string) string {
-	for _, suffix := range []string{".dpkg-dist", ".ucf-dist"} {
-		if slices.Contains(after.Offered, path+suffix) {
-			return path + suffix
-		}
-	}
-	return ""
-}
-
 // parseJobDuration returns the duration that the job has printed in its output.
 func parseJobDuration(out string) (time.Duration, bool) {
 	_, rest, ok := strings.Cut(out, "pxrun: took ")
 	word, _, found := strings.Cut(rest, " ")
 	n, err := strconv.Atoi(word)
 	return time.Duration(n) * time.Second, ok && found && err == nil && n >= 0
-}
-
-// writeUpgradeSummary stores on the node what this run has installed, including before a resume. The task's outputs
-// are read from this summary.
-func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done upgradeSummary) error {
-	for _, c := range earlier.Packages {
-		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
-			done.Packages = append(done.Packages, c)
-		}
-	}
-	for _, path := range earlier.Kept {
-		if !slices.Contains(done.Kept, path) {
-			done.Kept = append(done.Kept, path)
-		}
-	}
-	text, err := json.Marshal(done)
-	if err != nil {
-		return err
-	}
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return err
-	}
-	if err := conn.Put(ctx, transport.File{Path: summaryFile, Content: bytes.NewReader(text), Mode: 0o644}); err != nil {
-		t.Warn(t.Host().Name, "cannot write the upgrade summary to "+summaryFile+": "+err.Error())
-	}
-	return nil
-}
-
-// readOutcome reads the host's packages and this run's upgrade summary. The summary is empty if another run made the
-// last upgrade.
-func readOutcome(ctx context.Context, t module.Target) (packages.State, upgradeSummary, error) {
-	s, err := readPackages(ctx, t)
-	return s, summaryOfRun(t, s), err
-}
-
-func summaryOfRun(t module.Target, s packages.State) (done upgradeSummary) {
-	if json.Unmarshal(s.Summary, &done) != nil || done.Run != t.Run() || done.Run == "" {
-		done = upgradeSummary{} // none, or cut off by a full disk
-	}
-	return done
 }

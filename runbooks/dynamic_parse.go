@@ -1,0 +1,113 @@
+package runbooks
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hcldec"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/schema"
+)
+
+// This file parses a dynamic block, without evaluating anything. dynamic.go then checks its expressions.
+//
+//	dynamic "disk" {
+//	  for_each = var.disks
+//	  iterator = d        # optional; the default is the block type
+//	  labels   = [d.key]  # only if blocks of that type have labels
+//	  content { … d.value … }
+//	}
+
+// dynamicBlock is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
+// for_each.
+type dynamicBlock struct {
+	block    *hclsyntax.Block
+	header   hcl.BlockHeaderSchema // of the blocks that it generates
+	forEach  hclsyntax.Expression
+	iterator string
+	labels   []hcl.Expression
+	content  *hclsyntax.Body
+}
+
+// dynamicIn parses a dynamic block in a task's arguments. bodySchema has the block types that the module allows there.
+func (a *arguments) dynamicIn(b *hclsyntax.Block, bodySchema *schema.Body) (*dynamicBlock, diag.List) {
+	if len(b.Labels) != 1 {
+		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
+			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())
+	}
+	for _, header := range hcldec.ImpliedSchema(bodySchema.Spec()).Blocks {
+		if header.Type == b.Labels[0] {
+			return readDynamic(b, header)
+		}
+	}
+	return nil, diag.List{a.unknownGeneratedType(b)}
+}
+
+// unknownGeneratedType returns the error for `dynamic "TYPE"` if the module has no blocks of that type. To get the same
+// message and suggestions as for a plain `TYPE { … }`, it builds that block and has it explained.
+func (a *arguments) unknownGeneratedType(b *hclsyntax.Block) *hcl.Diagnostic {
+	plain := withBody(b, &hclsyntax.Body{})
+	plain.Type = b.Labels[0]
+	plain.TypeRange = b.LabelRanges[0]
+	plain.Labels = nil
+	if len(b.Body.Blocks) > 0 {
+		plain.Body = b.Body.Blocks[0].Body
+	}
+	problem := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
+	surroundings := a.placeOf(problem)
+	surroundings.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{plain}}
+	return surroundings.unknown(problem)
+}
+
+// readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
+func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
+	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
+		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
+			"a single content { … } block, next to for_each.", header.Type), b.DefRange())
+	}
+	if _, diags := contentOf(b.AsHCLBlock(), dynamicSchema(len(header.LabelNames) > 0)); diags.HasErrors() {
+		return nil, diags
+	}
+	attrs := b.Body.Attributes
+	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
+	d.content = b.Body.Blocks[0].Body
+	if d.iterator == "" {
+		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
+			attrs["iterator"].Expr.Range())
+	}
+	if labels := attrs["labels"]; labels != nil {
+		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
+			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels must be a list in brackets with the %s of each "+
+				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
+		}
+	}
+	return d, nil
+}
+
+// generatedBlockType is the type of the blocks that a dynamic block stands for; "" for any other block.
+func generatedBlockType(b *hclsyntax.Block) string {
+	if b.Type != "dynamic" || len(b.Labels) != 1 {
+		return ""
+	}
+	return b.Labels[0]
+}
+
+// iteratorOf returns the name of a dynamic block's iterator variable, or "" if the name is invalid.
+func iteratorOf(b *hclsyntax.Block) string {
+	if attr := b.Body.Attributes["iterator"]; attr != nil {
+		return hcl.ExprAsKeyword(attr.Expr)
+	}
+	return generatedBlockType(b)
+}
+
+func dynamicSchema(labelled bool) *hcl.BodySchema {
+	s := &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "for_each", Required: true}, {Name: "iterator"}},
+		Blocks:     []hcl.BlockHeaderSchema{{Type: "content"}},
+	}
+	if labelled {
+		s.Attributes = append(s.Attributes, hcl.AttributeSchema{Name: "labels", Required: true})
+	}
+	return s
+}
