@@ -4,24 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
-	"sync"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/inventory"
-	"github.com/sourcegraph/conc/iter"
 )
 
 // Finding is one result of Check.
@@ -60,19 +51,23 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 		return []Finding{{CheckFailed, "files", "the site does not load",
 			"correct the files, or let this user read them. A service has its own /tmp, and does not get your environment variables: use --var-file or --env-file"}}, err
 	}
-	enabled, _ := s.Schedules() // cannot fail without names
-	if len(enabled) == 0 {
+	declared, _ := s.Schedules() // cannot fail without names
+	if len(declared) == 0 {
 		if hint := controller.OmittedFilesHint(site, "schedule check"); hint != "" {
 			return s.checkUnscheduled(ctx), controller.Invalid("%s", hint)
 		}
 		return s.checkUnscheduled(ctx),
 			controller.Invalid("the site has no schedule block.\nSee docs/reference/schedules.md, or create an example in an empty folder: pxrun init --example nightly-upgrade")
 	}
+
 	all = []Finding{passed("files", strings.Join(site.Paths(), ", ")), s.checkState()}
-	if enabled = slices.DeleteFunc(enabled, func(sch schedule.Schedule) bool { return !sch.Enabled }); len(enabled) == 0 {
+	enabled := slices.DeleteFunc(declared, func(sch schedule.Schedule) bool { return !sch.Enabled })
+	if len(enabled) == 0 {
 		all = append(all, s.checkUnscheduled(ctx)...)
 		return append(all, Finding{CheckWarning, "schedules", "no schedule is enabled", "enable a schedule, then check again"}), nil
 	}
+
+	// The site was loaded without secrets. Loading it again with them tells the two kinds of failure apart.
 	withSecrets := site
 	for _, sch := range enabled {
 		withSecrets.SecretsOf = append(withSecrets.SecretsOf, sch.Runbook)
@@ -83,34 +78,15 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 				"or keep it in /etc/pve/priv, which all nodes share. For a secret from a prompt or an environment variable, " +
 				"use --credential " + secret.CredentialPrefix + "NAME=FILE or --credential " + secret.CredentialAge + "=FILE"}), err
 	}
+
+	// The remaining checks need a scheduler that can connect to hosts.
 	if s, err = Open(ctx, c, site); err != nil {
 		return all, err
 	}
-	all = append(append(all, passed("secrets", "all secrets that the schedules need can be read")), s.checkNotifies()...)
+	all = append(all, passed("secrets", "all secrets that the schedules need can be read"))
+	all = append(all, s.checkNotifies()...)
 	all = s.appendClusterChecks(ctx, all, enabled)
 	return all, errors.Join(context.Cause(ctx), s.Close())
-}
-
-// appendClusterChecks appends to all the results of the checks that connect to hosts.
-func (s *Scheduler) appendClusterChecks(ctx context.Context, all []Finding, enabled []schedule.Schedule) []Finding {
-	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
-	for _, h := range s.doc.Site.Hosts {
-		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
-	}
-	loggedIn := func(cluster *inventory.Cluster) bool { // a refused login is not repeated
-		return slices.ContainsFunc(cluster.Nodes, func(node string) bool { return k.logins[node]().Status != CheckFailed })
-	}
-	ready, explained := s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, loggedIn))
-	k.explained = explained
-	found := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}.Map(enabled, func(sch *schedule.Schedule) []Finding {
-		return k.checkSchedule(ctx, *sch)
-	})
-	for _, f := range slices.Concat(found...) {
-		if !slices.Contains(all, f) { // schedules share hosts and boards
-			all = append(all, f)
-		}
-	}
-	return append(all, ready...)
 }
 
 // checkState verifies that the state folder is writable.
@@ -158,55 +134,3 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 	}
 	return all
 }
-
-// checker logs in to each host once: sshd locks an address out after a few refusals.
-type checker struct {
-	*Scheduler
-	logins map[string]func() Finding
-	// explained are the problems that the findings of readiness describe, by cluster.
-	explained map[string][]string
-}
-
-// checkSchedule checks the hosts that a schedule needs, and plans its runbook.
-func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Finding {
-	subject := "schedule " + sch.Name
-	all := k.checkCluster(ctx, sch.Cluster)
-	if sch.After != nil {
-		if other, err := k.findSchedule(sch.After.Schedule); err == nil {
-			all = append(all, k.checkCluster(ctx, other.Cluster)...)
-		}
-	}
-	if Failed(all) {
-		return append(all, Finding{Status: CheckWarning, Subject: subject, Detail: "not planned, because of the failures above"})
-	}
-	quiet := *k.controller
-	quiet.View = quietView{k.controller.View}
-	plan, err := quiet.Plan(ctx, k.Request(sch), "", controller.NewInterrupts())
-	see := "see " + k.command("schedule plan", sch.Name)
-	if err != nil {
-		return append(all, Finding{CheckFailed, subject, transport.Explain(err), see})
-	}
-	for _, task := range plan.Tasks {
-		all = append(all, k.checkHosts(task.On)...)
-	}
-	all = append(all, k.checkGates(ctx, &quiet, sch)...)
-	next := sch.Next(k.controller.Now())
-	switch blocked := plan.Blocked(); {
-	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then
-		return append(all, Finding{CheckWarning, subject, "a run would be refused now: " + describeRefusals(plan, k.explained[sch.Cluster]), see})
-	case blocked != nil:
-		return append(all, Finding{CheckFailed, subject, blocked.Error(), see})
-	case next.IsZero():
-		return append(all, Finding{CheckWarning, subject, "the schedule never runs", "correct the cron expression"})
-	}
-	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next run %s", sch.Runbook, sch.Stamp(next))))
-}
-
-// quietView shows nothing of a plan.
-type quietView struct{ controller.View }
-
-func (v quietView) Report(*journal.Run) event.Sink          { return v }
-func (quietView) Plan(*engine.Plan) error                   { return nil }
-func (quietView) Problems(diag.List) error                  { return nil }
-func (quietView) Handle(context.Context, event.Event) error { return nil }
-func (quietView) Close() error                              { return nil }

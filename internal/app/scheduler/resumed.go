@@ -12,7 +12,7 @@ import (
 
 // After a scheduled run has failed, a person may finish it with `pxrun resume`, or roll it back. The board may then
 // still show the failure. This file reads the real outcome from the run's record, and corrects the board's entry
-// (Entry.Amend), so that the schedules that wait for this run can continue.
+// (Entry.Amend), so that the schedules that wait for this run can continue. refreshOutcome is the entry point.
 
 // readUnfinishedRun returns the record of the run that the board lists as unfinished. A person may have resumed that
 // run since, on any machine. It returns nil if there is no such run, or the record cannot be read.
@@ -34,7 +34,8 @@ func resumedOutcome(record *journal.Record) (o schedule.Outcome, ok bool) {
 	if isRolledBack(record) {
 		return rolledBackOutcome(record), true
 	}
-	if record == nil || record.State != journal.Over || len(record.Resumed) == 0 {
+	hasEnded := record != nil && record.State == journal.Over
+	if !hasEnded || len(record.Resumed) == 0 {
 		return o, false
 	}
 	last := record.Resumed[len(record.Resumed)-1]
@@ -42,7 +43,8 @@ func resumedOutcome(record *journal.Record) (o schedule.Outcome, ok bool) {
 	o.Status = record.History.Status
 	o.Ended = record.History.Last
 	o.Reason = "resumed by " + last.Controller
-	return o, last.Schedule == "" // otherwise it was a takeover, which records its own outcome
+	resumedByPerson := last.Schedule == "" // otherwise it was a takeover, which records its own outcome
+	return o, resumedByPerson
 }
 
 func isRolledBack(record *journal.Record) bool {
@@ -83,7 +85,8 @@ func (w *worker) refreshOutcome(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o, ok := w.resumedOutcomeWithVersions(ctx, w.readUnfinishedRun(ctx, w.sch, b.Entry(w.sch.Name), now))
+	record := w.readUnfinishedRun(ctx, w.sch, b.Entry(w.sch.Name), now)
+	o, ok := w.resumedOutcomeWithVersions(ctx, record)
 	if !ok {
 		return nil
 	}

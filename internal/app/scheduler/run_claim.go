@@ -22,8 +22,13 @@ var (
 // recordOutcomeTimeout limits the work after a run has ended. An interrupt does not cancel that work.
 const recordOutcomeTimeout = 5 * time.Minute
 
-// runClaim starts or resumes the run that this process has claimed. It renews the claim meanwhile, and records the
-// outcome on the board.
+// runClaim starts or resumes the run that this process has claimed, and renews the claim meanwhile. What then becomes
+// of the claim depends on the run:
+//
+//  1. It could not start, because another run has the cluster's lease: it is postponed.
+//  2. It has ended: its outcome replaces the claim.
+//  3. A shutdown of this machine has cut it short: the claim is handed over to the next controller.
+//  4. It is unfinished for another reason: the claim expires, at once if there is an error, and a takeover follows.
 func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	renewCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
 	var renewer conc.WaitGroup
@@ -31,23 +36,25 @@ func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	defer renewer.Wait()
 	defer stopRenewing()
 
-	outcome, notifyEvent, runErr := w.startOrResume(ctx, claim)
+	result, runErr := w.startOrResume(ctx, claim)
+	outcome := result.Outcome
 	w.lastRunID = outcome.Run
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordOutcomeTimeout)
 	defer cancel()
 	if locked, ok := errors.AsType[*leaseHeldError](runErr); ok {
 		return w.postponeForLease(ctx, claim, locked.LockedError)
 	}
-	handedOver := w.signals.HandingOver() && w.localRunStatus(outcome.Run) == "" // a shutdown has cut the run short
+	shuttingDown := w.signals.HandingOver()
+	cutShort := shuttingDown && w.localRunStatus(outcome.Run) == "" // the run's journal has no final status
 	hasEnded := outcome.Status != ""
-	if hasEnded && !handedOver {
-		return cmp.Or(runErr, w.recordOutcome(ctx, claim, outcome, notifyEvent))
+	if hasEnded && !cutShort {
+		return cmp.Or(runErr, w.recordOutcome(ctx, claim, outcome, result.notifyEvent))
 	}
 
 	// The run is unfinished, so its claim must expire for another try.
 	stopRenewing()
 	renewer.Wait() // a renewal in progress would bring the claim back
-	if handedOver {
+	if cutShort {
 		return w.handOverClaim(ctx, claim, runErr)
 	}
 	if runErr == nil {
@@ -73,63 +80,13 @@ func (w *worker) handOverClaim(ctx context.Context, claim schedule.Claim, runErr
 	return err
 }
 
-// recordOutcome replaces the claim on the board with the outcome of its run, and stores the notifications about it.
-// After a successful upgrade, it starts the soak: the time for which the cluster is watched before others follow.
-// notifyEvent is the event to notify, or "" for none.
-func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcome schedule.Outcome, notifyEvent string) error {
-	if outcome.Succeeded() && !w.sch.Drift {
-		outcome.Versions = w.beginSoak(ctx, outcome.Run)
-		defer w.wakeMonitor()
-	}
-	outcome.Reason = w.controller.Secrets.Redact(outcome.Reason)
-	shouldNotify := notifyEvent != "" && startedByTimer(claim)
-	err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-		e, err := w.claimedEntry(b)
-		if err != nil {
-			return err
-		}
-		outcome.Ended = now
-		if w.skippedByWave != nil {
-			w.recordWaveSkip(b, claim, outcome, post)
-		} else {
-			e.Settle(outcome)
-			if shouldNotify {
-				post(w.outcomeMessage(outcome, notifyEvent))
-			}
-		}
-		if w.driftReport != nil {
-			w.storeDrift(b, outcome.Due, now, post)
-		}
-		return nil
-	})
-	if shouldNotify && err != nil && !errors.Is(err, errClaimLost) { // the board has not stored the message
-		w.postLocally(w.outcomeMessage(outcome, notifyEvent))
-	}
-	if w.skippedByWave != nil && w.skippedByWave.endedSoak { // there may be no timer to send the message
-		w.outbox.Flush(ctx)
-	}
-	return err
-}
-
-// recordWaveSkip records that the run was skipped because it had to wait for other clusters. If a person must end
-// that wait (a hold), one cluster notifies it, once for each reason.
-func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome schedule.Outcome, post postFunc) {
-	skip := w.skippedByWave
-	isNewReason := b.Entry(w.sch.Name).SettleSkip(outcome)
-	if !isNewReason || hasMessage(b, soakAlertID(skip.Hold)) { // the soak monitor may have been quicker
-		return
-	}
-	unattended := startedByTimer(claim) || skip.endedSoak // nobody watches a command that waits for a soak
-	if skip.reportsHold && unattended {
-		post(w.heldMessage(outcome))
-	}
-}
-
 // renewClaim renews the claim until ctx ends. Losing the claim does not stop the run: a run cannot start without its
 // claim, and afterwards the lease excludes a second controller.
 func (w *worker) renewClaim(ctx context.Context) {
-	for pause := schedule.RenewEvery; wait.Sleep(ctx, pause) == nil; {
-		switch err := w.updateClaimedEntry(ctx, func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.claimant) }); {
+	extend := func(e *schedule.Entry, now time.Time) { e.Take(*e.Claim, now, w.claimant) } // sets a new expiry time
+	pause := schedule.RenewEvery
+	for wait.Sleep(ctx, pause) == nil {
+		switch err := w.updateClaimedEntry(ctx, extend); {
 		case errors.Is(err, errClaimLost):
 			return
 		case err != nil:

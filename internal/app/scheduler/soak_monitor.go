@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +15,14 @@ import (
 )
 
 // A soak is the time for which an upgraded cluster is watched before other clusters get the same update. It can last
-// for days, so the soak monitor checks the cluster at every tick of the timer, and notifies a fault at once. A fault
-// is an unreachable cluster or an incident, such as a crashed guest. Each check is a new process, which calls
-// monitorSoak and keeps its state in a local file, the job's cursor.
+// for days, so the soak monitor checks the cluster at every tick of the timer. A fault is an unreachable cluster or an
+// incident. When it is notified depends on its kind:
+//
+//   - a permanent fault: at once;
+//   - a fault that may be temporary: if a second check confirms it;
+//   - a routine fault, which healthy clusters also have briefly: once it has lasted for routineFor.
+//
+// Each tick is a new process, which calls monitorSoak and keeps its state in a local file, the job's cursor.
 
 const (
 	// monitorPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
@@ -57,7 +61,8 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	began := s.controller.Now()
 	cluster := w.checkSoak(ctx, &progress.Soak)
 	mayBeTemporary := hasFault(cluster) && !hasPermanentFault(cluster)
-	if mayBeTemporary && progress.Soak.Message == "" { // confirm it before the first alert
+	alreadyNotified := progress.Soak.Message != ""
+	if mayBeTemporary && !alreadyNotified {
 		if err := wait.Sleep(ctx, confirmAfter-s.controller.Now().Sub(began)); err != nil {
 			return err
 		}
@@ -71,15 +76,15 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 		w.updateSoakAlert(ctx, cluster, &progress.Soak)
 	}
 	pause := reviewEvery
-	if soaking || cluster.Claim.Live(cluster.Now) {
+	if upgrading := cluster.Claim.Live(cluster.Now); soaking || upgrading {
 		pause = pollInterval // the next tick
 	}
 	progress.NotBefore = s.controller.Now().Add(pause)
 	return progress.save(dir, job.Name)
 }
 
-// checkSoak returns the state of the worker's cluster, with its faults in Unread and Incidents. Outside a soak it
-// reads only the board, and finds no fault.
+// checkSoak updates state, and returns the worker's cluster with its faults: Unread says why it is unreachable, and
+// Incidents has the others. Outside a soak it reads only the board, and finds no fault.
 func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedule.Member {
 	m := w.readMember(ctx)
 	reachable := m.Unread == ""
@@ -87,8 +92,8 @@ func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedul
 		w.clearSoakAlert(ctx, state)
 		*state = soakMonitorState{Until: end}
 	}
-	if !m.Now.Before(state.Until) {
-		m.Unread = ""
+	if soaking := m.Now.Before(state.Until); !soaking {
+		m.Unread = "" // being unreachable is no fault now
 		return m
 	}
 	if !reachable {
@@ -114,8 +119,8 @@ func (state *soakMonitorState) dropBriefFaults(open []incident.Incident, now tim
 	return lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
 }
 
-// openIncidents returns the cluster's open incidents. It also stores them on the cluster, so that the hold remains
-// after a fault that leaves no trace, such as a paused VM.
+// openIncidents returns the incidents that are neither resolved nor accepted by the user (soak.Open drops the accepted
+// ones). It also stores them on the cluster, so that other clusters keep waiting after a fault that leaves no trace.
 func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
 	record, err := w.readSoakRecord(ctx, m, readWrite)
 	if err != nil {
@@ -128,84 +133,17 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
 			if stored.Run == record.Run { // else a newer upgrade has replaced the record meanwhile
 				stored.Open = incident.Without(stored.Open, resolved)
-				stored.Remember(found, false)
+				const includeTemporary = false
+				stored.Remember(found, includeTemporary)
 			}
 		})
 	}
-	return soak.Open(record.With(found), w.incidentPolicy(m.Cluster, w.awaitingSoak(w.sch)[0])), err
+	firstWaiting := w.awaitingSoak(w.sch)[0] // this schedule may accept further incidents
+	return soak.Open(record.With(found), w.incidentPolicy(m.Cluster, firstWaiting)), err
 }
 
 func hasFault(m schedule.Member) bool { return m.Unread != "" || len(m.Incidents) > 0 }
 
 func hasPermanentFault(m schedule.Member) bool {
 	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })
-}
-
-func isMonitor(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, monitorPrefix) }
-
-// soakMonitorJob returns the internal job that notifies incidents during the soak of a schedule's cluster. The job has
-// no due times and blocks nothing: each cluster checks for incidents itself before it starts.
-func soakMonitorJob(sch schedule.Schedule) schedule.Schedule {
-	return schedule.Schedule{Name: monitorPrefix + sch.Name, Cluster: sch.Cluster, Location: time.UTC}
-}
-
-func (s *Scheduler) soakMonitorJobs() (all []schedule.Schedule) {
-	for _, d := range s.doc.Schedules {
-		if s.isMonitored(d.Schedule) {
-			all = append(all, soakMonitorJob(d.Schedule))
-		}
-	}
-	return all
-}
-
-func (s *Scheduler) isMonitored(sch schedule.Schedule) bool {
-	return len(s.doc.Notifies) > 0 && len(s.awaitingSoak(sch)) > 0
-}
-
-// awaitingSoak returns the schedules that wait for the soak of sch: later waves, and those whose after block names it.
-func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule) {
-	reachedOwnWave := false // the schedules of a family are in the order of their waves
-	for _, d := range s.doc.Schedules {
-		reachedOwnWave = reachedOwnWave || (d.Name == sch.Name && sch.Wave != nil)
-		laterWave := reachedOwnWave && d.Family == sch.Family && d.Wave != sch.Wave
-		if (laterWave && sch.Wave.Soak > 0) || waitsForSoakOf(d.Schedule, sch) {
-			all = append(all, d.Schedule)
-		}
-	}
-	return all
-}
-
-// soakEnd is when the last schedule that waits for a cluster may start; zero if the cluster has nothing to soak.
-func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
-	lastRunSucceeded := m.Green != nil
-	nextRunHasBegun := m.Claim != nil && m.Claim.Run != ""
-	if !lastRunSucceeded || nextRunHasBegun {
-		return time.Time{}
-	}
-	ends := []time.Time{{}}
-	for _, next := range s.awaitingSoak(m.Schedule) {
-		if waitsForSoakOf(next, m.Schedule) {
-			ends = append(ends, next.Ready(*m.Green))
-		} else {
-			ends = append(ends, m.Soaked())
-		}
-	}
-	return slices.MaxFunc(ends, time.Time.Compare)
-}
-
-// wakeMonitor lets the next tick check whether a soak has begun.
-func (w *worker) wakeMonitor() {
-	if !w.isMonitored(w.sch) {
-		return
-	}
-	dir, err := w.createStateFolder()
-	if err != nil {
-		return // no tick works without that folder
-	}
-	job := soakMonitorJob(w.sch)
-	c, err := loadCursor(dir, job, w.controller.Now())
-	c.NotBefore = time.Time{}
-	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
-		w.controller.View.Warn("the health checks during the soak may start an hour late: " + err.Error())
-	}
 }

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/drift"
@@ -10,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -66,26 +64,39 @@ func (s *Scheduler) readStatuses(ctx context.Context, cluster string, statuses [
 	undelivered := s.controller.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
 	for _, status := range statuses {
 		status.Err, status.Undelivered = err, undelivered
-		memory := s.controller.ScheduleMemory(s.site, status.Name)
 		if err != nil {
-			status.Success = status.CountLost(memory.Board(status.Name), memory, status.Now, schedule.SkipPlanned)
-			status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
-			continue
+			s.fillStatusFromMemory(status)
+		} else {
+			s.fillStatusFromBoard(ctx, status, b, now)
 		}
-		status.Found = driftOf(b, status.Schedule)
-		entry := b.Entry(status.Name)
-		record := s.readUnfinishedRun(ctx, status.Schedule, entry, now)
-		if o, ok := resumedOutcome(record); ok {
-			entry.Amend(o)
-		} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
-			status.Resuming = record.LastBy()
-		}
-		status.Success = status.CountLost(b, memory, now, schedule.SkipPlanned)
-		status.Problem = s.stalledFinding(status.Schedule, status.Success, entry)
-		status.Entry = *entry
-		status.Now = now
-		status.Asks = s.readOpenQuestion(ctx, status.Schedule, entry.Claim, now)
 	}
+}
+
+// fillStatusFromMemory counts the runs since the last success (the "lost" runs) from this machine's state folder.
+func (s *Scheduler) fillStatusFromMemory(status *Status) {
+	memory := s.controller.ScheduleMemory(s.site, status.Name)
+	status.Success = status.CountLost(memory.Board(status.Name), memory, status.Now, schedule.SkipPlanned)
+	status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
+}
+
+func (s *Scheduler) fillStatusFromBoard(ctx context.Context, status *Status, b *schedule.Board, now time.Time) {
+	memory := s.controller.ScheduleMemory(s.site, status.Name)
+	status.Found = driftOf(b, status.Schedule)
+	entry := b.Entry(status.Name)
+
+	// The board may not know that a person has resumed its last run. The correction is shown, but not stored.
+	record := s.readUnfinishedRun(ctx, status.Schedule, entry, now)
+	if outcome, finished := resumedOutcome(record); finished {
+		entry.Amend(outcome)
+	} else if record != nil && record.State == journal.Running && len(record.Resumed) > 0 {
+		status.Resuming = record.LastBy()
+	}
+
+	status.Success = status.CountLost(b, memory, now, schedule.SkipPlanned)
+	status.Problem = s.stalledFinding(status.Schedule, status.Success, entry)
+	status.Entry = *entry
+	status.Now = now
+	status.Asks = s.readOpenQuestion(ctx, status.Schedule, entry.Claim, now)
 }
 
 // readOpenQuestion returns the question that a claimed run waits on; "" if there is none, or the record cannot be
@@ -99,71 +110,3 @@ func (s *Scheduler) readOpenQuestion(ctx context.Context, sch schedule.Schedule,
 	}
 	return s.controller.Asks(claim.Run)
 }
-
-// State is one word for the state of the schedule, and a phrase with the details.
-func (s Status) State() (word, detail string) {
-	due, overdue := s.OverdueRun(&s.Entry, s.Success, s.Now)
-	switch approval := s.Question; {
-	case s.Err != nil:
-		return "unknown", transport.Explain(s.Err)
-	case s.Claim.Live(s.Now) && s.Asks != "":
-		return "running", "running on " + s.Claim.Controller + " as run " + s.Claim.Run + ", which is waiting: " + s.Asks
-	case s.Claim.Live(s.Now):
-		return "running", strings.TrimSuffix("running on "+s.Claim.Controller+" as run "+s.Claim.Run, " as run ")
-	case s.Resuming != "":
-		return "running", s.Resuming + " has resumed run " + s.OpenRun(s.Now)
-	case s.Claim != nil:
-		return "interrupted", strings.TrimSuffix(s.Claim.Controller+" stopped during run "+s.Claim.Run, " during run ")
-	case !s.Enabled:
-		return "disabled", ""
-	case s.Pause.Covers(s.Now):
-		return "paused", s.Pause.Describe(s.Schedule)
-	case overdue && s.TooLate(due, s.Now):
-		return "overdue", s.Stamp(due) + " has no result: no controller has started the run"
-	case s.Obstacle != nil:
-		return "blocked", s.Stamp(s.Obstacle.Due) + " has not started: " + oneLine(s.Obstacle.Reason)
-	case s.AwaitsApproval():
-		return "waiting", "waiting for an approval until " + s.Stamp(approval.Until)
-	case approval != nil && approval.Yes:
-		return "approved", s.Stamp(approval.Due) + " is approved by " + approval.By
-	case approval != nil && approval.By != "":
-		return "rejected", s.Stamp(approval.Due) + " is rejected by " + approval.By
-	case overdue:
-		return "overdue", s.Stamp(due) + " has not started yet"
-	}
-	return "idle", ""
-}
-
-// AwaitsApproval reports whether the request for the next run's approval is open.
-func (s Status) AwaitsApproval() bool {
-	return s.Question != nil && s.Question.By == "" && s.Now.Before(s.Question.Until)
-}
-
-// NextRun is the next scheduled run outside of blackouts and the pause; the zero time if none is in sight.
-func (s Status) NextRun() time.Time {
-	due := s.Now
-	if s.Pause.Covers(due) {
-		if s.Pause.Until.IsZero() {
-			return time.Time{}
-		}
-		due = s.Pause.Until.Add(-time.Second)
-	}
-	due, _ = s.Outlook(due)
-	return due
-}
-
-// Describe formats an outcome of the schedule as one line.
-func (s Status) Describe(o schedule.Outcome) string {
-	parts := []string{s.Stamp(o.Due) + ": " + string(o.Status)}
-	for _, p := range [][2]string{{"", oneLine(o.Reason)}, {"started by ", o.StartedBy}, {"approved by ", o.ApprovedBy}, {"run ", o.Run}} {
-		if p[1] != "" {
-			parts = append(parts, p[0]+p[1])
-		}
-	}
-	if o.Takeovers > 0 {
-		parts = append(parts, "taken over by "+o.Controller)
-	}
-	return strings.Join(parts, ", ")
-}
-
-func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -25,48 +25,63 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 	if err := u.scheduler.controller.AgreeMany(ctx, u.parts); err != nil {
 		return err
 	}
-	fan := signals.Fan()    // passes an interrupt on to all parallel runs
-	var stopped atomic.Bool // no further cluster starts after one has failed or had to wait
-	runGroup := func(group []*controller.Part, maxParallel int) {
-		runs := pool.New().WithMaxGoroutines(maxParallel)
-		for _, p := range group {
-			runs.Go(func() {
-				if stopped.Load() || fan.Interrupted() {
-					p.Held = "not started"
-					return
-				}
-				p.Err = fan.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error { return u.runCluster(ctx, p, own) })
-				if p.Err != nil || p.Held != "" {
-					stopped.Store(true)
-				}
-			})
-		}
-		runs.Wait()
-	}
+	runner := &waveRunner{upgrade: u, interrupts: signals.Fan()}
 	for _, wave := range u.scheduler.doc.Waves {
 		runnable := u.partsToRun(wave)
 		begun := lists.Filter(runnable, func(p *controller.Part) bool { return u.begun[p.Request.Cluster] })
 		fresh := lists.Filter(runnable, func(p *controller.Part) bool { return !u.begun[p.Request.Cluster] })
 		// Unfinished clusters go first, because a cluster that has failed puts the rest of its wave on hold.
-		runGroup(begun, wave.MaxParallel)
-		runGroup(fresh, wave.MaxParallel)
+		runner.runGroup(ctx, begun, wave.MaxParallel)
+		runner.runGroup(ctx, fresh, wave.MaxParallel)
 	}
-	fan.Close()
-	return u.reportOutcome(ctx, fan.Interrupted())
+	runner.interrupts.Close()
+	return u.reportOutcome(ctx, runner.interrupts.Interrupted())
 }
+
+// waveRunner runs the clusters of one Apply.
+type waveRunner struct {
+	upgrade    *Upgrade
+	interrupts *controller.Fan // passes a Ctrl-C on to all parallel runs
+	stopped    atomic.Bool     // a cluster has failed or had to wait, so no further cluster starts
+}
+
+func (r *waveRunner) runGroup(ctx context.Context, group []*controller.Part, maxParallel int) {
+	runs := pool.New().WithMaxGoroutines(maxParallel)
+	for _, p := range group {
+		runs.Go(func() { r.runPart(ctx, p) })
+	}
+	runs.Wait()
+}
+
+// runPart upgrades one cluster, and stores the result in p.
+func (r *waveRunner) runPart(ctx context.Context, p *controller.Part) {
+	if r.stopped.Load() || r.interrupts.Interrupted() {
+		p.Held = "not started"
+		return
+	}
+	p.Err = r.interrupts.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error {
+		return r.upgrade.runCluster(ctx, p, own)
+	})
+	if p.Err != nil || partMustWait(p) {
+		r.stopped.Store(true)
+	}
+}
+
+func partMustWait(p *controller.Part) bool { return p.Held != "" }
 
 // partsToRun returns the parts of a wave that need a run and may start.
 func (u *Upgrade) partsToRun(wave schedule.Wave) []*controller.Part {
 	return lists.Filter(u.parts, func(p *controller.Part) bool {
-		wanted := !p.Skip || p.Later // Skip: it has no plan now; Later: it runs nevertheless
-		unblocked := p.Held == "" && p.Code() == engine.ExitDone
-		return wanted && unblocked && slices.Contains(wave.Clusters, p.Request.Cluster)
+		plannedNow, plannedWhenReached := !p.Skip, p.Later
+		needsRun := plannedNow || plannedWhenReached
+		mayStart := !partMustWait(p) && p.Code() == engine.ExitDone // its plan has no error or refusal
+		return needsRun && mayStart && slices.Contains(wave.Clusters, p.Request.Cluster)
 	})
 }
 
 // reportOutcome shows the result of each cluster. It returns an error if any cluster still needs the upgrade.
 func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
-	waiting := lists.Filter(u.parts, func(p *controller.Part) bool { return p.Held != "" })
+	waiting := lists.Filter(u.parts, partMustWait)
 	began := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Began })
 	if len(waiting) > 0 && began && !interrupted {
 		u.updateReasons(ctx, waiting)
@@ -90,7 +105,7 @@ func (u *Upgrade) updateReasons(ctx context.Context, waiting []*controller.Part)
 		m := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == p.Request.Cluster })
 		switch verdict := rollout.Admission(m, u.selectedClusters); {
 		case m.Pause.Covers(m.Now): // the pause remains the reason
-		case verdict.Held():
+		case verdict.Held(): // a person must resolve a problem; showHolds will print the advice
 			p.Held = verdict.Reason
 			u.noteHold(rollout, verdict.Hold)
 		case !verdict.Until.IsZero(): // the cluster waits for the end of a soak

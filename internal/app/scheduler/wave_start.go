@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/app/soak"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
@@ -15,16 +13,6 @@ import (
 // claimed its run polls the boards of all clusters (a schedule.Rollout), and Rollout.Admission says whether it may start.
 // It may have to wait for running upgrades (Admission.Soon), for the end of the soak in which an earlier wave is
 // watched (Admission.Until), or for a person to resolve a problem (Admission.Hold).
-
-// waveSkip describes why the waves did not let a claimed run start.
-type waveSkip struct {
-	schedule.Admission
-	rollout schedule.Rollout
-	// reportsHold is true for the one cluster that notifies the hold.
-	reportsHold bool
-	// endedSoak says that the hold came while this process was waiting for a soak.
-	endedSoak bool
-}
 
 // memberIndex returns the index of the worker's cluster in a rollout.
 func (w *worker) memberIndex() int {
@@ -70,16 +58,18 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 // admitsCluster reports whether the cluster may start now.
 func admitsCluster(a schedule.Admission) bool { return a.Reason == "" }
 
-// tryWaveStart enters the round if the cluster may start. Otherwise the result has a Reason. lastReason is from
-// the previous attempt.
+// tryWaveStart enters the round if nothing objects. Otherwise the result's Reason has the first objection. It checks
+// the boards, the clusters' health, the time window, the approval, and last whether another cluster starts at the same
+// moment. lastReason is the objection of the previous try.
 func (w *worker) tryWaveStart(
 	ctx context.Context, rollout schedule.Rollout, windowEnd time.Time, lastReason string,
 ) (schedule.Admission, error) {
 	own := rollout[w.memberIndex()]
 	admission := rollout.Admission(own, w.selectedClusters)
-	finished := !rollout.First(own) && rollout.Stage(own).Done()
-	stillQueued := admission.Reason == lastReason && (admission.Soon || admission.Held())
-	if finished || stillQueued { // examining costs far more than reading
+	// Examining the clusters costs far more than reading their boards, so it is omitted if the boards give a clear no.
+	alreadyUpgraded := !rollout.First(own) && rollout.Stage(own).Done() // only the first wave can begin a new round
+	waitsForRunsOrPerson := admission.Soon || admission.Held()
+	if alreadyUpgraded || (waitsForRunsOrPerson && admission.Reason == lastReason) {
 		return admission, nil
 	}
 	// examineClusters adds incidents and health problems to rollout, which can change the admission.
@@ -97,6 +87,8 @@ func (w *worker) tryWaveStart(
 		admission.Reason = admission.Hold.Reason
 		return admission, nil
 	}
+
+	// The first wave installs the newest packages, and later waves install the versions that it has tested.
 	w.tested = nil
 	if !rollout.First(own) {
 		w.tested = w.testedFor(ctx, own.Cluster, firstWave)
@@ -106,84 +98,4 @@ func (w *worker) tryWaveStart(
 		admission.Reason, admission.Soon = "the upgrade of another cluster started at the same time", true
 	}
 	return admission, err
-}
-
-// newWaveSkip describes a wait that the worker has given up. If that blocks the round, the result
-// has a hold.
-func (w *worker) newWaveSkip(rollout schedule.Rollout, admission schedule.Admission, windowEnd time.Time) *waveSkip {
-	own := rollout[w.memberIndex()]
-	skip := &waveSkip{Admission: admission, rollout: rollout}
-	if admission.Held() {
-		// A cluster reports its own missing approval. Other holds may block several clusters, and the first reports them.
-		skip.reportsHold = admission.Hold.Cause == schedule.Unapproved || rollout.Held().Of.Cluster == own.Cluster
-		return skip
-	}
-	hasWindow := !windowEnd.IsZero()
-	switch {
-	case admission.Soon && !hasWindow: // the upgrades of other clusters take too long
-		skip.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + admission.Reason
-	case rollout.First(own) && !rollout.Stage(own).Done(): // the whole round waits for its next scheduled run
-		skip.Reason = "the time window of cluster " + own.Cluster + " ended before its upgrade could start"
-	default: // an ordinary wait, such as a long soak
-		return skip
-	}
-	skip.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: skip.Reason, By: own.Schedule, Of: own.Schedule}
-	skip.reportsHold = true
-	return skip
-}
-
-// enterRound announces the run on the cluster's board, and then reads the other boards again. If two clusters begin at
-// the same time, at least one sees the other, so the wave's limit needs no shared lock.
-func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round int) (entered bool, err error) {
-	announce := func(token string) error {
-		return w.board.Update(ctx, func(b *schedule.Board, now time.Time) error {
-			if _, err := w.claimedEntry(b); err != nil {
-				return err
-			}
-			if w.selectedClusters != nil && b.Round(w.sch.Name).Number != round { // a person has started this round
-				b.SetApproved(w.sch.Name, nil)
-			}
-			b.Enter(w.sch.Name, schedule.Round{Number: round, Entered: now, Token: token})
-			return nil
-		})
-	}
-	// The run will replace the baseline, so the incidents since the previous upgrade must be stored first.
-	if err := w.closeSoak(ctx, rollout); err != nil {
-		return false, err
-	}
-	if err := w.recordRoundOnFirstWave(ctx, rollout, round); err != nil {
-		return false, err
-	}
-	if err := announce(w.claimant.Token); err != nil {
-		return false, err
-	}
-	again := w.readRollout(ctx, w.members)
-	admission := again.Admission(again[w.memberIndex()], w.selectedClusters)
-	if admitsCluster(admission) && admission.Round == round {
-		return true, nil
-	}
-	return false, announce("") // withdraw the announcement
-}
-
-// recordRoundOnFirstWave stores on the first wave's clusters that this cluster begins a round. If this cluster later
-// becomes unreachable, the others know that the update may be the cause.
-func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
-	for _, m := range r {
-		unreadable := m.Unread != ""
-		if !r.First(m) || unreadable {
-			continue
-		}
-		first := w.newWorker(m.Schedule, nil)
-		err := first.soakStore().Update(ctx, func(record *soak.Record) {
-			if record.Began == nil {
-				record.Began = map[string]int{}
-			}
-			record.Began[w.sch.Cluster] = round
-		})
-		first.board.Close()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

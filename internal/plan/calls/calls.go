@@ -12,7 +12,6 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/shellscan"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -89,10 +88,17 @@ func argument(u lua.Use, i int) lua.Value {
 	return u.Args[i]
 }
 
+// problem returns the message for a use, or "". The function must be allowed in this place, and the names that the use
+// mentions must exist.
 func (p Place) problem(u lua.Use) string {
 	if problem := p.describeMisplacedCall(u); problem != "" {
 		return problem
 	}
+	return p.describeUnknownName(u)
+}
+
+// describeUnknownName returns a message if the use names something that does not exist, or else "".
+func (p Place) describeUnknownName(u lua.Use) string {
 	if name, ok := strings.CutPrefix(u.Name, "args."); ok {
 		return p.Arguments.describeUnknown(name, "The runbook declares no argument %q, so its value is nil.")
 	}
@@ -100,7 +106,7 @@ func (p Place) problem(u lua.Use) string {
 	if u.Missing {
 		return fmt.Sprintf("require() finds no module %q, or the module has a syntax error.", first)
 	}
-	if table, _, inTable := strings.Cut(u.Name, "."); inTable && u.Called {
+	if table, _, inTable := strings.Cut(u.Name, "."); inTable && u.Called { // such as http.get(…)
 		return functionsByTable()[table].describeUnknown(u.Name, "There is no function %s.")
 	}
 	switch u.Name {
@@ -130,59 +136,7 @@ var functionsByTable = sync.OnceValue(func() map[string]Names {
 	return tables
 })
 
-var runbookOnlyFunctions = []string{"task", "step", "notify", "report.save", ":migrate"}
-
-func (p Place) describeMisplacedCall(u lua.Use) string {
-	name := strings.TrimPrefix(u.Name, ":")
-	switch {
-	case p.Kind != Runbook && slices.Contains(runbookOnlyFunctions, u.Name):
-		return fmt.Sprintf(`%s works only in a runbook, and this script is used as %s. Declare it as runbook "NAME" { script = "FILE" }.`,
-			name, p.Kind)
-	case p.Kind == Gate && isCertainChange(u):
-		return fmt.Sprintf("%s can make changes, but a gate must be read-only. Use query() for a read-only command. To make changes, use a hook.", name)
-	case (p.Kind == Gate || p.Kind == Module) && strings.HasPrefix(u.Name, "undo."):
-		return fmt.Sprintf("%s works only in a runbook, a lua task or a hook, and this script is used as %s.", name, p.Kind)
-	case p.Kind == Runbook && hasRenewOption(u):
-		return "The option \"renew\" of undo.call works only in a lua task or a hook, and this script is used as a runbook."
-	case p.Kind != Gate && u.Name == "retry":
-		return fmt.Sprintf("retry() works only in a gate, and this script is used as %s. Use wait() instead.", p.Kind)
-	case p.Kind == Module && u.Name == "secret":
-		return "A module gets its secrets as arguments. Declare an argument of type \"secret\"."
-	case !p.HTTP && strings.HasPrefix(u.Name, "http."):
-		return fmt.Sprintf("%s needs http = true in the block that declares the script as %s.", name, p.Kind)
-	case p.NoCluster && u.Name == "cluster":
-		return "The script is used in a runbook that has no cluster. Add cluster = cluster.<name> to the runbook."
-	}
-	return ""
-}
-
-func hasRenewOption(u lua.Use) bool {
-	options, _ := argument(u, 2).(map[string]lua.Value)
-	_, set := options["renew"]
-	return set && u.Name == "undo.call"
-}
-
-// isCertainChange reports whether a call of a method is sure to count as a change.
-func isCertainChange(u lua.Use) bool {
-	switch u.Name {
-	case ":write", ":start", ":shutdown", ":reboot", ":set", ":delete_snapshot", ":rollback":
-		return true
-	case ":snapshot": // a cluster's snapshot method has no argument, and only reads
-		return len(u.Args) > 0
-	case ":query": // meant for reading, but the command may be a known change such as "systemctl stop"
-		command, _ := argument(u, 0).(string)
-		return len(u.Args) == 1 && shellscan.Script(command) != ""
-	case ":run": // a change by default; options that are computed might say changes = false
-		options, written := argument(u, 1).(map[string]lua.Value)
-		if !written {
-			return len(u.Args) == 1
-		}
-		value, set := options["changes"]
-		return !set || value == true
-	}
-	return false
-}
-
+// describeInvalidTask checks the name and the argument names in task("name", { argument = … }).
 func (p Place) describeInvalidTask(u lua.Use) string {
 	name, written := argument(u, 0).(string)
 	if !written || !slices.Contains(p.Tasks, name) {

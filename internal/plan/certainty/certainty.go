@@ -87,21 +87,36 @@ func (r Reader) SeesOtherHosts() bool {
 
 // Affects reports whether the change may alter what a task reads.
 func (c Change) Affects(r Reader) bool {
-	switch {
-	case c.Reach == traits.Nothing || r.Reach == traits.Nothing:
+	if c.Reach == traits.Nothing {
 		return false
-	case r.Reach == traits.Anything:
-		return true
-	case r.Reach == traits.Objects:
-		sharesObjects := c.Host == r.Host || (c.OnNode && r.ClusterWide)
-		return c.bypassesForecasts() && sharesObjects
-	case c.Reach == traits.Objects: // a reader of files sees objects only in /etc/pve
-		return slices.ContainsFunc(r.Paths, func(file string) bool { return within(file, clusterFiles) })
-	case c.Reach == traits.Listed:
-		return c.overlaps(r)
 	}
-	// The change may alter any file of its host, including those that other hosts see.
-	return c.Host == r.Host || r.SeesOtherHosts()
+	switch r.Reach {
+	case traits.Nothing:
+		return false
+	case traits.Anything:
+		return true
+	case traits.Objects:
+		return c.affectsObjectReader(r)
+	default: // listed paths, or a host's system
+		return c.affectsFileReader(r)
+	}
+}
+
+// affectsObjectReader handles a task that reads Proxmox VE's objects, such as guests or storages.
+func (c Change) affectsObjectReader(r Reader) bool {
+	sharesObjects := c.Host == r.Host || (c.OnNode && r.ClusterWide)
+	return c.bypassesForecasts() && sharesObjects
+}
+
+func (c Change) affectsFileReader(r Reader) bool {
+	switch c.Reach {
+	case traits.Objects: // they are stored in /etc/pve
+		return hasClusterFile(r.Paths)
+	case traits.Listed:
+		return c.overlaps(r)
+	default: // the change may alter any file of its host, including those that other hosts see
+		return c.Host == r.Host || r.SeesOtherHosts()
+	}
 }
 
 // IsDirect reports whether the change may create or remove exactly what an affected task needs. That is true of the
@@ -111,9 +126,10 @@ func (c Change) IsDirect() bool { return c.Reach == traits.Anything || c.Reach =
 // bypassesForecasts reports whether the change may alter Proxmox VE's objects unnoticed. The modules for those objects
 // take each other's planned changes into account, but cannot foresee the effect of a command or of a file in /etc/pve.
 func (c Change) bypassesForecasts() bool {
-	return c.Reach == traits.Anything || slices.ContainsFunc(c.Paths, func(file string) bool { return within(file, clusterFiles) })
+	return c.Reach == traits.Anything || hasClusterFile(c.Paths)
 }
 
+// overlaps reports whether one of the change's paths affects one of the reader's.
 func (c Change) overlaps(r Reader) bool {
 	for _, written := range c.Paths {
 		if c.Host != r.Host && !IsShared(written) {
@@ -136,4 +152,8 @@ func (c Change) overlaps(r Reader) bool {
 func within(file, dir string) bool {
 	rest, found := strings.CutPrefix(file, strings.TrimSuffix(dir, "/"))
 	return found && (rest == "" || rest[0] == '/')
+}
+
+func hasClusterFile(paths []string) bool {
+	return slices.ContainsFunc(paths, func(file string) bool { return within(file, clusterFiles) })
 }

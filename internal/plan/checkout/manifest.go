@@ -4,8 +4,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
-	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/crypto/argon2"
@@ -70,12 +68,15 @@ func (m *Manifest) matches(sum, name, content string) bool {
 	return ok && m.sum(method, name, content) == sum
 }
 
-// withoutCheckoutPath replaces the path of the checkout at root with a placeholder in a value. If the site was inside
-// the plan's working directory, that directory counts as the top of the checkout.
+// withoutCheckoutPath replaces the checkout's paths in a value with placeholders, so that "/home/a/repo/site/key" and
+// "/ci/repo/site/key" become equal. root is the site's present folder. If the plan was saved from a folder above the
+// site, such as /home/a/repo, that folder moves with the site, and is replaced too.
 func (m *Manifest) withoutCheckoutPath(root, value string) string {
 	value = strings.ReplaceAll(value, root, "\x00root")
-	if top := m.relocate(root, m.Dir); inside(m.Dir, m.Root) && top != "/" {
-		value = strings.ReplaceAll(value, top, "\x00dir")
+	savedFromAbove := inside(m.Dir, m.Root)
+	movedDir := m.relocate(root, m.Dir) // /ci/repo in the example
+	if savedFromAbove && movedDir != "/" {
+		value = strings.ReplaceAll(value, movedDir, "\x00dir")
 	}
 	return value
 }
@@ -115,76 +116,4 @@ func methodFor(in input, redact func(string) string) string {
 		return slowMethod
 	}
 	return shortMethod
-}
-
-// nameOf returns the manifest's key for a file of another checkout. It tries the same path relative to the site, the
-// same absolute path, and the same path in the home folder.
-func (m *Manifest) nameOf(at Place, path string) string {
-	names := []string{relative(at.Root, path), relative(m.Root, path)}
-	if inside(at.Home, path) {
-		names = append(names, relative(m.Root, filepath.Join(m.Home, relative(at.Home, path))))
-	}
-	for _, name := range names {
-		if _, known := m.Files[name]; known {
-			return name
-		}
-	}
-	return names[0]
-}
-
-// Differences lists the inputs that differ from those of the saved plan, without their values. Inputs that are read
-// during planning count as missing only if planned is true.
-func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	seen := map[string]bool{}
-	for name, in := range r.inputs {
-		var how string
-		if in.kind.isFile() {
-			name = m.nameOf(at, name)
-			how = m.fileDiffers(name, in)
-		} else {
-			how = m.valueDiffers(name, in, at)
-		}
-		seen[name] = true
-		if how != "" {
-			all = append(all, name+" "+how)
-		}
-	}
-	addMissing := func(entries map[string]Entry, how string) {
-		for name, e := range entries {
-			shouldBeRead := planned || !e.Late
-			if shouldBeRead && !seen[name] && !e.Optional {
-				all = append(all, name+" "+how)
-			}
-		}
-	}
-	addMissing(m.Files, "was read for the plan but is no longer used")
-	addMissing(m.Values, "was set for the plan and is missing now")
-	slices.Sort(all)
-	return all
-}
-
-func (m *Manifest) fileDiffers(name string, in input) string {
-	switch e, known := m.Files[name]; {
-	case !known && in.kind.optional(), m.matches(e.Sum, name, in.content):
-		return ""
-	case !known:
-		return "was not read for the plan"
-	case in.content == unreadable:
-		return "is missing or cannot be read"
-	}
-	return "has changed"
-}
-
-func (m *Manifest) valueDiffers(name string, in input, at Place) string {
-	switch e, known := m.Values[name]; {
-	case !known && in.kind.optional():
-		return ""
-	case !known:
-		return "was not set for the plan"
-	case m.matches(e.Sum, name, in.content), m.matches(e.Moved, name, m.withoutCheckoutPath(at.Root, in.content)):
-		return ""
-	}
-	return "has a different value"
 }

@@ -11,7 +11,9 @@ import (
 
 // Users now continue despite a problem by accepting its name, as in --accept offline:pve3. Earlier releases had a
 // separate task argument for each kind of problem, as in tolerate = ["pve3"]. This file keeps those arguments working:
-// it turns them into rules of a Policy, which decides whether a problem stops a task.
+// it turns them into rules of a Policy, which decides whether a problem stops a task. Each argument has one function
+// below that matches its words against a Problem. Their special cases reproduce what the argument excused in those
+// releases, which named and grouped some problems differently.
 
 // Overrides are a task's old override arguments, which predate acceptances. Each keeps its released meaning: it
 // applies only to that task, and may excuse a problem that cannot be accepted.
@@ -32,17 +34,11 @@ const NoLegacy = "-"
 
 // With returns a policy that also excuses the problems that the old override arguments name.
 func (p Policy) With(o Overrides) Policy {
-	addRules := func(argument string, words []string, matches func(word string, problem Problem) bool) {
-		for _, word := range words {
-			excuse := Excuse{Text: fmt.Sprintf("%s = [%q]", argument, word), Legacy: true}
-			p = p.withRule(excuse, func(problem Problem) bool { return word != "" && matches(word, problem) })
-		}
-	}
-	addRules("tolerate", o.Tolerate, isAbsence)
-	addRules("tolerate", o.TolerateAll, isOnNode)
-	addRules("ceph_accept", o.CephAccept, isCephCheck)
-	addRules("allow_failed", o.AllowFailed, isFailedUnit)
-	addRules("ignore", o.Ignore, func(word string, problem Problem) bool { return problem.Legacy == word })
+	p = p.withLegacyList("tolerate", o.Tolerate, isAbsence)
+	p = p.withLegacyList("tolerate", o.TolerateAll, isOnNode)
+	p = p.withLegacyList("ceph_accept", o.CephAccept, isCephCheck)
+	p = p.withLegacyList("allow_failed", o.AllowFailed, isFailedUnit)
+	p = p.withLegacyList("ignore", o.Ignore, hasLegacyName)
 	if o.InactiveStorages {
 		excuse := Excuse{Text: "allow_inactive_storages", Legacy: true}
 		p = p.withRule(excuse, func(problem Problem) bool { return problem.Check == "storage" && problem.BeforeDrain })
@@ -50,18 +46,31 @@ func (p Policy) With(o Overrides) Policy {
 	for _, name := range slices.Sorted(maps.Keys(o.Decided)) {
 		if reason := strings.TrimSpace(o.Decided[name]); reason != "" && name != "" {
 			excuse := Excuse{Text: fmt.Sprintf("decided = { %q = %q }", name, reason), Legacy: true}
-			p = p.withRule(excuse, func(problem Problem) bool { return problem.Legacy == name })
+			p = p.withRule(excuse, func(problem Problem) bool { return hasLegacyName(name, problem) })
 		}
 	}
 	return p
 }
 
+// withLegacyList adds one rule for each word in an argument's list.
+func (p Policy) withLegacyList(argument string, words []string, matches func(word string, problem Problem) bool) Policy {
+	for _, word := range words {
+		excuse := Excuse{Text: fmt.Sprintf("%s = [%q]", argument, word), Legacy: true}
+		p = p.withRule(excuse, func(problem Problem) bool { return word != "" && matches(word, problem) })
+	}
+	return p
+}
+
+func hasLegacyName(name string, p Problem) bool { return p.Legacy == name }
+
+// isOnNode reports whether a problem belongs to a node. LegacyNode is set if earlier releases blamed another node than
+// Problem.Node.
 func isOnNode(node string, p Problem) bool { return cmp.Or(p.LegacyNode, p.Node) == node }
 
 // isAbsence reports whether a problem only says that the node is down or in maintenance, or follows from that.
 func isAbsence(node string, p Problem) bool {
 	switch p.Check {
-	case "ceph", "ha": // tolerate never reached these consequences
+	case "ceph", "ha": // tolerate never excused these, even if an absent node caused them
 		return false
 	case "membership":
 		return p.LegacyNode == node
@@ -94,6 +103,7 @@ func isCephCheck(name string, p Problem) bool {
 	return (p.Check == "ceph" || p.Check == "ceph_unavailable") && check == name
 }
 
+// isFailedUnit reports whether a problem is a failed systemd unit that matches a pattern of allow_failed.
 func isFailedUnit(pattern string, p Problem) bool {
 	if p.Check == "services" && p.Legacy == "units" { // earlier releases reported this service as a failed unit
 		p = Problem{Check: "units", Subject: p.Subject + ".service"}

@@ -9,8 +9,6 @@ package claim
 import (
 	"cmp"
 	"fmt"
-	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -38,16 +36,17 @@ type Object struct {
 	// Same, if set, reports whether two spellings of a value are equivalent. It suffices if the Same of either claim
 	// returns true.
 	Same func(field, a, b string) bool
-	// Hidden keeps the values out of messages. Sole means that two tasks of one module cannot manage the object in
-	// sequence.
-	Hidden, Sole bool
+	// Hidden keeps the values out of messages.
+	Hidden bool
+	// Sole means that two tasks of one module cannot manage the object in sequence.
+	Sole bool
 	// Fix, if set, tells the user how to resolve a contradiction with a later task.
 	Fix string
 	// Advice replaces the default advice for a contradiction. Unlike Fix, it does not prevent a later task from overriding
 	// the value where that is normally allowed.
 	Advice string
 
-	sheet *Sheet
+	sheet *Sheet // receives the claims; nil if nobody collects them
 }
 
 // Claim is the value that a task wants for a field. An empty Value means that the field must be unset.
@@ -116,60 +115,38 @@ func (o Object) Part(field, part, value string, isContradicted func(by Claim) bo
 	o.add(Claim{Field: field, Part: part, Value: value, isContradicted: isContradicted})
 }
 
-// Property claims one property of a field. parse takes the field's whole value apart.
+// Property claims one property of a field, such as the bridge in net0 = "bridge=vmbr0,tag=5". parse splits a whole value
+// into its properties, for the comparison with a task that claims the whole field.
 func (o Object) Property(field, name, value string, parse func(string) map[string]string) {
-	o.Part(field, name, value, func(by Claim) bool {
-		if by.Part == "" { // it claims the whole field, which includes this property
-			by.Part, by.Value = name, parse(by.Value)[name]
+	o.Part(field, name, value, func(other Claim) bool {
+		if claimsWholeField := other.Part == ""; claimsWholeField {
+			other.Value = parse(other.Value)[name]
+		} else if other.Part != name {
+			return false
 		}
-		return by.Part == name && !o.same(by, value)
+		return !o.same(other, value)
 	})
 }
 
-// Arguments claims those of the named arguments that are given, as fields of the same names. A list counts as a set,
-// and each key of a map as a field.
-func (o Object) Arguments(args any, names ...string) {
-	all := reflect.ValueOf(args)
-	for _, f := range reflect.VisibleFields(all.Type()) {
-		name, _, _ := strings.Cut(f.Tag.Get("hcl"), ",")
-		if v := all.FieldByIndex(f.Index); slices.Contains(names, name) && !v.IsZero() {
-			o.claimArgument(name, reflect.Indirect(v))
-		}
-	}
-}
-
-func (o Object) claimArgument(field string, v reflect.Value) {
-	switch v.Kind() {
-	case reflect.Map:
-		for key, value := range v.Seq2() {
-			o.claimArgument(field+"."+key.String(), value)
-		}
-	case reflect.Slice:
-		var elements []string
-		for _, element := range v.Seq2() {
-			elements = append(elements, fmt.Sprint(element))
-		}
-		slices.Sort(elements)
-		o.Set(field, strings.Join(slices.Compact(elements), ","))
-	default:
-		o.Set(field, fmt.Sprint(v))
-	}
-}
-
+// same reports whether the other claim wants this value, in a spelling that either task regards as equivalent.
 func (o Object) same(other Claim, value string) bool {
-	isSameFor := func(same func(_, _, _ string) bool) bool { return same != nil && same(other.Field, other.Value, value) }
-	return other.Value == value || isSameFor(o.Same) || isSameFor(other.Same)
+	return other.Value == value || o.isEquivalent(other.Field, other.Value, value) || other.isEquivalent(other.Field, other.Value, value)
 }
+
+func (o Object) isEquivalent(field, a, b string) bool { return o.Same != nil && o.Same(field, a, b) }
+
+func (c Claim) isPartial() bool { return c.isContradicted != nil }
 
 // Contradicts reports whether two claims of one object cannot both hold.
 func (c Claim) Contradicts(other Claim) bool {
 	switch {
 	case c.Field != other.Field:
 		return false
-	case c.isContradicted == nil && other.isContradicted == nil: // both claim the whole field
+	case !c.isPartial() && !other.isPartial():
 		return !c.same(other, c.Value)
 	}
-	return (c.isContradicted != nil && c.isContradicted(other)) || (other.isContradicted != nil && other.isContradicted(c))
+	// Only its module knows how a part relates to the rest of the field, so a partial claim brings its own test.
+	return (c.isPartial() && c.isContradicted(other)) || (other.isPartial() && other.isContradicted(c))
 }
 
 // longestShown is the length of the longest value that a message shows.
@@ -194,6 +171,6 @@ func (c Claim) String() string {
 
 // Compare orders claims by object and field. Existence comes first.
 func Compare(a, b Claim) int {
-	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existenceField) }
+	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existenceField) } // "" sorts first
 	return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Part, b.Part))
 }

@@ -7,16 +7,11 @@
 package depends
 
 import (
-	"net/netip"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/inventory"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // Task is a task, or one of its items, that could not be planned.
@@ -34,48 +29,32 @@ type Task struct {
 	traits traits.Traits
 }
 
-// Describe is the Task for some arguments, which may be cty.NilVal. nodes are those of the cluster in the inventory.
-func Describe(m module.Module, label string, args cty.Value, nodes []inventory.Host) Task {
-	t := Task{Module: m.Spec().Name, traits: traits.Of(m)}
-	made := t.traits.Makes // Thing is the kind of object that the module creates; Reads selects the arguments that name it
-	uses := argumentValues(args, nil)
-	for _, h := range nodes {
-		if made.Thing == traits.Members {
-			t.Makes = append(t.Makes, h.Name)
-		}
-		for _, link := range h.Node.Links {
-			uses = append(uses, link.Address.String())
-		}
-	}
-	t.Uses = strings.Join(uses, "\n")
-	for _, name := range argumentValues(args, made.Reads) {
-		if p, err := netip.ParsePrefix(name); err == nil {
-			name = p.Addr().String()
-		} else if isFile(made.Thing) {
-			name = path.Base(name)
-		}
-		t.Makes = append(t.Makes, name)
-	}
-	if made.Reads(traits.Label) {
-		t.Makes = append(t.Makes, label)
-	}
-	return t
-}
-
-// Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. That is so if
-// the later task depends on t's whole module, or if both its arguments and its problem name an object that t creates.
+// Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. The tasks must
+// not be for different hosts, and the later one must either need t's whole module or miss an object that t creates.
 func (t Task) Explains(later Task, saw string) bool {
-	if t.Host != "" && later.Host != "" && t.Host != later.Host {
+	if t.isOnOtherHostThan(later) {
 		return false
 	}
-	if !t.Unreached && t.isPrerequisiteOf(later) {
-		return true
+	return (!t.Unreached && t.isPrerequisiteOf(later)) || t.makesMissingObject(later, saw)
+}
+
+func (t Task) isOnOtherHostThan(later Task) bool {
+	return t.Host != "" && later.Host != "" && t.Host != later.Host
+}
+
+// makesMissingObject reports whether both the later task's arguments and its problem name an object that t creates.
+func (t Task) makesMissingObject(later Task, saw string) bool {
+	kind := t.traits.Makes.Thing
+	if !strings.Contains(saw, nounOf(kind)) {
+		return false
 	}
-	thing := t.traits.Makes.Thing
-	return strings.Contains(saw, nounOf(thing)) && slices.ContainsFunc(t.Makes, func(name string) bool {
-		named := isFile(thing) || mentions(saw, name) // a file's problem may name only its place
-		return named && mentions(later.Uses, name)
-	})
+	for _, name := range t.Makes {
+		inProblem := isFile(kind) || mentions(saw, name) // a file's problem may name only its place
+		if inProblem && mentions(later.Uses, name) {
+			return true
+		}
+	}
+	return false
 }
 
 // isPrerequisiteOf reports whether a later task needs t's module, whatever their arguments. Either all tasks for a
@@ -88,10 +67,12 @@ func (t Task) isPrerequisiteOf(later Task) bool {
 // Provides is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
 // run. With byName, the later task must name an object that t creates.
 func (t Task) Provides(later Task, saw string, byName bool) bool {
-	// With Unreached, Explains compares only names. A module that all cluster tasks need would otherwise explain even
-	// the problems that are not about the cluster.
-	t.Unreached = byName || (t.traits.CarriesAll && !strings.Contains(saw, "cluster"))
-	return t.Explains(later, saw)
+	if t.isOnOtherHostThan(later) {
+		return false
+	}
+	// A module that all cluster tasks need must not be blamed for every problem, but only for those about the cluster.
+	needsName := byName || (t.traits.CarriesAll && !strings.Contains(saw, "cluster"))
+	return (!needsName && t.isPrerequisiteOf(later)) || t.makesMissingObject(later, saw)
 }
 
 // nounOf returns the words that appear in any problem about this kind of object, or "" if a problem may give only the
@@ -111,36 +92,6 @@ func nounOf(thing traits.Thing) string {
 
 // isFile reports whether the names of a thing are paths or URLs.
 func isFile(thing traits.Thing) bool { return thing == traits.Path || thing == traits.Volume }
-
-// argumentValues returns the strings and numbers in the wanted arguments. If wanted is nil, it covers all arguments
-// and includes the keys of maps.
-func argumentValues(v cty.Value, wanted func(argument string) bool) (all []string) {
-	if v == cty.NilVal {
-		return nil
-	}
-	v, _ = v.UnmarkDeep()
-	for at, v := range cty.DeepValues(v) {
-		var argument []string
-		for _, step := range at {
-			if a, ok := step.(cty.GetAttrStep); ok {
-				argument = append(argument, a.Name)
-			}
-		}
-		switch {
-		case v.IsNull() || !v.IsKnown():
-		case wanted != nil && !wanted(strings.Join(argument, ".")):
-		case v.Type() == cty.String && v.AsString() != "":
-			all = append(all, v.AsString())
-		case v.Type() == cty.Number && v.AsBigFloat().Sign() != 0:
-			all = append(all, v.AsBigFloat().Text('f', -1))
-		case wanted == nil && len(at) > 0 && (v.Type().IsMapType() || v.Type().IsObjectType()):
-			for key := range v.AsValueMap() {
-				all = append(all, key)
-			}
-		}
-	}
-	return all
-}
 
 // mentions reports whether a text has a name, and not only as a part of a longer one.
 func mentions(text, name string) bool {

@@ -7,16 +7,15 @@
 // of one task in one process, so a completion never covers a change that came after it.
 package followup
 
-import (
-	"encoding/json"
-	"slices"
-	"strings"
-	"time"
+import "slices"
 
-	"github.com/pxrun/pxrun/internal/remote/transport"
-)
-
-// Note records a change, or the completion of a follow-up if By is set.
+// Note is one stored line. There are four kinds, and the last three are made from the change that they refer to:
+//
+//	kind        recognised by   meaning
+//	change      By is empty     the task Step is about to change something
+//	completion  By is a task    that follow-up has succeeded for one host and item
+//	finish      Finished        that follow-up has no work left on a host
+//	withdrawal  Withdraws       the change was not made after all
 type Note struct {
 	Token string `json:"token"`
 	// Step is the path of the task that changed something, and Run the run in which it did.
@@ -30,8 +29,11 @@ type Note struct {
 	// At is where the change was made, and Limit the hosts to which its run was limited.
 	At    string   `json:"at,omitempty"`
 	Limit []string `json:"limit,omitempty"`
-	// Withdraws marks a completion that cancels one change with the same Host, Item and At, because its change was not made.
+	// Withdraws cancels one change with the same Token, Host, Item and At.
 	Withdraws bool `json:"withdraws,omitempty"`
+
+	// The next four fields recognise an item in a later run, when its position in a list may have changed.
+
 	// Digest identifies the value of Item if Item is an index, and Length is the length of its list, if known.
 	Digest string `json:"digest,omitempty"`
 	Length int    `json:"length,omitempty"`
@@ -39,6 +41,7 @@ type Note struct {
 	Arguments string `json:"arguments,omitempty"`
 	// LoopItem is a digest of the item, if the task is in a runbook that is called in a loop over results.
 	LoopItem string `json:"loop_item,omitempty"`
+
 	// Sequence orders completions: a process uses a higher number than any that it has read.
 	Sequence int `json:"sequence,omitempty"`
 	// Finished is the path of a follow-up that had no work left on Host when its run ended, also if it was skipped.
@@ -68,11 +71,11 @@ func (change Note) Withdrawal() Note {
 // WithoutWithdrawn removes one change for each withdrawal. A retry that has noted the change again leaves it in place.
 func WithoutWithdrawn(notes []Note) []Note {
 	left := slices.Clone(notes)
-	for _, w := range notes {
-		if !w.Withdraws {
+	for _, withdrawal := range notes {
+		if !withdrawal.Withdraws {
 			continue
 		}
-		if i := slices.IndexFunc(left, func(n Note) bool { return isChange(n) && n.sameChange(w) }); i >= 0 {
+		if i := slices.IndexFunc(left, func(n Note) bool { return isChange(n) && n.sameChange(withdrawal) }); i >= 0 {
 			left = slices.Delete(left, i, i+1)
 		}
 	}
@@ -91,58 +94,4 @@ func (change Note) Within(limit []string) bool {
 	wasLimited := len(change.Limit) > 0
 	outside := func(host string) bool { return !slices.Contains(limit, host) }
 	return wasLimited && !slices.ContainsFunc(change.Limit, outside)
-}
-
-const (
-	timeout         = 20 * time.Second
-	setFolderScript = "if [ -O /var ]; then d=/var/lib/pxrun/owed; else d=$HOME/.local/state/pxrun/owed; fi\n"
-)
-
-// Read is the command whose output Parse takes.
-var Read = transport.Command{Timeout: timeout, Script: "# read which follow-ups are due\n" + setFolderScript +
-	`for f in "$d"/*; do if [ -e "$f" ]; then cat "$f" && echo || exit; fi; done`}
-
-// Parse returns the notes in the output of Read. It skips a line that a power cut has truncated, because that line's
-// change had not begun.
-func Parse(output string) (notes []Note) {
-	for line := range strings.Lines(output) {
-		var n Note
-		if json.Unmarshal([]byte(line), &n) == nil && isToken(n.Token) {
-			notes = append(notes, n)
-		}
-	}
-	return notes
-}
-
-// isToken reports whether a text can be part of a file's name.
-func isToken(text string) bool { return text != "" && !strings.ContainsAny(text, "/\x00") }
-
-// Write is the command that appends notes to their files. They are on the disk when it ends.
-func Write(notes ...Note) transport.Command {
-	c := transport.Command{Mutates: true, Timeout: timeout, Script: "# record the state of follow-ups\n" + setFolderScript +
-		`set -e; [ -d "$d" ] || mkdir -p "$d"; umask 077
-while [ $# -gt 0 ]; do printf '%s\n' "$2" >>"$d/$1"; sync "$d/$1" "$d"; shift 2; done`}
-	for _, n := range notes {
-		line, _ := json.Marshal(n) //nolint:errchkjson // only plain values
-		file := n.Token + ChangesSuffix
-		if !isChange(n) {
-			file = n.Token + CompletionsSuffix
-		}
-		c.Argv = append(c.Argv, file, string(line))
-	}
-	return c
-}
-
-// The suffixes of a token's two files. All files of changes must be removed before any file of completions, or the
-// follow-up tasks would become pending again.
-const (
-	ChangesSuffix     = ".owed"
-	CompletionsSuffix = ".paid"
-)
-
-// Remove is the command that removes one file of each token.
-func Remove(suffix string, tokens []string) transport.Command {
-	return transport.Command{Mutates: true, Timeout: timeout, Argv: append([]string{suffix}, tokens...),
-		Script: "# remove the notes of completed follow-ups\n" + setFolderScript +
-			`e=$1; shift; for t in "$@"; do rm -f "$d/$t$e" || exit; done; rmdir "$d" 2>/dev/null; true`}
 }

@@ -5,10 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -22,26 +19,35 @@ import (
 
 // This file hashes the arguments of a task by reflection, including the contents of the local files that they name. A
 // resume compares the digest with the one in the journal to detect an edit, so the encoding is a stored format.
+//
+// Each plain value adds one line to the hash: env = { LANG = "C" } adds "env.LANG 1 C", with the value's length in the
+// middle. The same walk looks for secrets, because a plain digest in the journal would let its readers guess them.
 
 // digest hashes a module's argument struct. private reports that an argument is or looks like a secret.
 func (d *Digester) digest(args any) (digest string, private bool) {
 	e := &encoder{sum: sha256.New()}
 	d.addFields(e, reflect.Indirect(reflect.ValueOf(args)))
 	digest = hex.EncodeToString(e.sum.Sum(nil)[:8])
-	suspect, known := d.suspect.Load(digest) // the same arguments are searched for secrets only once
-	if !known {
-		suspect = slices.ContainsFunc(e.texts, namedText.looksSecret)
-		d.suspect.Store(digest, suspect)
+	looksSecret := d.anyLooksSecret(digest, e.texts)
+	return digest, e.hasSecret || looksSecret
+}
+
+// anyLooksSecret searches texts for secrets that are not declared as such. d.suspect caches the result by their digest.
+func (d *Digester) anyLooksSecret(digest string, texts []namedText) bool {
+	if cached, known := d.suspect.Load(digest); known {
+		found, _ := cached.(bool)
+		return found
 	}
-	isSuspect, _ := suspect.(bool)
-	return digest, e.hasSecret || isSuspect
+	found := slices.ContainsFunc(texts, namedText.looksSecret)
+	d.suspect.Store(digest, found)
+	return found
 }
 
 // encoder collects the values of arguments.
 type encoder struct {
 	sum       hash.Hash
 	texts     []namedText
-	hasSecret bool
+	hasSecret bool // a value is declared as a secret
 }
 
 type namedText struct{ name, text string }
@@ -51,7 +57,8 @@ func (t namedText) looksSecret() bool {
 	if _, key, isEntry := strings.Cut(t.name, "."); isEntry && secret.ByName(key, t.text) {
 		return true
 	}
-	return t.name == "stdin" || len(t.text) > longText || secret.InText(t.text)
+	assumedSecret := t.name == "stdin" || len(t.text) > longText // these are not searched
+	return assumedSecret || secret.InText(t.text)
 }
 
 func (e *encoder) addText(name, text string, isSecret bool) {
@@ -79,17 +86,18 @@ func (d *Digester) addFields(e *encoder, args reflect.Value) {
 	}
 }
 
+// addValue encodes the types with a meaning of their own, and leaves all others to addByKind.
 func (d *Digester) addValue(e *encoder, name string, v reflect.Value) {
 	switch value := v.Interface().(type) {
-	case *traits.Condition: // it judges a command, and does not alter what the command does
+	case *traits.Condition: // omitted: it only judges a command's result, and does not alter what the command does
 	case secret.Text:
 		e.addText(name, value.Reveal(), value.Sensitive())
 	case secret.String:
 		e.addText(name, value.Reveal(), true)
-	case schema.Path:
+	case schema.Path: // a file or directory on the controller
 		fmt.Fprintln(e.sum, name, d.sourceDigest(string(value)))
 	case cty.Value:
-		plain, marks := value.UnmarkDeep()
+		plain, marks := value.UnmarkDeep()              // a mark flags a secret
 		data, _ := ctyjson.Marshal(plain, plain.Type()) // it fails only for unknown values
 		e.addText(name, string(data), len(marks) > 0)
 	default:
@@ -121,35 +129,4 @@ func (d *Digester) addByKind(e *encoder, name string, v reflect.Value) {
 	default:
 		e.addText(name, fmt.Sprint(v), false)
 	}
-}
-
-// sourceDigest digests the contents of a local file or directory. Its own path differs between controllers.
-func (d *Digester) sourceDigest(source string) any {
-	if digest, known := d.sources.Load(source); known {
-		return digest
-	}
-	top, err := filepath.EvalSymlinks(source)
-	if err != nil { // a built-in script, or an error that the module reports
-		return source
-	}
-	sum := sha256.New()
-	_ = filepath.WalkDir(top, func(file string, _ fs.DirEntry, _ error) error {
-		fmt.Fprintf(sum, "%q %s\n", strings.TrimPrefix(file, top), fileDigest(file))
-		return nil
-	})
-	digest, _ := d.sources.LoadOrStore(source, hex.EncodeToString(sum.Sum(nil)))
-	return digest
-}
-
-func fileDigest(file string) string {
-	info, err := os.Lstat(file)
-	if err != nil || !info.Mode().IsRegular() {
-		target, _ := os.Readlink(file)
-		return target
-	}
-	if info.Size() > largeFile {
-		return fmt.Sprint(info.Size(), info.ModTime().UnixNano())
-	}
-	data, _ := os.ReadFile(file) // the module reports an error
-	return fmt.Sprintf("%x", sha256.Sum256(data))
 }

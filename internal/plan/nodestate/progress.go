@@ -14,21 +14,39 @@ import (
 func DrainID(node string) string { return node + "/ledger" }
 
 // Progress derives the states of drained nodes from the events of one run. It is used when a node cannot be read. The
-// zero value is ready to use.
+// zero value is ready to use. An ordinary upgrade of a node goes like this:
+//
+//	event                                   state
+//	the drain record is written             Draining
+//	the drain step completes                Drained
+//	the installation starts                 Installing
+//	the installation ends                   Upgraded (RolledBack in a rollback, HalfInstalled after a failure)
+//	the reboot starts                       Rebooting
+//	the reboot ends                         Upgraded again
+//	the drain record is deleted or undone   still Upgraded, and back in service
+//
+// Changes on a node without a drain record are ignored.
 type Progress struct {
 	nodes   map[string]nodeProgress
 	modules map[string]string // by step; only for the steps that drain or roll back
 }
 
 type nodeProgress struct {
-	run string // "" once the drain record is gone
-	// phase is the state of unfinished work, and result what the last complete installation has left.
-	phase, result State
-	// change is the ID of the installation or reboot that is running, and before the phase that preceded it.
-	change  string
-	before  State
-	inPlace bool
+	run     string // the run that has written the drain record; "" once the record is gone
+	inPlace bool   // the node keeps its guests, and so stays in service
+	phase   State  // the state of unfinished work, or noPhase
+	result  State  // what the last complete installation has left; shown if there is no phase
+
+	change string // the ID of the last installation or reboot that has started
+	before State  // the phase to restore if that change fails without any effect
 }
+
+// noPhase means that no work on the node is unfinished.
+const noPhase State = ""
+
+func (n nodeProgress) hasDrainRecord() bool { return n.run != "" }
+
+func (p Progress) drainsOrRollsBack(step string) bool { return p.modules[step] != "" }
 
 // Clone returns an independent copy.
 func (p Progress) Clone() Progress {
@@ -50,17 +68,19 @@ func (p *Progress) StartStep(step, moduleName string) {
 // StartChange notes that a run begins a change. inPlace says that the change's host is upgraded without a drain.
 func (p *Progress) StartChange(run, step string, c module.Change, inPlace bool) {
 	n := p.nodes[c.Host]
-	name := strings.TrimPrefix(c.ID, c.Host+"/")
-	n.before = n.phase
-	switch {
-	case n.run == "" && c.ID == DrainID(c.Host) && p.modules[step] != "": // the work on the node begins
-		n = nodeProgress{run: run, result: n.result, inPlace: inPlace}
-		if !inPlace {
-			n.phase = Draining
+	if !n.hasDrainRecord() {
+		if c.ID == DrainID(c.Host) && p.drainsOrRollsBack(step) {
+			n = nodeProgress{run: run, result: n.result, inPlace: inPlace}
+			if !inPlace {
+				n.phase = Draining
+			}
+			p.nodes[c.Host] = n
 		}
-	case n.run == "":
 		return
-	case name == "upgrade", name == "configure":
+	}
+	n.before = n.phase
+	switch name := strings.TrimPrefix(c.ID, c.Host+"/"); {
+	case name == "upgrade", name == "configure": // the changes that install packages
 		n.phase, n.change = Installing, c.ID
 	case c.Action == module.Reboot:
 		n.phase, n.change = Rebooting, c.ID
@@ -80,31 +100,39 @@ type Ending struct {
 // EndChange notes the end of a change.
 func (p *Progress) EndChange(step, host, id string, e Ending) {
 	n := p.nodes[host]
+	if !n.hasDrainRecord() {
+		return
+	}
+	if recordDeleted := id == host+"/forget" && !e.Failed; recordDeleted {
+		p.nodes[host] = nodeProgress{result: n.result}
+	} else if id == n.change {
+		p.nodes[host] = n.afterChange(e, p.modules[step])
+	}
+}
+
+// afterChange returns the node's progress once its installation or reboot has ended.
+func (n nodeProgress) afterChange(e Ending, moduleName string) nodeProgress {
 	switch {
-	case n.run == "":
-		return
-	case id == host+"/forget" && !e.Failed: // the drain record is deleted, which ends the work on the node
-		n = nodeProgress{result: n.result}
-	case id != n.change:
-		return
 	case e.Untouched:
 		n.phase = n.before
-	case e.Failed && !e.GoesOn && n.phase == Installing:
-		n.phase = HalfInstalled
-	case e.Failed: // the installation or the reboot may go on
+	case e.Failed:
+		// The phase stays if the work may still complete, which a reboot always may.
+		if n.phase == Installing && !e.GoesOn {
+			n.phase = HalfInstalled
+		}
 	case n.phase == Rebooting:
-		n.phase = ""
-	case p.modules[step] == rollbacks.Module:
-		n.phase, n.result = "", RolledBack
+		n.phase = noPhase
+	case moduleName == rollbacks.Module:
+		n.phase, n.result = noPhase, RolledBack
 	default:
-		n.phase, n.result = "", Upgraded
+		n.phase, n.result = noPhase, Upgraded
 	}
-	p.nodes[host] = n
+	return n
 }
 
 // CompleteStep notes that a step has succeeded on a host.
 func (p *Progress) CompleteStep(step, host string) {
-	if n := p.nodes[host]; n.phase == Draining && p.modules[step] != "" {
+	if n := p.nodes[host]; n.phase == Draining && p.drainsOrRollsBack(step) {
 		n.phase = Drained
 		p.nodes[host] = n
 	}
@@ -129,10 +157,10 @@ func (p Progress) List(names []string) Nodes {
 
 func (p Progress) node(name string) Node {
 	n := p.nodes[name]
-	outOfService := n.run != "" && !n.inPlace
-	idle := InService
+	outOfService := n.hasDrainRecord() && !n.inPlace
+	fallback := InService
 	if outOfService {
-		idle = Drained
+		fallback = Drained
 	}
-	return Node{Name: name, State: cmp.Or(n.phase, n.result, idle), Run: n.run, OutOfService: outOfService}
+	return Node{Name: name, State: cmp.Or(n.phase, n.result, fallback), Run: n.run, OutOfService: outOfService}
 }

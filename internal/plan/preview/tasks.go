@@ -3,7 +3,6 @@ package preview
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/zclconf/go-cty/cty"
 )
@@ -30,26 +29,27 @@ type Task struct {
 // Planned records the tasks of the current call. It sets the call's Doubt if the tasks of earlier calls may alter
 // their plans.
 func Planned(ctx context.Context, tasks []Task) {
-	t := Of(ctx)
+	state := Of(ctx) // what this preview has seen so far; nil in a real run
 	call, ok := ctx.Value(callKey{}).(*Call)
-	if t == nil || !ok {
+	if state == nil || !ok {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	earlier := t.tasks
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	earlier := state.tasks // the tasks of earlier calls that have changes
 	for _, task := range tasks {
 		named := namedTask{task, objectNamesIn(task.Args)}
-		for i := 0; i < len(earlier) && call.Doubt == ""; i++ {
+		for i := 0; i < len(earlier) && call.Doubt == ""; i++ { // the first reason is enough
 			call.Doubt = named.doubtAfter(earlier[i])
 		}
-		t.hasRead = t.hasRead || !task.Changes // a task without changes gives the script data from the hosts
+		state.hasRead = state.hasRead || !task.Changes // a task without changes gives the script data from the hosts
 		if task.Changes {
-			t.tasks = append(t.tasks, named)
+			state.tasks = append(state.tasks, named)
 		}
 	}
 }
 
+// namedTask is a task with the names of the objects that it works on, such as a path or a guest's ID.
 type namedTask struct {
 	Task
 	objectNames []string
@@ -78,49 +78,4 @@ func objectNamesIn(args cty.Value) (names []string) {
 		}
 	}
 	return names
-}
-
-// guestMethod is the module of a guest's own methods, which build on each other in a preview.
-const guestMethod = "guest"
-
-func (t Task) aboutGuests() bool {
-	return t.Moves || slices.Contains([]string{guestMethod, "vm", "container", "migrate", "move_disk", "ha_resource"}, t.Module)
-}
-
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
-}
-
-// doubtAfter explains why an earlier task may invalidate the plan of t. It returns "" if the tasks are unrelated.
-func (t namedTask) doubtAfter(earlier namedTask) string {
-	if t.Drains && (earlier.Raw || earlier.aboutGuests()) {
-		return "drains a node whose guests may be affected by the script's earlier changes"
-	}
-	if t.Module == guestMethod {
-		return "" // the preview applies the planned changes of a guest's methods to its configuration
-	}
-	if t.mayDependOn(earlier) {
-		return "has a task that is planned without the effect of the script's earlier changes"
-	}
-	return ""
-}
-
-// mayDependOn reports whether the earlier task may change what t has read for its plan.
-func (t namedTask) mayDependOn(earlier namedTask) bool {
-	sharedFile := slices.ContainsFunc(t.objectNames, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
-	samePlace := t.Whole || sharedFile || overlap(t.Hosts, earlier.Hosts)
-	sameModule := t.Module == earlier.Module
-	sameObject := overlap(t.objectNames, earlier.objectNames)
-	if samePlace && sameModule && sameObject {
-		return true
-	}
-	if !t.Idle {
-		return false // the weaker signs below only count if the plan may lack a change
-	}
-	if !sameModule && t.aboutGuests() && earlier.aboutGuests() {
-		return true // guests belong to the cluster, so the hosts do not matter
-	}
-	perhapsSameObject := sameModule && (len(t.objectNames) == 0 || len(earlier.objectNames) == 0)
-	followsCommand := earlier.Raw && earlier.Module != guestMethod // a command may change anything on its host
-	return samePlace && (sameObject || perhapsSameObject || followsCommand)
 }

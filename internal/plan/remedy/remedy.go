@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // Remedy lists what the user can do so that a refused plan or run passes.
@@ -69,7 +68,11 @@ func (o Obstacle) String() string {
 	return strings.Join(parts, ": ")
 }
 
-// Merge makes the remedy for some refusals and errors. It is nil if fixing them is the only way to continue.
+// Merge makes the remedy for some refusals and errors of the command in. A refusal that offers an override goes to
+// Fixes, and its override into the Options. All other refusals and the errors go to Obstacles.
+//
+// The result is nil if there is neither an override to offer nor an outage to warn of. It is also nil if a node cannot
+// be read, because the overrides could then be needless and harmful.
 func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy {
 	if slices.ContainsFunc(refused, IsUnreadNode) {
 		return nil
@@ -119,38 +122,6 @@ func appendObstacle(all []Obstacle, o Obstacle) []Obstacle {
 		return all
 	}
 	return lists.AppendNew(all, o)
-}
-
-// Preferred are the arguments that a refusal adds to the remedy.
-func Preferred(r *module.Refusal) []module.Choice {
-	if r.Choices == nil {
-		return nil
-	}
-	risky := checks.RisksOutage(r.Problem)
-	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || isPolicy(c)) })
-}
-
-// NamesToAccept are the problems that a refusal adds to the remedy.
-func NamesToAccept(r *module.Refusal) (names []string) {
-	p, _ := r.Permission.(permit.Permission) // permit.Of would refuse a text that was rewritten for a built-in runbook
-	if r.Override == "" {
-		return nil
-	}
-	hasArguments := len(Preferred(r)) > 0
-	for _, s := range Prefer(p.Settings(), func(string) bool { return hasArguments }) {
-		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.Word) {
-			names = append(names, s.Word)
-		}
-	}
-	return names
-}
-
-// Prefer chooses the first alternative of an override that a remedy can use. settable says whether an attribute has an argument.
-func Prefer(settings []permit.Setting, settable func(attribute string) bool) []permit.Setting {
-	unusable := func(s permit.Setting) bool {
-		return s.Attribute != permit.AcceptFlag && (!isUsableInRemedy(s) || !settable(s.Attribute))
-	}
-	return lists.First(permit.Alternatives(settings), func(group []permit.Setting) bool { return !slices.ContainsFunc(group, unusable) })
 }
 
 // Map returns a copy with each text rewritten. r may be nil.

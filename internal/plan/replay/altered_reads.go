@@ -7,42 +7,11 @@ import "strings"
 // setting, overwrites it, and restores it at the end. Repeating the read would give the script its own temporary value
 // instead of the original one.
 //
-// The type past holds the journal entries of the run's earlier processes, and a pastCall is one call among them.
-
-// Subject is what a call reads or changes: "host/NAME", "host/NAME/FILE", "guest/ID", or one of the constants.
-type Subject string
-
-// The subjects without a name. A read without a Subject may always be made again.
-const (
-	Anything Subject = "*"
-	// Server is the subject of an HTTP request. People is the subject of a message or a report, which affects no read.
-	Server Subject = "server"
-	People Subject = "people"
-)
-
-// alters reports whether a change of s may alter the answer to a read.
-func (s Subject) alters(read Subject) bool {
-	switch {
-	case s == People || read == "":
-		return false
-	case s == Anything || read == Anything:
-		return true
-	case read.isIn("guest") && s.isIn("host"): // a command on a host can change any guest
-		return true
-	}
-	return s.isIn(read) || read.isIn(s)
-}
-
-func (s Subject) isIn(outer Subject) bool {
-	rest, found := strings.CutPrefix(string(s), string(outer))
-	return found && (rest == "" || rest[0] == '/')
-}
-
-// machine is the host or guest of a subject.
-func (s Subject) machine() Subject {
-	parts := strings.SplitN(string(s), "/", 3)
-	return Subject(strings.Join(parts[:min(len(parts), 2)], "/"))
-}
+// A poll is the exception. A script that reads, sleeps and reads again waits for a new value, and has none to preserve.
+//
+// The type past holds the journal entries of the run's earlier processes, and a pastCall is the call at one position
+// among them. An entry's On is the Subject that it reads or changes, and its Scope is the part of the script that made
+// the call.
 
 // isAltered reports whether the run has begun a change, after a read, that may alter its answer.
 func (p *past) isAltered(read *pastCall) bool {
@@ -59,7 +28,6 @@ func (p *past) keepsAnswer(read *pastCall) bool {
 	if read.Kind != Read || read.afresh { // afresh: a resume has decided to read the data again in any case
 		return false
 	}
-	// A poll waits for a new value, so it has no original value to preserve.
 	return p.isAltered(read) && !p.repeatsEarlierPoll(read)
 }
 
@@ -68,23 +36,25 @@ func (e Entry) isSameCallAs(c *pastCall) bool {
 	return e.Scope == c.Scope && strings.HasPrefix(e.Key, c.address().digest()+"#")
 }
 
-// isRepeatedLater reports whether a read is repeated in a loop: directly, or after a pause.
+// isRepeatedLater reports whether a read is an early round of a polling loop. The same call must follow in its scope,
+// either as the very next read or after a sleep. A resume expects only the last round's result to be still true.
 func (p *past) isRepeatedLater(read *pastCall) bool {
-	direct, paused := true, false
+	isNextRead, paused := true, false
 	for _, e := range p.entries[read.position+1:] {
 		if e.Scope != read.Scope || e.Kind != Read {
 			continue
 		}
 		if e.isSameCallAs(read) {
-			return direct || paused
+			return isNextRead || paused
 		}
-		direct = false
+		isNextRead = false
 		paused = paused || e.isPause()
 	}
 	return false
 }
 
-// repeatsEarlierPoll reports whether a read repeats an earlier one after a pause, with no change between them.
+// repeatsEarlierPoll reports whether a read is a later round of a polling loop. It is stricter than isRepeatedLater,
+// because a mistake would lose an original value: there must be a sleep since the same call, and no change.
 func (p *past) repeatsEarlierPoll(read *pastCall) bool {
 	paused := false
 	for i := read.position - 1; i >= 0 && p.entries[i].Kind != Change; i-- {
@@ -102,8 +72,9 @@ func (e Entry) isPause() bool { return e.Kind == Read && e.On == "" }
 
 // followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {
+	hasSubject := read.On != "" // otherwise no change can affect it
 	for _, e := range p.entries[:read.position] {
-		if e.Kind == Change && !e.isMessage() && read.On != "" {
+		if e.Kind == Change && !e.isMessage() && hasSubject {
 			return true
 		}
 	}

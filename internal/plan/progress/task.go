@@ -1,0 +1,115 @@
+package progress
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// A resume must know what each task has already done on each host. This file sums that up from the task's entries in the
+// journal. An item is one element of the task's for_each.
+
+// Task is the progress of one task on one host. Its numbers are positions in the journal, counted from 1; 0 means never.
+type Task struct {
+	// LastChange is when the task last began a change, and End when it last ended, with the kind Ending.
+	LastChange, End int
+	Ending          Kind
+	// Failure and Handled describe the task's last end. They are cleared when another change begins.
+	Failure string
+	Handled bool
+	// Made has the changes that succeeded and were not begun again, by their IDs.
+	Made map[string]int
+	// BegunItems and ChangedItems have the keys of the items that began a change, and that made one. The key "" is any item.
+	// A change whose outcome is unknown counts as made.
+	BegunItems, ChangedItems map[string]bool
+	// UnchangedItems has the keys of the items whose command has run and did not count as a change.
+	UnchangedItems map[string]bool
+	// Identities holds the digest of the arguments with which each item last ran. MadeWith lists, by that digest, the
+	// items that made a change.
+	Identities Identities
+	MadeWith   map[string][]string
+	// Checksums holds the checksum of the value that each item last read.
+	Checksums Checksums
+}
+
+func newTask() Task {
+	return Task{
+		Made: map[string]int{}, MadeWith: map[string][]string{}, Identities: Identities{}, Checksums: Checksums{},
+		BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{},
+	}
+}
+
+// addTaskEntry updates a task with its next entry in the journal.
+func addTaskEntry(task *Task, e Entry, position int) {
+	if e.Identities != nil {
+		maps.Copy(task.Identities, *e.Identities)
+	}
+	if e.Checksums != nil {
+		maps.Copy(task.Checksums, *e.Checksums)
+	}
+	switch e.Kind {
+	case Began:
+		task.LastChange = position
+		task.Failure = ""
+		task.Handled = false
+		delete(task.Made, e.Change)
+		addItems(task.BegunItems, e.Change)
+	case Made:
+		task.Made[e.Change] = position
+		task.addMadeWith(e.Change)
+		addItems(task.ChangedItems, e.Change)
+	case Unchanged: // a command has succeeded, but does not count as a change
+		task.Made[e.Change] = position
+		task.addMadeWith(e.Change)
+		addItems(task.UnchangedItems, e.Change)
+	case NotMade: // the change remains merely begun
+	default: // the task has completed, was skipped or has failed
+		task.End = position
+		task.Ending = e.Kind
+		task.Failure = e.Failure
+		task.Handled = e.Handled
+	}
+}
+
+// addMadeWith lists the item of a successful change under the digest of its present arguments.
+func (t Task) addMadeWith(change string) {
+	items := map[string]bool{}
+	addItems(items, change)
+	for item := range items {
+		if identity := t.Identities[item]; identity != "" && !slices.Contains(t.MadeWith[identity], item) {
+			t.MadeWith[identity] = append(t.MadeWith[identity], item)
+		}
+	}
+}
+
+// addItems adds to items the item key in a change's ID, and the key "" for any item. The ID "run[a]" has the key "a". A
+// key may itself contain a bracket, so "run[a[b]" adds both "a[b" and "b".
+func addItems(items map[string]bool, id string) {
+	items[""] = true
+	rest, found := strings.CutSuffix(id, "]")
+	for found {
+		if _, rest, found = strings.Cut(rest, "["); found {
+			items[rest] = true
+		}
+	}
+}
+
+// Latest is the position of the task's last change or end.
+func (t Task) Latest() int { return max(t.End, t.LastChange) }
+
+// IsDone reports whether the task has ended without a failure, and has begun no change since.
+func (t Task) IsDone() bool { return t.End > t.LastChange && t.Ending != Failed }
+
+// MadeAt is the position at which a change of an item last succeeded. The key "" is any item.
+func (t Task) MadeAt(item string) (position int) {
+	suffix := "[" + item + "]"
+	for id, at := range t.Made {
+		if item == "" || strings.HasSuffix(id, suffix) {
+			position = max(position, at)
+		}
+	}
+	return position
+}
+
+// HasMade reports whether a change of an item has succeeded.
+func (t Task) HasMade(item string) bool { return t.MadeAt(item) > 0 }
