@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/certainty"
-	"github.com/pxrun/pxrun/internal/plan/commandtext"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
@@ -40,18 +39,18 @@ func changedSubject(name string, args []Value) replay.Subject {
 // readSubject returns the thing that a call has read, assuming that the call changed nothing. It returns "" for a
 // function that is called only for its effect.
 func readSubject(name string, args, results []Value) replay.Subject {
-	switch source := sourceOf(name); {
-	case name == "cluster:guest": // the guest is the result of this call, not its receiver
-		return changedSubject(name, results)
-	case source == preview.Cluster || source == preview.Server: // any change may show in the cluster's API or over HTTP
+	if name == "cluster:guest" {
+		return changedSubject(name, results) // the guest is the result of this call, not its receiver
+	}
+	source := sourceOf(name)
+	readsAPI := source == preview.Cluster || source == preview.Server // any change may show in the cluster's API or over HTTP
+	looksInsideMachine := source == preview.Host || source == preview.Guest
+	readsGuestSettings := name == "guest:config" || name == "guest:snapshots"
+	switch {
+	case readsAPI || (looksInsideMachine && mayReadOtherMachines(name, args)):
 		return replay.Anything
-	case source == preview.Host || source == preview.Guest:
-		if mayReadOtherMachines(name, args) {
-			return replay.Anything
-		}
-		return changedSubject(name, args)
-	case name == "guest:config" || name == "guest:snapshots":
-		return changedSubject(name, args)
+	case looksInsideMachine || readsGuestSettings:
+		return changedSubject(name, args) // a read names its host, file or guest in the same way as a change
 	}
 	return ""
 }
@@ -69,36 +68,6 @@ func isCommand(name string) bool {
 	return strings.HasSuffix(name, ":run") || strings.HasSuffix(name, ":query")
 }
 
-// commandLine is the text of a command that is given as a string or as a list of words.
-func commandLine(command Value) string { return strings.Trim(fmt.Sprint(command), "[]") }
-
-// isVolatile reports whether a call runs a command whose output differs each time, such as date. A command task can
-// declare this; otherwise the text of the command decides.
-func isVolatile(name string, args []Value) bool {
-	isCommandTask := name == "task" && args[0] == "command"
-	if !isCommandTask {
-		return isCommand(name) && len(args) > 1 && commandtext.IsVolatile(commandLine(args[1]))
-	}
-	options := optionsOf(args)
-	if volatile, declared := options["volatile"].(bool); declared {
-		return volatile
-	}
-	return commandtext.IsVolatile(commandLine(options["run"]) + " " + commandLine(options["argv"]))
-}
-
-// hasText reports whether a value has a string that is not empty, or anything else that could be confidential.
-func hasText(v Value) bool {
-	switch v := v.(type) {
-	case nil, bool, int, float64:
-		return false
-	case string:
-		return v != ""
-	case map[string]Value:
-		return slices.ContainsFunc(keysOf(v), func(key string) bool { return hasText(v[key]) })
-	}
-	return true
-}
-
 // writtenFile returns texts that identify the hosts and the path of the file that a call manages, or nil for other calls.
 func writtenFile(name string, args []Value) []string {
 	if name == "host:write" {
@@ -109,4 +78,39 @@ func writtenFile(name string, args []Value) []string {
 		return appendTexts(appendTexts(nil, options["hosts"]), options["path"])
 	}
 	return nil
+}
+
+// subjectOf finds the host or guest that a list of values begins with.
+func subjectOf(values []Value) (about preview.Subject, found bool) {
+	if len(values) == 0 {
+		return about, false
+	}
+	switch v := values[0].(type) {
+	case hostObject:
+		return preview.Subject{Host: v.Name()}, true
+	case guestObject:
+		about.Guest, found = v.Fields()["id"].(int)
+	}
+	return about, found
+}
+
+const readsNothing preview.Source = 0
+
+// sourceOf returns the kind of thing that an API function reads.
+func sourceOf(function string) preview.Source {
+	switch function {
+	case "host:run", "host:query", "host:read", "host:facts":
+		return preview.Host
+	case "guest:run", "guest:query", "cluster:guest":
+		return preview.Guest
+	}
+	switch {
+	case strings.HasPrefix(function, "guest:"): // those that change a guest read it first
+		return preview.GuestConfig
+	case strings.HasPrefix(function, "cluster:"):
+		return preview.Cluster
+	case strings.HasPrefix(function, "http."):
+		return preview.Server
+	}
+	return readsNothing
 }

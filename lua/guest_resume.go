@@ -8,17 +8,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
 // When a script is resumed, calls such as cluster():guests() are replayed: they return the result that the journal has
-// recorded, in the JSON of stored.go. This file keeps the script from acting on guests that somebody has replaced or
-// changed since then.
+// recorded. This file keeps the script from acting on guests that somebody has replaced or changed since then:
+//  1. When the script fails, recordGuestsAtFailure saves the state of its guests.
+//  2. In the resume, checkReplayedCall collects the guests in each replayed result.
+//  3. verifyGuests compares them with the saved state and the cluster, and ends the script if they differ.
 //
-// When a script fails, recordGuestsAtFailure saves the state of its guests. In the resume, checkReplayedCall collects
-// the replayed guests, and verifyGuests compares them with the cluster by the rules in guest_identity.go. session.root
-// is the record of the script's calls.
+// session.root is the record of the script's calls. Results are stored as JSON, in which a Lua table is an object with
+// "items" (its list), "pairs" (its other keys and values) and, if it is a guest, "guest" (the guest's fields).
 
 // guestReadTimeout bounds each read of the cluster's guests.
 const guestReadTimeout = time.Minute
@@ -37,7 +37,35 @@ type guestChecks struct {
 	unchangedSinceFailure bool
 }
 
-// checkReplayedCall verifies the guests in the recorded result of a list or a lookup.
+// recordGuestsAtFailure saves the state of the guests that a failed script has used. A refused resume saves nothing,
+// because the next resume would take the differences for the run's own changes.
+func (s *session) recordGuestsAtFailure() {
+	isRunbook := s.root != nil
+	allVerified := len(s.guestChecks.unverified) == 0 // false after a refused resume
+	if !isRunbook || len(s.guests) == 0 || !allVerified {
+		return
+	}
+	isResumable := s.root.Records() && s.root.HasFailed() && s.root.HasEntries()
+	if !isResumable || s.meter.ctx.Err() != nil || s.environment().Cluster == nil {
+		return
+	}
+	all, err := s.readGuests()
+	if err != nil {
+		return // the resume then decides as it does after a kill
+	}
+	used := guestsByID{}
+	for _, g := range s.guests {
+		if id, _ := g.Fields()["id"].(int); all[id] != nil {
+			used[id] = all[id]
+		}
+	}
+	if text, err := json.Marshal(used); err == nil && !s.root.IsSecret(string(text)) {
+		_ = s.root.RecordGuests(s.meter.ctx, string(text)) // the run fails anyway
+	}
+}
+
+// checkReplayedCall verifies the guests in the recorded result of a list or a lookup. args[1] is the filter of the list,
+// or the ID or name that was looked up.
 func (s *session) checkReplayedCall(l *lua.LState, name string, args []Value, stored string) {
 	switch name {
 	case "cluster:guests":
@@ -148,94 +176,4 @@ func (s *session) readGuests() (guestsByID, error) {
 		byID[id] = fields
 	}
 	return byID, nil
-}
-
-// recordGuestsAtFailure saves the state of the guests that a failed script has used. A refused resume saves nothing,
-// because the next resume would take the differences for the run's own changes.
-func (s *session) recordGuestsAtFailure() {
-	isRunbook := s.root != nil
-	allVerified := len(s.guestChecks.unverified) == 0 // false after a refused resume
-	if !isRunbook || len(s.guests) == 0 || !allVerified {
-		return
-	}
-	isResumable := s.root.Records() && s.root.HasFailed() && s.root.HasEntries()
-	if !isResumable || s.meter.ctx.Err() != nil || s.environment().Cluster == nil {
-		return
-	}
-	all, err := s.readGuests()
-	if err != nil {
-		return // the resume then decides as it does after a kill
-	}
-	used := guestsByID{}
-	for _, g := range s.guests {
-		if id, _ := g.Fields()["id"].(int); all[id] != nil {
-			used[id] = all[id]
-		}
-	}
-	if text, err := json.Marshal(used); err == nil && !s.root.IsSecret(string(text)) {
-		_ = s.root.RecordGuests(s.meter.ctx, string(text)) // the run fails anyway
-	}
-}
-
-// selectingFields are the fields by which scripts typically filter guests. The status is omitted, because a guest's
-// methods check it themselves.
-var selectingFields = []string{"name", "tags", "pool", "template"}
-
-// currentGuestsAnswer returns the recorded result of cluster:guests or cluster:guest, updated with the fields that
-// somebody has changed since the run failed. The answer is empty if the record or the cluster cannot be read.
-func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer {
-	var stored storedResults
-	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil || s.loadGuestStates() != nil {
-		return replay.Answer{}
-	}
-	for _, item := range unwrapStoredList(stored.Values) {
-		table, _ := item.(map[string]any)
-		if fields, isGuest := table["guest"].(map[string]any); isGuest {
-			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root)
-		}
-	}
-	answer := s.answerFromStored(l, nil, stored.text())
-	// Unavailable keeps this answer out of the journal when the run stops. recordGuestsAtFailure already saves that state.
-	answer.Unavailable = true
-	return answer
-}
-
-// unwrapStoredList returns the items if the stored results are a single list, as those of cluster:guests are.
-// Otherwise it returns the results themselves.
-func unwrapStoredList(results []any) []any {
-	if len(results) != 1 {
-		return results
-	}
-	list, _ := results[0].(map[string]any)
-	if list["items"] == nil {
-		return results
-	}
-	items, _ := list["items"].([]any)
-	return items
-}
-
-// updateFields writes the selectingFields that somebody else has changed into table, a stored guest. It edits only
-// table["pairs"], the alternating keys and values that the script sees. table["guest"] stays as selected, for
-// verifyGuests.
-func (c *guestChecks) updateFields(table map[string]any, selected map[string]Value, root *replay.Scope) {
-	id := selected["id"].(int)
-	before, now := c.atFailure[id], c.now[id]
-	if before == nil && !root.ChangesOfGuest(id).Direct {
-		before = selected // nothing was saved at the failure, but no task or method of the run has changed the guest
-	}
-	if before == nil || now == nil {
-		return // the difference may be the work of the run, or the guest was deleted
-	}
-	pairs, _ := table["pairs"].([]any)
-	for i := 1; i < len(pairs); i += 2 {
-		key := fmt.Sprint(pairs[i-1])
-		if !slices.Contains(selectingFields, key) || now[key] == nil || fmt.Sprint(before[key]) == fmt.Sprint(now[key]) {
-			continue
-		}
-		if list, isList := pairs[i].(map[string]any); isList {
-			list["items"] = now[key]
-		} else {
-			pairs[i] = now[key]
-		}
-	}
 }

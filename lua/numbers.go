@@ -104,18 +104,19 @@ func parseInteger(text string, base int) (float64, bool) {
 	return float64(n), ok
 }
 
-// toNumber is a number, or the one that a string spells.
+// toNumber converts a Lua number or a numeric string. It reports false for any other value.
 func toNumber(l *lua.LState, v lua.LValue) (float64, bool) {
 	switch v := v.(type) {
 	case lua.LNumber:
 		return float64(v), true
 	case lua.LString:
-		chargeSteps(l, len(v)/16)
+		chargeSteps(l, len(v)/16) // parsing a long string counts against the script's limit of steps
 		return parseNumber(string(v))
 	}
 	return 0, false
 }
 
+// tonumber implements the Lua function tonumber(value, base). It pushes one result: the number, or nil.
 func tonumber(l *lua.LState) int {
 	n, ok := toNumber(l, l.CheckAny(1))
 	if base := optInt(l, 2, 10); base != 10 {

@@ -3,7 +3,6 @@ package lua
 import (
 	"cmp"
 	"maps"
-	"slices"
 
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
@@ -11,11 +10,15 @@ import (
 
 // A script can group work with step(name, fn), and a resume does not repeat the work of a completed step. But fn may
 // also have set a variable that later code needs, as in step("count", function() total = 3 end). If fn cannot be
-// replayed from the journal, repeatStep uses this file to search its source for such modifications.
+// replayed from the journal, repeatStep uses this file to search its source for such modifications. There are two kinds:
+//  1. an assignment to a variable that is not a local of the step;
+//  2. an assignment to a field of a table from outside, even through an alias: local t = totals; t.n = 3.
 //
-// The search tracks which tables and functions each variable and field may hold, so aliases make no difference. It takes
-// every branch, and an assignment only adds possibilities. It may therefore report a modification that never happens.
-// outer_change_values.go has the model of values, and outer_change_calls.go follows calls.
+// To see through aliases, the search tracks "referents": the set of tables and functions that an expression may refer to.
+// Each local variable and field has a "slot" with such a set. The search takes every branch, and an assignment only adds
+// to a slot, so it may report a modification that never happens.
+//
+// This file walks the statements. c.evaluate searches the calls in an expression, and returns its referents.
 
 // findOuterChange returns a line at which a step's function, or a function that it calls, may modify a variable or
 // table from outside the step. It returns 0 if the source shows none.
@@ -26,21 +29,24 @@ func (s *session) findOuterChange(f *lua.LFunction) (line int) {
 	}
 	c.indexDefinitions()
 	c.indexBuiltins()
-	for c.grown = true; c.grown && c.found == 0; { // in a loop, a later assignment affects earlier statements
+	// In a Lua loop, a later assignment affects earlier statements. The search repeats until a pass learns nothing new.
+	for {
 		c.grown = false
 		c.visited = map[any]bool{}
-		c.call(&ast.FuncCallExpr{}, referents{f: true}, referentList{})
+		c.call(&ast.FuncCallExpr{}, referents{f: true}, referentList{}) // as if the source said f(); leads to searchBlock
+		if c.found != 0 || !c.grown {
+			return c.found
+		}
 	}
-	return c.found
 }
 
 // changeSearch is the state of findOuterChange.
 type changeSearch struct {
 	s           *session
-	definitions map[definitionLine][]*ast.FunctionExpr
-	builtins    map[any]string // the names of the Go functions that callBuiltin knows
-	held        map[valueSlot]referents
-	captured    map[sourceFunction]visibleNames // the locals around each function that the step creates
+	definitions map[definitionLine][]*ast.FunctionExpr // the source of each compiled function
+	builtins    map[any]string                         // the names of the Go functions that callBuiltin knows
+	held        map[valueSlot]referents                // what each local variable and field of the step may hold; c.hold adds to it
+	captured    map[sourceFunction]visibleNames        // the locals around each function that the step creates
 
 	grown   bool         // this pass has added to held
 	visited map[any]bool // the functions and metatables that this pass has searched
@@ -58,21 +64,10 @@ type visibleNames struct {
 	locals   map[string]valueSlot
 }
 
-// declare returns the names that are visible after a declaration.
-func (c *changeSearch) declare(in visibleNames, declaration any, names []string, values referentList) visibleNames {
-	locals := map[string]valueSlot{}
-	maps.Copy(locals, in.locals)
-	for i, name := range names {
-		locals[name] = valueSlot{declaration, name}
-		c.hold(locals[name], values.at(i))
-	}
-	return visibleNames{in.function, locals}
-}
-
 // searchBlock returns the names that are visible at the end of the block.
 func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNames {
 	for _, statement := range block {
-		if in.function.within.Proto.SourceName == c.file {
+		if inStepFile := in.function.within.Proto.SourceName == c.file; inStepFile {
 			c.line = cmp.Or(statement.Line(), c.line)
 		}
 		local, declares := statement.(*ast.LocalAssignStmt)
@@ -86,6 +81,17 @@ func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNam
 		in = c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
 	}
 	return in
+}
+
+// declare returns the names that are visible after a declaration.
+func (c *changeSearch) declare(in visibleNames, declaration any, names []string, values referentList) visibleNames {
+	locals := map[string]valueSlot{}
+	maps.Copy(locals, in.locals)
+	for i, name := range names {
+		locals[name] = valueSlot{declaration, name}
+		c.hold(locals[name], values.at(i))
+	}
+	return visibleNames{in.function, locals}
 }
 
 func (c *changeSearch) searchStatement(in visibleNames, statement ast.Stmt) {
@@ -115,7 +121,7 @@ func (c *changeSearch) searchStatement(in visibleNames, statement ast.Stmt) {
 		c.evaluate(in, n.Condition)
 		c.searchBlock(in, n.Stmts)
 	case *ast.RepeatStmt:
-		c.evaluate(c.searchBlock(in, n.Stmts), n.Condition)
+		c.evaluate(c.searchBlock(in, n.Stmts), n.Condition) // the condition sees the locals of the body
 	case *ast.NumberForStmt:
 		c.evaluateList(in, n.Init, n.Limit, n.Step)
 		c.searchBlock(c.declare(in, n, []string{n.Name}, referentList{}), n.Stmts)
@@ -124,105 +130,15 @@ func (c *changeSearch) searchStatement(in visibleNames, statement ast.Stmt) {
 	}
 }
 
-// loopValues returns what the variables of a for loop may hold. For pairs and ipairs, it keeps keys and values apart.
-func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) referentList {
-	values := c.evaluateList(in, loop.Exprs...)
-	tables, results := referents{}, referents{}
-	for f := range values.at(0) {
-		if iterator, ok := f.(tableIterator); ok {
-			tables[iterator.table] = true
-		} else {
-			maps.Copy(results, c.call(loop.Exprs[0], referents{f: true}, values.from(1)))
-		}
-	}
-	keys := unionOf(results, c.rawField(tables, keysSlot))
-	return referentList{first: []referents{keys}, rest: unionOf(results, c.rawField(tables, computedSlot))}
-}
-
+// assign handles target = value, and detects both kinds of modification.
 func (c *changeSearch) assign(in visibleNames, target ast.Expr, value referents) {
-	if field, isField := target.(*ast.AttrGetExpr); isField {
+	if field, isField := target.(*ast.AttrGetExpr); isField { // setField reports a table from outside
 		tables := c.evaluate(in, field.Object)
-		c.setField(tables, keysSlot, c.evaluate(in, field.Key))
+		c.setField(tables, keysSlot, c.evaluate(in, field.Key)) // a key can be a table too
 		c.setField(tables, fieldSlot(field.Key), value)
 	} else if local, isLocal := in.locals[lastName(target)]; isLocal {
 		c.hold(local, value)
 	} else {
 		c.reportChange()
 	}
-}
-
-func (c *changeSearch) evaluateList(in visibleNames, exprs ...ast.Expr) (list referentList) {
-	for i, e := range exprs {
-		value := c.evaluate(in, e)
-		list.first = append(list.first, value)
-		if i == len(exprs)-1 && (is[*ast.FuncCallExpr](e) || is[*ast.Comma3Expr](e)) {
-			list.rest = value
-		}
-	}
-	return list
-}
-
-// evaluate searches the calls in an expression, and returns what the expression may refer to.
-func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
-	switch e := expr.(type) {
-	case *ast.IdentExpr:
-		return c.variable(in, e.Value)
-	case *ast.Comma3Expr:
-		return c.held[valueSlot{in.function, varargsSlot}]
-	case *ast.AttrGetExpr:
-		c.evaluate(in, e.Key)
-		return c.field(c.evaluate(in, e.Object), fieldSlot(e.Key))
-	case *ast.TableExpr:
-		table := referents{e: true}
-		for _, field := range e.Fields {
-			c.setField(table, keysSlot, c.evaluate(in, field.Key))
-			c.setField(table, fieldSlot(field.Key), c.evaluate(in, field.Value))
-		}
-		return table
-	case *ast.FunctionExpr:
-		f := sourceFunction{e, in.function.within}
-		c.captured[f] = in
-		return referents{f: true}
-	case *ast.FuncCallExpr:
-		args := c.evaluateList(in, e.Args...)
-		if e.Receiver == nil {
-			return c.call(e, c.evaluate(in, e.Func), args)
-		}
-		self := c.evaluate(in, e.Receiver)
-		args.first = slices.Insert(args.first, 0, self)
-		return c.call(e, c.field(self, e.Method), args)
-	}
-	return c.evaluateOperator(in, expr)
-}
-
-// evaluateOperator assumes that a metamethod such as __add may return an operand.
-func (c *changeSearch) evaluateOperator(in visibleNames, expr ast.Expr) referents {
-	switch e := expr.(type) {
-	case *ast.LogicalOpExpr:
-		return c.evaluateList(in, e.Lhs, e.Rhs).all()
-	case *ast.ArithmeticOpExpr:
-		return c.evaluateList(in, e.Lhs, e.Rhs).all()
-	case *ast.UnaryMinusOpExpr:
-		return c.evaluate(in, e.Expr)
-	case *ast.StringConcatOpExpr:
-		c.evaluateList(in, e.Lhs, e.Rhs)
-	case *ast.RelationalOpExpr:
-		c.evaluateList(in, e.Lhs, e.Rhs)
-	case *ast.UnaryNotOpExpr:
-		c.evaluate(in, e.Expr)
-	case *ast.UnaryLenOpExpr:
-		c.evaluate(in, e.Expr)
-	}
-	return nil
-}
-
-func (c *changeSearch) variable(in visibleNames, name string) referents {
-	if local, isLocal := in.locals[name]; isLocal {
-		return c.held[local]
-	}
-	f := in.function.within
-	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
-		return c.outerValue(f.Upvalues[i].Value())
-	}
-	return c.field(referents{c.s.state.G.Global: true}, name)
 }

@@ -47,35 +47,43 @@ type exitError struct{ error }
 // Unwrap gives the failure.
 func (e *exitError) Unwrap() error { return e.error }
 
-// answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants with altered
-// strings, with which a dry run can test whether the script depends on the result.
+// answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants, with which a dry
+// run can test whether the script depends on the result: for "abc", Blank has "0" and Extended has "abc1".
 func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil {
 		return a
 	}
-	variant := func(change func(string) string) string {
-		values, _ := changeStrings(stored.Values, change).([]any)
-		return storedResults{Values: values, Error: stored.Error}.text()
-	}
-	isSecret := s.scopeOf(l).IsSecret
-	// This pass alters nothing. It only looks for secrets.
-	a.Value = variant(func(text string) string {
-		a.Secret = a.Secret || isSecret(text)
-		return text
-	})
-	a.Blank = variant(func(string) string { return "0" })
-	a.Extended = variant(func(text string) string { return text + "1" })
+	a.Value = stored.textWithStrings(func(text string) string { return text }) // encoded in the same way as the variants
+	a.Blank = stored.textWithStrings(func(string) string { return "0" })
+	a.Extended = stored.textWithStrings(func(text string) string { return text + "1" })
 	if len(stored.Values) == 1 {
-		a.Whole, _ = stored.Values[0].(string)
+		a.Whole, _ = stored.Values[0].(string) // only a result that is a single string has this
 	}
 	a.Failed = stored.Error != ""
-	a.Secret = a.Secret || isSecret(stored.Error) || isSecret(a.Value)
+	// The strings are also checked one by one, because their encoding in JSON can hide a secret.
+	texts := append(stored.decodedStrings(), stored.Error, a.Value)
+	a.Secret = slices.ContainsFunc(texts, s.scopeOf(l).IsSecret)
 	a.Text = cmp.Or(stored.Error, showStored(stored.Values))
 	if optionsOf(args)["sensitive"] == true {
-		a.Text = bullets
+		a.Text = bullets // the mask for secrets
 	}
 	return a
+}
+
+// textWithStrings returns the JSON of the values and the error, with each string in the values changed.
+func (r storedResults) textWithStrings(change func(string) string) string {
+	values, _ := changeStrings(r.Values, change).([]any)
+	return storedResults{Values: values, Error: r.Error}.text()
+}
+
+// decodedStrings lists the strings in the values, except for the keys of tables.
+func (r storedResults) decodedStrings() (all []string) {
+	changeStrings(r.Values, func(text string) string {
+		all = append(all, text)
+		return text
+	})
+	return all
 }
 
 // changeStrings copies a stored value, and changes the strings in it except for the keys of tables.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/commandtext"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
@@ -22,42 +23,52 @@ func (s *session) describeCall(l *lua.LState, name string, args []Value, stored 
 		Work:      workLabel(name, args),
 		Reads:     readSubject(name, args, nil),
 		First:     s.answerFromStored(l, args, stored),
-		Machine:   changedSubject(name, args),
 		Arguments: callTexts(name, args),
+		Volatile:  isVolatile(name, args),
+	}
+	d.Machine, d.Host = s.machineOfCall(name, args)
+	isCommandTask := name == "task" && slices.Contains([]string{"command", "script"}, Show(args[0]))
+	d.Command = strings.HasSuffix(name, ":run") || isCommandTask
+	d.Unchecked = d.Command && optionsOf(args)["check"] == false // a bad exit status raises no error
+	// Proxmox VE answers this path from a cache, which shows a change only after a delay.
+	d.Cached = name == "cluster:api" && strings.Trim(fmt.Sprint(args[1]), "/") == "cluster/resources"
+	output := storedOutput(name, stored)
+	d.HasOutput = output != nil && (output["stdout"] != "" || output["stderr"] != "")
+	d.AsSuccess = storedAsSuccess(name, stored, output)
+	return d
+}
+
+// machineOfCall returns what a call acts on. If that is one host or guest, it also returns a label for the user.
+func (s *session) machineOfCall(name string, args []Value) (machine replay.Subject, label string) {
+	if name == "time.sleep" {
+		return "", ""
 	}
 	target, _ := subjectOf(args)
 	if name == "task" {
 		target.Host = s.onlyHost(optionsOf(args)["hosts"])
 	}
 	switch {
-	case name == "time.sleep":
-		d.Machine = "" // a sleep acts on no machine
 	case target.Guest != 0:
-		d.Host = fmt.Sprint("guest ", target.Guest)
-	case target.Host != "":
-		d.Host = target.Host
-		d.Machine = replay.Subject("host/" + target.Host)
+		return changedSubject(name, args), fmt.Sprint("guest ", target.Guest)
+	case target.Host != "": // the whole host, even if the call only concerns a file
+		return replay.Subject("host/" + target.Host), target.Host
 	}
-	isCommandTask := name == "task" && slices.Contains([]string{"command", "script"}, Show(args[0]))
-	d.Command = strings.HasSuffix(name, ":run") || isCommandTask
-	// Proxmox VE answers this path from a cache, which shows a change only after a delay.
-	d.Cached = name == "cluster:api" && strings.Trim(fmt.Sprint(args[1]), "/") == "cluster/resources"
-	d.Volatile = isVolatile(name, args) // the result contains the time or random numbers
-	d.Unchecked = d.Command && optionsOf(args)["check"] == false
+	return changedSubject(name, args), ""
+}
 
-	// If a file was missing or a command failed, AsSuccess is the result that a success would have had.
-	fileWasMissing := name == "host:read" && stored == (storedResults{Values: []any{nil}}).text()
-	if fileWasMissing {
-		d.AsSuccess = storedResults{Values: []any{""}}.text()
+// storedAsSuccess turns the stored result for a missing file into that for an empty file, and that of a failed command
+// into one with the exit status 0. It returns "" for any other result. Package replay tries the script on this
+// substitute, to see whether the real result has made the script fail.
+func storedAsSuccess(name, stored string, output map[string]any) string {
+	storedNil := storedResults{Values: []any{nil}}.text()
+	if fileWasMissing := name == "host:read" && stored == storedNil; fileWasMissing {
+		return storedResults{Values: []any{""}}.text()
 	}
-	if out := storedOutput(name, stored); out != nil {
-		d.HasOutput = out["stdout"] != "" || out["stderr"] != ""
-		if out["exit"] != 0.0 {
-			success := &storedTable{ID: 1, Pairs: []any{"exit", 0, "stderr", "", "stdout", out["stdout"]}}
-			d.AsSuccess = storedResults{Values: []any{success}}.text()
-		}
+	if commandFailed := output != nil && output["exit"] != 0.0; commandFailed { // numbers from JSON are float64
+		success := &storedTable{ID: 1, Pairs: []any{"exit", 0, "stderr", "", "stdout", output["stdout"]}}
+		return storedResults{Values: []any{success}}.text()
 	}
-	return d
+	return ""
 }
 
 // workLabel names a call for the user, such as "host:run apt update" or "task file /etc/motd".
@@ -97,7 +108,25 @@ func (s *session) onlyHost(hosts Value) string {
 	return ""
 }
 
-// storedOutput gives the fields of a command's stored result; nil for any other result.
+// isVolatile reports whether a call runs a command whose output differs each time, such as date. A command task can
+// declare this; otherwise the text of the command decides.
+func isVolatile(name string, args []Value) bool {
+	isCommandTask := name == "task" && args[0] == "command"
+	if !isCommandTask {
+		return isCommand(name) && len(args) > 1 && commandtext.IsVolatile(commandLine(args[1]))
+	}
+	options := optionsOf(args)
+	if volatile, declared := options["volatile"].(bool); declared {
+		return volatile
+	}
+	return commandtext.IsVolatile(commandLine(options["run"]) + " " + commandLine(options["argv"]))
+}
+
+// commandLine is the text of a command that is given as a string or as a list of words.
+func commandLine(command Value) string { return strings.Trim(fmt.Sprint(command), "[]") }
+
+// storedOutput returns the fields of a command's stored result, or nil for any other result. A stored table has its keys
+// and values alternating in Pairs.
 func storedOutput(name, text string) map[string]any {
 	var stored struct {
 		Values []storedTable `json:"values"`

@@ -2,11 +2,19 @@ package replay
 
 import "errors"
 
-// A resume executes a Lua script again from its first line. This file decides for each call whether it is executed
-// again or replayed, which means that it only returns the result that an earlier process of the run has recorded.
+// A resume executes a Lua script again from its first line. This file decides for each call whether it is executed, or
+// replayed: it then only returns the result that an earlier process has recorded. The first rule that applies decides:
+//  1. A write to a file that somebody has changed, and has chosen to keep, is replayed.
+//  2. A call that was never made, or never ended, is executed.
+//  3. A call in work that starts over is executed, unless it has read data that the run has overwritten since.
+//  4. A call whose result this controller lacks is executed if that is safe. Otherwise the resume is refused.
+//  5. Any other call is replayed.
 //
-// A recorded call is executed again if it never ended, if an undo or the resume has marked it with mustRepeat, or if
-// its result is not available. Inside a completed step (Scope.rerun), the mark is ignored.
+// A completed step repeats no work. Its function is only "rerun" on replayed calls, to set the script's variables.
+// A dry run executes the script before the resume, without changes, to see which calls it would make.
+
+// mustExecute is what Replay returns in place of a recorded result.
+const mustExecute = ""
 
 // Replay returns the results that an earlier process has recorded, or "" if the call must be executed. line returns
 // the script's position for a warning. The only possible error is ErrLost.
@@ -15,59 +23,84 @@ func (c *Call) Replay(line func() string) (string, error) {
 	recorded := c.recordedCall()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if kept := s.past.keptFiles[c.fileWrite]; kept != nil && kept.keepsFile {
-		return c.replayKeptFile(kept) // somebody has changed the file that the call writes, and chose to keep it
+	if kept := s.past.keptFiles[c.fileWrite]; kept != nil && kept.keepsFile { // rule 1
+		return c.replayKeptFile(kept)
 	}
-	if recorded == nil || recorded.Kind == Begun {
-		return "", nil
+	if recorded == nil || recorded.Kind == Begun { // rule 2
+		return mustExecute, nil
 	}
-	startsAgain := s.startsAgain(recorded)
-	replaysAll := s.dryRun != nil && s.dryRun.replaysAll
-	// Even in code that starts again, a read keeps its result if the run has overwritten the data since.
-	if startsAgain && !replaysAll && !s.past.keepsAnswer(recorded) {
-		return "", nil
+	startsOver := s.isInWorkThatStartsOver(recorded)
+	onlyInspectsRecord := s.dryRun != nil && s.dryRun.replaysAll            // such a dry run ignores rule 3
+	if startsOver && !onlyInspectsRecord && !s.past.keepsAnswer(recorded) { // rule 3
+		return mustExecute, nil
 	}
 	value := s.valueOf(recorded.Entry)
-	if value == "" {
-		return "", s.handleLostResult(recorded, line)
+	if isLost := value == ""; isLost { // rule 4
+		return mustExecute, s.handleLostResult(recorded, line)
 	}
-	if isFirstResult := !recorded.revised; startsAgain && isFirstResult {
+	isFirstResult := !recorded.revised // no resume has replaced it with a newer one
+	if startsOver && isFirstResult {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
 	}
 	c.noteReplayed(recorded, line)
 	return value, nil
 }
 
-// startsAgain reports whether a recorded call belongs to work that the resume repeats. Call it with mu held.
-func (s *Scope) startsAgain(recorded *pastCall) bool {
-	switch {
-	case s.rerun != nil:
-		return false // the step is complete
-	case recorded.Kind == Selection:
-		return false // the repeated work must cover the same guests
+// isInWorkThatStartsOver reports whether a failure, an undo or a resume has marked the call for repetition, or an earlier
+// change of its scope was made again. Call it with mu held.
+func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
+	inCompletedStep := s.IsRerun()
+	listsGuests := recorded.Kind == Selection // the repeated work must cover the same guests
+	if inCompletedStep || listsGuests {
+		return false
 	}
-	followsRepeatedChange := s.resultsOutdated
-	return recorded.mustRepeat || followsRepeatedChange
+	return recorded.mustRepeat || s.resultsOutdated
+}
+
+// ErrLost refuses a resume that needs the first answer to a read, and does not have it.
+var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
+	"The data that was read originally is not available, because it contained a secret or is stored on another controller. " +
+	"Resume on the controller that started the run, or check the hosts and run pxrun resume to see the choices")
+
+// handleLostResult prepares the execution of a call whose recorded result this controller lacks. It refuses a read that
+// might now return the run's own change instead of the original data.
+func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
+	if s.IsRerun() {
+		return nil // the interpreter executes no call in a completed step, and abandons the rerun instead
+	}
+	if recorded.onlyReads() && !s.IsDryRun() && s.past.isAltered(recorded) {
+		return ErrLost
+	}
+	if recorded.Kind == Change {
+		s.resultsOutdated = true // the change is made again, so the scope's later results no longer hold
+	}
+	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
+	return nil
 }
 
 // noteReplayed updates the scope as if the recorded call had just been made. Call it with mu held.
 func (c *Call) noteReplayed(recorded *pastCall, line func() string) {
 	s := c.scope
-	if c.visit != nil {
-		c.visit.replayed = true
-		c.visit.source = recorded
-	}
-	if recorded.revised && s.rerun != nil {
-		s.rerun.revised = true
+	c.tellDryRunOfReplay(recorded)
+	if recorded.revised && s.IsRerun() {
+		s.rerun.revised = true // the newer result may lead the completed step to other calls
 	}
 	if recorded.Kind == Change {
-		s.markAdvanced()
+		s.markAdvanced() // a completed step can no longer start over without repeating this change
 	}
 	if recorded.Kind == Failure {
 		s.markFailed()
 		s.failures = append(s.failures, line())
 	}
 	s.skipTasks(recorded)
+}
+
+// tellDryRunOfReplay updates the call's item in a dry run's list of calls. It does nothing in a real run.
+func (c *Call) tellDryRunOfReplay(recorded *pastCall) {
+	if c.visit != nil {
+		c.visit.replayed = true
+		c.visit.source = recorded
+	}
 }
 
 // skipTasks reports the tasks of a replayed call, which do not run in this process.
@@ -77,27 +110,6 @@ func (s *Scope) skipTasks(recorded *pastCall) {
 			s.cfg.Skip(task)
 		}
 	}
-}
-
-// ErrLost refuses a resume that needs the first answer to a read, and does not have it.
-var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
-	"The data that was read originally is not available, because it contained a secret or is stored on another controller. " +
-	"Resume on the controller that started the run, or check the hosts and run pxrun resume to see the choices")
-
-// handleLostResult decides whether a call may run again when this controller lacks its recorded results.
-func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
-	if s.rerun != nil {
-		return nil // nothing runs again in a completed step; see Diverge
-	}
-	isRead := recorded.Kind == Read || recorded.Kind == Selection
-	if isRead && s.dryRun == nil && s.past.isAltered(recorded) {
-		return ErrLost
-	}
-	if recorded.Kind == Change {
-		s.resultsOutdated = true // the change is made again, so the scope's later results no longer hold
-	}
-	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
-	return nil
 }
 
 // IsRecorded reports whether an earlier process has made the call.

@@ -3,75 +3,103 @@ package replay
 import "strconv"
 
 // A Lua script may use the time in an argument, such as the name of a snapshot. Each execution ("pass") of the script
-// must then see the same time: the plan, the run and any resume. This file records the readings of the clock, and
-// replays them in later passes.
-
-// ReadClock returns the time in seconds for a place in the script: the time that an earlier pass read there, or else
-// actual. After a replayed reading, the clock continues from that reading until a step begins or ends, so that
-// timeouts keep their length. incomplete means that this pass is a plan that has used a value that it cannot know.
+// must then see the same time: the plan, the run and any resume. A reading of the clock therefore returns the first of:
+//  1. the reading that the journal has for this place in the script;
+//  2. if an edit may have changed the line, the reading that the journal has at the same index in this scope;
+//  3. the reading that the approved plan got at this place;
+//  4. a new reading.
 //
-// ok is false if the function of a completed step runs again, and has no recorded reading here.
-func (s *Scope) ReadClock(place string, actual float64, incomplete bool) (seconds float64, ok bool) {
+// A new reading continues from the last reused one, until a step begins or ends, so that timeouts keep their length.
+// If 10:00 is reused at 10:30, the clock lags by 30 minutes, and a new reading at 10:31 returns 10:01.
+
+// ReadClock returns the time in seconds for a place in the script, and records it for later passes. actual is the real
+// time. incompletePlan means that this pass is a plan that has used a value that it cannot know.
+//
+// ok is false if the function of a completed step is being replayed, and the journal has no reading for it.
+func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (seconds float64, ok bool) {
 	digest := s.digest([]string{"clock", place})
 	s.mu.Lock()
-	key, _ := s.nextKey(s.name, digest)
-	nth := s.clockReads
+	key, _ := s.nextKey(s.name, digest) // distinguishes repeated readings at one place
+	index := s.clockReads
 	s.clockReads++
 	s.mu.Unlock()
-	text, journaled := s.earlierReading(address{s.name, key}, nth)
-	if !journaled && s.IsRerun() {
+	earlier := s.findEarlierReading(address{s.name, key}, index)
+	if inCompletedStep := s.IsRerun(); inCompletedStep && !earlier.inJournal {
 		return 0, false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	seconds, err := strconv.ParseFloat(text, 64)
-	if isReplayed := err == nil; isReplayed {
+	if earlier.found {
+		seconds = earlier.seconds
 		s.clockLag = actual - seconds
 	} else {
 		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000 // rounded to milliseconds
 	}
-	if journaled {
+	if earlier.inJournal {
 		return seconds, true
 	}
-	if isPlan := !s.Records(); isPlan && s.awaitsDeadline(address{s.name, digest}, incomplete) {
-		return seconds, true // the run must not replay this reading
+	if isPlan := !s.Records(); isPlan {
+		loop := s.countPlanReading(address{s.name, digest})
+		if loop.awaitsDeadline(incompletePlan) {
+			return seconds, true // the run must not reuse this reading
+		}
 	}
 	s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
 	return seconds, true
 }
 
-// earlierReading returns what an earlier pass got for the scope's nth reading, or "". journaled means that the reading
-// need not be recorded again.
-func (s *Scope) earlierReading(at address, nth int) (text string, journaled bool) {
-	if recorded := s.past.calls[at]; recorded != nil {
-		return recorded.Value, true
-	}
-	// An edit can move the line, which changes its address. The readings are then matched by their order.
-	inCompletedStep := s.IsRerun()
-	mayHaveMoved := s.cfg.Edited || inCompletedStep
-	if readings := s.past.clocks[s.name]; mayHaveMoved && nth < len(readings) {
-		return readings[nth], inCompletedStep
-	}
-	return s.planned[at], false
+// earlierReading is the time that an earlier pass has read.
+type earlierReading struct {
+	seconds   float64
+	found     bool
+	inJournal bool // it need not be recorded again
 }
 
-// clockLoop follows one place at which a plan reads the clock.
+// findEarlierReading tries the sources 1 to 3.
+func (s *Scope) findEarlierReading(at address, index int) (reading earlierReading) {
+	inCompletedStep := s.IsRerun()
+	lineMayHaveChanged := s.cfg.Edited || inCompletedStep
+	atSamePlace, inOrder := s.past.calls[at], s.past.clocks[s.name]
+	var text string
+	switch {
+	case atSamePlace != nil:
+		text = atSamePlace.Value
+		reading.inJournal = true
+	case lineMayHaveChanged && index < len(inOrder):
+		text = inOrder[index]
+		reading.inJournal = inCompletedStep // any other code records the reading again, under its new place
+	default:
+		text = s.planned[at] // empty if the plan did not get here
+	}
+	seconds, err := strconv.ParseFloat(text, 64)
+	reading.seconds = seconds
+	reading.found = err == nil
+	return reading
+}
+
+// clockLoop follows one place at which a plan reads the clock, to detect a loop like "while time.now() < deadline".
+// The clock of a plan stands still, so reusing its readings would make the run's deadline longer or shorter.
 type clockLoop struct {
-	// calls is how many different calls the script had made at the last reading. idle counts the readings since it grew.
-	calls, idle int
+	distinctCalls int // how many different calls the script had made at the last reading
+	idleReadings  int // the readings since that number last grew
+}
+
+// countPlanReading adds a reading to the loop at a place, and returns that loop. Call it with mu held.
+func (s *Scope) countPlanReading(place address) clockLoop {
+	loop := clockLoop{distinctCalls: len(s.callCounts)}
+	if last := s.loops[place]; last.distinctCalls == loop.distinctCalls {
+		loop.idleReadings = last.idleReadings + 1
+	}
+	s.loops[place] = loop
+	return loop
 }
 
 // maxIdleReadings is how often a complete plan may read the clock at one place without making a new call. Beyond that,
 // the loop counts as waiting for a deadline.
 const maxIdleReadings = 500
 
-// awaitsDeadline reports whether a plan reads the clock in a loop that only repeats its calls. The clock of a plan stands
-// still, so its readings would make the deadline of such a loop longer or shorter. Call it with mu held.
-func (s *Scope) awaitsDeadline(place address, incomplete bool) bool {
-	loop := clockLoop{calls: len(s.callCounts)}
-	if last := s.loops[place]; last.calls == loop.calls {
-		loop.idle = last.idle + 1
-	}
-	s.loops[place] = loop
-	return loop.idle > maxIdleReadings || (incomplete && loop.idle > 0)
+// awaitsDeadline reports whether the loop only waits. An incomplete plan may never see what it waits for, so there one
+// idle reading is enough.
+func (loop clockLoop) awaitsDeadline(incompletePlan bool) bool {
+	return loop.idleReadings > maxIdleReadings || (incompletePlan && loop.idleReadings > 0)
 }

@@ -1,18 +1,21 @@
 package replay
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 )
+
+// A Lua script cannot continue in the middle. It is executed from its first line for its plan, for its run and for each
+// resume. This file has the state of one such execution, called a pass.
+//
+// A later pass recognises a call by its address: its scope, such as the step that makes it, and a key. The key "ab12#2"
+// stands for the scope's second call whose function and arguments have the digest ab12.
 
 // Files keeps data on the controller.
 type Files interface {
@@ -164,91 +167,4 @@ func (l *Log) warnOnce(text string) {
 		l.warned[text] = true
 		l.cfg.Warn(text)
 	}
-}
-
-// valueOf finds the results of a call. It gives "" if this controller does not have them. Call it with mu held.
-func (l *Log) valueOf(e Entry) string {
-	if e.File == "" || l.cfg.Files == nil {
-		return e.Value
-	}
-	values, loaded := l.files[e.File]
-	if !loaded {
-		data, _ := l.cfg.Files.LoadOutputs(e.File)
-		for line := range bytes.Lines(data) {
-			_ = json.Unmarshal(line, &values) // a torn line has no values
-		}
-		l.files[e.File] = values
-	}
-	return values[e.Scope+"\n"+e.Key]
-}
-
-// pendingEntry is an entry that is written to the journal with the next change, or at the end of its step.
-type pendingEntry struct {
-	Entry
-	// private says that the value may be confidential, and stays on the controller.
-	private bool
-	// privateChecksum is the checksum of a secret answer. It stays on the controller.
-	privateChecksum string
-	// mayBeCondition says that the entry is a read of text, which may decide whether a command runs.
-	mayBeCondition bool
-}
-
-// maxInline is the largest value in the journal, in bytes.
-const maxInline = 64 << 10
-
-// write adds entries to the journal. Call it with mu held.
-func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
-	if len(entries) == 0 {
-		return nil
-	}
-	if !l.Records() { // a plan keeps only its clock readings
-		for _, e := range entries {
-			if e.Kind == Clock {
-				l.readings = append(l.readings, e.Entry)
-			}
-		}
-		return nil
-	}
-	batch := l.beginBatch()
-	private := map[string]string{}
-	for _, e := range entries {
-		// The result of a step always stays in the journal, because Scope.Result does not look in Files.
-		staysOnController := (e.private || len(e.Value) > maxInline) && e.Kind != Result
-		if e.Value != "" && staysOnController {
-			private[e.Scope+"\n"+e.Key] = e.Value
-			e.Value = ""
-			e.File = l.file
-		}
-		if e.privateChecksum != "" {
-			private[e.Scope+"\n"+e.Key+checksumSuffix] = e.privateChecksum
-			e.File = l.file
-		}
-		if e.On != "" && l.IsSecret(string(e.On)) {
-			e.On = Anything // the subject, such as a file's path, would reveal the secret
-		}
-		l.begun = l.begun || e.Kind == Begun || e.Kind == Undo
-		batch.Entries = append(batch.Entries, e.Entry)
-	}
-	if len(private) > 0 && l.cfg.Files != nil {
-		data, _ := json.Marshal(private) //nolint:errchkjson // only strings
-		if err := l.cfg.Files.AppendOutputs(l.file, append(data, '\n')); err != nil {
-			l.warnOnce("the data that the script has read cannot be saved, so a resumed run would read the data again: " + err.Error())
-		}
-	}
-	return l.cfg.Write(ctx, batch)
-}
-
-// beginBatch returns a batch with the facts about the whole pass that the journal still lacks: the seed, the clock
-// readings of the plan, and the order in which parallel items ran. Call it with mu held.
-func (l *Log) beginBatch() (batch Batch) {
-	if !l.seeded {
-		l.seeded = true
-		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
-		batch.Entries = append(batch.Entries, l.cfg.Planned...) // so that a resume has the approved times too
-	}
-	if len(l.turns) > 0 {
-		batch.Entries = append(batch.Entries, Entry{Kind: Turns, Value: strings.Join(l.turns, " ")})
-		l.turns = nil
-	}
-	return batch
 }

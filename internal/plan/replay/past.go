@@ -11,45 +11,6 @@ import (
 //
 // A position is an index into the entries. A review is the set of decisions that one resume makes; see ReviewPast.
 
-// address identifies a call across passes through a script, by Entry.Scope and Entry.Key.
-type address struct{ scope, key string }
-
-// pastCall is the latest entry of a call.
-type pastCall struct {
-	Entry
-	position int
-	// mustRepeat means that the call must run again, unless its step is complete.
-	mustRepeat bool
-	// undone means that an undo is the reason for mustRepeat.
-	undone bool
-	// afresh means that a read is repeated even if the run itself has changed the data.
-	afresh bool
-	// surelyUndone is like undone, but for an `always` undo it covers only the calls up to the first change after the
-	// undo's registration.
-	surelyUndone bool
-	// revised says that a resume has replaced the answer, and redone that the present review has added a Redo.
-	revised, redone bool
-	// atStop and sources are the call's latest entries of the kinds AtStop and Sources. stopPosition is where atStop is.
-	atStop, sources Entry
-	stopPosition    int
-	// keepsOld says that a read whose result has changed keeps the recorded result if the user chooses to continue.
-	keepsOld bool
-	// keepsFile says that somebody has changed the file which the call wrote, and has chosen to keep that file.
-	keepsFile bool
-	// fileChanged says that the present review has found such a change.
-	fileChanged bool
-}
-
-func (c *pastCall) address() address { return address{c.Scope, c.Key} }
-
-// isFinished reports whether the call has ended without a failed task.
-func (c *pastCall) isFinished() bool { return c.Kind != Begun && c.Kind != Failure }
-
-// decision returns an entry that records a resume's decision about the call.
-func (c *pastCall) decision(kind Kind, value string) Entry {
-	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
-}
-
 // past is what the earlier processes of a run have recorded.
 type past struct {
 	entries []Entry
@@ -93,50 +54,46 @@ func readPast(entries []Entry) *past {
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
 	}
-	undos := map[string]int{} // the positions of the pending undos
-	for i, e := range entries {
-		p.index(i, e)
+	pendingUndos := map[string]int{} // by ID, the position at which each was registered
+	for position, e := range entries {
 		switch e.Kind {
-		case Turns: // only indexed
-		case Ended:
-			p.retryFailures(i)
-		case Restart, Recheck:
-			p.errorPositions = append(p.errorPositions, i)
-		case Settled:
-			p.settledAt = i
-			p.errorPositions = nil
-		case Retry, Redo, Revised, Reopened, AtStop, Sources, Kept:
-			p.applyDecision(i, e)
-		case Seed:
-			p.seed = e.Value
-		case Step:
+		case Undo, Registered, Dropped, Reverted:
+			p.trackUndo(position, e, pendingUndos)
+		case Retry, Redo, Revised, AtStop, Sources, Kept: // these amend an earlier call
+			p.applyDecision(position, e)
+		case Step: // a step begins, perhaps not for the first time
 			p.steps[e.Scope] = e
+			delete(p.changes, e.Scope)
 		case Completed:
-			delete(p.reopened, e.Scope)
-		case Undo, Registered:
-			if _, pending := undos[e.Key]; !pending {
-				undos[e.Key] = i
+			p.completeStep(position, e.Scope)
+		case Reopened:
+			p.reopenSteps(e.Scope)
+		case Restart, Recheck: // the script has raised an error
+			p.errorPositions = append(p.errorPositions, position)
+		case Ended: // the run has failed
+			p.endedAt = position
+			p.retryFailures(position)
+		case Settled: // a resume has reviewed all failures so far
+			p.settledAt = position
+			p.errorPositions = nil
+		case Seed: // of the random numbers
+			p.seed = e.Value
+		case Turns:
+			for id := range strings.FieldsSeq(e.Value) {
+				p.turns[id] = len(p.turns)
 			}
-		case Dropped:
-			delete(undos, e.Key)
-		case Reverted:
-			if at, pending := undos[e.Key]; pending {
-				p.applyUndo(at, i)
-			}
-			delete(undos, e.Key)
 		default:
-			p.order[i] = &pastCall{Entry: e, position: i}
-			p.calls[address{e.Scope, e.Key}] = p.order[i]
+			p.addCall(position, e)
 		}
 	}
-	for _, at := range undos {
-		p.recheckTemporaryChange(at)
+	for _, registeredAt := range pendingUndos {
+		p.recheckTemporaryChange(registeredAt)
 	}
 	return p
 }
 
-// index adds the entry at a position to the lookup tables.
-func (p *past) index(position int, e Entry) {
+// addCall makes an entry the latest one of its call. A change has two entries: Begun, and then Change or Failure.
+func (p *past) addCall(position int, e Entry) {
 	switch e.Kind {
 	case Clock:
 		p.clocks[e.Scope] = append(p.clocks[e.Scope], e.Value)
@@ -144,22 +101,19 @@ func (p *past) index(position int, e Entry) {
 		p.applyLegacyResume()
 		p.lastChange[e.On] = position
 		p.changes[e.Scope]++
-	case Change, Failure: // the reads that a command depends on are written after its Begun
+	case Change, Failure: // this position counts too, because the reads that led to a command are written after its Begun
 		p.lastChange[e.On] = position
-	case Step:
-		delete(p.changes, e.Scope)
-	case Completed:
-		if recordsCalls := p.seed != ""; recordsCalls { // a release with replay writes the seed first
-			p.completedAt[e.Scope] = position
-		}
-	case Ended:
-		p.endedAt = position
-	case Turns:
-		for id := range strings.FieldsSeq(e.Value) {
-			p.turns[id] = len(p.turns)
-		}
 	default:
 	}
+	p.order[position] = &pastCall{Entry: e, position: position}
+	p.calls[address{e.Scope, e.Key}] = p.order[position]
+}
+
+func (p *past) completeStep(position int, step string) {
+	if recordsCalls := p.seed != ""; recordsCalls { // every release that records calls writes the seed first
+		p.completedAt[step] = position
+	}
+	delete(p.reopened, step)
 }
 
 // retryFailures marks the calls that failed before the position end, so that they run again.
@@ -190,44 +144,4 @@ func (p *past) applyLegacyResume() {
 	}
 	p.settledAt = p.endedAt
 	p.errorPositions = slices.DeleteFunc(p.errorPositions, func(position int) bool { return position < p.endedAt })
-}
-
-// applyDecision updates a call with an entry that was written about it when the run stopped or was resumed.
-func (p *past) applyDecision(position int, e Entry) {
-	c := p.calls[address{e.Scope, e.Key}]
-	switch {
-	case e.Kind == Reopened:
-		p.reopenSteps(e.Scope)
-	case c == nil:
-	case e.Kind == Kept:
-		c.keepsFile = true
-		p.keptFiles[address{e.Scope, e.Value}] = c
-	case e.Kind == Sources:
-		c.sources = e
-	case e.Kind == AtStop:
-		c.atStop = e
-		c.stopPosition = position
-	case e.Kind == Revised:
-		c.Value, c.File = e.Value, e.File
-		c.Checksum = e.Checksum
-		c.revised = true
-		c.atStop = e // the next resume compares the host with this result
-		c.stopPosition = position
-	default: // Retry or Redo
-		c.mustRepeat = true
-		if e.Kind == Retry {
-			c.keepsFile = false
-			c.afresh = true
-		}
-		if c.afresh || c.Kind == Change { // the Redo of a read alone does not make a completed step run again
-			p.reopenSteps(e.Scope)
-		}
-	}
-}
-
-func (p *past) reopenSteps(scope string) {
-	p.reopened[scope] = true // a step without calls has no entry
-	for _, step := range p.stepsAround(scope) {
-		p.reopened[step] = true
-	}
 }

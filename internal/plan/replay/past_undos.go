@@ -3,92 +3,108 @@ package replay
 import (
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // If a Lua runbook fails and its undos run, a resume must repeat the work that they have reverted. readPast calls these
 // methods to mark the recorded calls of that work, and to reopen its completed steps so that they run again.
+//  1. An undo that the script has registered reverts every call from its registration until it runs.
+//  2. An `always` undo, which also runs after a success, is only sure to revert the first change among those calls.
+//     In "register unmount, mount, back up", it reverts the mount, but perhaps not the backup.
+//  3. The undo of a task's temporary change reverts every call from that of the task until the undo runs.
+//  4. If such an undo has not run, only the task's call is repeated, to check that the change is still in place.
 //
-// An undo comes either from the script (an Undo entry) or from a task's temporary change (a Registered entry). An
-// `always` undo also runs after a success. A position is an index into the recorded entries.
+// A position is an index into the recorded entries.
 
-// applyUndo invalidates the calls that an undo has reverted. registered and now are the positions at which the undo
-// was registered and run.
-func (p *past) applyUndo(registered, now int) {
-	if isScriptUndo := p.entries[registered].Kind == Undo; isScriptUndo {
-		p.markCallsUndone(registered, now)
-		p.reopenLaterSteps(registered, now)
+// trackUndo follows an undo, whose ID is e.Key, through the journal. pending has the positions of the registrations.
+func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
+	registeredAt, isPending := pending[e.Key]
+	switch e.Kind {
+	case Undo, Registered: // registered by the script, or by a task
+		if !isPending {
+			pending[e.Key] = position
+		}
+	case Dropped: // no longer needed
+		delete(pending, e.Key)
+	case Reverted: // it has run
+		if isPending {
+			p.applyUndo(registeredAt, position)
+		}
+		delete(pending, e.Key)
+	default:
+	}
+}
+
+// applyUndo invalidates the calls that an undo has reverted.
+func (p *past) applyUndo(registeredAt, ranAt int) {
+	if isScriptUndo := p.entries[registeredAt].Kind == Undo; isScriptUndo {
+		p.markCallsUndone(registeredAt, ranAt)
+		p.reopenLaterSteps(registeredAt, ranAt)
 		return
 	}
-	if begun := p.callOfTask(registered); begun >= 0 {
-		p.markCallsUndone(begun, now)
-		for _, step := range p.stepsAround(p.entries[begun].Scope) {
+	if begunAt, found := p.callOfTask(registeredAt); found {
+		p.markCallsUndone(begunAt, ranAt)
+		for _, step := range p.stepsAround(p.entries[begunAt].Scope) {
 			p.reopened[step] = true
 		}
 	}
 }
 
-// markCallsUndone marks the calls between two positions as reverted by the undo that ran at the position to.
-//
-// An `always` undo is only sure to revert the first change after it. In "register unmount, mount, back up", it reverts
-// the mount, but perhaps not the backup.
-func (p *past) markCallsUndone(from, to int) {
-	always := p.entries[from].Kind == Undo && p.entries[to].Value == Always
+// markCallsUndone marks the calls from a position on as reverted by the undo that ran at ranAt.
+func (p *past) markCallsUndone(from, ranAt int) {
+	isAlwaysUndo := p.entries[from].Kind == Undo && p.entries[ranAt].Value == Always
 	certain := true
-	for _, c := range p.order[from:to] {
+	for _, c := range p.order[from:ranAt] {
 		if c == nil {
 			continue // the entry is not a call
 		}
 		c.mustRepeat = true
 		c.undone = true
 		c.surelyUndone = c.surelyUndone || certain
-		if always && c.Kind == Change && !c.isMessage() {
-			certain = false
+		if isAlwaysUndo && c.Kind == Change && !c.isMessage() {
+			certain = false // rule 2
 		}
 	}
 }
 
-// reopenLaterSteps reopens the steps that made changes after an undo was registered outside them, because the undo may
-// have reverted any of them. There is one exception: if the first change after an `always` undo is outside those
-// steps, the undo belongs to that change alone.
-func (p *past) reopenLaterSteps(registered, now int) {
-	scope := p.entries[registered].Scope
-	around := p.stepsAround(scope)
-	isFirstAfterAlways := p.entries[now].Value == Always
-	for _, e := range p.entries[registered:now] {
-		beginsChange := e.Kind == Begun && !e.isMessage()
-		if !beginsChange || !p.isInside(e.Scope, scope) {
-			continue
+// reopenLaterSteps reopens the steps that made changes after an undo was registered outside them.
+func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
+	scope := p.entries[registeredAt].Scope
+	stepsOfUndo := p.stepsAround(scope)
+	isAlwaysUndo := p.entries[ranAt].Value == Always
+	changes := lists.Filter(p.entries[registeredAt:ranAt], func(e Entry) bool {
+		return e.Kind == Begun && !e.isMessage() && p.isInside(e.Scope, scope)
+	})
+	for i, change := range changes {
+		innerSteps := slices.DeleteFunc(p.stepsAround(change.Scope), func(step string) bool { return slices.Contains(stepsOfUndo, step) })
+		if isAlwaysUndo && i == 0 && len(innerSteps) == 0 {
+			return // the undo belongs to the change beside it, like the mount in rule 2, and not to the later steps
 		}
-		// These steps contain the change, but not the registration of the undo.
-		inner := slices.DeleteFunc(p.stepsAround(e.Scope), func(step string) bool { return slices.Contains(around, step) })
-		if isFirstAfterAlways && len(inner) == 0 {
-			return
-		}
-		isFirstAfterAlways = false
-		for _, step := range inner {
+		for _, step := range innerSteps {
 			p.reopened[step] = true
 		}
 	}
 }
 
-// recheckTemporaryChange repeats the call that made a temporary change, so that the call checks whether the change is
-// still in place.
-func (p *past) recheckTemporaryChange(registered int) {
-	if p.entries[registered].Kind != Registered {
+// recheckTemporaryChange applies rule 4 to an undo that has not run.
+func (p *past) recheckTemporaryChange(registeredAt int) {
+	if isTaskUndo := p.entries[registeredAt].Kind == Registered; !isTaskUndo {
 		return
 	}
-	if begun := p.callOfTask(registered); begun >= 0 {
-		p.calls[address{p.entries[begun].Scope, p.entries[begun].Key}].mustRepeat = true
+	if begunAt, found := p.callOfTask(registeredAt); found {
+		begun := p.entries[begunAt]
+		p.calls[address{begun.Scope, begun.Key}].mustRepeat = true
 	}
 }
 
-// callOfTask is the position of the call whose task has made a temporary change; -1 if none is known.
-func (p *past) callOfTask(registered int) int {
-	task := p.entries[registered].Value
-	for i, e := range slices.Backward(p.entries[:registered]) {
-		if e.Kind == Begun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(task, stem) }) {
-			return i
+// callOfTask returns the position of the call whose task has registered an undo.
+func (p *past) callOfTask(registeredAt int) (begunAt int, found bool) {
+	taskPath := p.entries[registeredAt].Value // Entry.Tasks has such paths without their final number
+	for i, e := range slices.Backward(p.entries[:registeredAt]) {
+		if e.Kind == Begun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(taskPath, stem) }) {
+			return i, true
 		}
 	}
-	return -1
+	return 0, false
 }

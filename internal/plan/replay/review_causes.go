@@ -10,7 +10,7 @@ import (
 // is 0. A resume that reused the recorded status would fail again, so it must find that command and retry it.
 //
 // This file finds such calls by experiment. A dry run executes the script without making changes, with some recorded
-// results replaced by better ones. If it gets further than r.current, the dry run without the replacements, then those
+// results replaced by better ones. If it gets further than r.prediction, the dry run without the replacements, then those
 // results have caused the error.
 
 // findCauses returns the substituted results that the script needs to get past its error. Their calls are the causes
@@ -19,9 +19,9 @@ import (
 // It substitutes all suspects at once, and then leaves out one at a time to see whether that one makes a difference.
 func (r *reviewer) findCauses() (causes []Entry) {
 	suspects := r.findSuspects()
-	withAll := r.dryRunWithResults(suspects)
+	withAll := r.dryRunWithSubstitutes(suspects)
 	for i, e := range suspects {
-		without := r.dryRunWithResults(slices.Delete(slices.Clone(suspects), i, i+1))
+		without := r.dryRunWithSubstitutes(slices.Delete(slices.Clone(suspects), i, i+1))
 		// A command also counts if its success only leads to another error: the script has at least checked its status.
 		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == Change
 		otherError := withAll.failed() && without.failed() && withAll.err.Error() != without.err.Error()
@@ -40,14 +40,14 @@ func (r *reviewer) findSuspects() (suspects []Entry) {
 		hadBadStatus := c.Kind == Change && withStatusZero != ""
 		var substitute Entry // a Revised entry replaces the call's result, and a Retry entry discards it
 		switch {
-		case !r.current.replays(c):
+		case !r.prediction.replays(c):
 			continue // the resume does not use this recorded result
 		case hadBadStatus:
-			substitute = c.decision(Revised, withStatusZero)
+			substitute = c.withAnswer(withStatusZero)
 		case c.Value == TimedOut:
 			substitute = c.decision(Retry, "")
 		case c.Kind == Read && r.hasNewAnswer(c):
-			substitute = c.decision(Revised, r.presentAnswer(c).Value)
+			substitute = c.withAnswer(r.presentAnswer(c).Value)
 		default:
 			continue
 		}
@@ -61,59 +61,15 @@ func (r *reviewer) findSuspects() (suspects []Entry) {
 // breaksScript reports whether a substitute for the result of c makes the script fail at a point that the real run got
 // past. For example, the script expects a command to fail, and raises an error if it succeeds.
 func (r *reviewer) breaksScript(c *pastCall, substitute Entry) bool {
-	dry := r.dryRunWithResults([]Entry{substitute})
-	if !dry.failed() || dry.getsFurther(r.current) {
+	dry := r.dryRunWithSubstitutes([]Entry{substitute})
+	if !dry.failed() || dry.getsFurther(r.prediction) {
 		return false // the substitute helps
 	}
-	if dry.err.Error() == r.current.err.Error() {
+	if dry.err.Error() == r.prediction.err.Error() {
 		return false // the script ends as it does without the substitute
 	}
 	laterChanges := lists.Filter(r.callsAfter(c), r.isFinishedChange)
 	runWentOn := len(laterChanges) > 0
 	dryRunGoesOn := slices.ContainsFunc(laterChanges, dry.replays)
 	return runWentOn && !dryRunGoesOn
-}
-
-// findBadOutputs is the fallback if findCauses finds nothing. It handles one command that ran on several machines, and
-// printed, say, "active" on two and "failed" on the third. It gives each output in turn to all machines. If the script
-// then passes, it returns the substitutes for the outputs that the script has rejected.
-func (r *reviewer) findBadOutputs() []Entry {
-	type candidate struct{ command, result string }
-	tried := map[candidate]bool{}
-	for _, c := range r.calls {
-		d := r.described[c.address()]
-		good := candidate{command: d.Work, result: d.First.Value}
-		if !r.outputUsed[c.address()] || tried[good] {
-			continue
-		}
-		tried[good] = true
-		var substitutes []Entry
-		for _, peer := range r.peersOf(c) {
-			if r.described[peer.address()].First.Value != good.result {
-				substitutes = append(substitutes, peer.decision(Revised, good.result))
-			}
-		}
-		if withAll := r.dryRunWithResults(substitutes); withAll.getsFurther(r.current) {
-			return r.neededSubstitutes(substitutes, withAll)
-		}
-	}
-	return nil
-}
-
-// neededSubstitutes returns the substitutes without which the script does not get as far as with all of them.
-func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Entry {
-	return lists.Filter(substitutes, func(e Entry) bool {
-		others := lists.Filter(substitutes, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
-		return withAll.getsFurther(r.dryRunWithResults(others))
-	})
-}
-
-// peersOf lists the runs of the same command on other machines, if the script has used their output.
-func (r *reviewer) peersOf(c *pastCall) []*pastCall {
-	d := r.described[c.address()]
-	return lists.Filter(r.calls, func(peer *pastCall) bool {
-		other := r.described[peer.address()]
-		sameCommand := other.Work == d.Work
-		return r.outputUsed[peer.address()] && sameCommand && other.Machine != d.Machine
-	})
 }

@@ -9,12 +9,14 @@ import (
 )
 
 // After a Lua runbook has failed, a person may repair a file that the script has written. A resume could write that
-// file again, for example because the step starts over. This file makes the resume ask first.
+// file again, for example because the step starts over. This file makes the resume ask first, if all of these hold:
+//  1. The content that the call declares is no longer on the host: its present "answer" is NotInEffect.
+//  2. The user has neither accepted that already, nor edited the call.
+//  3. The resume may write the file again, and nothing that the run did explains the difference.
 //
-// reviewFiles finds the recorded writes whose content is no longer on the host (NotInEffect). If the user chooses to
-// continue, they get a Kept entry in the journal, and the resumed script skips them in replayKeptFile.
+// A call's fileWrite identifies its write regardless of the content; the digest of it stands for the hosts and the path.
 
-// reviewFiles puts the changed files in doubt.
+// reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
 func (r *reviewer) reviewFiles() {
 	for _, c := range lists.Filter(r.calls, r.isFileInDoubt) {
 		c.fileChanged = true
@@ -25,23 +27,21 @@ func (r *reviewer) reviewFiles() {
 	}
 }
 
-// isFileInDoubt reports whether somebody else has changed the file of a finished, unedited call.
+// isFileInDoubt tests the three conditions.
 func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 	writesFile := r.described[c.address()].fileWrite.key != ""
 	if !writesFile || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
 	facts := r.factsOf(c)
-	switch {
-	case c.keepsFile:
-		return false // the user has already chosen
-	case facts.Edited || r.hasEditedSources(c):
-		return false // the file differs because the script now declares other content
-	case facts.WorkReverted:
-		return true // reviewAnswers has found the change
+	if c.keepsFile || facts.Edited || r.hasEditedSources(c) {
+		return false
 	}
-	v := r.current.reached[c.address()] // nil if the dry run of the resume did not get to the call
-	mayRunAgain := v == nil || (!v.replayed && !v.inFinishedStep)
+	if facts.WorkReverted {
+		return true // reviewAnswers has already found that somebody else made the change, which replaces condition 3
+	}
+	predicted := r.prediction.reached[c.address()] // nil if the prediction of the resume did not get to the call
+	mayRunAgain := predicted == nil || (!predicted.replayed && !predicted.inFinishedStep)
 	return mayRunAgain && r.shouldBeInEffect(c)
 }
 
@@ -56,6 +56,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 }
 
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
+// Entry.On is the subject of a call: a file, a whole machine, or Anything if that is not known.
 func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind == Reverted {
 		return true // an undo may change anything
@@ -70,51 +71,4 @@ func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	sameHostsAndPath := write.digest() == r.described[c.address()].fileWrite.digest()
 	sameSubject := e.On == c.On && e.On != Anything
 	return sameHostsAndPath || sameSubject
-}
-
-// keepFile keeps all finished writes of the file with this digest from running again.
-func (r *reviewer) keepFile(digest string) {
-	for _, c := range r.calls {
-		if write := r.described[c.address()].fileWrite; write.digest() == digest && r.factsOf(c).Finished {
-			c.keepsFile = true
-			r.decided = append(r.decided, pendingEntry{Entry: c.decision(Kept, write.key)})
-		}
-	}
-}
-
-// releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
-func (r *reviewer) releaseEditedFiles() {
-	for _, c := range r.calls {
-		_, stillMade := r.described[c.address()]
-		if c.keepsFile && (r.hasEditedSources(c) || (r.cfg.Edited && !stillMade)) {
-			c.keepsFile = false
-			r.addDecisions(c.decision(Retry, ""))
-		}
-	}
-}
-
-// SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
-// key in every pass, even if the content differs.
-func (c *Call) SetFile(texts []string) {
-	s := c.scope
-	digest := s.digest(append([]string{"file"}, texts...))
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.fileWrite.scope = s.name
-	c.fileWrite.key, _ = s.nextKey(s.name, digest)
-}
-
-// replayKeptFile returns the results of the earlier write instead of writing the file. Call it with mu held.
-func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
-	value := c.scope.valueOf(kept.Entry)
-	if value == "" {
-		return "", ErrLost
-	}
-	if c.visit != nil {
-		c.visit.replayed = true
-		c.visit.source = kept
-	}
-	c.scope.markAdvanced()
-	c.scope.skipTasks(kept)
-	return value, nil
 }

@@ -1,47 +1,52 @@
 package replay
 
-import (
-	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/resume"
-)
+import "github.com/pxrun/pxrun/internal/plan/resume"
 
 // This file turns the review of a Lua runbook's recorded calls into the list that the plan of a resume shows: which
-// calls are skipped, are retried or start over, and which need a choice by the user.
+// calls are skipped, are retried or start over, and which need a choice by the user. The list omits:
+//   - reads that have succeeded and whose result ("answer") is not in doubt;
+//   - calls that the script no longer makes, unless they need a choice.
 
-// items lists the decisions for all changes, and for the reads that failed or are in doubt.
+// items returns that list, in the order of the calls.
 func (r *reviewer) items() (items []resume.Item) {
 	for _, c := range r.calls {
-		description, stillMade := r.described[c.address()]
 		facts := *r.factsOf(c)
-		differs := facts.AnswerChanged || facts.WorkReverted
-		isRead := c.Kind == Read || c.Kind == Selection
-		if isRead && facts.Finished && !differs {
+		hostDiffers := facts.AnswerChanged || facts.WorkReverted
+		if c.onlyReads() && facts.Finished && !hostDiffers {
 			continue
 		}
-		item := resume.Item{Decision: r.shownDecision(c, facts), Work: description.Work, Host: description.Host}
-		if !stillMade && item.Action != resume.Ask {
+		decision := r.shownDecision(c, facts)
+		asks := decision.Action == resume.Ask
+		description, stillMade := r.described[c.address()]
+		if !stillMade && !asks {
 			continue
 		}
-		if !stillMade {
-			item.Work = "a call that the script no longer makes"
-		}
-		if step := r.past.stepAround(c.Scope); step != "" {
-			item.Work = step + ": " + item.Work
-		}
-		if differs && item.Action == resume.Ask { // a plan is stored, so it must not have text from the hosts
+		item := resume.Item{Decision: decision, Work: r.itemLabel(c), Host: description.Host}
+		if hostDiffers && asks { // only a question may quote the hosts, because a plan without questions is stored
 			item.Old, item.New = r.differenceOf(c)
-			item.Work += r.remarks[c]
-			item.KeepsOld = c.keepsOld
-			item.OldLost = facts.AnswerChanged && r.firstAnswer(c) == ""
+			item.Work += r.remarks[c]          // says what the script would omit with the new answer
+			item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
+			item.OldLost = facts.AnswerChanged && r.isFirstAnswerLost(c)
 		}
 		items = append(items, item)
 	}
 	return items
 }
 
-// shownDecision returns the decision that the plan shows for a call. It completes the facts with what the last dry run
-// of the script has done with the call.
+// itemLabel names a call and its step, as in "deploy: host:run apt update".
+func (r *reviewer) itemLabel(c *pastCall) string {
+	label := "a call that the script no longer makes"
+	if description, stillMade := r.described[c.address()]; stillMade {
+		label = description.Work
+	}
+	if step := r.past.stepAround(c.Scope); step != "" {
+		return step + ": " + label
+	}
+	return label
+}
+
+// shownDecision returns the action and the reason that the plan shows for a call. The facts have only the findings of this
+// review. If r.prediction, a dry run of the resume, makes a change again for another reason, that reason is added here.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
 	if c.fileChanged { // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
@@ -50,11 +55,11 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 		return resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
 	}
 	// An undo or an earlier resume may have marked the change for repetition, which the facts do not show.
-	if c.Kind == Change && c.mustRepeat && !r.current.replays(c) {
+	if c.Kind == Change && c.mustRepeat && !r.prediction.replays(c) {
 		facts.Undone = c.undone
 		facts.FollowsChange = true
 	}
-	if v := r.current.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
+	if v := r.prediction.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
 		facts.OutputLost = true // the change runs again although no other fact requires that
 	}
 	return resume.Decide(facts, r.choice)
@@ -72,33 +77,4 @@ func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
 		return "(changed by the run)", answer.Text
 	}
 	return first.Text, answer.Text
-}
-
-// describeOmitted names the remaining work that a dry run with a new answer leaves out, or returns "".
-func (r *reviewer) describeOmitted(dry *dryRun) string {
-	omitted := lists.Filter(r.current.remainingWork(), func(at address) bool { return dry.reached[at] == nil })
-	if dry.failed() || len(dry.remainingWork()) >= len(r.current.remainingWork()) {
-		return ""
-	}
-	names := lists.Map(omitted, func(at address) string { return r.described[at].Work })
-	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"
-}
-
-// updateRetries corrects the descriptions of failed calls that new answers have altered or removed.
-func (r *reviewer) updateRetries(dry *dryRun) {
-	before, after := r.current.remainingWork(), dry.remainingWork()
-	for i, at := range before {
-		c := r.past.calls[at]
-		isRetry := c != nil && !r.factsOf(c).Finished
-		isGone := !dry.failed() && dry.reached[at] == nil
-		if !isRetry || !isGone {
-			continue
-		}
-		switch {
-		case len(before) == len(after): // the call at the same place has other arguments now
-			r.described[at] = r.described[after[i]]
-		case len(before) > len(after): // without a description, the call counts as no longer made
-			delete(r.described, at)
-		}
-	}
 }

@@ -7,36 +7,41 @@ import (
 )
 
 // If a Lua script has raised an error itself, a resume must retry the calls whose results the script rejected. When the
-// experiments of findCauses cannot identify those calls, this file guesses: it takes the last recorded call that looks
-// like a check, such as a read after a change, or a command whose output the script has used.
-//
-// A position is an index into the run's recorded entries, and a scope is the step or parallel item that has a call.
+// experiments of findCauses cannot identify those calls, this file guesses. Among the calls of the scope (the step or
+// parallel item) that has raised the error, it takes the first of these:
+//  1. the reads that directly preceded the error;
+//  2. none, if something else explains the error;
+//  3. the last call with a finding, such as a bad exit status, or a read after a change;
+//  4. the last command that the script may have judged without a visible finding.
 
-// findLastCheck returns the calls that probably caused the error at a position: those whose results the scope examined
-// last. It returns nil if a known failure explains the error.
-func (r *reviewer) findLastCheck(position int, known []*pastCall) []*pastCall {
+// findLastCheck returns the calls that probably caused an error. position is the error's index in the journal's entries,
+// and knownFailures are the calls that are retried anyway.
+func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pastCall {
 	raised := r.past.entries[position]
-	isInside := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
-	calls := lists.Filter(r.calls, isInside)
-	// The last reads of a failed step are written after its error, with the next change.
-	if late := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position }); len(late) > 0 {
-		return late
+	inScope := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
+	calls := lists.Filter(r.calls, inScope)
+	// Reads are buffered until the next change, so those just before the error come after it in the journal.
+	lastReads := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position })
+	if len(lastReads) > 0 {
+		return lastReads
 	}
-	if len(calls) == 0 || slices.ContainsFunc(known, isInside) || r.recordExplainsError(position, calls) {
+	if len(calls) == 0 || slices.ContainsFunc(knownFailures, inScope) || r.recordExplainsError(position, calls) {
 		return nil
 	}
-	if raised.Value == runtimeError { // a script does not clean up before an unintended error
-		if r.cfg.Edited && !r.current.crashed {
-			return nil // the edit has fixed the script's bug
+	if isScriptBug := raised.Value == runtimeError; isScriptBug { // such as indexing nil, in contrast to assert
+		if fixedByEdit := r.cfg.Edited && !r.prediction.crashed; fixedByEdit {
+			return nil
 		}
-		calls = calls[len(calls)-1:]
+		calls = calls[len(calls)-1:] // no cleanup stands between a bug and its cause, so only the last call is a suspect
 	}
-	// A call with a visible finding is preferred, even to a later call without one.
-	for _, isCheck := range []func(*pastCall) bool{r.hasFinding, r.mayBeSilentCheck} {
-		for i, c := range slices.Backward(calls) {
-			if isCheck(c) {
-				return r.partsOfCheck(calls[:i], c)
-			}
+	for i, c := range slices.Backward(calls) {
+		if r.hasFinding(c) {
+			return r.partsOfCheck(calls[:i], c)
+		}
+	}
+	for i, c := range slices.Backward(calls) {
+		if r.mayBeSilentCheck(c) {
+			return r.partsOfCheck(calls[:i], c)
 		}
 	}
 	return nil
@@ -65,7 +70,8 @@ func (r *reviewer) hasFinding(c *pastCall) bool {
 	return c.Kind == Change && (removedByEdit || hadBadStatus || outputWasRead)
 }
 
-// mayBeSilentCheck reports whether the script may have judged a command although its result shows no problem.
+// mayBeSilentCheck reports whether the script has looked at a command's output, even an empty one, or has run the command
+// with check = false, presumably to judge the result itself.
 func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
 	return c.Kind == Change && (r.outputUsed[c.address()] || r.described[c.address()].Unchecked)
 }

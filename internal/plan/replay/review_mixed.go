@@ -2,19 +2,21 @@ package replay
 
 import (
 	"encoding/json"
-	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/textdiff"
 )
 
-// Before a Lua runbook is resumed, each read has up to three results ("answers"): the first one, the one when the run
-// stopped, and the present one. An answer is mixed if it differs both because of the run's own changes and for other
-// reasons. For example, a list of guests shows a guest that the run has stopped, and also new uptimes.
+// Before a Lua runbook is resumed, each read has up to three results ("answers"). The present one is mixed if it differs
+// from the first both through the run's own changes and for other reasons:
+//
+//	first answer:          running, 2 cores
+//	when the run stopped:  stopped, 2 cores   (the run has stopped the guest)
+//	present answer:        stopped, 4 cores   (somebody has added cores)
 //
 // This file separates the two causes. It judges an answer with a dry run, which executes the script with that answer
-// and makes no change, and compares the outcome with r.current, the dry run with the recorded answers.
+// and makes no change, and compares the outcome with r.prediction, the dry run with the first answer.
 
 // maxMixedAnswer is the size of the largest answer that is compared word by word.
 const maxMixedAnswer = 2 << 20
@@ -25,58 +27,50 @@ func (r *reviewer) isMixed(c *pastCall) bool {
 	return stop != "" && stop != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 }
 
-// removeOwnChanges takes the run's own changes out of a present answer. No host has given the resulting answer, so it is
-// used only if each change that follows from it also follows from the first or the present answer.
+// removeOwnChanges takes the run's own changes out of a present answer. In the example, that gives "running, 4 cores".
 func (r *reviewer) removeOwnChanges(c *pastCall) {
-	now := r.presentAnswer(c)
-	if !r.isMixed(c) || now.Failed || len(now.Value) > maxMixedAnswer {
+	present := r.presentAnswer(c)
+	if !r.isMixed(c) || present.Failed || len(present.Value) > maxMixedAnswer {
 		return
 	}
-	value := textdiff.Revert(r.firstAnswer(c), r.answerAtStop(c), now.Value)
-	if value == now.Value || !json.Valid([]byte(value)) { // answers are stored as JSON, which a textual revert can break
+	constructed := textdiff.Revert(r.firstAnswer(c), r.answerAtStop(c), present.Value)
+	if constructed == present.Value || !json.Valid([]byte(constructed)) { // answers are JSON, which a textual revert can break
 		return
 	}
-	dry := r.dryRunWith(c.decision(Revised, value))
-	if dry.failed() && !r.current.failed() {
-		return
-	}
-	known := slices.Concat(r.current.remainingWork(), r.dryRunWith(c.decision(Revised, now.Value)).remainingWork())
-	digests := lists.Map(known, address.digest)
-	isUnknownChange := func(at address) bool { return !slices.Contains(digests, at.digest()) }
-	if !slices.ContainsFunc(dry.remainingWork(), isUnknownChange) {
-		now.Value = value
-		r.derived[c.address()] = now // presentAnswer returns this from now on
+	if r.isSafeConstruction(c, constructed, present.Value) {
+		present.Value = constructed
+		r.derived[c.address()] = present // presentAnswer returns this from now on
 	}
 }
 
+// isSafeConstruction reports whether an answer that no host has given may be used. It must not make the script fail, and
+// each change that follows from it must also follow from a real answer: the first or the present one.
+func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) bool {
+	dry := r.dryRunWithAnswer(c, constructed)
+	if dry.failed() && !r.prediction.failed() {
+		return false
+	}
+	realChanges := slices.Concat(r.prediction.remainingWork(), r.dryRunWithAnswer(c, present).remainingWork())
+	digests := lists.Map(realChanges, address.digest) // a digest stands for a function and its arguments
+	for _, change := range dry.remainingWork() {
+		if !slices.Contains(digests, change.digest()) {
+			return false
+		}
+	}
+	return true
+}
+
 // looksReverted reports whether the script behaves with the present answer as it did with the first answer, and
-// differently with the answer at the stop. This suggests that somebody has reverted the run's work.
+// differently with the answer at the stop. In the example, that would be so if somebody had started the guest again.
 func (r *reviewer) looksReverted(c *pastCall) bool {
 	if !r.isMixed(c) {
 		return false
 	}
-	atStop := r.dryRunWith(c.decision(Revised, r.answerAtStop(c)))
-	findsWorkDone := !atStop.failed() && len(atStop.visits) < len(r.current.visits) // the script makes fewer calls
+	atStop := r.dryRunWithAnswer(c, r.answerAtStop(c))
+	findsWorkDone := !atStop.failed() && len(atStop.visits) < len(r.prediction.visits) // the script makes fewer calls
 	if !findsWorkDone {
 		return false
 	}
-	now := r.dryRunWith(c.decision(Revised, r.presentAnswer(c).Value))
-	return !now.failed() && len(now.visits) == len(r.current.visits) && slices.Equal(now.remainingWork(), r.current.remainingWork())
-}
-
-// mayBeSavedValue reports whether the run may still need a first answer that cannot be read again. The run may have
-// overwritten the value, or used it in a command, like a date in a name. dry is the dry run with the present answer.
-func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
-	if dry.failed() {
-		return false // the script rejects the present answer, which the first one must not hide
-	}
-	if r.derived[c.address()].Value != "" {
-		return false // the answer already allows for the run's own changes
-	}
-	if r.answerAtStop(c) == "" { // nothing shows who has changed the value, so any later change may have
-		return r.touchesAny(c, r.laterChangesAffecting(c))
-	}
-	// replacedIn has the finished changes that would get other arguments from the present answer.
-	isCommand := func(at address) bool { return r.described[at].Command }
-	return r.isMixed(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(dry))), isCommand)
+	now := r.dryRunWithAnswer(c, r.presentAnswer(c).Value)
+	return !now.failed() && len(now.visits) == len(r.prediction.visits) && r.leavesSameWork(now)
 }

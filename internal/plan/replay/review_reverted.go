@@ -11,10 +11,10 @@ import (
 //   - A read gives its first result ("answer") again, although it gave another one when the run stopped. For example,
 //     the script found a directory missing and created it, and now the directory is missing again.
 //
-// r.current is a dry run of the script, which shows the calls that the resume would make. r.afterCrash means that
+// r.prediction is a dry run of the script, which shows the calls that the resume would make. r.afterCrash means that
 // the run crashed and nobody has intervened since, so nothing can have been reverted.
 
-// reviewEffect checks whether somebody has reverted the state that a finished call declared.
+// reviewEffect looks for the first sign. The state must be gone now, and the run itself must not be the cause.
 func (r *reviewer) reviewEffect(c *pastCall) {
 	if r.afterCrash || r.presentAnswer(c).Value == InEffect {
 		return
@@ -40,32 +40,13 @@ func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
 	})
 }
 
-// reviewUnchangedAnswer handles a read whose present answer equals its first answer. If the run had changed that data,
-// somebody may have reverted the run's work.
+// reviewUnchangedAnswer looks for the second sign, in a read whose present answer equals its first answer.
 func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
-	visited := r.current.reached[c.address()] // nil if the resume would not make the call
-	inFinishedStep := visited != nil && visited.inFinishedStep
-	markedForRepeat := c.mustRepeat || c.redone // by an earlier event, such as an undo, or by this review
-	if markedForRepeat && !inFinishedStep {
-		r.addDecisions(c.decision(Retry, "")) // the answer is the same, so repeating the read loses no original value
+	if c.isMarkedForRepeat() && !r.isInCompletedStep(c) {
+		r.decideRetry(c) // its work starts over anyway, and reading the same answer again loses no original value
 		return
 	}
-	if !r.runHadChangedAnswer(c) {
-		return
-	}
-	// The revert matters only if the resume would skip a change that had altered the answer.
-	staysFinished := func(later *pastCall) bool {
-		if inFinishedStep && !r.past.isInside(later.Scope, r.past.stepAround(c.Scope)) {
-			return false // a read in a finished step is evidence only for the changes of that step
-		}
-		return r.isFinishedChange(later) && r.actionFor(later) == resume.Skip
-	}
-	changes := r.laterChangesAffecting(c)
-	checkedAtStop := r.answerAtStop(c) != ""
-	if checkedAtStop && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition {
-		return // an earlier resume has made a change since that check, and may have restored the first answer itself
-	}
-	if slices.ContainsFunc(changes, staysFinished) {
+	if r.runHadChangedAnswer(c) && !r.runMayHaveRestoredAnswer(c) && r.wouldSkipRevertedChange(c) {
 		r.noteReverted(c)
 	}
 }
@@ -90,17 +71,38 @@ func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
 	if answerIfFound == "" {
 		return false // the read did not find anything missing
 	}
-	ifFound := r.dryRunWithResults([]Entry{c.decision(Revised, answerIfFound)})
-	isOmitted := func(later *pastCall) bool { return r.current.replays(later) && ifFound.reached[later.address()] == nil }
-	sameRest := ifFound.failed() == r.current.failed() && slices.Equal(ifFound.remainingWork(), r.current.remainingWork())
+	ifFound := r.dryRunWithSubstitutes([]Entry{c.withAnswer(answerIfFound)})
+	isOmitted := func(later *pastCall) bool {
+		return r.prediction.replays(later) && ifFound.reached[later.address()] == nil
+	}
+	sameRest := ifFound.failed() == r.prediction.failed() && r.leavesSameWork(ifFound)
 	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isOmitted)
+}
+
+// runMayHaveRestoredAnswer reports whether an earlier resume has changed the data after the answer at the stop was read.
+func (r *reviewer) runMayHaveRestoredAnswer(c *pastCall) bool {
+	changes := r.laterChangesAffecting(c)
+	return r.hasAnswerAtStop(c) && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
+}
+
+// wouldSkipRevertedChange reports whether the revert matters: the resume would skip a change that had altered the answer.
+func (r *reviewer) wouldSkipRevertedChange(read *pastCall) bool {
+	for _, change := range r.laterChangesAffecting(read) {
+		if r.isInCompletedStep(read) && !r.past.isInStepOf(change.Scope, read.Scope) {
+			continue // a read in a completed step is evidence only for the changes of that step
+		}
+		if r.isFinishedChange(change) && r.actionFor(change) == resume.Skip {
+			return true
+		}
+	}
+	return false
 }
 
 // noteReverted records that somebody has reverted the work of a call, and applies the user's choice.
 func (r *reviewer) noteReverted(c *pastCall) {
 	r.factsOf(c).WorkReverted = true // must come first, because actionFor decides from these facts
 	if r.actionFor(c) == resume.StartOver {
-		r.addDecisions(c.decision(Retry, ""))
+		r.decideRetry(c)
 		return
 	}
 	r.addDecisions(c.decision(AtStop, r.presentAnswer(c).Value)) // a later resume does not ask the same question

@@ -10,7 +10,7 @@ import (
 // keeps the first answer without asking, unless the new answer changes the outcome of a condition or a check.
 //
 // To find that out, a dry run executes the script with the new answer and makes no change. Its calls ("visits") are
-// compared with those of r.current, the dry run with the first answer. A call that merely has the new date in a file
+// compared with those of r.prediction, the dry run with the first answer. A call that merely has the new date in a file
 // name counts as the same call.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
@@ -19,8 +19,8 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 	if !read.Volatile || now.Failed {
 		return false
 	}
-	dry := r.dryRunWith(c.decision(Revised, now.Value))
-	before, after := r.current.visitsByScope(), dry.visitsByScope()
+	dry := r.dryRunWithAnswer(c, now.Value)
+	before, after := r.prediction.visitsByScope(), dry.visitsByScope()
 	for i := range min(len(before), len(after)) {
 		old := before[i]
 		if old.address == after[i].address {
@@ -33,7 +33,7 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 			return true // the calls have matched so far, and the later ones cannot be compared
 		}
 	}
-	return len(before) == len(after) && dry.failed() == r.current.failed()
+	return len(before) == len(after) && dry.failed() == r.prediction.failed()
 }
 
 // steersDryRun reports whether the script may depend on the call's result. With different arguments the call has no

@@ -1,26 +1,34 @@
 package resume
 
-// History has the facts about one piece of work that an earlier attempt of the run has begun. Rules describes them.
+// This file is the decision table of a resume. For each piece of work that the run has begun, which is a task or a
+// script's call on one host, the caller collects facts in a History. Decide then returns one of four actions:
+//   - Retry runs unfinished work again.
+//   - StartOver runs work again although it had finished.
+//   - Ask leaves the choice between StartOver and Skip to the user, because either may do harm.
+//   - Skip leaves finished work alone.
+
+// History has the facts about one piece of work. Several may be true at once.
 type History struct {
-	Finished            bool
-	CleanedUp           bool
-	Undone              bool
-	OutputLost          bool
-	EditUnknown         bool
-	Edited              bool
-	FollowsChange       bool
-	MayFollow           bool
-	AnswerChanged       bool
-	WorkReverted        bool
-	ChangesAfterFailure bool
-	MayHavePrepared     bool
-	// HostFinished says that a rolling block has finished the host.
-	HostFinished bool
-	// BlockFinished says that the work stands between finished commands of a block with a rescue.
-	BlockFinished bool
+	Finished            bool // it has neither failed nor been interrupted
+	CleanedUp           bool // its step or block failed later, and cleaned up, as by unmounting what the work had mounted
+	Undone              bool // an undo has reverted it
+	OutputLost          bool // later work needs its output, which this controller does not have
+	EditUnknown         bool // the runbook was edited, perhaps in this work
+	Edited              bool // its arguments were edited
+	FollowsChange       bool // earlier work on its host runs again, like the write of a file before this restart
+	MayFollow           bool // earlier work on its host is new or restores a state, and may or may not need it again
+	AnswerChanged       bool // it is a read, and its new result alters the remaining work
+	WorkReverted        bool // somebody else has changed what it had done
+	ChangesAfterFailure bool // the script went on after a failure, and may have cleaned it up
+	MayHavePrepared     bool // work that runs again may need it, as a copy needs a mount
+
+	// These two facts turn an edit into a question.
+
+	HostFinished  bool // a rolling block has finished the host
+	BlockFinished bool // the work stands between finished commands of a block with a rescue
 }
 
-// Rule is one row of the decision table.
+// Rule is one row of the decision table. Its Decision is an action and the code of the reason.
 type Rule struct {
 	Decision
 	// When describes the situation, for the plan and the manual.
@@ -56,7 +64,8 @@ var Rules = []Rule{
 	{Decision{Skip, Finished}, "it is finished", func(History) bool { return true }},
 }
 
-// Decide applies the rules. A choice replaces Ask, and keeps the reason.
+// Decide applies the rules. If they say Ask and the user has already chosen, it returns the chosen action instead, with
+// the same reason.
 func Decide(history History, choice Choice) Decision {
 	var decision Decision
 	for _, rule := range Rules {

@@ -1,0 +1,98 @@
+package replay
+
+// This file has what a resume knows about one call that a Lua script has made in an earlier process. The journal is only
+// appended to, so later entries amend the call's own entry. Most of them come from a review, in which a resume decides
+// which calls run again. The result of a read is called its answer.
+
+// address identifies a call across passes through a script, by Entry.Scope and Entry.Key.
+type address struct{ scope, key string }
+
+// pastCall is the latest entry of a call, with its amendments.
+type pastCall struct {
+	Entry
+	position int // the index of the entry in the journal's entries
+
+	// These fields say whether and why the call runs again.
+
+	mustRepeat   bool // it runs again, unless its step is complete
+	undone       bool // an undo may have reverted its work
+	surelyUndone bool // there is no doubt about that; see markCallsUndone
+	afresh       bool // it is read again even if the run itself has overwritten the data
+	keepsFile    bool // somebody has changed the file that it wrote, and has chosen to keep that file
+
+	// These fields have what was learnt after the call.
+
+	revised      bool  // a resume has replaced the answer in Entry
+	atStop       Entry // the answer when the run stopped
+	stopPosition int   // the index of atStop
+	sources      Entry // a digest of the task's source files when the run stopped
+
+	// These fields are notes of the present review, and are not in the journal.
+
+	startsOver       bool // the review has arranged that the call runs again
+	keepsFirstAnswer bool // the answer has changed, but the first one stays if the user chooses to continue
+	fileChanged      bool // somebody has changed the file that the call wrote
+}
+
+func (c *pastCall) address() address { return address{c.Scope, c.Key} }
+
+// isFinished reports whether the call has ended without a failed task.
+func (c *pastCall) isFinished() bool { return c.Kind != Begun && c.Kind != Failure }
+
+func (c *pastCall) onlyReads() bool { return c.Kind == Read || c.Kind == Selection }
+
+// isMarkedForRepeat reports whether the journal or the present review says that the call runs again.
+func (c *pastCall) isMarkedForRepeat() bool { return c.mustRepeat || c.startsOver }
+
+// decision returns an entry that records a resume's decision about the call.
+func (c *pastCall) decision(kind Kind, value string) Entry {
+	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
+}
+
+// withAnswer returns the decision that replaces the call's recorded result.
+func (c *pastCall) withAnswer(value string) Entry {
+	return Entry{Kind: Revised, Scope: c.Scope, Key: c.Key, Value: value}
+}
+
+// applyDecision amends a call with an entry that was written about it when the run stopped or was resumed.
+func (p *past) applyDecision(position int, e Entry) {
+	c := p.calls[address{e.Scope, e.Key}]
+	if c == nil {
+		return
+	}
+	switch e.Kind {
+	case Kept:
+		c.keepsFile = true
+		p.keptFiles[address{e.Scope, e.Value}] = c // Value identifies the write regardless of the file's content
+	case Sources:
+		c.sources = e
+	case AtStop:
+		c.atStop = e
+		c.stopPosition = position
+	case Revised:
+		c.Value, c.File = e.Value, e.File
+		c.Checksum = e.Checksum
+		c.revised = true
+		c.atStop = e // the next resume compares the host with this result
+		c.stopPosition = position
+	case Retry: // the call runs again in any case
+		c.mustRepeat = true
+		c.keepsFile = false
+		c.afresh = true
+		p.reopenSteps(e.Scope)
+	case Redo: // weaker than Retry: a read may keep its answer, and does not by itself reopen a completed step
+		c.mustRepeat = true
+		if c.afresh || c.Kind == Change {
+			p.reopenSteps(e.Scope)
+		}
+	default:
+	}
+}
+
+// reopenSteps lets the completed steps around a scope make calls again.
+func (p *past) reopenSteps(scope string) {
+	p.reopened[scope] = true // a step without calls has no entry
+	for _, step := range p.stepsAround(scope) {
+		p.reopened[step] = true
+	}
+}

@@ -1,0 +1,64 @@
+package replay
+
+import (
+	"maps"
+	"slices"
+)
+
+// Before a Lua runbook is resumed, the user may insert a change among those that are already finished. The finished
+// work on the same machine is then in doubt, and the user is asked about it:
+//  1. Later changes may have to follow the new one, as a restart follows a new configuration file.
+//  2. If there are such changes, a new command may also need earlier commands again. A copy that is inserted into
+//     "mount, unmount" needs the mount.
+//
+// The input is a dry run, which has executed the edited script without changes, and lists its calls as "visits".
+
+// reviewAdditions finds the inserted changes, and puts the work around them in doubt.
+func (r *reviewer) reviewAdditions(dry *dryRun) {
+	if !r.cfg.Edited {
+		return
+	}
+	editedCalls := slices.Collect(maps.Values(r.findEdits(dry)))
+	// Once a call runs again, its new result may lead to new calls, which are not insertions. Each item of a parallel
+	// reaches that point on its own. The code outside parallels counts as the item "".
+	hasNewResults := map[string]bool{}
+	for i, v := range dry.visits {
+		item := r.past.itemAround(v.scope)
+		switch {
+		case r.wasMadeBefore(v.address):
+			hasNewResults[item] = hasNewResults[item] || !v.replayed
+		case slices.Contains(editedCalls, v.address):
+			hasNewResults[item] = true
+		case v.changes && !hasNewResults[item]:
+			r.markWorkAround(v, dry.visits[:i], dry.visits[i+1:])
+		}
+	}
+}
+
+// markWorkAround applies the two rules to one inserted change.
+func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
+	description := r.described[added.address]
+	followers := r.replayedChangesOn(description.Machine, later)
+	for _, c := range followers {
+		r.factsOf(c).MayFollow = true
+	}
+	if len(followers) == 0 || !description.Command {
+		return
+	}
+	for _, c := range r.replayedChangesOn(description.Machine, earlier) {
+		if r.described[c.address()].Command && r.past.isInStepOf(added.scope, c.Scope) {
+			r.factsOf(c).MayHavePrepared = true
+		}
+	}
+}
+
+// replayedChangesOn returns the finished changes of a machine among visits, if the resume would not make them again.
+func (r *reviewer) replayedChangesOn(machine Subject, visits []*visit) (changes []*pastCall) {
+	for _, v := range visits {
+		c := r.past.calls[v.address] // nil for a new call, or new content for a file that the user chose to keep
+		if c != nil && v.replayed && r.isFinishedChange(c) && machine.alters(r.machineOf(c)) {
+			changes = append(changes, c)
+		}
+	}
+	return changes
+}

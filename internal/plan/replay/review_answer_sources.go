@@ -1,0 +1,63 @@
+package replay
+
+import "github.com/pxrun/pxrun/internal/base/lists"
+
+// Before a Lua runbook is resumed, each recorded call has up to three results ("answers"). This file looks them up:
+//   - the first answer, which the script received;
+//   - the answer at the stop, which RecordAnswers read when the run stopped, and which shows the run's own changes;
+//   - the present answer, which also shows what other people have changed since.
+//
+// For a call that declares a state, such as the content of a file, an answer is only InEffect or NotInEffect.
+
+// firstAnswer returns "" if the answer is lost.
+func (r *reviewer) firstAnswer(c *pastCall) string {
+	if declaresState := isEffect(r.presentAnswer(c).Value); declaresState {
+		return InEffect // the call has established its state
+	}
+	return r.described[c.address()].First.Value
+}
+
+// isFirstAnswerLost reports whether the first answer was secret, or is stored on another controller.
+func (r *reviewer) isFirstAnswerLost(c *pastCall) bool { return r.firstAnswer(c) == "" }
+
+// answerAtStop returns the answer that was recorded when the run stopped, or "".
+func (r *reviewer) answerAtStop(c *pastCall) string { return r.log.valueOf(c.atStop) }
+
+// hasAnswerAtStop is false if, for example, the run was killed or the host could not be reached.
+func (r *reviewer) hasAnswerAtStop(c *pastCall) bool { return r.answerAtStop(c) != "" }
+
+// presentAnswer returns the zero Answer if the call was not checked again. Calls with equal arguments share one answer
+// from the host, unless they have a derived one.
+func (r *reviewer) presentAnswer(c *pastCall) Answer {
+	if !r.needsAnswer[c.address()] {
+		return Answer{}
+	}
+	if own, has := r.derived[c.address()]; has {
+		return own
+	}
+	return r.present[c.address().digest()]
+}
+
+// hasDerivedAnswer reports whether the present answer was computed so that it leaves out the run's own changes. For
+// example, a recorded list of guests is updated with the fields that other people have changed.
+func (r *reviewer) hasDerivedAnswer(call *pastCall) bool {
+	return r.derived[call.address()].Value != ""
+}
+
+// hasNewAnswer reports whether a read returns other data now than at first.
+func (r *reviewer) hasNewAnswer(c *pastCall) bool {
+	now := r.presentAnswer(c).Value
+	return now != "" && !isEffect(now) && now != r.firstAnswer(c)
+}
+
+// laterChangesAffecting lists the later changes that may have altered the answer of a call.
+func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
+	subject := r.described[c.address()].Reads
+	if subject == "" {
+		subject = r.machineOf(c)
+	}
+	return lists.Filter(r.calls, func(later *pastCall) bool {
+		isChange := later.Kind != Read && later.Kind != Selection
+		return isChange && later.position > c.position && later.On.alters(subject)
+	})
+}

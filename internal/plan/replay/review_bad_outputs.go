@@ -1,0 +1,52 @@
+package replay
+
+import "github.com/pxrun/pxrun/internal/base/lists"
+
+// A Lua script may run one command on several machines, and raise an error because of its output: say, "active" on two
+// machines and "failed" on the third. The resume must retry the third command, but no exit status points to it.
+//
+// This file finds it by experiment. It takes each output in turn as the good one, substitutes it for the outputs of the
+// other machines, and executes the script without changes (a dry run). The guess was right if the script gets further
+// than in r.prediction, the dry run with the recorded outputs.
+
+// findBadOutputs returns a substitute for each output that the script has rejected, or nil if no guess helps.
+func (r *reviewer) findBadOutputs() []Entry {
+	type candidate struct{ command, result string }
+	tried := map[candidate]bool{}
+	for _, c := range r.calls {
+		d := r.described[c.address()]
+		good := candidate{command: d.Work, result: d.First.Value}
+		if !r.outputUsed[c.address()] || tried[good] {
+			continue
+		}
+		tried[good] = true
+		var substitutes []Entry
+		for _, peer := range r.peersOf(c) {
+			if r.described[peer.address()].First.Value != good.result {
+				substitutes = append(substitutes, peer.withAnswer(good.result))
+			}
+		}
+		if withAll := r.dryRunWithSubstitutes(substitutes); withAll.getsFurther(r.prediction) {
+			return r.neededSubstitutes(substitutes, withAll)
+		}
+	}
+	return nil
+}
+
+// neededSubstitutes returns the substitutes without which the script does not get as far as with all of them.
+func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Entry {
+	return lists.Filter(substitutes, func(e Entry) bool {
+		others := lists.Filter(substitutes, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
+		return withAll.getsFurther(r.dryRunWithSubstitutes(others))
+	})
+}
+
+// peersOf lists the runs of the same command on other machines, if the script has used their output.
+func (r *reviewer) peersOf(c *pastCall) []*pastCall {
+	d := r.described[c.address()]
+	return lists.Filter(r.calls, func(peer *pastCall) bool {
+		other := r.described[peer.address()]
+		sameCommand := other.Work == d.Work
+		return r.outputUsed[peer.address()] && sameCommand && other.Machine != d.Machine
+	})
+}

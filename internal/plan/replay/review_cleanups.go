@@ -1,0 +1,66 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// A Lua script can catch a failure and clean up: it mounts a disk, fails to copy a file, and unmounts the disk. A resume
+// that retried only the copy would be wrong. This file finds such cleanups, and notes facts for resume.Decide:
+//  1. If the failed step has cleaned up itself, it starts over as a whole. The user is asked about the commands before
+//     the step, which may have prepared it.
+//  2. Otherwise nothing shows which work belongs together. The user is asked about the cleanups, and about the earlier
+//     changes on their machines.
+
+// reviewCleanups applies these rules to one failed call. succeeding shows the calls that the script would make without
+// the failure.
+func (r *reviewer) reviewCleanups(failure *pastCall, succeeding *dryRun) {
+	earlier := lists.Filter(r.calls, func(c *pastCall) bool { return c.position < failure.position && r.isSuccessfulChange(c) })
+	cleanups := r.findCleanups(failure, earlier, succeeding)
+	if len(cleanups) == 0 {
+		return
+	}
+	perhapsReverted := lists.Filter(earlier, func(c *pastCall) bool { return r.sharesMachineWithAny(c, cleanups) })
+	step := r.past.stepAround(failure.Scope) // "" outside steps
+	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
+	if stepHasCleanedUp := step != "" && slices.ContainsFunc(cleanups, inStep); stepHasCleanedUp {
+		for _, c := range lists.Filter(r.calls, inStep) {
+			r.factsOf(c).CleanedUp = true
+		}
+		for _, c := range perhapsReverted {
+			if !inStep(c) && r.isNearFailure(c, failure) && r.described[c.address()].Command {
+				r.factsOf(c).MayHavePrepared = true
+			}
+		}
+		return
+	}
+	for _, c := range slices.Concat(perhapsReverted, cleanups) {
+		r.factsOf(c).ChangesAfterFailure = true
+	}
+}
+
+// findCleanups returns the changes after a failure that may have reverted the earlier changes.
+func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, succeeding *dryRun) (cleanups []*pastCall) {
+	failedWork := append(lists.Filter(earlier, func(c *pastCall) bool { return r.isNearFailure(c, failure) }), failure)
+	for _, c := range lists.Filter(r.callsAfter(failure), r.isSuccessfulChange) {
+		continuesFailedWork := r.isNearFailure(c, failure) && r.sharesMachineWithAny(c, failedWork)
+		// A change that a successful script does not make belongs to an error handler, unless an edit has removed it.
+		isInErrorHandler := !succeeding.failed() && succeeding.reached[c.address()] == nil && !r.cfg.Edited
+		if continuesFailedWork || (isInErrorHandler && r.sharesMachineWithAny(c, earlier)) {
+			cleanups = append(cleanups, c)
+		}
+	}
+	return cleanups
+}
+
+// isNearFailure reports whether a call is in the failed step, or in the code around that step. Any other step has
+// declared its work as separate.
+func (r *reviewer) isNearFailure(c, failure *pastCall) bool {
+	return r.past.isInStepOf(c.Scope, failure.Scope) || r.past.isInStepOf(failure.Scope, c.Scope)
+}
+
+// isSuccessfulChange reports whether the journal shows a change as finished, and the review has not blamed it for an error.
+func (r *reviewer) isSuccessfulChange(c *pastCall) bool {
+	return r.isFinishedChange(c) && r.factsOf(c).Finished
+}

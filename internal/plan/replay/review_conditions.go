@@ -1,0 +1,54 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// A resumed Lua script normally gets the recorded result of a read, because it may need the original value. That is wrong
+// if the read is only a condition of work that the resume repeats. This file recognises two such conditions:
+//   - a guard before the work: "if the user is missing, add it";
+//   - a check after the work: "start the service, assert that it runs".
+//
+// It executes the script without changes (a dry run) on the read's present result, and compares that with r.prediction,
+// the dry run on the recorded result. A guard then leaves out repeated work, and a check raises a new error.
+
+// isConditionOfRepeatedWork reports whether a read is such a guard or check, and must therefore run again.
+func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
+	repeatsWork := slices.ContainsFunc(r.prediction.remainingWork(), r.wasMadeBefore)
+	if c.Kind != Read || !repeatsWork {
+		return false
+	}
+	dry := r.dryRunWithPresentAnswers(c)
+	hasNewError := dry.failed() && (!r.prediction.failed() || dry.err.Error() != r.prediction.err.Error())
+	if hasNewError {
+		return r.checksRepeatedChange(c, dry)
+	}
+	return r.skipsOnlyRepeatedWork(dry)
+}
+
+func (r *reviewer) wasMadeBefore(at address) bool { return r.past.calls[at] != nil }
+
+// checksRepeatedChange reports whether a dry run has failed because the read checks a change that is yet to be repeated.
+func (r *reviewer) checksRepeatedChange(read *pastCall, dry *dryRun) bool {
+	changes := dry.remainingWork()
+	failedOnPurpose := !dry.crashed // as by assert, and not through a bug in the script
+	if !read.isMarkedForRepeat() || !failedOnPurpose || len(changes) == 0 {
+		return false
+	}
+	lastChange := r.past.calls[changes[len(changes)-1]] // nil if it is new, and not repeated
+	return lastChange != nil && lastChange.position < read.position
+}
+
+// skipsOnlyRepeatedWork reports whether a dry run makes fewer changes than r.prediction, but the same new ones.
+func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
+	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
+	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }
+	if len(skipped) > 1 && slices.ContainsFunc(skipped, isUnfinished) {
+		return false // the condition guards several changes, and would leave them half done
+	}
+	isNew := func(at address) bool { return !r.wasMadeBefore(at) }
+	before, after := r.prediction.remainingWork(), dry.remainingWork()
+	return len(after) < len(before) && slices.Equal(lists.Filter(before, isNew), lists.Filter(after, isNew))
+}

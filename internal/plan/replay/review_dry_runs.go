@@ -1,0 +1,69 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
+
+// Before a Lua runbook is resumed, the reviewer asks questions such as "what would the script do if this read returned
+// another result?". It answers them with dry runs: it appends trial entries to a copy of the journal, and executes the
+// script on that copy without making changes. This file starts dry runs and compares them with r.prediction, the dry run
+// that has only the reviewer's real decisions. The result of a read is called its answer.
+
+// updatePrediction makes r.prediction include the decisions so far.
+func (r *reviewer) updatePrediction() { r.prediction = r.dryRunWith() }
+
+// dryRunWith performs a dry run with the decisions so far and the additional entries.
+func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
+
+// dryRunWithAnswer performs a dry run in which one call returns the given answer.
+func (r *reviewer) dryRunWithAnswer(c *pastCall, answer string) *dryRun {
+	return r.dryRunWith(c.withAnswer(answer))
+}
+
+// dryRunWithPresentAnswers performs a dry run in which the calls return what the hosts answer now.
+func (r *reviewer) dryRunWithPresentAnswers(calls ...*pastCall) *dryRun {
+	return r.dryRunWith(lists.Map(calls, func(c *pastCall) Entry { return c.withAnswer(r.presentAnswer(c).Value) })...)
+}
+
+// dryRunWithSubstitutes is like dryRunWith, but also reopens the completed steps of the substituted results, so that those
+// steps may react with new calls.
+func (r *reviewer) dryRunWithSubstitutes(results []Entry) *dryRun {
+	if len(results) == 0 {
+		return r.prediction
+	}
+	steps := lists.Map(results, func(e Entry) Entry { return Entry{Kind: Reopened, Scope: e.Scope} })
+	return r.dryRunWith(append(steps, results...)...)
+}
+
+// executeDryRun runs the script with the settings in dry, and fills dry with the outcome.
+func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
+	dry.findings = r.findings
+	dry.reached = map[address]*visit{}
+	dry.repeats = map[string]int{}
+	cfg := r.cfg
+	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
+	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decided), more)
+	root := New(cfg)
+	root.dryRun = dry
+	root.files = r.log.files
+	dry.err = r.run(root)
+	return dry
+}
+
+func entriesIn(all []pendingEntry) []Entry {
+	return lists.Map(all, func(e pendingEntry) Entry { return e.Entry })
+}
+
+// leavesSameWork reports whether a dry run would make the same changes as r.prediction.
+func (r *reviewer) leavesSameWork(dry *dryRun) bool {
+	return slices.Equal(r.prediction.remainingWork(), dry.remainingWork())
+}
+
+// callsMissedBy lists the recorded calls that the script makes in r.prediction, but not in dry.
+func (r *reviewer) callsMissedBy(dry *dryRun) []*pastCall {
+	return lists.Filter(r.calls, func(c *pastCall) bool {
+		return r.prediction.reached[c.address()] != nil && dry.reached[c.address()] == nil
+	})
+}

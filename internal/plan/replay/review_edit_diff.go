@@ -1,0 +1,72 @@
+package replay
+
+import "github.com/pxrun/pxrun/internal/base/lists"
+
+// This file finds out how the calls of an edited Lua script differ from those that its run has recorded (r.calls). The
+// edited script is executed without changes, in a dry run, which lists its calls as "visits".
+//
+// A call's address depends on its arguments, so an edited call looks like one call removed and another added. The two are
+// paired by their order within a scope, which is a step or an item of a parallel. A position is an index into the journal.
+
+// reopenEditedSteps prepares the comparison. A dry run leaves a completed step at its first unrecorded call, and lists the
+// step as diverged. A reopened step may make new calls, while its finished calls are still replayed.
+func (r *reviewer) reopenEditedSteps() {
+	if !r.cfg.Edited {
+		return
+	}
+	reopened := map[string]bool{}
+	for { // a reopened step lets the next dry run go further, where more steps may differ
+		before := len(reopened)
+		for _, step := range r.prediction.diverged {
+			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
+				reopened[step] = true
+				r.addDecisions(Entry{Kind: Reopened, Scope: step})
+			}
+		}
+		if len(reopened) == before {
+			return
+		}
+		r.updatePrediction()
+	}
+}
+
+// findEdits maps each recorded change that the script no longer makes to the new change that takes its place. Like a
+// diff, it walks through both sequences: if the record has A B C and the dry run has A X C, then X replaces B.
+func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
+	edits := map[*pastCall]address{}
+	matchedUpTo := map[string]int{} // by scope, the position that the walk has reached in the record
+	for _, v := range dry.visits {
+		if unedited := r.past.calls[v.address]; unedited != nil {
+			if unedited.Kind != Read {
+				matchedUpTo[v.scope] = unedited.position
+			}
+			continue
+		}
+		if !v.changes {
+			continue
+		}
+		old := r.nextRecordedChange(v.scope, matchedUpTo[v.scope])
+		if old == nil || !r.wasRemoved(old) {
+			continue // the new change was inserted, and replaces nothing
+		}
+		if sameMachine := r.described[v.address].Machine.alters(old.On.machine()); sameMachine {
+			matchedUpTo[v.scope] = old.position
+			edits[old] = v.address
+		}
+	}
+	return edits
+}
+
+// nextRecordedChange returns a scope's first finished or removed change after a position, or nil.
+func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
+	return lists.First(r.calls, func(c *pastCall) bool {
+		return c.Scope == scope && c.position > after && (r.isFinishedChange(c) || r.wasRemoved(c))
+	})
+}
+
+// wasRemoved reports whether the edited script no longer makes a change that the run has begun.
+func (r *reviewer) wasRemoved(c *pastCall) bool {
+	_, stillMade := r.described[c.address()]
+	failed := !c.isFinished() && r.past.isUnreviewed(c)
+	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
+}

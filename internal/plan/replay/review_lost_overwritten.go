@@ -1,0 +1,82 @@
+package replay
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// Suppose that a Lua script reads a password, sets a temporary one, and fails before it restores the first. The result
+// ("answer") of the read was secret, so it is not recorded. A resume would read the temporary password and "restore" that.
+// No choice of the user makes this safe, so this file refuses the resume if all of these hold for a lost answer:
+//  1. Checksums show that the answer has changed, and not that somebody else changed it after the run stopped.
+//  2. The read is expected to give its first answer.
+//  3. A remaining change would receive the answer as an argument.
+//  4. Reading twice gives the same answer.
+//
+// The last two are tested in dry runs, which execute the script without changes.
+
+// refuseIfOverwritten sets r.refusal for the first read that meets the conditions.
+func (r *reviewer) refuseIfOverwritten(c *pastCall) {
+	if r.refusal != nil || !r.checksumsShowOwnChange(c) {
+		return
+	}
+	d := r.described[c.address()]
+	expectsNewAnswer := c.afresh || d.Volatile // a resume has decided to read again, or it contains the time or random numbers
+	if expectsNewAnswer || !r.passesAnswerOn(c) {
+		return
+	}
+	if second, answered := r.fetchAnswerAgain(c); answered && second.Value != r.present[c.address().digest()].Value {
+		return // the answer differs every time, like a new token
+	}
+	r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Work, Host: d.Host}}
+}
+
+// checksumsShowOwnChange tests condition 1. A checksum is "" if this controller does not have it.
+func (r *reviewer) checksumsShowOwnChange(c *pastCall) bool {
+	present := r.log.checksumOf(r.presentAnswer(c).Comparable)
+	first, atStop := r.log.recordedChecksum(c.Entry), r.log.recordedChecksum(c.atStop)
+	if changedSinceStop := atStop != "" && atStop != present; changedSinceStop {
+		return false
+	}
+	if first == "" {
+		return c.atStop.Altered // the controller of the run has made the comparison when the run stopped
+	}
+	return first != present
+}
+
+// passesAnswerOn tests condition 3, with two variants of the answer whose strings are altered. If the text becomes an
+// argument, a variant leads to as many changes, but not to the same ones.
+func (r *reviewer) passesAnswerOn(c *pastCall) bool {
+	now := r.presentAnswer(c)
+	work := r.dryRunWithAnswer(c, now.Value).remainingWork()
+	return slices.ContainsFunc([]string{now.Extended, now.Blank}, func(variant string) bool {
+		other := r.dryRunWithAnswer(c, variant).remainingWork()
+		return len(other) == len(work) && !slices.Equal(other, work)
+	})
+}
+
+// fetchAnswerAgain asks the host a second time. The cache of present answers, r.present, keeps the earlier answer.
+func (r *reviewer) fetchAnswerAgain(c *pastCall) (second Answer, answered bool) {
+	digest := c.address().digest()
+	cached := r.present[digest]
+	delete(r.present, digest) // a dry run fetches the answers that are missing
+	r.executeDryRun(&dryRun{replaysAll: true}, nil)
+	second, answered = r.present[digest]
+	r.present[digest] = cached
+	return second, answered
+}
+
+// OverwrittenError refuses a resume that would use the run's own value in place of a lost answer.
+type OverwrittenError struct {
+	// Read describes the call. Its secrets are not masked.
+	Read resume.Item
+}
+
+func (e *OverwrittenError) Error() string {
+	return "the run cannot be resumed: " + strings.TrimPrefix(e.Read.Host+": ", ": ") + e.Read.Work +
+		" now reads a different value, which the run itself may have written. " +
+		"The first value is not available, because it is secret or is stored on another controller. " +
+		"Restore that value on the host, or resume on the controller that has it. If the present value is correct, start a new run"
+}

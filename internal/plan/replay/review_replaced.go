@@ -1,0 +1,52 @@
+package replay
+
+import "cmp"
+
+// A recorded call of a Lua script is found by its address, which depends on its arguments. Suppose that the script has
+// read the version 1.0 and run "install 1.0", and that the read now returns 1.1. A resume would take "install 1.1" for new
+// work. This file recognises it as a replacement of the finished change, and can move the record to the new address.
+//
+// It compares the calls ("visits") of two dry runs, which execute the script without changes: r.prediction has the
+// recorded results of reads, and the parameter dry has the new ones.
+
+// replacedIn maps each change of a dry run to the finished change that it replaces.
+func (r *reviewer) replacedIn(dry *dryRun) map[address]*pastCall {
+	before, after := r.prediction.visitsByScope(), dry.visitsByScope()
+	if len(before) != len(after) {
+		return nil // the calls cannot be paired by their order
+	}
+	replaced := map[address]*pastCall{}
+	for i, v := range after {
+		old := before[i]
+		a, b := r.described[old.address], r.described[v.address]
+		samePlace := old.scope == v.scope && a.Function == b.Function && a.Machine == b.Machine
+		bothAreChanges := old.replayed && old.source.Kind == Change && v.changes // source is the record that was replayed
+		notJustReordered := dry.reached[old.address] == nil && r.prediction.reached[v.address] == nil
+		if samePlace && bothAreChanges && notJustReordered {
+			replaced[v.address] = cmp.Or(r.past.calls[old.address], old.source)
+		}
+	}
+	return replaced
+}
+
+// keepFinished keeps the resume from making the replacements in a dry run.
+func (r *reviewer) keepFinished(dry *dryRun) {
+	replaced := r.replacedIn(dry)
+	for _, at := range dry.remainingWork() {
+		if old := replaced[at]; old != nil {
+			r.recordUnder(at, old)
+		}
+	}
+}
+
+// recordUnder moves the record of the finished change old to the address at, so that the call there counts as finished.
+func (r *reviewer) recordUnder(at address, old *pastCall) {
+	copied := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
+	storedOnController := old.File != ""
+	r.decided = append(r.decided, pendingEntry{Entry: copied, private: storedOnController})
+	// Redo invalidates a record. Nothing runs because of it, since the script no longer makes the old call.
+	invalidateOld := old.decision(Redo, "")
+	// The new call never ran. Without this entry, a later resume would conclude that somebody has reverted its work.
+	neverInEffect := Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect}
+	r.addDecisions(invalidateOld, neverInEffect)
+}

@@ -1,0 +1,62 @@
+package replay
+
+import (
+	"context"
+	"slices"
+)
+
+// When an error ends a step or a Lua script, a resume must know where it arose, to find the calls that it should retry.
+// The error passes through Abort once for each enclosing scope, and is recorded only at its origin:
+//   - as a Recheck entry, if a read or a failed task came just before it and so explains it;
+//   - otherwise as a Restart entry, for which the resume must search the cause.
+
+// Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it, and not a call or
+// an inner step. onPurpose says that the code did so with error, assert or fail.
+func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	followsRead := slices.ContainsFunc(s.pending, pendingEntry.mayExplainError) // pending has the reads since the last change
+	followsFailure := s.failed
+	isNested := s.outer != nil
+
+	s.markFailed()
+	if isNested {
+		s.movePendingToOuter()
+	}
+	if s.IsDryRun() && raisedHere {
+		s.dryRun.crashed = !onPurpose // the review of a resume tells bugs from failed checks
+	}
+	if s.IsRerun() {
+		return nil // the step was already complete, and its function is only being replayed
+	}
+
+	// A failed task or inner step has recorded its error. A failed read has not, so its scope counts as the origin.
+	readHasFailed := followsRead && !followsFailure && isNested
+	if isOrigin := raisedHere || readHasFailed; !isOrigin {
+		return nil
+	}
+	e := Entry{Kind: Restart, Scope: s.name}
+	if followsRead || followsFailure {
+		e.Kind = Recheck
+	} else if !onPurpose {
+		e.Value = runtimeError
+	}
+	return s.write(ctx, []pendingEntry{{Entry: e}})
+}
+
+// mayExplainError reports whether the entry is a read whose result may have made the script give up: a read of text,
+// a read of a subject such as a host or guest, or a wait that timed out.
+func (e pendingEntry) mayExplainError() bool {
+	hasSubject := e.On != ""
+	return e.Kind == Read && (e.mayBeCondition || hasSubject || e.Value == TimedOut)
+}
+
+// markFailed marks the scope, those around it, and the calls that have started any of them as a nested script.
+func (s *Scope) markFailed() {
+	for scope := s; scope != nil; scope = scope.outer {
+		scope.failed = true
+		if scope.caller != nil {
+			scope.caller.failed = true
+		}
+	}
+}

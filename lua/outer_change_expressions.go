@@ -1,0 +1,114 @@
+package lua
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// findOuterChange searches the source of a Lua step for modifications of outer variables and tables, without running it.
+// This file handles expressions. To evaluate one means to search the functions that it calls, and to return its
+// "referents": the set of tables and functions that it may refer to. For `a or b`, that is the referents of both.
+// Numbers and strings cannot be modified, so they have none.
+//
+// c.held has the referents of each "slot": a local variable or a field. A table also has a keysSlot for its keys, and a
+// computedSlot, which stands for any of its fields. The parameter in has the variables that are visible at the expression.
+
+// evaluate searches the calls in an expression, and returns what the expression may refer to.
+func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
+	switch e := expr.(type) {
+	case *ast.IdentExpr:
+		return c.variable(in, e.Value)
+	case *ast.Comma3Expr:
+		return c.held[valueSlot{in.function, varargsSlot}]
+	case *ast.AttrGetExpr:
+		c.evaluate(in, e.Key)
+		return c.field(c.evaluate(in, e.Object), fieldSlot(e.Key))
+	case *ast.TableExpr:
+		table := referents{e: true} // a new table is represented by its constructor
+		for _, field := range e.Fields {
+			c.setField(table, keysSlot, c.evaluate(in, field.Key))
+			c.setField(table, fieldSlot(field.Key), c.evaluate(in, field.Value))
+		}
+		return table
+	case *ast.FunctionExpr:
+		f := sourceFunction{e, in.function.within}
+		c.captured[f] = in
+		return referents{f: true}
+	case *ast.FuncCallExpr:
+		args := c.evaluateList(in, e.Args...)
+		if e.Receiver == nil {
+			return c.call(e, c.evaluate(in, e.Func), args)
+		}
+		self := c.evaluate(in, e.Receiver)
+		args.first = slices.Insert(args.first, 0, self)
+		return c.call(e, c.field(self, e.Method), args)
+	}
+	return c.evaluateOperator(in, expr)
+}
+
+// evaluateList returns the referents of each expression in list.first. A final call or "..." may yield any number of
+// further values, for which list.rest stands.
+func (c *changeSearch) evaluateList(in visibleNames, exprs ...ast.Expr) (list referentList) {
+	for i, e := range exprs {
+		value := c.evaluate(in, e)
+		list.first = append(list.first, value)
+		if i == len(exprs)-1 && (is[*ast.FuncCallExpr](e) || is[*ast.Comma3Expr](e)) {
+			list.rest = value
+		}
+	}
+	return list
+}
+
+// evaluateOperator returns the operands of and, or, and of arithmetic, where a metamethod such as __add may return one.
+// The operands of the other operators are only searched.
+func (c *changeSearch) evaluateOperator(in visibleNames, expr ast.Expr) referents {
+	switch e := expr.(type) {
+	case *ast.LogicalOpExpr:
+		return c.evaluateList(in, e.Lhs, e.Rhs).all()
+	case *ast.ArithmeticOpExpr:
+		return c.evaluateList(in, e.Lhs, e.Rhs).all()
+	case *ast.UnaryMinusOpExpr:
+		return c.evaluate(in, e.Expr)
+	case *ast.StringConcatOpExpr:
+		c.evaluateList(in, e.Lhs, e.Rhs)
+	case *ast.RelationalOpExpr:
+		c.evaluateList(in, e.Lhs, e.Rhs)
+	case *ast.UnaryNotOpExpr:
+		c.evaluate(in, e.Expr)
+	case *ast.UnaryLenOpExpr:
+		c.evaluate(in, e.Expr)
+	}
+	return nil
+}
+
+// variable looks a name up as Lua does: among the locals, then among the captured variables, and then among the globals.
+func (c *changeSearch) variable(in visibleNames, name string) referents {
+	if local, isLocal := in.locals[name]; isLocal {
+		return c.held[local]
+	}
+	f := in.function.within // a real closure, whose outer variables can be inspected
+	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
+		return c.outerValue(f.Upvalues[i].Value())
+	}
+	return c.field(referents{c.s.state.G.Global: true}, name)
+}
+
+// loopValues returns what the variables of `for k, v in ...` may hold. With pairs(t) or ipairs(t), k has the keys of t and
+// v its values. With any other iterator, each variable may hold any of its results.
+func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) referentList {
+	header := c.evaluateList(in, loop.Exprs...)
+	iterators, iteratorArgs := header.at(0), header.from(1)
+	tables, results := referents{}, referents{}
+	for f := range iterators {
+		if iterator, fromPairs := f.(tableIterator); fromPairs {
+			tables[iterator.table] = true
+		} else {
+			maps.Copy(results, c.call(loop.Exprs[0], referents{f: true}, iteratorArgs))
+		}
+	}
+	keys := unionOf(results, c.rawField(tables, keysSlot))
+	values := unionOf(results, c.rawField(tables, computedSlot))
+	return referentList{first: []referents{keys}, rest: values}
+}

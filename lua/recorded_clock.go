@@ -1,0 +1,62 @@
+package lua
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// A script may put the time into an argument, such as the name of a snapshot, so its plan, its run and any resume must
+// see the same time. This file passes each reading of the clock through package replay, which returns the time that an
+// earlier execution got at the same line.
+
+// timeNow is time.now.
+func timeNow(s *session, l *lua.LState, _ []Value) int {
+	l.Push(lua.LNumber(s.readClock(l)))
+	return 1
+}
+
+// readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
+func (s *session) readClock(l *lua.LState) float64 {
+	if s.preview != nil {
+		s.preview.NoteRead()
+	}
+	seconds := float64(s.environment().Now().UnixMilli()) / 1000
+	scope := s.scopeOf(l)
+	if scope == nil {
+		return s.trackClockReading(seconds)
+	}
+	isIncompletePlan := s.preview != nil && len(s.preview.Gaps()) > 0
+	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, isIncompletePlan)
+	if !ok { // the completed step did not read the clock here
+		s.raiseDiverged(l)
+	}
+	return s.trackClockReading(seconds)
+}
+
+// currentLineKey identifies the current line by its text, so that edits of other lines do not change the key.
+func (s *session) currentLineKey(l *lua.LState) string {
+	file, line := s.currentLine(l)
+	if s.lines == nil {
+		s.lines = bytes.Split(s.script.text, []byte("\n"))
+	}
+	if file != s.script.Name || line < 1 || line > len(s.lines) {
+		return fmt.Sprintf("%s:%d", filepath.Base(file), line)
+	}
+	return string(bytes.TrimSpace(s.lines[line-1]))
+}
+
+// currentLine is the line that the script is at.
+func (s *session) currentLine(l *lua.LState) (file string, line int) {
+	for level := 0; ; level++ {
+		frame, ok := l.GetStack(level)
+		if !ok {
+			return s.script.Name, 0
+		}
+		if _, err := l.GetInfo("Sl", frame, lua.LNil); err == nil && frame.CurrentLine > 0 {
+			return frame.Source, frame.CurrentLine
+		}
+	}
+}
