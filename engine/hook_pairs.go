@@ -8,14 +8,20 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // Hooks often come in pairs: one silences the monitoring before a drain, and another enables it afterwards. A run that fails
-// between the two must not forget the second. This file records the after hook as a pending undo (of the kind
-// undo.AfterHook), and drops that undo when the hook has run. It covers both the hooks of a rolling block (HookPoint) and
-// the before and after hooks of a single task.
+// between the two must not forget the second. So registerAfterHook records the after hook as a pending undo, which is dropped
+// when that hook has run. There are two kinds of pairs:
+//
+//  1. A single task has a before and an after script. recordAfterHook drops the undo.
+//  2. A rolling block has two HookPoints, each with a list of tasks. recordHookTask drops the undo after the last task.
+//
+// The Origin of an undo says where it came from. Origin.Hook is module.Before for the first kind, and "" for the second.
+// An undo with Origin.Always must run even after a success, so it is never dropped here.
 
 // HookPoint is a point in a rolling block at which the site's hooks run. Points can form pairs of a before hook and an
 // after hook. Once the before hook has made a change, the after hook is recorded as a pending undo until it has run.
@@ -38,7 +44,7 @@ func (b *book) afterHookTasks(n *node) []*node {
 	if n.matchingAfterHook() == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(b.nodes), func(m *node) bool { return m.task.Point != n.matchingAfterHook() })
+	return lists.Filter(b.nodes, func(m *node) bool { return m.task.Point == n.matchingAfterHook() })
 }
 
 // registerAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
@@ -90,18 +96,26 @@ func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	u.mu.Lock()
 	u.hooked[event.Owed{Step: n.task.Path, Host: host}] = true
 	u.mu.Unlock()
-	hasNotRun := func(m *node) bool { return !u.hooked[event.Owed{Step: m.task.Path, Host: host}] }
-	_ = u.dropWhere(ctx, func(p pendingUndo) bool { // after an error, the journal only lists too many pending undos
-		origin, beforeTask := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
-		if beforeTask == nil || origin.Host != host {
+	// After an error, the journal only lists too many pending undos.
+	_ = u.dropWhere(ctx, func(p pendingUndo) bool { return u.isSettledByHook(p, n.task.Point, host) })
+}
+
+// isSettledByHook reports whether an undo waits for afterHook on the host, and all tasks of that hook have run there.
+func (u *undos) isSettledByHook(p pendingUndo, afterHook *HookPoint, host string) bool {
+	origin, beforeTask := p.Undo.Origin, u.r.b.taskOfUndo(p.Pending)
+	if beforeTask == nil || origin.Host != host {
+		return false
+	}
+	isOfSingleTask := origin.Hook != ""
+	if origin.Always || isOfSingleTask || beforeTask.matchingAfterHook() != afterHook {
+		return false
+	}
+	for _, afterTask := range u.r.b.afterHookTasks(beforeTask) {
+		if hasRun := u.hooked[event.Owed{Step: afterTask.task.Path, Host: host}]; !hasRun {
 			return false
 		}
-		// An undo with Always must run even after a success. That of a single task's hook is left to recordAfterHook.
-		if origin.Always || origin.Hook != "" {
-			return false
-		}
-		return beforeTask.matchingAfterHook() == n.task.Point && !slices.ContainsFunc(u.r.b.afterHookTasks(beforeTask), hasNotRun)
-	})
+	}
+	return true
 }
 
 // taskOfUndo is the task whose hook or script has left a temporary change; nil if the book has none.
@@ -117,19 +131,23 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 	return nil
 }
 
-// hasLeftHook reports whether a host has a failure that keeps it from completing the hook of a task.
+// hasLeftHook reports whether a failure keeps a host from completing the hook that task n belongs to. Every failure does that
+// unless it is rescued. A rescued one does if the host skips n on its way to a rescue section outside the hook.
 func (r *run) hasLeftHook(n *node, host string) bool {
-	return slices.ContainsFunc(r.failures.failuresIn(n.place.Outermost()), func(f blockFailure) bool {
+	for _, f := range r.failures.failuresIn(n.place.Outermost()) {
 		if f.host != host {
-			return false
+			continue
 		}
 		if !f.rescued {
 			return true
 		}
-		// A rescue within the hook completes the hook. A rescue outside it does not, if the host skips n to get there.
-		failure := flow.Failure{Place: f.n.place, Rescuer: f.n.place.Rescuer()}
-		return failure.Bypasses(n.place) && r.b.reachesBeyond(failure.Rescuer, n.task.Point)
-	})
+		rescuingBlock := f.n.place.Rescuer()
+		skipsTask := flow.Failure{Place: f.n.place, Rescuer: rescuingBlock}.Bypasses(n.place)
+		if skipsTask && r.b.reachesBeyond(rescuingBlock, n.task.Point) {
+			return true
+		}
+	}
+	return false
 }
 
 // reachesBeyond reports whether a block has tasks outside a hook.

@@ -6,47 +6,17 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/inventory"
-	"github.com/sourcegraph/conc"
 )
 
-const (
-	// maxParallelItems limits how many for_each items of a task run at once. Config.Parallelism also applies.
-	maxParallelItems = 16
-	// queuedItems is how many items are started beyond the capacity of a slot (a named concurrency limit in Change.Slots).
-	// The extra items keep the slot busy while others are still reading or starting.
-	queuedItems = 3
-)
-
-// runsItemsInParallel reports whether the task's items run concurrently. A task with hooks or checks runs one item at
-// a time.
-func (n *node) runsItemsInParallel() bool {
-	return n.spec.ItemsAtOnce && n.task.Items != nil && len(n.task.hooks()) == 0
-}
-
-// performItems runs the for_each items of a task for the host subject. After a failure no further item starts, but
-// running items finish. The outcome lists the items in their declared order.
+// performItems runs the for_each items of a task for the host subject. on has the machines that the task acts on. A task without
+// for_each has one nil item. After a failure no further item starts, but running items finish.
 func (r *run) performItems(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
-	parts := make([]*outcome, len(items))
-	do := func(i int) (mayContinue bool) {
-		o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
-		o.err = r.tryItem(n, subject, items[i], func() error { return r.item(ctx, n, subject, on, items[i], o) })
-		if o.err != nil {
-			o.result.Status = statusOf(o.err)
-		}
-		r.saveFailure(n, subject, items[i], o)
-		parts[i] = o
-		return o.err == nil || n.goesOnAfter(o.err)
-	}
+	var parts []*outcome
 	if n.runsItemsInParallel() {
-		r.runItemsInParallel(ctx, n, subject, items, do)
+		parts = r.runItemsInParallel(ctx, n, subject, on, items)
 	} else {
-		for i := range items {
-			if !do(i) {
-				break
-			}
-		}
+		parts = r.runItemsInOrder(ctx, n, subject, on, items)
 	}
 	joined := r.joinItems(n, subject, items, parts)
 	if n.task.Items != nil && n.isInBlockOrIgnored() { // it tells a resume that the records of the items are complete
@@ -55,68 +25,31 @@ func (r *run) performItems(ctx context.Context, n *node, subject string, on []in
 	return joined
 }
 
-// runItemsInParallel calls do concurrently for the items until one fails. Later items may overtake an item whose slot
-// is full.
-func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, items []*Item, do func(i int) bool) {
-	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
-	for _, item := range items {
-		queue.slots = append(queue.slots, n.slotLimits(r.approved.of(n.task.Path, subject, item.Key)))
-	}
-	type result struct {
-		i  int
-		ok bool
-	}
-	ended := make(chan result, len(items))
-	var work conc.WaitGroup
-	defer work.Wait()
-	progress := event.Progress{Of: len(items)}
-	running, failed := 0, false
-	for { // Each round starts as many items as the limits allow, and then waits for one to end.
-		r.e.tell(ctx, n.task.Path, subject, progress)
-		for ; !failed && running < min(maxParallelItems, r.e.cfg.Parallelism); running++ {
-			i := queue.enter()
-			if i < 0 { // No item is left, or the slots of all remaining items are full.
-				break
-			}
-			work.Go(func() {
-				finished := result{i: i}
-				defer func() { ended <- finished }() // also after a panic
-				finished.ok = do(i)
-			})
-		}
-		if running == 0 {
-			return
-		}
-		finished := <-ended
-		running--
-		queue.leave(finished.i)
-		if finished.ok {
-			progress.Done++
-		} else {
-			progress.Failed++
-			failed = true
+// runItemsInOrder returns the outcome of each item, or nil for one that was not begun.
+func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) []*outcome {
+	parts := make([]*outcome, len(items))
+	for i, item := range items {
+		parts[i] = r.runItemToOutcome(ctx, n, subject, on, item)
+		if !n.allowsMoreItemsAfter(parts[i]) {
+			break
 		}
 	}
+	return parts
 }
 
-// slotLimits returns, for each slot that an item's approved changes need, how many items may be running. No extra
-// items queue if the task has a timeout, because waiting would use it up. Disruptive changes do not queue either,
-// because a queued change would still run after another has failed.
-func (n *node) slotLimits(approved *HostPlan) map[string]int {
-	if approved == nil {
-		return nil
+// runItemToOutcome runs one item, and stores its failure for a resume.
+func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item) *outcome {
+	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
+	o.err = r.tryItem(n, subject, item, func() error { return r.item(ctx, n, subject, on, item, o) })
+	if o.err != nil {
+		o.result.Status = statusOf(o.err)
 	}
-	slots := map[string]int{}
-	for _, c := range approved.Changes {
-		for name, most := range c.Slots {
-			slots[name] = most
-			if n.task.Timeout == 0 && c.Risk != module.RiskDisruptive {
-				slots[name] += queuedItems
-			}
-		}
-	}
-	return slots
+	r.saveFailure(n, subject, item, o)
+	return o
 }
+
+// allowsMoreItemsAfter reports whether an item has succeeded, or the task is declared to continue past its failure.
+func (n *node) allowsMoreItemsAfter(o *outcome) bool { return o.err == nil || n.goesOnAfter(o.err) }
 
 // joinItems sums up the outcomes of items; nil stands for one that was not begun.
 func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome) *outcome {
@@ -153,19 +86,4 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		o.end(o.err)
 	}
 	return o
-}
-
-// appendItemChanges appends those changes of one item that the plans of later items must consider: changes on a host,
-// settings, hooks, and uses of shared resources, such as a node's memory or a cluster's placement groups.
-func (p *planner) appendItemChanges(planned []module.Planned, n *node, h HostPlan) []module.Planned {
-	for _, c := range h.Changes {
-		competes := n.spec.ItemsAtOnce || (n.spec.Scope == module.PerCluster && c.Intent != nil)
-		onHost := n.spec.Scope == module.PerHost && p.shouldAssumeChange(n, c)
-		if c.Setting || onHost || (competes && c.Hook == "") {
-			planned = append(planned, plannedBy(n, h, c))
-		} else if c.Hook != "" && !n.spec.ItemsAtOnce {
-			planned = append(planned, asPlanned(n.task.hookModule(), c))
-		}
-	}
-	return planned
 }

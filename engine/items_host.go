@@ -51,6 +51,7 @@ func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *
 	if unknown != nil || ignoresEarlierTasks {
 		return items, unknown, problems
 	}
+	// cause is an earlier change of the run that may alter the facts, or nil.
 	cause := n.changeOfFacts(host, p.changed.Affecting, p.comesBefore(n, host))
 	// Evaluate again without facts, to learn whether the for_each itself uses them.
 	scope.Facts, scope.FactsOf = cty.NilVal, nil
@@ -60,7 +61,8 @@ func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *
 	return items, nil, problems
 }
 
-// otherHostMayHave reports whether a task may have an item on another host than that of the scope.
+// otherHostMayHave reports whether a task may have an item on another host than that of the scope. "--only TASK[KEY]" is a
+// mistake only if no host has that key.
 func (b *book) otherHostMayHave(t *Task, s Scope, key string) bool {
 	if s.Host == nil || s.AllHosts {
 		return false

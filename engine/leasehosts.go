@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -19,7 +20,7 @@ func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseG
 		if _, locked := errors.AsType[*LockedError](err); err == nil || locked || ctx.Err() != nil {
 			return lease, err
 		}
-		away := slices.DeleteFunc(unreachableIn(err), func(u *transport.UnreachableError) bool { return !dispensable(u) })
+		away := lists.Filter(unreachableIn(err), dispensable)
 		rest := slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
 			return slices.ContainsFunc(away, func(u *transport.UnreachableError) bool { return u.Host == h.Name })
 		})
@@ -64,14 +65,17 @@ func (l *links) exclude(why *transport.UnreachableError) bool {
 
 // canContinueWithout reports whether a host has tasks, and all of them go on without it.
 func (b *book) canContinueWithout(away *transport.UnreachableError) bool {
-	host := away.Host
-	return slices.Contains(b.hosts, host) && !slices.ContainsFunc(b.nodes, func(n *node) bool {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		isExcluded := n.left != ""
-		if isExcluded || n.task.OnFailure == Continue || n.keepsGoing() {
-			return false
-		}
-		return slices.Contains(n.hosts, host) || slices.Contains(n.task.DelegatesOf(n.hosts...), host)
-	})
+	isNeeded := func(n *node) bool { return n.stopsRunWithout(away.Host) }
+	return slices.Contains(b.hosts, away.Host) && !slices.ContainsFunc(b.nodes, isNeeded)
+}
+
+// stopsRunWithout reports whether a task runs on the host or delegates to it, and its failure would end the run.
+func (n *node) stopsRunWithout(host string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	isExcluded := n.left != "" // by --tags or --only
+	if isExcluded || n.task.OnFailure == Continue || n.keepsGoing() {
+		return false
+	}
+	return slices.Contains(n.hosts, host) || slices.Contains(n.task.DelegatesOf(n.hosts...), host)
 }

@@ -20,7 +20,7 @@ func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []
 	if n.whole() || n.once() { // A cluster-wide or run_once task acts for all hosts.
 		return
 	}
-	results := p.likely.view()
+	results := p.likely.view()                     // These assume that every planned change is made.
 	sources := p.sourcesOutside(n, n.task.Follows) // The tasks whose "changed" n uses.
 	if hosts := p.hostsAffectedByScope(n, sources, plans, results); len(hosts) > 0 {
 		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
@@ -71,23 +71,28 @@ func (p *planner) hostsAffectedByScope(n *node, sources []*node, plans []HostPla
 		return nil
 	}
 	for _, host := range slices.Compact(lists.Map(plans, func(h HostPlan) string { return h.Host })) {
-		if p.dropped[host] != "" {
+		if hasLeftRun := p.dropped[host] != ""; hasLeftRun {
 			continue
 		}
-		newScope := p.e.scope(p.b, n, p.b.host(host), nil, results)
-		oldScope := newScope
-		oldScope.AllHosts = true
-		items, _, _ := n.evaluateItems(newScope)
-		differs := func(item *Item) bool {
-			newScope.Item = item
-			oldScope.Item = item
-			now, before := n.evaluate(newScope, n.task.When), n.evaluate(oldScope, n.task.When)
-			wouldHaveRun := before.skip == "" && !before.problems.HasErrors() && !before.unknownCondition
-			return now.known() && wouldHaveRun && !reflect.DeepEqual(now.args, before.args)
-		}
-		if slices.ContainsFunc(items, differs) {
+		if n.differsWithLegacyScope(p.e.scope(p.b, n, p.b.host(host), nil, results)) {
 			hosts = append(hosts, host)
 		}
 	}
 	return hosts
+}
+
+// differsWithLegacyScope reports whether an item would have run with the old meaning, and now has other arguments or is skipped.
+func (n *node) differsWithLegacyScope(newScope Scope) bool {
+	oldScope := newScope
+	oldScope.AllHosts = true
+	items, _, _ := n.evaluateItems(newScope)
+	for _, item := range items {
+		newScope.Item, oldScope.Item = item, item
+		now, before := n.evaluate(newScope, n.task.When), n.evaluate(oldScope, n.task.When)
+		wouldHaveRun := before.skip == "" && !before.problems.HasErrors() && !before.unknownCondition
+		if now.known() && wouldHaveRun && !reflect.DeepEqual(now.args, before.args) { // A skipped call has no arguments.
+			return true
+		}
+	}
+	return false
 }

@@ -10,7 +10,11 @@ import (
 )
 
 // A run_once task acts on the first host that is still in the run. In a rolling block it acts once for the whole block, on
-// the first host for which its condition holds.
+// the first host for which its condition holds. The plan cannot always know which host that will be, so:
+//
+//  1. planOnce plans one host after another, until it finds one that will not pass the task on.
+//  2. performOnce runs the task on one host, and gives its result to the others.
+//  3. approval transfers the approved plan if that host is not one of the planned ones.
 
 // planOnce plans a run_once task for each host that may end up running it.
 func (p *planner) planOnce(n *node, hosts []string, plan func(host string) []HostPlan) (all []HostPlan) {
@@ -37,12 +41,13 @@ func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
 		return true
 	}
 	// A false condition passes the task on only in a rolling block, and not in a check for drift or an old saved plan.
-	if n.block == nil || !p.plan.Conditional {
+	if n.block == nil || !p.considersEarlierTasks() {
 		return false
 	}
 	return slices.ContainsFunc(plans, func(h HostPlan) bool {
 		hasOtherOutcome := h.result != nil && h.result.Status != event.Skipped // For example, it ran before the resume.
-		return h.guessed || (h.Skipped != "" && !hasOtherOutcome)
+		conditionMayBeFalse := h.guessed
+		return conditionMayBeFalse || (h.Skipped != "" && !hasOtherOutcome)
 	})
 }
 
@@ -57,7 +62,8 @@ func (n *node) failsForAll(h HostPlan) bool {
 	return n.once() && h.Error != "" && !n.losesOnlyItsHost(h)
 }
 
-// plannedFailure is the failed plan that decides on a task for a host; nil if there is none.
+// plannedFailure returns the plan that makes a task fail on a host, or nil. That is the host's own failed plan or, for a
+// run_once task outside a rolling block, that of the host which was to run it.
 func (r *run) plannedFailure(n *node, host string) *HostPlan {
 	if hp := r.approved[approvedKey{n.task.Path, host, ""}]; hp != nil && hp.Error != "" {
 		return hp
@@ -77,7 +83,7 @@ func (r *run) plannedFailure(n *node, host string) *HostPlan {
 func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended map[string]*outcome) {
 	n.turn.Lock()
 	defer n.turn.Unlock()
-	first := n.doneOnce
+	first := n.doneOnce // A rolling block calls this function for each host, so an earlier host may have run the task.
 	if first == nil {
 		first = r.perHost(ctx, n, hosts[0])
 		ended[hosts[0]] = first
@@ -88,12 +94,12 @@ func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended ma
 	for _, host := range hosts {
 		switch {
 		case ended[host] != nil: // The host has its own outcome.
-		case n.block == nil: // Share the outcome, but list the changes only for the host that made them.
+		case n.block == nil: // Outside a rolling block, share the outcome, but list the changes only for the host that made them.
 			shared := *first
 			shared.done = nil
 			shared.notDone = nil
 			ended[host] = &shared
-		case first.err != nil:
+		case first.err != nil: // In a rolling block, later hosts fail with the first one, or else skip the task.
 			err := fmt.Errorf("the task runs once for all hosts, and has not succeeded: %w", first.err)
 			ended[host] = &outcome{status: first.status, err: err, result: first.result}
 		default:

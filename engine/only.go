@@ -3,15 +3,11 @@ package engine
 import (
 	"fmt"
 	"iter"
-	"path"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/zclconf/go-cty/cty"
-
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // NotSelected is TaskPlan.Skipped of the tasks that Runbook.Only leaves out.
@@ -27,13 +23,11 @@ type Ref struct {
 // selection is the part of a runbook that --only selects. It has its own copy of the task list, which is never
 // planned.
 type selection struct {
-	b *book
-	// asked lists what the user named. has also includes the dependencies, and tasks has the task paths of all entries of
-	// has.
-	asked []Ref
-	named []string // the short names of asked, for display
-	has   map[Ref]bool
-	tasks map[string]bool
+	b     *book
+	asked []Ref           // what the user has named
+	named []string        // the same as short names, for display
+	has   map[Ref]bool    // everything that is selected: what the user has named, and its dependencies
+	tasks map[string]bool // the paths of the tasks that are selected, wholly or with some items
 }
 
 // Only returns the runbook with all tasks left out but those that the selectors name, and what those need (ADR 87).
@@ -105,7 +99,8 @@ func (s *selection) onlyFlag(r Ref) string {
 	return "--only " + shellescape.Quote(s.selectorOf(r))
 }
 
-// items are those of a task as far as they are known before a run.
+// items returns the for_each items of a task, as far as they are known before a run. If the for_each iterates over another
+// task (ItemsOf), that task is either a single step "web", or one step for each item: "web[a]", "web[b]".
 func (s *selection) items(n *node) (items []Item, known bool) {
 	if n.task.ItemsOf != "" { // The for_each iterates over another task's items, so only the keys are known.
 		for _, o := range s.b.nodes {
@@ -149,56 +144,4 @@ func (s *selection) covers(r Ref) bool { return s.has[r] || s.has[Ref{Path: r.Pa
 // anySelected reports whether a selected task meets a condition.
 func (s *selection) anySelected(is func(*node) bool) bool {
 	return slices.ContainsFunc(s.b.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
-}
-
-// addDependencies selects the tasks that the selected tasks refer to, and their safeguards. It iterates backwards,
-// because tasks refer only to earlier tasks.
-func (s *selection) addDependencies() {
-	for _, n := range slices.Backward(s.b.nodes) {
-		if s.isRequiredSafeguard(n) {
-			s.add(Ref{Path: n.task.Path})
-		}
-		if !s.tasks[n.task.Path] {
-			continue
-		}
-		// The task stays selected only if a selected item exists. A reference in try() may name one that does not.
-		s.tasks[n.task.Path] = false
-		for part, item := range s.parts(n) {
-			if item == nil || s.covers(part) {
-				s.tasks[n.task.Path] = true
-				for _, r := range n.task.refers(item) {
-					s.add(r)
-				}
-			}
-		}
-	}
-}
-
-func (t *Task) refers(item *Item) []Ref {
-	if t.Refers == nil {
-		return nil
-	}
-	return t.Refers(item)
-}
-
-// isRequiredSafeguard reports whether a selected task must not run without n. In a rolling block, the checks, hooks,
-// drain and return to service are required. Elsewhere, an earlier gate is required if it is in the same runbook, in a
-// calling runbook, or in a runbook that has only gates. Rescue and always sections of enclosing blocks are required
-// too.
-func (s *selection) isRequiredSafeguard(n *node) bool {
-	if len(n.place) > 0 && s.anySelected(n.cleansUpAfter) {
-		return true
-	}
-	if n.block != nil {
-		return (n.yields() || n.spec.Purpose == module.Check) && s.anySelected(func(o *node) bool { return o.block == n.block })
-	}
-	guards := func(o *node) bool { return traits.Of(o.task.Module).Guards }
-	if !guards(n) {
-		return false
-	}
-	inside := func(o *node) bool { return strings.HasPrefix(o.task.Path, path.Dir(n.task.Path)+"/") }
-	onlyGates := !slices.ContainsFunc(s.b.nodes, func(o *node) bool { return inside(o) && !guards(o) })
-	return s.anySelected(func(o *node) bool {
-		return o.index > n.index && (onlyGates || inside(o)) && !runInParallel(s.b.rb.Steps, n.task, o.task)
-	})
 }

@@ -31,7 +31,7 @@ func (s *selection) addSelector(text string) error {
 	if err != nil {
 		return err
 	}
-	key := cmp.Or(parts[2:]...)
+	key := cmp.Or(parts[2:]...) // One group for each way of quoting.
 	if key != "" && (len(nodes) > 1 || nodes[0].task.Items == nil) {
 		return fmt.Errorf("%s has no for_each, so it has no items", parts[1])
 	}
@@ -51,7 +51,9 @@ func (s *selection) addSelector(text string) error {
 	return nil
 }
 
-// selectItemSteps selects items that are steps of their own, such as web[a] or all[a]/web, and reports whether there are any.
+// selectItemSteps handles a for_each that was expanded into one step for each item, so that the key is part of a task's path.
+// It reports whether text selects any such step. "web[a]" selects that path, "web" selects web[a] and web[b], and "all[a]"
+// selects the tasks inside that item, such as all[a]/web.
 func (s *selection) selectItemSteps(text string) (found bool) {
 	given := strings.NewReplacer(`["`, "[", `"]`, "]", "['", "[", "']", "]").Replace(strings.TrimPrefix(text, "task."))
 	for _, n := range s.b.nodes {
@@ -78,9 +80,6 @@ func (s *selection) selectItemSteps(text string) (found bool) {
 func (s *selection) find(given string) ([]*node, error) {
 	root := s.b.rb.Name + "/"
 	name := strings.Trim(strings.ReplaceAll(strings.TrimPrefix(given, "task."), ".", "/"), "/")
-	where := func(is func(*node) bool) []*node {
-		return slices.DeleteFunc(slices.Clone(s.b.nodes), func(n *node) bool { return !is(n) })
-	}
 	for _, full := range []string{root + name, name} {
 		if n := s.b.byPath(full); n != nil {
 			return []*node{n}, nil
@@ -89,14 +88,19 @@ func (s *selection) find(given string) ([]*node, error) {
 			inRollingBlock := n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
 			return inRollingBlock || slices.Contains(n.task.Blocks, full) || strings.HasPrefix(n.task.Path, full+"/")
 		}
-		if nodes := where(isInside); len(nodes) > 0 {
+		if nodes := lists.Filter(s.b.nodes, isInside); len(nodes) > 0 {
 			return nodes, nil
 		}
 	}
+	return s.findByEndOfPath(name)
+}
+
+// findByEndOfPath returns the one task whose path ends in name, or whose module and name match it.
+func (s *selection) findByEndOfPath(name string) ([]*node, error) {
 	names := func(nodes []*node) []string {
 		return lists.Map(nodes, func(n *node) string { return s.selectorOf(Ref{Path: n.task.Path}) })
 	}
-	inner := where(func(n *node) bool {
+	inner := lists.Filter(s.b.nodes, func(n *node) bool {
 		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
 	})
 	switch {

@@ -15,7 +15,9 @@ import (
 
 // If the task that creates a storage cannot be planned, every task that uses the storage fails too. This file attributes
 // such errors to the first task, so that the user sees the one real mistake. Package depends does the matching.
-// HostPlan.args is set only in a plan that has failed.
+//
+// In a HostPlan, args is set only if the plan has failed, and Follows names the earlier task that is to blame. Away lists the
+// other hosts that the task could not reach, and needsAll says that excluding them with --limit would not help.
 
 // unplannedTask is a task that could not be planned for a host and item. step is the path of the task that is reported
 // as the cause.
@@ -46,8 +48,9 @@ func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 		}
 	}
 	if !n.keepsGoing() {
-		p.told.follow(n.task.Path, hosts)
+		p.told.follow(n.task.Path, hosts) // Also set Follows if an earlier task has reported the very same problem.
 	}
+	// Remember this task's failures as possible causes for later tasks.
 	for i := range hosts {
 		// The run continues past a task that may fail, so later tasks must report their own errors.
 		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue && !n.keepsGoing() {
@@ -74,28 +77,39 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	return t
 }
 
-// attributeToEarlierTask removes the refusals that an earlier task's failure explains. If none remain, the plan's
-// error names that earlier task instead.
+// attributeToEarlierTask removes the refusals that an earlier task's failure explains. If it explains all of them, or the plain
+// error of a plan without refusals, the plan names that earlier task instead.
 func (p *planner) attributeToEarlierTask(t depends.Task, h *HostPlan) {
 	causeStep := ""
-	isExplained := func(saw string) bool {
-		i := slices.IndexFunc(p.failed, func(u unplannedTask) bool { return u.Explains(t, saw) })
-		if i >= 0 {
-			causeStep = cmp.Or(causeStep, p.failed[i].step)
-		}
-		return i >= 0
+	if len(h.Refused) == 0 {
+		causeStep, _ = p.failedTaskExplaining(t, h.Error)
 	}
-	unexplained := slices.DeleteFunc(slices.Clone(h.Refused), func(r *module.Refusal) bool { return isExplained(r.Saw) })
-	if len(h.Refused) == 0 && !isExplained(h.Error) {
+	var unexplained module.Refusals
+	for _, refusal := range h.Refused {
+		if step, found := p.failedTaskExplaining(t, refusal.Saw); found {
+			causeStep = cmp.Or(causeStep, step)
+		} else {
+			unexplained = append(unexplained, refusal)
+		}
+	}
+	if causeStep == "" {
 		return
 	}
-	switch {
-	case causeStep == "": // No earlier task explains any refusal.
-	case len(unexplained) > 0:
+	if len(unexplained) > 0 {
 		h.Refused, h.Error = unexplained, unexplained.Error()
-	default:
-		h.Follows, h.Error = causeStep, fmt.Sprintf("not planned: it depends on task %q", path.Base(causeStep))
+		return
 	}
+	h.Follows, h.Error = causeStep, fmt.Sprintf("not planned: it depends on task %q", path.Base(causeStep))
+}
+
+// failedTaskExplaining finds the first task whose failure explains a problem of t.
+func (p *planner) failedTaskExplaining(t depends.Task, problem string) (step string, found bool) {
+	for _, failed := range p.failed {
+		if failed.Explains(t, problem) {
+			return failed.step, true
+		}
+	}
+	return "", false
 }
 
 // Unreached lists the hosts that could not be connected to. needy are the steps that cannot do without them, even if

@@ -9,6 +9,9 @@ import (
 
 // This file predicts the results of tasks, so that later tasks can be planned. planner.results holds what is certain,
 // and planner.likely assumes that every planned change is made. The run never uses a predicted result.
+//
+// The plans of a task's items are joined into one result for each host. A result with Forecast set is incomplete: at most some
+// of its outputs are known. A task that is missing from planner.results is entirely unknown to later tasks.
 
 func (p *planner) putSkipped(n *node, hosts []string) {
 	skipped := make(map[string]HostResult, len(hosts))
@@ -23,7 +26,7 @@ func (p *planner) putSkipped(n *node, hosts []string) {
 
 // putResults publishes a task's predicted results to later tasks. plans must be grouped by host.
 func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
-	if n.task.Unreferenced && !p.b.scripted {
+	if n.task.Unreferenced && !p.b.scripted { // No task uses the result. A Lua script always gets it.
 		return
 	}
 	certain := make(map[string]HostResult, len(hosts))
@@ -41,7 +44,7 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 		}
 		plans = plans[count:]
 	}
-	if n.whole() || n.once() {
+	if hasOneResultForAll := n.whole() || n.once(); hasOneResultForAll {
 		spreadResult(certain, hosts)
 		spreadResult(likely, hosts)
 	}
@@ -62,13 +65,13 @@ func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
 	case n.whole() || n.once(): // A cluster-wide or run_once task has one result for all hosts.
 		return false
 	}
-	// Checks for drift and old saved plans, which are not Conditional, use a partial result only in a rolling block.
-	return p.plan.Conditional || n.block != nil
+	// Checks for drift and old saved plans use a partial result only in a rolling block.
+	return p.considersEarlierTasks() || n.block != nil
 }
 
 // lacksResult reports whether nothing at all is known of a task's result on a host, not even the keys of its items.
 func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
-	if n.task.Items != nil && p.plan.Conditional {
+	if n.task.Items != nil && p.considersEarlierTasks() {
 		return plans[0].itemsUnknown
 	}
 	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
@@ -97,7 +100,8 @@ func (n *node) joinPredictions(plans []HostPlan) (certain, likely HostResult) {
 	certains := make([]HostResult, len(plans))
 	likelies := make([]HostResult, len(plans))
 	for i, h := range plans {
-		if n.task.Items != nil && (h.Item != "" || len(plans) > 1) {
+		isForWholeTask := h.Item == "" && len(plans) == 1 // For example, the for_each is empty.
+		if n.task.Items != nil && !isForWholeTask {
 			items[i] = &Item{Key: h.Item}
 		}
 		if h.result == nil {

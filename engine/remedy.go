@@ -28,6 +28,7 @@ type acceptedLog struct {
 	matched sync.Map // has the names of the acceptances that covered a problem
 }
 
+// add keeps a record if it is a check's finding (Reading) of a problem that was overridden. The first one of each name counts.
 func (l *acceptedLog) add(record module.Record) {
 	r, ok := record.(module.Reading)
 	if !ok || r.Problem == "" || r.Override == "" {
@@ -46,6 +47,7 @@ func (l *acceptedLog) add(record module.Record) {
 
 func (l *acceptedLog) noteMatch(a checks.Acceptance) { l.matched.Store(a.Name, true) }
 
+// list returns the problems by name. It omits that of a single node if the same problem is listed for the whole cluster.
 func (l *acceptedLog) list() []module.Reading {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,10 +103,10 @@ func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle)
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
 			switch {
-			case h.Error == "", t.Continue, h.Follows != "":
+			case h.Error == "", t.Continue, h.Follows != "": // There is no error, the run continues past it, or an earlier task has caused it.
 			case len(h.Refused) > 0:
 				refused = append(refused, h.Refused...)
-			case len(h.Away) > 0:
+			case len(h.Away) > 0: // The task could not reach these other hosts.
 				for _, away := range h.Away {
 					failures = append(failures, failureOn(away.Host, away.Error))
 				}
@@ -115,7 +117,7 @@ func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle)
 	}
 	for _, b := range p.Blocks {
 		switch {
-		case b.Error == "", b.leftOut:
+		case b.Error == "", b.leftOut: // There is no error, or the run continues without the block.
 		case len(b.Refused) > 0:
 			refused = append(refused, b.Refused...)
 		default:
@@ -146,7 +148,7 @@ func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *r
 		}
 	}
 	in := e.invocation()
-	in.Again = ""
+	in.Again = "" // Advise a resume, not a repetition of the command.
 	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
 }
 

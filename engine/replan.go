@@ -16,9 +16,14 @@ const maxPasses = 5
 // errInvalidated ends a pass whose remaining changes must be planned again: see module.Change.Invalidates.
 var errInvalidated = errors.New("the remaining changes are out of date")
 
-// converge applies a task's changes, and plans the task again to verify them. If the module allows further changes, it
-// applies those too. They must pass the same checks, and must be approved unless they are Change.Implied. look is the
-// read-only target for planning, act is the target that may write, and unbounded is ctx without the task's timeout.
+// converge applies a task's changes, and plans the task again to verify them. One such pass is normally enough. Another follows
+// if the new plan has changes for one of two reasons:
+//
+//  1. A change has turned out differently than the later ones assumed (errInvalidated), so those were not made.
+//  2. The module expects new work to turn up (Spec.Replans), such as a guest that starts on a node during its drain.
+//
+// look is the read-only target for planning, act is the target that may write, and unbounded is ctx without the task's timeout.
+// hp is the approved plan. o collects the changes that are done, and those that remain.
 func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *target, hp *HostPlan, changes []module.Change, o *outcome) error {
 	n := look.n
 	var applied []module.Change
@@ -34,7 +39,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 			r.crossOffSome(unbounded, n, look, c, applied, o) // Drop the pending undos that the task has already carried out.
 			return err
 		}
-		if !invalidated && !slices.ContainsFunc(changes, isVerifiable) {
+		if !invalidated && !slices.ContainsFunc(changes, isVerifiable) { // A new plan could not show the effect of a bare command.
 			return r.prove(ctx, n, look, applied, nil, o)
 		}
 		r.warm(ctx, n, c, look.hosts) // Prefetch the plan's reads.
@@ -54,7 +59,8 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		if pass == maxPasses {
 			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, changes[len(changes)-1].Summary)
 		}
-		if err := n.rejectUnapproved(hp, slices.DeleteFunc(slices.Clone(changes), isImplied)); err != nil {
+		needApproval := slices.DeleteFunc(slices.Clone(changes), isImplied) // Approving a task covers its implied changes.
+		if err := n.rejectUnapproved(hp, needApproval); err != nil {
 			return err
 		}
 		if err := n.pass(ctx, look, c, changes); err != nil { // The task's check blocks must still pass.
@@ -67,7 +73,7 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 // rejectUnapproved refuses changes that are not in the approved plan. Supporting tasks of a rolling block, such as the
 // drain, are exempt, because their work depends on the other tasks.
 func (n *node) rejectUnapproved(hp *HostPlan, changes []module.Change) error {
-	if n.yields() && n.block != nil {
+	if supportsRollingBlock := n.yields() && n.block != nil; supportsRollingBlock {
 		return nil
 	}
 	return hp.refuse(changes)

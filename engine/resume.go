@@ -5,20 +5,17 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/zclconf/go-cty/cty"
-
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // A resume plans again from the current state of the hosts. That state does not show whether a command has run, or what a
-// task read before later tasks changed the host. pastWork gets both from the journal (ADR 124). This file builds pastWork
-// and looks up earlier results. resume_decision.go uses it to decide what runs again.
+// task read before later tasks changed the host. pastWork gets both from the journal (ADR 124). This file builds pastWork,
+// and resume_decision.go uses it to decide what runs again.
 //
 // A book is the runbook as a flat list, and a node is one task of that list. A call is a task evaluated for one host and
 // for_each item. A read is a read-only command of the site, and its answer is its output. A doubt is a case in which the
@@ -28,6 +25,9 @@ import (
 type pastWork struct {
 	e *Engine
 	b *book
+
+	// What the journal says. readPastWork fills these fields.
+
 	progress.Index
 	// changed holds what the earlier processes may have changed.
 	changed certainty.Changes
@@ -37,6 +37,18 @@ type pastWork struct {
 	hostsOf map[string][]string
 	// retried has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results or files.
 	retried map[string]bool
+	// blocks has the tasks of each outermost block.
+	blocks map[*flow.Block][]*node
+	// cleanedUp has the finished tasks of failed blocks whose rescue or always section has run, and may have reverted them.
+	cleanedUp map[progress.Key]bool
+	// awaitsRetry has all tasks of those blocks, until the block starts again. The value identifies the failure: it is the number
+	// of times that the run had stopped by then.
+	awaitsRetry map[progress.Key]int
+	// edited says that the runbook was edited before this resume, or before an earlier one.
+	edited bool
+
+	// What this resume finds out while it plans its hosts concurrently.
+
 	// lost has the paths of the tasks that run again for lack of their outputs.
 	lost sync.Map
 	// overwritten has the progress.Work of each read whose lost answer the run has replaced.
@@ -47,14 +59,6 @@ type pastWork struct {
 	unneeded sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
 	rolledBack sync.Map
-	// blocks has the tasks of each outermost block.
-	blocks map[*flow.Block][]*node
-	// cleanedUp has the finished tasks of failed blocks whose rescue or always section has run. awaitsRetry maps all tasks
-	// of those blocks to how often the run had stopped by then, until the block starts again.
-	cleanedUp   map[progress.Key]bool
-	awaitsRetry map[progress.Key]int
-	// edited says that the runbook was edited before this resume, or before an earlier one.
-	edited bool
 	// reopened has each blockHost on which finished work starts over.
 	reopened sync.Map
 	// causes has the causeOfWork of the planned tasks, by progress.Key.
@@ -90,8 +94,14 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	}
 	w.edited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.hasEditedSources)
 	w.answerLateDoubts()
+	w.indexRetriesAndChanges()
+	return w
+}
+
+// indexRetriesAndChanges fills w.retried and w.changed in the order of the tasks, and sorts w.hostsOf.
+func (w *pastWork) indexRetriesAndChanges() {
 	w.retried = map[string]bool{}
-	for _, n := range b.nodes {
+	for _, n := range w.b.nodes {
 		w.retried[n.task.Path] = len(w.failed) > 0 && w.isRetried(n)
 		slices.Sort(w.hostsOf[n.task.Path])
 		for _, host := range w.hostsOf[n.task.Path] {
@@ -101,23 +111,28 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 			}
 		}
 	}
-	return w
 }
 
 // isRetried reports whether a task belongs in w.retried. The earlier tasks must already be in that map.
 func (w *pastWork) isRetried(n *node) bool {
-	hasFailed := func(host string) bool {
-		return w.progressOf(n, host).Ending == progress.Failed && !w.shouldReplayInBlock(n, host)
+	hosts := w.hostsOf[n.task.Path]
+	// The task has failed, and the run has gone past it.
+	for _, host := range hosts {
+		if n.task.OnFailure != Stop && w.progressOf(n, host).Ending == progress.Failed && !w.shouldReplayInBlock(n, host) {
+			return true
+		}
 	}
-	if n.task.OnFailure != Stop && slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
+	// It uses the result of a retried task.
+	if slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] }) {
 		return true
 	}
-	sharesFile := func(earlier *node) bool {
-		same := func(host string) bool { return w.writeSameFile(earlier, n, host) }
-		return w.retried[earlier.task.Path] && slices.ContainsFunc(w.hostsOf[n.task.Path], same)
+	// It writes the same file as a retried task.
+	for _, earlier := range w.b.nodes[:n.index] {
+		if w.retried[earlier.task.Path] && slices.ContainsFunc(hosts, func(host string) bool { return w.writeSameFile(earlier, n, host) }) {
+			return true
+		}
 	}
-	usesResult := slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] })
-	return usesResult || slices.ContainsFunc(w.b.nodes[:n.index], sharesFile)
+	return false
 }
 
 // changesOf lists what the items of a task may change for a host. Arguments that depend on results count as unknown.
@@ -142,70 +157,6 @@ func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool
 	return changes
 }
 
-// taskOn is the progress of a task for a host. For a run_once task, it is that of the host that has run it.
-func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task) {
-	t = w.progressOf(n, host)
-	if !n.once() {
-		return host, t
-	}
-	for _, other := range w.hostsOf[n.task.Path] {
-		theirs := w.progressOf(n, other)
-		// Prefer the host with the latest change, or else one that has completed the task.
-		changedNothing := t.LastChange == 0
-		onlyTheyRan := changedNothing && theirs.Ending == progress.Completed && t.Ending != progress.Completed
-		if theirs.LastChange > t.LastChange || onlyTheyRan {
-			host = other
-			t = theirs
-		}
-	}
-	return host, t
-}
-
 // isRead reports whether a footprint belongs to a read-only command of the site, which may read anything and writes
 // nothing.
 func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }
-
-// itemResult rebuilds the result of a call from the journal and the stored outputs.
-func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) HostResult {
-	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item})}
-	switch {
-	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check && !n.neverChanges(c):
-		r.Status = event.Changed
-		r.Changed = true
-	case t.Ending == progress.Skipped || c.skip != "":
-		r.Status = event.Skipped
-	}
-	return r
-}
-
-// hasRepairedFailure reports whether a task of a rolling block has failed on a host, and a later task handles that
-// failure.
-func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
-	return w != nil && w.failed[host] && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
-		return n.block == block && n.repaired && w.progressOf(n, host).Ending == progress.Failed
-	})
-}
-
-// endingOf is how a task has ended on a host, without its outputs. It reports false unless the task changed or failed.
-func (w *pastWork) endingOf(n *node, host string) (HostResult, bool) {
-	t := w.progressOf(n, host)
-	changed := t.ChangedItems[""] && n.spec.Purpose != module.Check // The key "" stands for the whole task.
-	if t.Ending == progress.Failed {
-		return HostResult{Status: event.Failed, Failed: true, Changed: changed}, true
-	}
-	return HostResult{Status: event.Changed, Changed: true}, changed && t.IsDone()
-}
-
-// resultOf is the result of a task on a host that this process leaves alone: the one that it had, or else "skipped".
-func (w *pastWork) resultOf(n *node, host string) HostResult {
-	if text := w.handledFailure(n, host); text != "" {
-		stored := cmp.Or(w.loadFailure(n, host, ""), &replayedError{Status: event.Failed})
-		return HostResult{Status: stored.Status, Failed: true, Error: text, Outputs: stored.outputs()}
-	}
-	if w != nil && n.task.Items == nil {
-		if subject, t := w.taskOn(n, host); t.IsDone() {
-			return w.itemResult(n, subject, &call{}, t)
-		}
-	}
-	return HostResult{Status: event.Skipped}
-}

@@ -2,164 +2,139 @@ package engine
 
 import (
 	"context"
-	"slices"
 
-	"github.com/zclconf/go-cty/cty"
-
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// Before a resume skips finished work, it checks whether somebody has changed the hosts since the run stopped. The planner
-// calls findExternalChange for a finished call: a task evaluated for one host and item. If the returned change matters, the
-// user must choose between continuing and starting over.
+// A resume runs a finished read-only command (a read) again, to see whether somebody else has changed the host. It compares the
+// present output (answer) with the original one, and with the one that was recorded when the run stopped.
 //
-// A read is a read-only command, and its answer is its output. Up to three answers are compared: the original one, the one
-// recorded when the run stopped, and the present one. Suppose that a read prints version 1, and a later command installs
-// version 2. If the read now prints 2, nobody has interfered. If it prints 1, the work was reverted. If it prints 3, the
-// answer has changed.
+// Suppose that a read printed "v1", a later command installed v2, and so the read printed "v2" at the stop. Now it prints:
+//
+//  1. "v2", as at the stop. Nothing has changed.
+//  2. "v1", the original. Somebody has reverted the command's work (WorkReverted).
+//  3. "v3". The answer has changed, which counts if a task would act differently (AnswerChanged).
+//
+// With WorkReverted or AnswerChanged, the user sees oldValue and newValue, and chooses between continuing and starting over.
+// Throughout, pc is the read, evaluated for one host and item.
 
-// findExternalChange checks a finished call again, and compares its state with the state when the run stopped.
-func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
-	atStop := w.stateAtStop(pc.node, pc.work())
-	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	reads := isRead(footprintOf(pc.call.args))
-	switch {
-	case reads && now.state == progress.Intact:
-		return w.compareAnswers(ctx, pc, r.result.Outputs, now)
-	case now.state == progress.Intact: // The work is still in effect.
-	case reads || pc.node.spec.Purpose == module.Check: // The read or check no longer passes.
-		found.AnswerChanged = atStop != progress.Altered
-		found.repeatsRead = atStop == progress.Intact // otherwise the run itself may be the cause
-		found.keepsOld = !found.repeatsRead
-		found.oldValue = "passed"
-		found.newValue = "does not pass"
-	case atStop == progress.Intact: // The work was in effect when the run stopped, so somebody else has reverted it.
-		found.WorkReverted = true
-	case r.doubt != nil: // A later task of the run may have reverted the work.
-		unknownAtStop := atStop == ""
-		found.WorkReverted = unknownAtStop && now.state == progress.Altered
-		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
-	}
-	return found
-}
-
-// compareAnswers compares the present answer of a read with its two earlier answers. original is cty.NilVal if it was not
-// stored.
+// compareAnswers applies the three rules to a read that passes now. original is cty.NilVal if it was not stored.
 func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) (found externalChange) {
-	n := pc.node
-	failedAtStop := w.stateAtStop(n, pc.work()) == progress.Altered
-	if !n.outputsUsed() { // It only matters whether the read passes.
+	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered
+	if !pc.node.outputsUsed() { // The answer is only "passes" or "fails", so only rule 2 can find a change.
 		found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
-		found.oldValue = "did not pass when the run stopped"
-		found.newValue = "passes"
+		found.oldValue, found.newValue = "did not pass when the run stopped", "passes"
 		return found
 	}
 	atStop := w.answerAtStop(pc)
+	isKnownAtStop := failedAtStop || atStop.Digest != "" // A killed run has recorded nothing.
 	present := w.b.answerDigest(pc.node, now.outputs)
+
+	// Rule 1: unchanged.
 	if present == atStop.Digest || w.differsInDetailOnly(ctx, pc, original, atStop.outputs(), now.outputs) {
 		return found
 	}
-	old := original
-	isBackToOriginal := original != cty.NilVal && present == w.b.answerDigest(pc.node, original)
-	if isBackToOriginal { // Somebody may have reverted the commands that followed the read.
-		found.WorkReverted = (failedAtStop || atStop.Digest != "") && w.hasCommandAfter(pc)
-		old = atStop.outputs()
-	} else {
-		found.AnswerChanged = w.altersWork(ctx, pc, now.outputs)
-		// Without a record from the stop, the run itself may have overwritten the value. Keep the original then, unless the
-		// user starts over.
-		unknownAtStop := atStop.Digest == "" && !failedAtStop
-		found.keepsOld = original != cty.NilVal && unknownAtStop && w.mayBeSavedValue(ctx, pc, now.outputs)
-		startsOver := found.AnswerChanged && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
-		found.repeatsRead = !found.keepsOld || startsOver
-		found.oldLost = original == cty.NilVal
-	}
-	found.oldValue = w.showAnswer(pc, old)
-	found.newValue = w.showAnswer(pc, now.outputs)
-	found.oldValue, found.newValue = excerpts(found.oldValue, found.newValue)
-	return found
-}
-
-// mayBeSavedValue reports whether a read may have saved a value that the run then overwrote, so that the host can no
-// longer return the original. It is false if the current answer fails an assertion.
-func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
-	if !w.mayHaveOverwritten(pc) {
-		return false
-	}
-	results := w.resultsWithAnswer(pc, present)
-	fails := func(check pastCall) bool {
-		return w.e.checkCall(ctx, w.b, check.node, check.call).state == progress.Altered
-	}
-	return !slices.ContainsFunc(w.b.usersOf(pc.node), func(dependent *node) bool {
-		hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: results})
-		return dependent.isAssertion() && slices.ContainsFunc(hosts, func(host string) bool {
-			return slices.ContainsFunc(w.callsOf(dependent, host, results), fails)
-		})
-	})
-}
-
-// mayHaveOverwritten reports whether a later change of the run may have altered the answer of a read.
-func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
-	machine := pc.node.actsOn(w.b, pc.host).Name
-	mayOverwrite := func(change *certainty.Change) bool {
-		return change.Task > pc.node.index && (change.Host == machine || w.b.nodes[change.Task].whole())
-	}
-	return w.changed.Affecting(pc.node.readerOf(machine, footprintOf(pc.call.args)), mayOverwrite) != nil
-}
-
-// compareLostAnswer judges a read that must be made again, because at most a digest of its first answer is stored here.
-// An answer that differs every time, such as a new token, causes no doubt.
-func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found externalChange) {
-	originalDigest := w.firstAnswerDigest(pc)
-	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile {
+	// Rule 2: reverted.
+	if original != cty.NilVal && present == w.b.answerDigest(pc.node, original) {
+		found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
+		found.oldValue, found.newValue = excerpts(w.showAnswer(pc, atStop.outputs()), w.showAnswer(pc, now.outputs))
 		return found
 	}
-	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	if now.state != progress.Intact {
-		return found
-	}
-	present := w.b.answerDigest(pc.node, now.outputs)
-	if originalDigest == "" { // Nothing can be compared, so assume a change if later work may rely on the answer.
-		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
-	} else {
-		found.AnswerChanged = present != originalDigest && w.isStableAnswer(ctx, pc, present)
-	}
-	found.repeatsRead = found.AnswerChanged
-	found.oldLost = true
-	found.oldValue = w.showAnswer(pc, cty.NilVal)
-	found.newValue = w.showAnswer(pc, now.outputs)
-	return found
+	// Rule 3: changed.
+	return w.judgeChangedAnswer(ctx, pc, original, now.outputs, isKnownAtStop)
 }
 
-// differsInDetailOnly reports whether the original answer stays valid although the current answer differs. That is the
-// case if a volatile read still leads to the same decisions, or if the difference is the run's own change, as recorded
-// when the run stopped.
+// differsInDetailOnly extends rule 1 to two differences that do not affect the tasks which use the read:
+//   - The read is volatile, like the time of day, and still leads to the same decisions.
+//   - The run itself has changed the answer, and the present one has the same effect as the one at the stop.
 func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, original, atStop, present cty.Value) bool {
-	if original == cty.NilVal {
-		return footprintOf(pc.call.args).Volatile
+	isVolatile := footprintOf(pc.call.args).Volatile
+	if original == cty.NilVal { // The effects cannot be compared.
+		return isVolatile
 	}
-	if footprintOf(pc.call.args).Volatile && w.haveSameEffect(ctx, pc, original, present) {
+	if isVolatile && w.haveSameEffect(ctx, pc, original, present) {
 		return true
 	}
 	changedDuringRun := atStop != cty.NilVal && !w.haveSameEffect(ctx, pc, original, atStop)
 	return changedDuringRun && w.haveSameEffect(ctx, pc, atStop, present)
 }
 
-// hasCommandAfter reports whether the run has finished an imperative task after a read. A plan cannot detect whether
-// such work was reverted.
-func (w *pastWork) hasCommandAfter(pc pastCall) bool {
-	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.isImperative(nil) })
+// judgeChangedAnswer decides whether a changed answer is worth a question, and which answer later tasks get.
+//
+// They normally get the present one. But suppose that a run has read a setting in order to restore it, has lowered it, and was
+// then killed. The present answer is the run's own work, so later tasks keep the original, unless the user starts over.
+func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original, present cty.Value, isKnownAtStop bool) externalChange {
+	matters := w.altersWork(ctx, pc, present)
+	hasOriginal := original != cty.NilVal
+	keepsOriginal := hasOriginal && !isKnownAtStop && w.mayBeSavedValue(ctx, pc, present)
+	// An earlier choice to continue (Skip) takes precedence over the choice of this resume (OnDoubt).
+	startsOver := matters && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
+
+	found := externalChange{keepsOld: keepsOriginal, repeatsRead: !keepsOriginal || startsOver, oldLost: !hasOriginal}
+	found.AnswerChanged = matters
+	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, original), w.showAnswer(pc, present))
+	return found
 }
 
-// hasChangeAfter reports whether a later task has made a change which concerns the read's host. counts selects the tasks.
-func (w *pastWork) hasChangeAfter(pc pastCall, counts func(*node) bool) bool {
-	return slices.ContainsFunc(w.b.nodes[pc.node.index+1:], func(later *node) bool {
-		hasMade := func(host string) bool {
-			return pc.answersFor(host) && len(w.progressOf(later, host).Made) > 0
+// mayBeSavedValue reports whether a read may have saved a value that the run then overwrote. It is false if the present answer
+// fails an assertion, because keeping the original would hide that failure.
+func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
+	return w.mayHaveOverwritten(pc) && !w.answerFailsAssertion(ctx, pc, present)
+}
+
+func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer cty.Value) bool {
+	results := w.resultsWithAnswer(pc, answer)
+	for _, dependent := range w.b.usersOf(pc.node) {
+		hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: results})
+		if !dependent.isAssertion() {
+			continue
 		}
-		return counts(later) && slices.ContainsFunc(w.hostsOf[later.task.Path], hasMade)
-	})
+		for _, host := range hosts {
+			for _, assertion := range w.callsOf(dependent, host, results) {
+				if w.presentStateOf(ctx, assertion) == progress.Altered {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// mayHaveOverwritten reports whether a later change of the run, on the same machine or on the whole cluster, may have altered
+// the answer of a read.
+func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
+	machine := pc.node.actsOn(w.b, pc.host).Name
+	isLaterOnMachine := func(change *certainty.Change) bool {
+		return change.Task > pc.node.index && (change.Host == machine || w.b.nodes[change.Task].whole())
+	}
+	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
+	return w.changed.Affecting(whatItReads, isLaterOnMachine) != nil
+}
+
+// hasCommandAfter reports whether the run has finished a command or restart after a read. A plan cannot detect whether such
+// work was reverted.
+func (w *pastWork) hasCommandAfter(pc pastCall) bool {
+	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.isImperativeByDefault() })
+}
+
+// isImperativeByDefault reports whether the task's module, with default arguments, acts whatever the host's state is.
+func (n *node) isImperativeByDefault() bool { return n.isImperative(nil) }
+
+// hasChangeAfter reports whether a task after the read has made a change on a host that depends on the read's answer. Only
+// the tasks for which counts is true are considered.
+func (w *pastWork) hasChangeAfter(read pastCall, counts func(*node) bool) bool {
+	for _, later := range w.b.nodes[read.node.index+1:] {
+		if !counts(later) {
+			continue
+		}
+		for _, host := range w.hostsOf[later.task.Path] {
+			if read.answersFor(host) && len(w.progressOf(later, host).Made) > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -5,39 +5,52 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/zclconf/go-cty/cty"
-
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // On a resume, a read-only command (a read) may print another output (answer) than before. The user is asked only if that
 // matters. For example, a different amount of free space is harmless while the assertion that uses it still passes.
 //
-// This file finds out by evaluating the tasks that use the read twice, once with each answer. It compares their hosts and
-// their calls: the condition and arguments for each host and for_each item.
+// altersWork evaluates each task that uses the read (a dependent) twice, with the old and with the new answer. The new answer
+// matters if the dependent gets other hosts or items, or if one of its calls (the task for one host and item) differs and:
+//
+//  1. it is an assertion, which no longer passes;
+//  2. it is still to run; or
+//  3. it is finished, but would have to run again (altersFinishedCall).
 
-// altersWork reports whether the new answers on a read's host change what any task that uses the read would do.
-func (w *pastWork) altersWork(ctx context.Context, pc pastCall, outputs cty.Value) bool {
+// altersWork reports whether the new answers on a read's host change what any dependent would do.
+func (w *pastWork) altersWork(ctx context.Context, read pastCall, newAnswer cty.Value) bool {
 	before := w.originalResults()
-	after := w.resultsWithAnswer(pc, outputs)
-	return slices.ContainsFunc(w.b.usersOf(pc.node), func(dependent *node) bool {
-		if isExcluded := dependent.left != ""; isExcluded {
-			return false
-		}
-		oldHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: before})
-		hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: after})
-		if hosts == nil || !slices.Equal(hosts, oldHosts) {
+	after := w.resultsWithAnswer(read, newAnswer)
+	for _, dependent := range w.b.usersOf(read.node) {
+		isSelected := dependent.left == "" // by --tags and --only
+		if isSelected && w.altersDependent(ctx, read, dependent, before, after) {
 			return true
 		}
-		return slices.ContainsFunc(hosts, func(host string) bool {
-			usesThisAnswer := pc.answersFor(host)
-			isUnaltered := func(old, now pastCall) bool { return !w.altersCall(ctx, old, now, usesThisAnswer) }
-			return !slices.EqualFunc(w.callsOf(dependent, host, before), w.callsOf(dependent, host, after), isUnaltered)
-		})
-	})
+	}
+	return false
+}
+
+func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent *node, before, after map[string]TaskResult) bool {
+	oldHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: before})
+	newHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: after})
+	if areUnknown := newHosts == nil; areUnknown || !slices.Equal(newHosts, oldHosts) {
+		return true
+	}
+	for _, host := range newHosts {
+		usesThisAnswer := read.answersFor(host)
+		oldCalls, newCalls := w.callsOf(dependent, host, before), w.callsOf(dependent, host, after)
+		if len(oldCalls) != len(newCalls) {
+			return true
+		}
+		for i := range oldCalls {
+			if w.altersCall(ctx, oldCalls[i], newCalls[i], usesThisAnswer) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // answersFor reports whether the tasks of a host depend on this call of a read. Another host does so only if it does not
@@ -46,63 +59,46 @@ func (pc pastCall) answersFor(host string) bool {
 	return host == pc.host || pc.node.once() || !pc.node.includes(host)
 }
 
-// altersCall reports whether the resume would act differently with a new answer. usesThisAnswer is false if the call's host
-// has its own answer to that read.
+// altersCall applies the three rules to the two evaluations of one call. usesThisAnswer is false if the call's host has its
+// own answer to the read.
 func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
-	n := now.node
-	isFinished := n.isGeneral() && now.recorded.IsDone()
-	switch {
-	case !now.call.known(): // Nothing can be compared. Assume a difference if that is new, or if the work is still to come.
+	isFinished := now.node.isGeneral() && now.recorded.IsDone() // The task of a Proxmox module is planned again anyway.
+	if !now.call.known() {
+		// The call cannot be evaluated. Assume the worst if the new answer is the cause, or if the call has yet to use it.
 		return old.call.known() || (usesThisAnswer && !isFinished)
-	case old.call.known() && w.isSameCall(old.call, now.call):
+	}
+	if old.call.known() && w.isSameCall(old.call, now.call) {
 		return false
-	case n.isAssertion(): // Other values matter only if the assertion no longer passes.
-		return now.call.runs() && w.e.checkCall(ctx, w.b, n, now.call).state != progress.Intact
-	case !isFinished: // The task is still to run, and would run differently.
+	}
+	if now.node.isAssertion() {
+		return now.call.runs() && w.presentStateOf(ctx, now) != progress.Intact
+	}
+	return !isFinished || w.altersFinishedCall(ctx, old, now)
+}
+
+// altersFinishedCall reports whether a finished call would have to run with its new condition or arguments.
+func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bool {
+	if !old.call.runs() {
+		wasSkipped := old.call.skip != "" || now.recorded.Ending == progress.Skipped
+		return wasSkipped && now.call.runs()
+	}
+	switch {
+	case now.node.isImperative(old.call.args): // A command may run again only if the runbook was edited.
+		return w.edited
+	case isRead(footprintOf(old.call.args)): // Another read would now read something else.
 		return true
-	case !old.call.runs(): // It matters if a task that was skipped would now run.
-		return now.call.runs() && (old.call.skip != "" || now.recorded.Ending == progress.Skipped)
-	case n.isImperative(old.call.args):
-		return w.edited // A finished command may run again only if the runbook was edited.
+	default: // A declared state, such as a file, is left alone while it is still in effect.
+		return w.presentStateOf(ctx, old) != progress.Intact
 	}
-	// A finished read would now read something else. Other finished work matters only if it is no longer in effect.
-	return isRead(footprintOf(old.call.args)) || w.e.checkCall(ctx, w.b, n, old.call).state != progress.Intact
 }
 
-// haveSameEffect reports whether the tasks that use a read behave the same with either answer. A run keeps its first
-// value of a volatile read, such as a time or a random number, so only conditions and assertions are compared for such
-// a read.
-func (w *pastWork) haveSameEffect(ctx context.Context, pc pastCall, one, other cty.Value) bool {
-	volatile := footprintOf(pc.call.args).Volatile
-	isAlike := func(a, b pastCall) bool {
-		switch {
-		case !a.call.known() || !b.call.known():
-			return volatile
-		case a.call.skip != b.call.skip:
-			return false
-		case a.node.isAssertion():
-			return w.e.checkCall(ctx, w.b, a.node, a.call).state == w.e.checkCall(ctx, w.b, b.node, b.call).state
-		}
-		return volatile || w.isSameCall(a.call, b.call)
-	}
-	withOne := w.resultsWithAnswers(pc.host, map[progress.Work]cty.Value{pc.work(): one})
-	withOther := w.resultsWithAnswers(pc.host, map[progress.Work]cty.Value{pc.work(): other})
-	return !slices.ContainsFunc(w.b.usersOf(pc.node), func(dependent *node) bool {
-		hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: withOne})
-		otherHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: withOther})
-		if hosts == nil { // The task's hosts are unknown, so assume a difference unless the read is volatile or the task excluded.
-			return !volatile && dependent.left == ""
-		}
-		return !slices.Equal(hosts, otherHosts) || slices.ContainsFunc(hosts, func(host string) bool {
-			if hasOwnAnswerToCome := !pc.node.once() && pc.node.includes(host) && !w.progressOf(pc.node, host).IsDone(); hasOwnAnswerToCome {
-				return false
-			}
-			return !slices.EqualFunc(w.callsOf(dependent, host, withOne), w.callsOf(dependent, host, withOther), isAlike)
-		})
-	})
+// presentStateOf checks a call on its host. progress.Intact means that it passes, or that its work is in effect.
+func (w *pastWork) presentStateOf(ctx context.Context, pc pastCall) string {
+	return w.e.checkCall(ctx, w.b, pc.node, pc.call).state
 }
 
-// resultsWithAnswer notes the new answer of a read, and returns the first results with all new answers of its host.
+// resultsWithAnswer adds a read's answer to w.newAnswers, and returns the original results with all new answers of its host.
+// The answers accumulate because a task may combine several reads.
 func (w *pastWork) resultsWithAnswer(pc pastCall, outputs cty.Value) map[string]TaskResult {
 	w.mu.Lock()
 	w.newAnswers[pc.work()] = outputs
@@ -126,24 +122,4 @@ func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty
 		changed.put(read.task, hosts)
 	}
 	return changed.view()
-}
-
-func (w *pastWork) isSameCall(a, b *call) bool {
-	if a.item != b.item || a.skip != b.skip {
-		return false
-	}
-	sameText := valueDigest(a.args) == valueDigest(b.args) && valueDigest(hookDigests(a)) == valueDigest(hookDigests(b))
-	return sameText && w.b.identities.Compare(w.b.identities.Of(a.args, false), b.args) == identity.Same
-}
-
-func hookDigests(c *call) (digests []string) {
-	for _, args := range c.hooks {
-		digests = append(digests, valueDigest(args))
-	}
-	slices.Sort(digests)
-	return digests
-}
-
-func (n *node) isAssertion() bool {
-	return n.isGeneral() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing
 }

@@ -84,7 +84,8 @@ func (w *pastWork) originalResults() map[string]TaskResult {
 	return w.first.results.view()
 }
 
-// resultWith is the result of a finished task on a host, with some of its outputs replaced.
+// resultWith rebuilds the result of a finished task on a host. results are those of the earlier tasks, which its for_each may
+// use. An item that has an entry in outputs gets that value instead of its stored one.
 func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
 	subject, t := w.taskOn(n, host)
 	items, unknown, problems := w.e.itemsOf(w.b, n, host, results)
@@ -100,44 +101,4 @@ func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResul
 		}
 	}
 	return joinResults(items, parts)
-}
-
-// performedCall is an item that a task has performed, or has found finished.
-type performedCall struct {
-	c    *call
-	item *Item
-	// identity is "" if the journal keeps the identity from an earlier process.
-	identity string
-	// checksum is "" unless this process has read an answer that is not secret.
-	checksum string
-}
-
-// recordPerformedCall adds a call to an outcome, and returns its identity for the journal: a digest of its arguments,
-// by which a resume recognizes the call. Only general tasks, such as commands and files, have one, and not in a script.
-func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
-	n := look.n
-	wasSkipped := look.resumed.superseded && look.resumed.result.Status == event.Skipped
-	if !n.isGeneral() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
-		return nil
-	}
-	o.calls = []performedCall{{c: c, item: item}}
-	isReplayed := look.resumed.superseded || look.resumed.failure != nil // An earlier process has finished or failed the call.
-	if !isReplayed {
-		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
-	}
-	return o.identities()
-}
-
-func (o *outcome) identities() *progress.Identities {
-	var all *progress.Identities
-	for _, done := range o.calls {
-		if done.identity == "" {
-			continue
-		}
-		if all == nil {
-			all = &progress.Identities{}
-		}
-		(*all)[done.c.item] = done.identity
-	}
-	return all
 }

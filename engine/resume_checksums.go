@@ -12,70 +12,79 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The output (answer) of a read-only task is stored only on the controller that ran it. Another controller that
-// resumes the run must repeat the read, and may then see the run's own changes. A checksum in the journal shows
-// whether the new output equals the original.
+// Suppose that a runbook reads a setting, lowers it, and restores it at the end. The output (answer) of that read-only command
+// (read) is stored only on the controller that ran it. For another controller the answer is lost. If its resume simply read
+// again, it would get the lowered value and "restore" that. So the journal has a checksum of the answer, and the resume:
 //
-// The run writes the checksum with recordChecksum, and the resume compares it in confirmLostAnswer. For example, a runbook
-// reads a setting, lowers it, and restores it at the end. Without the comparison, a resume would read the lowered value and
-// "restore" that.
+//  1. does nothing unless the answer is lost, is still needed, and may have been altered by the run;
+//  2. reads again, and continues if that gives the original answer;
+//  3. otherwise asks the user, even in the automatic resume after a crash;
+//  4. refuses instead of asking, if a later task would write the run's own value, as in the example.
+//
+// Throughout, pc is the read for one host and item, and pc.recorded is what the journal says about it.
 
-func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
-	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
-}
-
-// recordChecksum adds the checksum of a read's answer to the outcome of one item.
-func (r *run) recordChecksum(n *node, args any, o *outcome) {
-	outputs := o.result.Outputs
-	if len(o.calls) == 0 || outputs == cty.NilVal || !n.outputsUsed() {
-		return
-	}
-	if isRead(footprintOf(args)) && !r.e.mayBeSecret(r.b, n, args, outputs) {
-		o.calls[0].checksum = r.e.checksumOf(n, outputs)
-	}
-}
-
-// checksums returns the checksums of a task's outputs on one host, by for_each item, or nil if there are none.
-func (o *outcome) checksums() *progress.Checksums {
-	var all *progress.Checksums
-	for _, done := range o.calls {
-		if done.checksum == "" {
-			continue
-		}
-		if all == nil {
-			all = &progress.Checksums{}
-		}
-		(*all)[done.c.item] = done.checksum
-	}
-	return all
-}
-
-// confirmLostAnswer repeats a read whose output is not stored here and may have been altered by the run. If the
-// checksum differs, it reports a changed answer, so that the user is asked even after a crash.
+// confirmLostAnswer tries to recover a lost answer by reading again. The zero result means that the resume can continue.
+// r is the decision that the journal alone has led to.
 func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
+	// Step 1.
 	if !w.needsLostAnswer(pc, r) {
 		return found
 	}
 	machine := pc.node.actsOn(w.b, pc.call.host).Name
-	isLater := func(change *certainty.Change) bool { return change.Task > pc.node.index }
-	read := pc.node.readerOf(machine, footprintOf(pc.call.args))
-	if w.changed.Affecting(read, isLater) == nil { // No later change of the run can have altered the answer.
+	if !w.laterChangeAffectsRead(pc, machine) {
 		return found
 	}
+	// Step 2. The plan reports an unreachable machine by itself.
 	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	if w.isFirstAnswer(pc, now.outputs) || w.e.links.failed(machine) { // the plan reports an unreachable host
+	if w.isFirstAnswer(pc, now.outputs) || w.e.links.failed(machine) {
 		return found
 	}
+	// Step 3. The question shows both values. With either choice, the read runs again.
+	found = externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(pc, cty.NilVal), newValue: "does not pass"}
 	found.AnswerChanged = true
-	found.repeatsRead = true
-	found.oldLost = true
-	found.oldValue = w.showAnswer(pc, cty.NilVal)
-	found.newValue = "does not pass"
-	if now.state == progress.Intact { // The read has succeeded.
+	if hasSucceeded := now.state == progress.Intact; hasSucceeded {
 		found.newValue = w.showAnswer(pc, now.outputs)
-		found.overwritten = w.wouldPassOnOwnValue(ctx, pc, now.outputs)
+		found.overwritten = w.wouldPassOnOwnValue(ctx, pc, now.outputs) // Step 4.
 	}
 	return found
+}
+
+// needsLostAnswer reports whether the call is a read whose answer is lost, and is needed by later tasks.
+func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
+	footprint := footprintOf(pc.call.args)
+	isStored := r.result.Outputs != cty.NilVal
+	if !isRead(footprint) || isStored || !w.expectsOriginalAnswer(pc, r.decision.Reason) {
+		return false
+	}
+	isJudgedByDigest := w.firstAnswerDigest(pc) != "" && !footprint.Volatile // hasOverwrittenAnswer does that.
+	return !isJudgedByDigest
+}
+
+// expectsOriginalAnswer reports whether later tasks rely on the original answer of a read that runs again for the given reason.
+func (w *pastWork) expectsOriginalAnswer(pc pastCall, reason resume.Reason) bool {
+	switch reason {
+	case resume.OutputLost: // It runs again only to recover the answer.
+		return w.needsOutput(pc.node, pc.host)
+	case resume.FollowsChange: // It runs again because an earlier task does. A user who edits or starts over wants a new answer.
+		hadAnswer := pc.node.outputsUsed() && pc.recorded.Ending == progress.Completed
+		return hadAnswer && w.repeatsUneditedRead(pc) && !w.callStartsOver(pc)
+	default:
+		return false
+	}
+}
+
+// repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
+// for example by a new session token.
+func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
+	isEdited := w.edited && w.compareArguments(pc) == identity.Different
+	return !isEdited && !w.failedCheckUses(pc.node, pc.host)
+}
+
+// laterChangeAffectsRead reports whether the run may have changed what the read looks at, in a later task.
+func (w *pastWork) laterChangeAffectsRead(pc pastCall, machine string) bool {
+	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
+	isLater := func(change *certainty.Change) bool { return change.Task > pc.node.index }
+	return w.changed.Affecting(whatItReads, isLater) != nil
 }
 
 // isFirstAnswer reports whether the controller's digest or the journal's checksum confirms the present answer of a read.
@@ -87,59 +96,44 @@ func (w *pastWork) isFirstAnswer(pc pastCall, present cty.Value) bool {
 		w.e.checksumOf(pc.node, present) == pc.recorded.Checksums[pc.call.item]
 }
 
-// firstAnswerDigest returns the digest that this controller has stored for the first answer of a read, or "".
+// firstAnswerDigest returns the digest of a read's original answer, or "". An answer that may be secret has no checksum in the
+// journal. Its controller keeps this keyed digest instead.
 func (w *pastWork) firstAnswerDigest(pc pastCall) string {
 	return w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
 }
 
-// needsLostAnswer reports whether a finished read is made again for later tasks, because its answer is not stored here.
-// It leaves out the reads that hasOverwrittenAnswer can judge: those that have a digest and are not volatile.
-func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
-	n := pc.node
-	isStored := r.result.Outputs != cty.NilVal
-	if !isRead(footprintOf(pc.call.args)) || isStored {
-		return false
-	}
-	isNeeded := false
-	switch r.decision.Reason {
-	case resume.OutputLost:
-		isNeeded = w.needsOutput(n, pc.host)
-	case resume.FollowsChange:
-		hadAnswer := n.outputsUsed() && pc.recorded.Ending == progress.Completed
-		isNeeded = hadAnswer && w.repeatsUneditedRead(pc) && !w.callStartsOver(pc)
-	default:
-	}
-	return isNeeded && (w.firstAnswerDigest(pc) == "" || footprintOf(pc.call.args).Volatile)
-}
-
-// repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
-// for example by a new session token.
-func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
-	isEdited := w.edited && w.compareArguments(pc) == identity.Different
-	return !isEdited && !w.failedCheckUses(pc.node, pc.host)
-}
-
-// wouldPassOnOwnValue reports whether an answer that fails its checksum may be the run's own work, and would become an
-// argument of a change. A task that restores a saved value would then write the temporary value.
+// wouldPassOnOwnValue reports whether the resume must refuse, because it would write the run's temporary value in place of the
+// original one.
 func (w *pastWork) wouldPassOnOwnValue(ctx context.Context, pc pastCall, present cty.Value) bool {
-	n := pc.node
+	read := pc.node
+	if !w.checksumsPointToOwnChange(pc, present) {
+		return false
+	}
+	isInBlock := len(read.place) > 0
+	if read.task.OnFailure != Stop || isInBlock { // The runbook could continue past a refusal, so a question is safer.
+		return false
+	}
+	isWritten := slices.ContainsFunc(w.b.usersOf(read), w.b.writesUsedResult)
+	// An answer that differs every time, such as a new token, is not a saved value.
+	return isWritten && w.isStableAnswer(ctx, pc, w.b.answerDigest(read, present))
+}
+
+// checksumsPointToOwnChange reports whether the run's own work is the only known explanation for a different answer.
+func (w *pastWork) checksumsPointToOwnChange(pc pastCall, present cty.Value) bool {
 	if pc.recorded.Checksums[pc.call.item] == "" {
-		return false // Nothing proves that the answer has changed.
+		return false // Nothing proves that the answer differs.
 	}
-	// A volatile read, or one with other arguments, is expected to give another answer.
 	if footprintOf(pc.call.args).Volatile || w.compareArguments(pc) == identity.Different {
-		return false
+		return false // A read of something like the time, or one with other arguments, is expected to differ.
 	}
-	isInBlock := len(n.place) > 0
-	if n.task.OnFailure != Stop || isInBlock { // The run would go on after a refusal, but not after a question.
-		return false
-	}
-	if atStop := w.Checks[pc.work()].Checksum; atStop != "" && atStop != w.e.checksumOf(n, present) {
-		return false // Somebody else has changed the value since.
-	}
-	writesValue := func(dependent *node) bool {
-		isLoop := dependent.task.Items != nil || dependent.task.LoopItem != nil // A list of remaining work is expected to shrink.
-		return !isLoop && dependent.footprint(nil).Writes != traits.Nothing && w.b.argumentsUseResults(dependent)
-	}
-	return slices.ContainsFunc(w.b.usersOf(n), writesValue) && w.isStableAnswer(ctx, pc, w.b.answerDigest(n, present))
+	atStop := w.Checks[pc.work()].Checksum
+	changedSinceStop := atStop != "" && atStop != w.e.checksumOf(pc.node, present)
+	return !changedSinceStop
+}
+
+// writesUsedResult reports whether a task may write another task's result to a host. Loops do not count, because a list of
+// remaining work is expected to shrink.
+func (b *book) writesUsedResult(n *node) bool {
+	isLoop := n.task.Items != nil || n.task.LoopItem != nil
+	return !isLoop && n.footprint(nil).Writes != traits.Nothing && b.argumentsUseResults(n)
 }

@@ -10,9 +10,9 @@ import (
 )
 
 // A person may have repaired a managed file since the run stopped, so a resume asks before it writes that file again.
-// This file applies the answer, and resume_files_inspect.go finds the changed files.
+// This file applies the user's choice, and resume_files_inspect.go finds the changed files.
 //
-// A call (pastCall) is the file's task, evaluated for one host and item. The answer is stored in the journal as a
+// A call (pastCall) is the file's task, evaluated for one host and item. The choice is stored in the journal as a
 // progress.Choice: resume.Skip keeps the person's file, and resume.StartOver overwrites it.
 
 // changedFilePrefix starts the progress.Choice.Occasion of a choice about a changed file. A digest of the task's
@@ -26,10 +26,7 @@ func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	if decision.Action != resume.Ask {
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.fileOccasion(pc)})
 	}
-	if decision.Action == resume.StartOver {
-		return w.repeatCall(pc, decision)
-	}
-	return w.skipCall(pc, decision)
+	return w.repeatOrSkipCall(pc, decision)
 }
 
 // fileOccasion ties a choice to the task's present arguments, so that a later edit of the task can be detected.
@@ -40,11 +37,12 @@ func (w *pastWork) fileOccasion(pc pastCall) string {
 	return changedFilePrefix + w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
 }
 
-// choiceToKeepFile finds the choice to keep the call's file, unless the file was written or given up since.
+// choiceToKeepFile finds the newest choice about the call's file, if that was to keep it and the run has not written it since.
 func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		if c.Work == pc.work() && strings.HasPrefix(c.Occasion, changedFilePrefix) {
-			return c, c.Action == resume.Skip && c.Position > pc.recorded.MadeAt(pc.call.item)
+			isAfterLastWrite := c.Position > pc.recorded.MadeAt(pc.call.item) // Both are positions in the journal.
+			return c, c.Action == resume.Skip && isAfterLastWrite
 		}
 	}
 	return progress.Choice{}, false
@@ -54,7 +52,7 @@ func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool)
 // is edited or starts over.
 func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
 	choice, found := w.choiceToKeepFile(pc)
-	if !found || pc.call.skip != "" {
+	if conditionIsFalse := pc.call.skip != ""; !found || conditionIsFalse {
 		return false
 	}
 	return w.coversArguments(choice, pc) && !w.startsOver(pc.node, pc.host, choice.Position) && !w.isFileRewritten(pc, fresh)
@@ -69,7 +67,11 @@ func (w *pastWork) coversArguments(choice progress.Choice, pc pastCall) bool {
 	if match == identity.Same || choice.Position == thisProcess {
 		return true
 	}
-	return !w.e.cfg.Edited && (match == identity.Unknown || w.b.argumentsUseResults(pc.node))
+	if runbookWasEdited := w.e.cfg.Edited; runbookWasEdited {
+		return false
+	}
+	// With the same runbook, a proven difference comes from another task's result, or else from an edited source file.
+	return match == identity.Unknown || w.b.argumentsUseResults(pc.node)
 }
 
 // isFileRewritten reports whether an earlier task writes the call's file in this process.

@@ -4,21 +4,23 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
-	"github.com/pxrun/pxrun/inventory"
 )
 
 // A person may repair a file by hand after a run has failed, and the resume must not silently overwrite that repair.
-// inspectFile finds out whether somebody else has changed the file of a call: a task evaluated for one host and item.
+// inspectFile finds out whether somebody else has changed the file of a call (a task evaluated for one host and item):
 //
-// There are two sources of evidence. If the original arguments are still known, the call is planned with them, and an empty
-// plan means that the file is untouched. Otherwise the file is compared with the fingerprint that was recorded when the run
-// stopped, which needs only the path.
+//  1. It looks only at a file that the resume would write again although nobody has asked for that.
+//  2. It compares the file with what the run has left. If the call's original arguments describe that, it plans the call with
+//     them, and an empty plan means "untouched". Otherwise it uses the fingerprint from the time when the run stopped.
+//  3. A changed file still counts as untouched if it has the content that the call wants now.
+//
+// pc.recorded is the call's progress in the journal. An identity is a digest of arguments. A block that starts over after its
+// rescue has lost both for its tasks. Only w.Checks, the states that were recorded when the run stopped, then remains.
 
 // fileFinding says what has happened to the file of a finished call, apart from the run's own changes.
 type fileFinding int
@@ -56,11 +58,12 @@ func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, f
 // repeatsFileTask reports whether a call that has succeeded may run again, although nobody has asked for that.
 func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	switch r.decision.Reason {
-	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost:
-		return !r.superseded
+	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost: // None of these is the user's request.
+		isSkipped := r.superseded
+		return !isSkipped
 	case resume.Edited: // An edit asks for the new content, but a new result of another task does not.
 		return !w.edited || w.b.argumentsUseResults(pc.node)
-	case resume.Failed: // A block that starts over also forgets the tasks that had nothing to do.
+	case resume.Failed: // A call that has succeeded looks failed if its block starts over.
 		return pc.hasNoRecord() && w.wasCheckedAtStop(pc)
 	default:
 		return false
@@ -72,13 +75,13 @@ func (w *pastWork) wasCheckedAtStop(pc pastCall) bool { return w.stateAtStop(pc.
 
 // findChangeOfFile chooses the source of evidence, and compares the file with it.
 func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
-	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // An edit has ended that choice.
+	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // The user kept a changed file, and has since edited its task.
 		return fileChanged
 	}
-	// If a person can be asked, a difference in a file that the resume would simply restore needs no further evidence.
+	// A killed run has left no fingerprint. If a person can be asked, a needless question is better than a lost repair.
 	isFinished := decision.Reason == resume.Finished && pc.call.runs()
-	isRestored := isFinished && w.mayAsk(pc.node) && !w.wasCheckedAtStop(pc)
-	if original, found := w.originalCall(pc); found && (isRestored || w.shouldBeInEffect(original)) {
+	asksOnAnyDifference := isFinished && w.mayAsk(pc.node) && !w.wasCheckedAtStop(pc)
+	if original, found := w.originalCall(pc); found && (asksOnAnyDifference || w.shouldBeInEffect(original)) {
 		return w.compareFileWith(ctx, original)
 	}
 	return w.compareFingerprint(ctx, pc)
@@ -94,16 +97,21 @@ func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
 	if !pc.call.runs() || pc.recorded.Ending == progress.Skipped {
 		return pc, false
 	}
+	return pc, w.hasOriginalFileArguments(pc)
+}
+
+// hasOriginalFileArguments verifies a call's arguments by the identity in the journal, or else by that in the fingerprint.
+func (w *pastWork) hasOriginalFileArguments(pc pastCall) bool {
 	match := w.compareArguments(pc)
-	if match == identity.Unknown { // A block that starts over has forgotten the identities of its tasks.
+	if match == identity.Unknown {
 		match = w.b.identities.Compare(w.Checks[pc.work()].File.Arguments, pc.call.args)
 	}
 	if match != identity.Unknown {
-		return pc, match == identity.Same
+		return match == identity.Same
 	}
 	// No digest can confirm the arguments. They are the original ones if neither the runbook nor their inputs have changed.
 	hasSameResults := !pc.hasNoRecord() && !w.usesLostOutput(pc.node)
-	return pc, !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.node))
+	return !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.node))
 }
 
 // shouldBeInEffect reports whether the run has left the file as the call declares it.
@@ -149,54 +157,4 @@ func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding
 		return fileMissing
 	}
 	return fileChanged
-}
-
-// compareFingerprint compares the file of a call with the fingerprint from the time when the run stopped.
-func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
-	atStop := w.Checks[pc.work()].File
-	wasKilled := !w.e.cfg.Past.Ended // The fingerprint is then from an earlier stop.
-	if atStop.State == "" || wasKilled {
-		return fileUnknown
-	}
-	args, _ := pc.node.argumentsOf(pc.scope) // Arguments that are not known yet have their zero values.
-	if args == nil || w.e.checksumOfPath(args) != atStop.Path {
-		return fileUnknown
-	}
-	state, ok := w.e.readFileState(ctx, w.b, pc.node, &call{host: pc.host, args: args})
-	switch match := w.b.identities.Compare(atStop.State, state); {
-	case !ok || match == identity.Unknown:
-		return fileUnknown
-	case match == identity.Same:
-		return fileUntouched
-	}
-	return fileChanged
-}
-
-// fingerprintFile describes the file of a finished call when the run stops.
-func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call) progress.Fingerprint {
-	f := progress.Fingerprint{Arguments: b.identities.Of(c.args, n.task.Sensitive), Path: e.checksumOfPath(c.args)}
-	if state, ok := e.readFileState(ctx, b, n, c); ok {
-		f.State = b.identities.Of(state, identity.IsKeyed(f.Arguments))
-	}
-	return f
-}
-
-func (e *Engine) checksumOfPath(args any) string {
-	return resume.Checksum(e.cfg.RunID, strings.Join(footprintOf(args).WritePaths, "\n"))
-}
-
-// fileState holds a checksum of the outputs of a file's task, which describe the content, mode and owner. It is a struct
-// so that package identity can digest it.
-type fileState struct{ Checksum string }
-
-func (e *Engine) readFileState(ctx context.Context, b *book, n *node, c *call) (_ fileState, ok bool) {
-	if len(n.task.Module.Outputs().Fields()) == 0 {
-		return fileState{}, false
-	}
-	t := &target{e: e, b: b, n: n, hosts: []inventory.Host{*n.actsOn(b, c.host)}, silent: true}
-	outputs, err := t.readOutputs(ctx, c.args)
-	if err != nil {
-		return fileState{}, false
-	}
-	return fileState{e.checksumOf(n, outputs)}, true
 }

@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// When a resume is in doubt about finished work, the user chooses to continue (resume.Skip) or to start over. This file finds
+// the recorded choices that apply to a call: a task evaluated for one host and item. A choice can apply in three ways:
+//
+//  1. It is about the call itself (choiceOn).
+//  2. It starts over at that task or an earlier one, which includes the tasks that follow (startsOver).
+//  3. It is about a read-only command (a read) whose output (answer) the call uses (choiceOnAnswer).
+//
+// A choice expires once the call has run again. Time is measured in positions in the journal: Choice.Position for the choice,
+// and End, LastChange, MadeAt and Latest of pc.recorded for the call. Position 0 means never.
+
+// choiceOn returns the newest choice about the call itself that is yet to be carried out, or the zero value.
+func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
+	position := pc.recorded.End
+	if made := pc.recorded.MadeAt(pc.call.item); made > 0 && !pc.recorded.IsDone() {
+		position = made // The task has not finished, but this item has run.
+	}
+	for _, c := range slices.Backward(w.listChoices()) {
+		if c.Work == pc.work() && c.Position > position {
+			return c
+		}
+	}
+	return progress.Choice{}
+}
+
+// callStartsOver reports whether the user has chosen to start over at or before a call, since its task last ran.
+func (w *pastWork) callStartsOver(pc pastCall) bool {
+	return w.startsOver(pc.node, pc.host, pc.recorded.Latest())
+}
+
+// startsOver reports whether the user has chosen to start over at task n or an earlier task. Only choices since the given
+// journal position count.
+func (w *pastWork) startsOver(n *node, host string, position int) bool {
+	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
+		if c.Action != resume.StartOver || c.Position < position {
+			return false
+		}
+		from := w.b.byPath(c.Step)
+		if from == nil { // An edit has removed the task.
+			return false
+		}
+		if c.Host != host && !from.once() { // Only a choice about a run_once task applies to all hosts.
+			return false
+		}
+		if from == n { // A choice about one for_each item does not repeat the other items.
+			return n.task.Items == nil
+		}
+		return from.index < n.index
+	})
+}
+
+// choiceOnAnswer finds a choice, made since the call's last change, that repeats a read whose output the call uses.
+func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
+	for _, c := range slices.Backward(w.listChoices()) {
+		hasRunSince := c.Position < pc.recorded.LastChange
+		if !usesCurrentAnswer(c) || hasRunSince || !pc.node.refersToTaskAt(c.Step) {
+			continue
+		}
+		// The call uses another host's answer if the read runs only once, or not on this host.
+		if read := w.b.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
+			return c, true
+		}
+	}
+	return progress.Choice{}, false
+}
+
+// actsOnNewAnswer reports whether a command uses an answer with which somebody has chosen to continue. Finished work after
+// that command stays finished.
+func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
+	choice, found := w.choiceOnAnswer(pastCall{node: n, host: host})
+	return found && choice.Action == resume.Skip && n.isImperativeByDefault()
+}
+
+// currentAnswerPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.
+const currentAnswerPrefix = "answer "
+
+// usesCurrentAnswer reports whether a choice makes a read run again, so that later tasks get its new answer.
+func usesCurrentAnswer(c progress.Choice) bool {
+	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
+}

@@ -1,0 +1,91 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Before a resume skips a finished call (a task evaluated for one host and item), it checks whether somebody else has changed
+// the host since the run stopped. If the result has AnswerChanged or WorkReverted, the user sees its oldValue and newValue,
+// and must choose between continuing and starting over.
+//
+// The evidence is the state of the call at two times: when the run stopped, and now. The state is progress.Intact if the
+// call's work is in effect or its check passes, progress.Altered if not, and "" if that is unknown.
+//
+// A read is a read-only command, and its answer is its output.
+
+// findExternalChange checks a finished call again. r is the decision that the journal alone has led to. The zero result means
+// that nothing has changed.
+func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
+	stateAtStop := w.stateAtStop(pc.node, pc.work())
+	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	isReadOnly := isRead(footprintOf(pc.call.args))
+	if now.state == progress.Intact {
+		if isReadOnly { // It still passes, but may print something else.
+			return w.compareAnswers(ctx, pc, r.result.Outputs, now)
+		}
+		return externalChange{}
+	}
+	if isReadOnly || pc.node.spec.Purpose == module.Check {
+		return judgeFailingCheck(stateAtStop)
+	}
+	return w.judgeMissingWork(pc, r, stateAtStop, now.state)
+}
+
+// judgeFailingCheck handles a read or check that passed during the run, and no longer does.
+func judgeFailingCheck(stateAtStop string) externalChange {
+	found := externalChange{oldValue: "passed", newValue: "does not pass"}
+	switch stateAtStop {
+	case progress.Intact: // Somebody else is the cause, so ask the user, and then check again.
+		found.AnswerChanged = true
+		found.repeatsRead = true
+	case progress.Altered: // The run itself is the cause, so later tasks keep the original result.
+		found.keepsOld = true
+	default: // Either may be the cause. Ask, and keep the original result if the user continues.
+		found.AnswerChanged = true
+		found.keepsOld = true
+	}
+	return found
+}
+
+// judgeMissingWork handles a finished change that is no longer in effect, or cannot be checked.
+func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stateNow string) (found externalChange) {
+	if stateAtStop == progress.Intact { // The run left the work in effect, so somebody else has reverted it.
+		found.WorkReverted = true
+		return found
+	}
+	if laterTaskMayHaveReverted := r.doubt != nil; laterTaskMayHaveReverted {
+		// Without a state from the stop, nothing shows whether it was that task or somebody else.
+		found.WorkReverted = stateAtStop == "" && stateNow == progress.Altered
+		// A later block that has failed will start over, and may need this work as its preparation.
+		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
+	}
+	return found
+}
+
+// compareLostAnswer replaces findExternalChange for a read whose original answer is not stored, for example because it may be
+// secret. At most a digest is left to compare with. An answer that differs every time, such as a new token, is not a change.
+func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found externalChange) {
+	originalDigest := w.firstAnswerDigest(pc)
+	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile {
+		return found
+	}
+	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	if now.state != progress.Intact {
+		return found
+	}
+	present := w.b.answerDigest(pc.node, now.outputs)
+	if originalDigest == "" { // Nothing can be compared, so assume a change if later work may rely on the answer.
+		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
+	} else {
+		found.AnswerChanged = present != originalDigest && w.isStableAnswer(ctx, pc, present)
+	}
+	found.repeatsRead = found.AnswerChanged
+	found.oldLost = true
+	found.oldValue = w.showAnswer(pc, cty.NilVal)
+	found.newValue = w.showAnswer(pc, now.outputs)
+	return found
+}
