@@ -11,6 +11,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
+// A module's errors carry advice: a refusal has a fix and an override, and other errors may have a "next:" line. The module
+// words that advice for a user who writes the task. The user of a built-in runbook cannot edit the task, and needs advice
+// about the runbook's own settings. Such a task (node) therefore has functions that translate advice:
+//
+//   - AdviseFix and AdviseOverride get a whole refusal, and return its new fix or override.
+//   - Advise gets plain text. For a refusal, it is the fallback for those two.
+//
+// A permit.Permission is a piece of advice in structured form, and permit.Text makes one from plain text.
+
 // advisedError is an error whose advice was rewritten by Task.Advise. It stores the new message, because the messages
 // of wrapped errors are already formatted and still contain the old advice.
 type advisedError struct {
@@ -30,7 +39,7 @@ var nextStepLine = lazy.Compile(`(?m)^ +next: .*`)
 // the fix and override of each refusal, through the task's Advise functions. An error is rewritten only once.
 func (n *node) rewriteAdvice(err error) error {
 	all := refusals(err)
-	for _, r := range all {
+	for _, r := range all { // The user's choices are derived from the refusal before it is rewritten.
 		if r.Choices == nil && n.task.Choices != nil {
 			r.Choices = new(n.task.Choices(r))
 		}
@@ -40,19 +49,19 @@ func (n *node) rewriteAdvice(err error) error {
 	}
 	text := err.Error()
 	// The refusals are part of the message, so their old texts are replaced with the new ones there too.
-	var pairs []string
+	var oldAndNew []string
 	for _, r := range all {
 		before := r.Error()
 		n.rewriteRefusal(r)
 		if after := r.Error(); after != before {
-			pairs = append(pairs, before, after)
+			oldAndNew = append(oldAndNew, before, after)
 		}
 	}
-	pairs = append(pairs, n.rewriteNextSteps(err, text)...)
-	if pairs == nil {
+	oldAndNew = append(oldAndNew, n.rewriteNextSteps(err, text)...)
+	if oldAndNew == nil {
 		return err
 	}
-	return &advisedError{strings.NewReplacer(pairs...).Replace(text), err}
+	return &advisedError{strings.NewReplacer(oldAndNew...).Replace(text), err}
 }
 
 func (n *node) rewritesAdvice() bool { return n.task.Advise != nil || n.task.AdviseFix != nil }
@@ -76,21 +85,22 @@ func (n *node) rewriteText(advice permit.Permission) string {
 	if n.task.Advise != nil {
 		return n.task.Advise(advice.String())
 	}
+	// AdviseFix takes only refusals, so wrap the advice in one.
 	return n.task.AdviseFix(permit.WithFix(&module.Refusal{}, advice))
 }
 
 // rewriteNextSteps returns the old and the new text of each next step in an error, as strings.NewReplacer takes them.
-func (n *node) rewriteNextSteps(err error, message string) (pairs []string) {
+func (n *node) rewriteNextSteps(err error, message string) (oldAndNew []string) {
 	steps := permit.NextSteps(err)
 	if n.task.Advise != nil { // only a program that builds its own tasks rewrites plain text
 		steps = lists.Map(nextStepLine.FindAllString(message, -1), permit.Text)
 	}
 	for _, step := range steps {
 		if after := n.rewriteText(step); after != step.String() {
-			pairs = append(pairs, step.String(), after)
+			oldAndNew = append(oldAndNew, step.String(), after)
 		}
 	}
-	return pairs
+	return oldAndNew
 }
 
 // rewriteTableAdvice rewrites the columns "fix" and "override" in place, so that a table gives the same advice as its refusals.

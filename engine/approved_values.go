@@ -25,26 +25,34 @@ func (n *node) rejectChangedValues(hp *HostPlan, args any, changes []module.Chan
 	if n.task.Sensitive { // the plan of a sensitive task has no content to compare
 		return nil
 	}
-	planned := make(map[string]string, len(hp.Changes))
-	for _, c := range hp.Changes {
-		planned[c.ID] = hp.contentOf(c)
+	return hp.rejectChangedContent(changes)
+}
+
+// rejectChangedContent compares the run's changes with the approved changes that have the same IDs.
+func (h *HostPlan) rejectChangedContent(changes []module.Change) error {
+	planned := make(map[string]string, len(h.Changes))
+	for _, c := range h.Changes {
+		planned[c.ID] = h.contentOf(c)
 	}
 	for _, c := range changes {
-		if was, now := planned[c.ID], hp.contentOf(c); was != "" && now != "" && was != now {
+		if was, now := planned[c.ID], h.contentOf(c); was != "" && now != "" && was != now {
 			return &StaleError{Differences: []string{"the plan showed a different content: " + c.Summary}}
 		}
 	}
 	return nil
 }
 
+// hasCertainValues reports whether the plan is neither conditional nor deferred. Only general-purpose modules have plannedArgs.
 func (h *HostPlan) hasCertainValues() bool {
 	return h.plannedArgs != nil && h.Condition == "" && h.Deferred == ""
 }
 
 // contentOf returns the script or the file content of a change, or "". Both may come from a local file.
 func (h *HostPlan) contentOf(c module.Change) string {
+	isHook := c.Hook != ""
+	isForecast := c.Predicted != ""
 	switch {
-	case c.Hook != "" || c.Predicted != "" || c.Varies: // The content may legitimately differ from the plan.
+	case isHook || isForecast || c.Varies: // The content may legitimately differ from the plan.
 		return ""
 	case c.Impact.Opaque: // a command or script
 		return c.Text()

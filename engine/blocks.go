@@ -1,20 +1,21 @@
 package engine
 
 import (
-	"errors"
 	"slices"
-	"sync"
 
-	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/flow"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// A block groups tasks as in Ansible: its rescue section runs if the body fails, and its always section runs in either
-// case. This file has the code for blocks and ignored failures that plans, runs and resumes share. See ADR 130.
+// A block groups tasks like try, catch and finally: its rescue section runs if its body fails, and its always section runs in
+// either case (ADR 130). A rolling block is something else: it takes the hosts through its tasks one after the other.
 //
-// The engine flattens a runbook into a list (book) of tasks (nodes). Each node remembers the blocks around it (nesting).
-// From that position and the failures so far (blockFailures), package flow decides whether the task runs on a host.
+// The engine flattens the tree of a runbook's steps into a list (book) of tasks (nodes). This file records where each task
+// stood in the tree, and answers questions about that position. In the tree, one type serves three purposes:
+//
+//   - A Parallel without a Block has branches that run at the same time.
+//   - A Parallel whose Block has only a body is a plain sequence, and leaves no trace in the position.
+//   - A Parallel whose Block has a rescue or always section "has sections". Below, "block" means this kind.
 
 // Block turns the steps of a Parallel into a sequence: the body, then the rescue section, then the always section.
 type Block struct {
@@ -23,25 +24,31 @@ type Block struct {
 	Rescue, Always int
 }
 
-// sectionOf is the section of a block's step.
+func (s *Parallel) hasSections() bool { return s.Block != nil && s.Block.Rescue+s.Block.Always > 0 }
+
+// sectionOf returns the section of the step with the given index.
 func (s *Parallel) sectionOf(step int) flow.Section {
-	switch left := len(s.Steps) - step; {
-	case left <= s.Block.Always:
+	firstAlways := len(s.Steps) - s.Block.Always
+	firstRescue := firstAlways - s.Block.Rescue
+	switch {
+	case step >= firstAlways:
 		return flow.Always
-	case left <= s.Block.Always+s.Block.Rescue:
+	case step >= firstRescue:
 		return flow.Rescue
 	}
 	return flow.Body
 }
 
-func (s *Parallel) hasSections() bool { return s.Block != nil && s.Block.Rescue+s.Block.Always > 0 }
-
-// nesting is the position of a task within parallel steps and within blocks that have a rescue or always section.
+// nesting is the position of a task in the tree of steps. It is embedded in node.
+//
+// In "block A { rolling { block B { task } } }", enclosing is [A, B] and place is [B]. A failure that leaves B goes to the
+// rolling block, which handles failures itself, so A cannot rescue it. The same holds for a built-in runbook.
 type nesting struct {
-	// enclosing lists all blocks around the task, outermost first. place omits the blocks outside the task's rolling block
-	// or built-in runbook, because rolling blocks and built-in runbooks handle failures themselves.
-	enclosing, place flow.Place
-	// branches has the index of the task's branch in each Parallel around it.
+	// enclosing lists all blocks around the task, outermost first, each with the section that contains the task.
+	enclosing flow.Place
+	// place is enclosing without the blocks outside the task's rolling block or built-in runbook.
+	place flow.Place
+	// branches has the index of the task's branch in each Parallel around it that has no Block.
 	branches map[*Parallel]int
 }
 
@@ -73,7 +80,7 @@ func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 // addEnclosingBlock records a block around the task. rolling is the rolling block around that block, or nil.
 func (n *node) addEnclosingBlock(outer flow.Frame, rolling *Rolling) {
 	n.enclosing = slices.Insert(n.enclosing, 0, outer)
-	inNestedRolling := n.block != rolling
+	inNestedRolling := n.block != rolling // n.block is the task's own rolling block.
 	inBuiltInRunbook := rolling == nil && n.task.Procedure != ""
 	if !inNestedRolling && !inBuiltInRunbook {
 		n.place = slices.Insert(n.place, 0, outer)
@@ -84,12 +91,20 @@ func (n *node) addEnclosingBlock(outer flow.Frame, rolling *Rolling) {
 func (b *book) markRescuingBlocks() {
 	for _, n := range b.nodes {
 		for _, frame := range n.place {
-			if frame.Section == flow.Rescue && n.left == "" {
+			if frame.Section == flow.Rescue && n.isSelectedForRun() {
 				frame.Block.Rescues = true
 			}
 		}
 	}
 }
+
+// isSelectedForRun reports whether neither tags nor the user's selection leave the task out.
+func (n *node) isSelectedForRun() bool { return n.left == "" }
+
+// isInBlock reports whether a failure of the task goes to a block with a rescue or always section.
+func (n *node) isInBlock() bool { return len(n.place) > 0 }
+
+func (n *node) isInRollingBlock() bool { return n.block != nil }
 
 // comesAfter reports whether a task starts only when an earlier one has ended on its host.
 func (n *node) comesAfter(earlier *node) bool {
@@ -107,117 +122,33 @@ func (n *node) cleansUpAfter(earlier *node) bool {
 	return follows
 }
 
-// handledStatus returns event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
-func (n *node) handledStatus() event.Status {
-	switch {
-	case n.task.OnFailure == Ignore:
-		return event.Ignored
-	case n.place.Rescuer() != nil:
-		return event.Rescued
-	}
-	return ""
-}
-
-// isInBlockOrIgnored reports whether the task is in a block or ignores failures. A resume may replay the failure of
-// such a task: see blocks_resume.go.
-func (n *node) isInBlockOrIgnored() bool { return len(n.place) > 0 || n.task.OnFailure == Ignore }
-
-// safeguardError wraps an error from a safety check outside the task, such as the watch for incidents. A runbook
-// cannot ignore or rescue it.
-type safeguardError struct{ error }
-
-func (e safeguardError) Unwrap() error { return e.error }
-
-// handlesError reports whether the runbook ignores or rescues this error of the task.
-func (n *node) handlesError(err error) bool {
-	if replayed, ok := errors.AsType[*replayedError](err); ok && replayed.unhandled {
-		return false
-	}
-	if n.handledStatus() == "" || !isFailure(statusOf(err)) {
-		return false
-	}
-	// These errors concern the connection or the safety of the run, so a runbook cannot handle them.
-	for _, kind := range []any{
-		new(*transport.UnreachableError), new(*transport.LostError), new(*StaleError), new(*LockedError), new(*PanicError), new(safeguardError),
-	} {
-		if errors.As(err, kind) {
-			return false
-		}
-	}
-	refusedBySafetyCheck := len(n.task.Gates) > 0 && isRefusal(err)
-	return !refusedBySafetyCheck
-}
-
-// blockFailure is a failure of a task in a block.
-type blockFailure struct {
-	n       *node
-	host    string
-	status  event.Status
-	rescued bool
-}
-
-// blockFailures are the failures so far, by their outermost block.
-type blockFailures struct {
-	mu  sync.Mutex
-	all map[*flow.Block][]blockFailure
-}
-
-func (l *blockFailures) add(f blockFailure) {
-	block := f.n.place.Outermost()
-	if block == nil {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.all == nil {
-		l.all = map[*flow.Block][]blockFailure{}
-	}
-	l.all[block] = append(l.all[block], f)
-}
-
-func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clip(l.all[block])
-}
-
-// failuresBefore lists the earlier failures that determine whether task n runs on a host. For a cluster-wide task, a
-// failure on any of its hosts counts.
-func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failure) {
-	if len(n.place) == 0 {
-		return nil
-	}
-	for _, f := range l.failuresIn(n.place.Outermost()) {
-		concerns := f.host == host || (n.whole() && n.includes(f.host))
-		if !concerns || !n.comesAfter(f.n) {
-			continue
-		}
-		one := flow.Failure{Place: f.n.place}
-		if f.rescued {
-			one.Rescuer = f.n.place.Rescuer()
-		}
-		found = append(found, one)
-	}
-	return found
-}
-
-func (l *blockFailures) decide(n *node, host string) flow.Verdict {
-	return flow.Decide(n.place, l.failuresBefore(n, host))
-}
-
-// runInParallel reports whether two tasks are in different branches of a parallel block.
+// runInParallel reports whether two tasks are in different branches of a parallel step. It descends to the innermost
+// step that contains both.
 func runInParallel(steps []Step, a, b *Task) bool {
-	holdsBoth := func(s Step) bool {
-		tasks := (&Runbook{Steps: []Step{s}}).Tasks()
-		return slices.Contains(tasks, a) && slices.Contains(tasks, b)
-	}
-	if i := slices.IndexFunc(steps, holdsBoth); i >= 0 {
-		switch s := steps[i].(type) {
-		case *Rolling:
-			return runInParallel(slices.Concat(s.Steps, s.Between), a, b)
-		case *Parallel:
-			return (s.Block == nil && !slices.ContainsFunc(s.Steps, holdsBoth)) || runInParallel(s.Steps, a, b)
+	switch s := stepContainingBoth(steps, a, b).(type) {
+	case *Rolling:
+		return runInParallel(slices.Concat(s.Steps, s.Between), a, b)
+	case *Parallel:
+		if isInnermost := stepContainingBoth(s.Steps, a, b) == nil; isInnermost {
+			return s.Block == nil
 		}
+		return runInParallel(s.Steps, a, b)
 	}
 	return false
+}
+
+// stepContainingBoth returns the step that contains both tasks, or nil.
+func stepContainingBoth(steps []Step, a, b *Task) Step {
+	for _, s := range steps {
+		tasks := (&Runbook{Steps: []Step{s}}).Tasks()
+		if slices.Contains(tasks, a) && slices.Contains(tasks, b) {
+			return s
+		}
+	}
+	return nil
+}
+
+// nodesOf lists the tasks within a step.
+func (b *book) nodesOf(step Step) []*node {
+	return lists.Map((&Runbook{Steps: []Step{step}}).Tasks(), func(t *Task) *node { return b.byTask[t] })
 }

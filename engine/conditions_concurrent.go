@@ -8,9 +8,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
-// A plan is conditional if another change of the same run may affect the task first. conditions.go handles the changes of
-// earlier tasks. This file handles work without a fixed order: the hosts of one task, the branches of a parallel block, and
+// A plan is conditional if another change of the same run may affect the task (node) first. conditions.go handles the changes
+// of earlier tasks. This file handles work without a fixed order: the hosts of one task, the branches of a parallel block, and
 // the hosts of a rolling block. It runs after that work has been planned, when planner.changed has all of its changes.
+//
+// Affecting(reader, filter) returns a cause: a change that passes the filter and affects what a task reads. It is nil if none does.
 
 // unlessDoneElsewhere is the condition shown for a change to a shared file, which another host may make first.
 const unlessDoneElsewhere = "unless another host has done so"
@@ -30,40 +32,67 @@ func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 	}
 }
 
+// concurrentBlock is the state of markConcurrent for one parallel or rolling block.
+type concurrentBlock struct {
+	p *planner
+	// mayPrecede reports whether a change may happen before task n runs on a host.
+	mayPrecede func(c *certainty.Change, n *node, host string) bool
+	hasTask    map[int]bool                 // by the index of a task
+	causes     map[string]*certainty.Change // by the path of each task that was marked
+}
+
 // markConcurrent goes over the tasks of a parallel or rolling block once more. A task that stands later in the block may
-// run earlier there, on another host or in another branch. mayPrecede selects such changes.
+// run earlier there, on another host or in another branch.
 func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.Change, n *node, host string) bool) {
-	if !p.plan.Conditional {
+	if !p.plan.Conditional { // The plans of older versions mark no conditions.
 		return
 	}
-	inBlock := map[int]bool{}
+	block := concurrentBlock{p: p, mayPrecede: mayPrecede, hasTask: map[int]bool{}, causes: map[string]*certainty.Change{}}
 	nodes := make([]*node, len(tasks))
 	for i, tp := range tasks {
 		nodes[i] = p.b.byPath(tp.Step)
-		inBlock[nodes[i].index] = true
+		block.hasTask[nodes[i].index] = true
 	}
-	causes := map[string]*certainty.Change{} // by the path of each task that was marked
 	// Marking a task adds possible changes, which may affect further tasks. Repeat until nothing is marked.
 	for marked := true; marked; {
 		marked = false
 		for i, n := range nodes {
-			for j := range tasks[i].Hosts {
-				h := &tasks[i].Hosts[j]
-				isCertain := cmp.Or(h.Condition, h.Deferred, h.Error) == ""
-				isExempt := h.Code == reasons.DoneBefore || n.spec.Serves || p.idle[h.Host] != nil
-				if !isCertain || isExempt {
-					continue
-				}
-				counts := func(c *certainty.Change) bool { return inBlock[c.Task] && mayPrecede(c, n, h.Host) }
-				ofFacts := n.changeOfOtherFacts(h.Host, p.changed.Affecting, counts)
-				if cause := cmp.Or(p.changed.Affecting(h.reader, counts), ofFacts, n.inheritedCause(causes)); cause != nil {
-					p.makeConditionalLate(n, h, cause)
-					causes[n.task.Path] = cause
-					marked = true
-				}
+			if block.markAffectedPlans(n, tasks[i].Hosts) {
+				marked = true
 			}
 		}
 	}
+}
+
+func (b concurrentBlock) markAffectedPlans(n *node, plans []HostPlan) (markedAny bool) {
+	for i := range plans {
+		h := &plans[i]
+		if !b.mayBecomeConditional(n, h) {
+			continue
+		}
+		if cause := b.findCause(n, h); cause != nil {
+			b.p.makeConditionalLate(n, h, cause)
+			b.causes[n.task.Path] = cause
+			markedAny = true
+		}
+	}
+	return markedAny
+}
+
+func (b concurrentBlock) mayBecomeConditional(n *node, h *HostPlan) bool {
+	isCertain := h.Condition == "" && h.Deferred == "" && h.Error == ""
+	doneBeforeResume := h.Code == reasons.DoneBefore
+	onlySupportsOtherTasks := n.spec.Serves // such as a drain
+	blockSkipsHost := b.p.idle[h.Host] != nil
+	return isCertain && !doneBeforeResume && !onlySupportsOtherTasks && !blockSkipsHost
+}
+
+// findCause looks for a change that affects the task's own reads, the facts of other hosts that it uses, or a result that it uses.
+func (b concurrentBlock) findCause(n *node, h *HostPlan) *certainty.Change {
+	mayComeFirst := func(c *certainty.Change) bool { return b.hasTask[c.Task] && b.mayPrecede(c, n, h.Host) }
+	ofFacts := n.changeOfOtherFacts(h.Host, b.p.changed.Affecting, mayComeFirst)
+	ofReads := b.p.changed.Affecting(h.reader, mayComeFirst)
+	return cmp.Or(ofReads, ofFacts, n.inheritedCause(b.causes))
 }
 
 // inheritedCause returns the change that made a task conditional whose result n uses, or nil.
@@ -81,7 +110,7 @@ func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Ch
 
 // makeConditionalLate makes a plan conditional after its result was already published to later tasks as certain.
 func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Change) {
-	if h.Skipped != "" {
+	if h.Skipped != "" { // The task may run after all, so find out what it would read and write.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))
 		h.footprint = n.footprint(args)
 		h.reader = n.readerOf(n.actsOn(p.b, h.Host).Name, h.footprint)

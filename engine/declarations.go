@@ -18,24 +18,30 @@ func (t *target) Declarations(host string, wanted func(args any) bool) iter.Seq2
 	}
 	return func(yield func(string, any) bool) {
 		for _, n := range t.b.nodes {
-			if !wanted(n.task.Module.NewArgs()) {
+			if !wanted(n.task.Module.NewArgs()) { // The caller selects modules by the type of their arguments.
 				continue
 			}
-			self := &t.hosts[0]
-			if host != "" {
-				hosts, _, _ := t.e.hostsOf(t.b, n, Scope{Results: results})
-				if n.left != "" || !slices.Contains(hosts, host) {
-					continue
-				}
-				self = t.b.host(host)
-			}
-			for _, s := range scopesOf(n.task, t.e.scope(t.b, n, self, nil, results)) {
+			for _, s := range t.declarationScopes(n, host, results) {
 				if args := knownArguments(n.task, s); args != nil && !yield(cmp.Or(n.task.Label, n.task.Name), args) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// declarationScopes returns the scopes in which to evaluate task n, or none if the task does not run on host. Without a host,
+// every task is evaluated for the host of the module that asks.
+func (t *target) declarationScopes(n *node, host string, results map[string]TaskResult) []Scope {
+	evaluatedFor := &t.hosts[0]
+	if host != "" {
+		hosts, _, _ := t.e.hostsOf(t.b, n, Scope{Results: results})
+		if !n.isSelectedForRun() || !slices.Contains(hosts, host) {
+			return nil
+		}
+		evaluatedFor = t.b.host(host)
+	}
+	return scopesOf(n.task, t.e.scope(t.b, n, evaluatedFor, nil, results))
 }
 
 // scopesOf returns one scope for each known for_each item, or only s for a task without for_each.
@@ -55,7 +61,7 @@ func scopesOf(t *Task, s Scope) (all []Scope) {
 }
 
 // knownArguments evaluates a task's arguments as far as they are known. It returns nil if the task's condition is
-// false or its arguments are invalid.
+// false or its arguments are invalid. Task.KnownArgs is like Task.Args, with zero values for the parts that are not known.
 func knownArguments(t *Task, s Scope) any {
 	if t.When != nil {
 		if runs, unknown, _ := t.When(s); !runs && unknown == nil {

@@ -11,11 +11,14 @@ import (
 )
 
 // An approval never covers a deletion that the plan did not show. This file therefore adds placeholder deletions to
-// the plans of conditional and deferred tasks, whose real changes are known only during the run.
+// the plans of conditional and deferred tasks, whose real changes are known only during the run. For example, a task removes
+// a file whose path an earlier command prints. Its plan then says "delete the file that task cleanup names".
+//
+// deletionOf words that text, which is kept in HostPlan.footprint.Deletion, and announceDeletion turns it into a change.
 
 // announceDeletion returns the placeholder change for a deletion whose object only the run can find.
 func announceDeletion(hp *HostPlan) []module.Change {
-	host := cmp.Or(hp.reader.Host, hp.Host)
+	host := cmp.Or(hp.reader.Host, hp.Host) // The first is the machine that the task acts on, which may be a delegate.
 	return []module.Change{{
 		ID: host + "/delete", Host: host, Summary: hp.footprint.Deletion, Action: module.Delete,
 		Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
@@ -32,16 +35,7 @@ func (h *HostPlan) isAnnouncedDeletion(c module.Change) bool {
 // All modules say so with state or ensure = "absent".
 func (n *node) deletionOf(arguments cty.Value) string {
 	values := attributes(arguments)
-	text := func(name string) string {
-		if v, has := values[name]; !has || v.IsNull() {
-			return ""
-		}
-		v, err := convert.Convert(values[name], cty.String)
-		if err != nil || v.IsMarked() || !v.IsKnown() || v.IsNull() {
-			return ""
-		}
-		return v.AsString()
-	}
+	text := func(name string) string { return publicArgumentText(values, name) }
 	if text("state") != "absent" && text("ensure") != "absent" {
 		return ""
 	}
@@ -49,10 +43,23 @@ func (n *node) deletionOf(arguments cty.Value) string {
 	if text("recursive") == "true" && n.isGeneral() {
 		extent = ", and everything in it"
 	}
-	if name := cmp.Or(text("path"), text("id"), text("name")); name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
+	name := cmp.Or(text("path"), text("id"), text("name"))
+	if name != "" && !n.task.Sensitive && isWhollyKnown(values, "path", "id", "name") {
 		return "delete " + n.spec.Name + " " + name + extent
 	}
 	return fmt.Sprintf("delete the %s that task %s names", n.spec.Name, n.task.Name) + extent
+}
+
+// publicArgumentText returns an argument as a string, or "" if it is missing, secret (marked) or not known yet.
+func publicArgumentText(values map[string]cty.Value, name string) string {
+	if v, has := values[name]; !has || v.IsNull() {
+		return ""
+	}
+	v, err := convert.Convert(values[name], cty.String)
+	if err != nil || v.IsMarked() || !v.IsKnown() || v.IsNull() {
+		return ""
+	}
+	return v.AsString()
 }
 
 func isWhollyKnown(values map[string]cty.Value, names ...string) bool {
@@ -74,8 +81,8 @@ func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan
 	if hp.footprint.Deletion = n.deletionOf(n.task.Values(scope)); hp.footprint.Deletion == "" {
 		return deferred
 	}
-	hp.guessed = true
-	hp.argumentsUnknown = true
+	hp.guessed = true          // Later tasks must not count on the deletion.
+	hp.argumentsUnknown = true // The approval covers the task, whichever object it finds.
 	hp.Changes = announceDeletion(&hp)
 	return hp
 }
@@ -87,10 +94,10 @@ func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPla
 		return nil
 	}
 	hp := p.withDeletion(n, p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view()), HostPlan{Host: s.name})
-	if !hp.guessed {
+	if deletes := len(hp.Changes) > 0; !deletes {
 		return nil
 	}
-	hp.Item = "*"
+	hp.Item = "*" // The plan stands for all items.
 	return []HostPlan{hp}
 }
 

@@ -1,17 +1,15 @@
 package engine
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file evaluates the expressions of tasks. It caches a value only if no result of an earlier task was needed to
-// compute it. This ensures that the run never uses a value that was read during planning.
+// This file evaluates the condition and the arguments of a task (node) for one host and for_each item. The result is a call.
+//
+// The plan and the run share a cache of calls. The run must never use a value that was read during planning, so the cache
+// has only calls that were evaluated without the results of earlier tasks. A task that needs results is evaluated each time.
 
 type callKey struct{ host, item string }
 
@@ -34,33 +32,43 @@ type call struct {
 
 func (c *call) known() bool { return c.unknown == "" && !c.problems.HasErrors() }
 
-// callOf evaluates the task for a host and item.
+// callOf evaluates the task for the scope's host and item.
 func (n *node) callOf(s Scope) *call {
-	_, fixedItems := n.fixedItems()
-	// Tasks of rolling blocks, follow-up tasks and tasks whose items vary bypass the cache.
-	if n.block != nil || len(n.task.Follows) > 0 || !fixedItems {
+	if !n.mayCacheCall(s) {
 		return n.evaluate(s, n.task.When)
 	}
-	if n.task.NeedsFacts && len(n.factHostsOf(s.Host.Name)) > 0 { // The cache would miss a change in other hosts' facts.
-		return n.evaluate(s, n.task.When)
+	c := n.cachedCallWithoutResults(s)
+	if c.known() || len(s.Results) == 0 {
+		return c
 	}
+	return n.evaluate(s, n.task.When)
+}
+
+// mayCacheCall excludes the tasks of rolling blocks, and those with inputs that the cache does not track.
+func (n *node) mayCacheCall(s Scope) bool {
+	_, itemsAreFixed := n.fixedItems()
+	isFollowUp := len(n.task.Follows) > 0
+	if n.isInRollingBlock() || isFollowUp || !itemsAreFixed {
+		return false
+	}
+	usesFactsOfOtherHosts := n.task.NeedsFacts && len(n.factHostsOf(s.Host.Name)) > 0
+	return !usesFactsOfOtherHosts
+}
+
+// cachedCallWithoutResults evaluates the task on first use, and again when the facts of its host have changed.
+func (n *node) cachedCallWithoutResults(s Scope) *call {
 	key := keyOf(s)
 	n.mu.Lock()
 	c := n.calls[key]
 	n.mu.Unlock()
 	if c == nil || (n.task.NeedsFacts && !sameFacts(c.facts, s.Facts)) {
-		// Evaluate without results. If that succeeds, the value is valid for both the plan and the run.
-		withoutResults := s
-		withoutResults.Results = nil
-		c = n.evaluate(withoutResults, n.task.When)
+		s.Results = nil
+		c = n.evaluate(s, n.task.When)
 		n.mu.Lock()
 		n.calls[key] = c
 		n.mu.Unlock()
 	}
-	if c.known() || len(s.Results) == 0 {
-		return c
-	}
-	return n.evaluate(s, n.task.When)
+	return c
 }
 
 func keyOf(s Scope) callKey {
@@ -78,11 +86,20 @@ func sameFacts(a, b cty.Value) bool {
 	return a.RawEquals(b)
 }
 
+// callIfItRuns evaluates a task. With assume, a condition that only the run knows is taken to hold.
+func (n *node) callIfItRuns(s Scope, assume bool) *call {
+	c := n.callOf(s)
+	if c.unknownCondition && assume {
+		return n.evaluate(s, nil)
+	}
+	return c
+}
+
 // evaluate evaluates the task without the cache. If when is nil, the task's condition is assumed to be true.
 func (n *node) evaluate(s Scope, when func(Scope) (bool, *Unknown, diag.List)) *call {
 	key := keyOf(s)
 	c := &call{host: key.host, item: key.item, each: s.Item, facts: s.Facts}
-	err := guard(n.spec.Name, func() error {
+	err := guard(n.spec.Name, func() error { // guard turns a panic into an error.
 		if when == nil || c.evaluateCondition(s, when) {
 			n.evaluateArguments(s, c)
 		}
@@ -94,7 +111,7 @@ func (n *node) evaluate(s Scope, when func(Scope) (bool, *Unknown, diag.List)) *
 	return c
 }
 
-// evaluateCondition reports whether the condition is known to hold.
+// evaluateCondition reports whether the condition is known to hold. If not, it stores the reason in c.
 func (c *call) evaluateCondition(s Scope, when func(Scope) (bool, *Unknown, diag.List)) bool {
 	holds, unknown, problems := when(s)
 	c.problems = problems
@@ -122,87 +139,6 @@ func (n *node) evaluateArguments(s Scope, c *call) {
 		c.loopItem = n.task.LoopItem(s)
 	}
 	n.evaluateHooks(s, c)
-}
-
-// fixedItems gives the items of a task if they depend on no result. A task without for_each has a single nil.
-func (n *node) fixedItems() (items []*Item, fixed bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.items == nil && !n.itemsVary {
-		items, unknown, problems := n.evaluateItems(Scope{})
-		partlyUnknown := slices.ContainsFunc(items, func(item *Item) bool { return item != nil && !item.Value.IsWhollyKnown() })
-		n.itemsVary = unknown != nil || problems.HasErrors() || partlyUnknown
-		if !n.itemsVary {
-			n.items = items
-		}
-	}
-	return n.items, !n.itemsVary
-}
-
-// itemsOf gives the items of a task for one host.
-func (e *Engine) itemsOf(b *book, n *node, host string, results map[string]TaskResult) ([]*Item, *Unknown, diag.List) {
-	if items, fixed := n.fixedItems(); fixed {
-		return items, nil, nil
-	}
-	return n.evaluateItems(e.scope(b, n, b.host(host), nil, results))
-}
-
-func (n *node) evaluateItems(s Scope) ([]*Item, *Unknown, diag.List) {
-	if n.task.Items == nil {
-		return []*Item{nil}, nil, nil
-	}
-	all, unknown, problems := n.task.Items(s)
-	if unknown != nil || problems.HasErrors() {
-		return nil, unknown, problems
-	}
-	items := make([]*Item, len(all))
-	for i := range all {
-		items[i] = &all[i]
-	}
-	return items, nil, nil
-}
-
-// forgetPlannedHosts drops the hosts that the plan has chosen from results, so that the run chooses them from its own.
-func forgetPlannedHosts(nodes []*node) {
-	for _, n := range nodes {
-		n.mu.Lock()
-		if !n.fixedHosts {
-			n.hosts = nil
-		}
-		n.mu.Unlock()
-	}
-}
-
-// scope makes the scope of a host and item.
-func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results map[string]TaskResult) Scope {
-	return Scope{
-		Host: h, Item: item, Results: b.visibleResults(n, h.Name, results), Facts: e.links.facts(h.Name), AllHosts: n.whole() || n.once(),
-		FactsOf: e.factsFor(n, h.Name),
-	}
-}
-
-// visibleResults returns the results that a task's expressions can use on a host. Tasks of the same rolling block
-// expose only their result for that host, because the other hosts' results depend on the order of hosts. Aggregated
-// fields, such as Changed, still cover all hosts so far.
-func (b *book) visibleResults(n *node, host string, results map[string]TaskResult) map[string]TaskResult {
-	if n.block == nil || len(results) == 0 {
-		return results
-	}
-	own := maps.Clone(results)
-	for _, other := range b.nodes {
-		if other.block != n.block || other.once() {
-			continue
-		}
-		name := other.task.Name
-		all, ok := results[name]
-		if mine, ran := all.Hosts[host]; ran {
-			all.Hosts = map[string]HostResult{host: mine}
-			own[name] = all
-		} else if ok && len(all.Hosts) > 0 && other.includes(host) {
-			delete(own, name) // The task has run on other hosts, and has yet to run on this one.
-		}
-	}
-	return own
 }
 
 // argumentsOf returns the known arguments of a task, as the module's struct and as a cty value.

@@ -15,7 +15,8 @@ import (
 )
 
 // Modules and scripts reach other systems through an outside.Door, which this file implements. It writes each action that
-// may change something to the journal, and keeps plans and rehearsals from performing it.
+// may change something to the journal, and keeps plans and rehearsals from performing it. There are two entry points:
+// target.Send for an action within a task, and Series.Send for one that a Lua script performs between tasks.
 
 // outsideLog lists the run's external actions, such as HTTP requests and messages, which do not go to its hosts. sent
 // has the actions that were performed, and leftOut those that a rehearsal has skipped.
@@ -65,9 +66,9 @@ func (t *target) Incomplete() bool {
 // Send implements outside.Door.
 func (t *target) Send(ctx context.Context, a outside.Action, send func(context.Context) error) error {
 	switch {
-	case t.LeaveOut(a.String()):
+	case t.LeaveOut(a.String()): // A rehearsal only lists the action.
 		return &outside.LeftOutError{Door: t}
-	case a.Reads:
+	case a.Reads: // The action changes nothing, so it needs no journal entry.
 		return send(ctx)
 	case t.run == nil || t.e.cfg.Command == "plan":
 		return fmt.Errorf("a plan does not %s", a)
@@ -97,17 +98,18 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 	if err != nil {
 		done.Error = n.conceal(err).Error()
 	}
-	if !done.Untouched {
+	if mayHaveArrived := !done.Untouched; mayHaveArrived {
 		r.e.outside.add(&r.e.outside.sent, outside.Entry{Step: n.task.Path, Kind: a.Kind, What: a.String(), Count: 1})
 	}
 	r.e.tell(context.WithoutCancel(ctx), n.task.Path, c.Host, done)
 	return err
 }
 
-// Send is like Do for a script's external action, which becomes a task without a host. A failure is returned to the
-// script, and does not fail the series.
-func (s *Series) Send(ctx context.Context, path string, a outside.Action, look Look, send func(context.Context) error) error {
-	door := s.Target().(*looking)
+// Send performs a script's external action as a task, with the destination in place of a host.
+// approve sees the task's plan first, and may reject it. A failure is returned to the script, and
+// does not fail the series.
+func (s *Series) Send(ctx context.Context, path string, a outside.Action, approve Look, send func(context.Context) error) error {
+	door := s.Target().(*looking) // the script's own target, outside any task
 	if s.e.cfg.Rehearsal {
 		return door.Send(ctx, a, send)
 	}
@@ -121,20 +123,21 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, look L
 	}
 	if s.previews { // The script is only being planned.
 		s.AddPlanned(task)
-		if !a.Kind.Informs() {
+		if !a.Kind.Informs() { // Unlike a mere report, the action may have effects that the plan cannot know.
 			preview.Skip(ctx, preview.Effect{})
 		}
 		return nil
 	}
 	p := s.Planned()
 	p.Tasks = []TaskPlan{task}
-	if err := look(ctx, p); err != nil {
+	if err := approve(ctx, p); err != nil {
 		return err
 	}
-	if err := door.run.goOn(ctx); err != nil {
+	if err := door.run.goOn(ctx); err != nil { // The run may have been stopped meanwhile.
 		return err
 	}
-	return s.runWithTaskEvents(ctx, task, func() error { return door.run.sendExternal(ctx, &node{task: &Task{Path: path}}, c, a, send) })
+	placeholder := &node{task: &Task{Path: path}} // It gives the events their step.
+	return s.runWithTaskEvents(ctx, task, func() error { return door.run.sendExternal(ctx, placeholder, c, a, send) })
 }
 
 // runWithTaskEvents calls perform, and emits the start and end events of a task around the call.

@@ -61,17 +61,29 @@ func (e *Engine) gatherOtherFacts(ctx context.Context, b *book, n *node, s Scope
 		return
 	}
 	for gathered := 0; ; {
-		if s.Item == nil && n.task.Items != nil {
-			_, _, _ = n.evaluateItems(s)
-		} else if n.callOf(s).unknownCondition && len(n.factHostsOf(s.Host.Name)) == gathered {
-			n.evaluate(s, nil) // the plan shows what the task would do
-		}
+		n.discoverFactHosts(s, gathered)
 		missing := n.factHostsOf(s.Host.Name)[gathered:]
 		if len(missing) == 0 {
 			return
 		}
 		wait.All(missing, e.cfg.Parallelism, func(host string) error { return e.refreshFacts(ctx, b, host) })
 		gathered += len(missing)
+	}
+}
+
+// discoverFactHosts evaluates a task only so that factsFor records the hosts that it asks for. gathered counts the recorded
+// hosts whose facts have been read.
+func (n *node) discoverFactHosts(s Scope, gathered int) {
+	if s.Item == nil && n.task.Items != nil {
+		_, _, _ = n.evaluateItems(s)
+		return
+	}
+	c := n.callOf(s)
+	// An unknown condition ends the evaluation before the arguments. If no missing facts explain it, only the run can decide the
+	// condition. The plan then shows what the task would do, so the arguments need their facts too.
+	hasAllFacts := len(n.factHostsOf(s.Host.Name)) == gathered
+	if c.unknownCondition && hasAllFacts {
+		n.evaluate(s, nil) // nil omits the condition
 	}
 }
 
@@ -91,7 +103,8 @@ func (e *Engine) refreshFacts(ctx context.Context, b *book, host string) error {
 	return err
 }
 
-// changeSearch finds a selected change that affects a reader.
+// changeSearch searches the changes of a plan or run for one that passes a filter, and that affects what the Reader reads.
+// It returns nil if there is none.
 type changeSearch func(certainty.Reader, func(*certainty.Change) bool) *certainty.Change
 
 // changeOfFacts finds a change that may alter any facts that the task uses for a host.
@@ -102,6 +115,7 @@ func (n *node) changeOfFacts(subject string, find changeSearch, selected func(*c
 	return n.changeOfOtherFacts(subject, find, selected)
 }
 
+// changeOfOtherFacts checks only the hosts that factsFor has recorded.
 func (n *node) changeOfOtherFacts(subject string, find changeSearch, selected func(*certainty.Change) bool) *certainty.Change {
 	for _, host := range n.factHostsOf(subject) {
 		if change := find(certainty.Facts(host), selected); change != nil {

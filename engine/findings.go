@@ -17,8 +17,12 @@ import (
 )
 
 // A finding is a problem that a module reports without stopping the run, such as a declared object that is not in effect.
-// The module calls target.Found while it plans. A task is planned several times, so collectFindings keeps only the latest
-// findings. listFindings returns them for the plan and for the run's summary.
+// Each finding is emitted once as a warning. The plan and the run's summary also list those that still hold:
+//
+//  1. The engine wraps each plan of a task (node) in collectFindings, and the module calls Found while it plans.
+//  2. A task is planned several times, and only its latest findings are kept.
+//  3. At the end of the run, recheckFindings plans a task once more if a later change may have fixed its findings.
+//  4. listFindings returns what is left, except for the objects that a module has marked as Intended.
 
 // findings collects the problems that tasks report without stopping the run. It keeps those from the latest plan of
 // each task, host and item. A script (Series) shows no list of findings, so it has no collector and emits warnings.
@@ -27,27 +31,48 @@ type findings struct {
 
 	mu       sync.Mutex
 	last     map[approvedKey]taskFindings
-	intended map[[2]string]bool // by subject and host
+	intended map[findingObject]bool
 	due      []followUpFinding
 }
 
-// followUpFinding reports a pending follow-up task. It is listed until that task has completed.
-type followUpFinding struct {
-	finding.Finding
-	completion completion
-}
-
 func newFindings() *findings {
-	return &findings{last: map[approvedKey]taskFindings{}, intended: map[[2]string]bool{}}
+	return &findings{last: map[approvedKey]taskFindings{}, intended: map[findingObject]bool{}}
 }
 
 // taskFindings holds the findings from one plan of a task, and the inputs needed to plan the task again.
 type taskFindings struct {
-	n       *node
-	asked   *call
-	hosts   []inventory.Host
-	changes int64 // the value of findings.changes when the task was planned
-	found   []finding.Finding
+	n         *node
+	evaluated *call
+	hosts     []inventory.Host
+	changes   int64 // the value of findings.changes when the task was planned
+	found     []finding.Finding
+}
+
+// findingObject is what a finding is about.
+type findingObject struct{ subject, host string }
+
+// collectFindings calls planTask, which plans the target's task. The new findings replace the task's previous findings,
+// unless planTask fails without reporting any.
+func (t *target) collectFindings(evaluated *call, planTask func() error) error {
+	all := t.b.findings
+	if all == nil || t.key.step == "" { // The key identifies the task, host and item under which findings are kept.
+		return planTask()
+	}
+	t.found = nil
+	// Only the findings of modules that declare a state are listed, unless a module asks for it (Finds).
+	t.collects = t.n.spec.Purpose == module.State || traits.Of(t.n.task.Module).Finds
+	err := planTask()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.collects = false
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if len(t.found) > 0 {
+		all.last[t.key] = taskFindings{t.n, evaluated, t.hosts, all.changes.Load(), t.found}
+	} else if err == nil {
+		delete(all.last, t.key)
+	}
+	return err
 }
 
 // Found reports a finding. It is listed if a task that declares a state is being planned, and is otherwise only a
@@ -66,15 +91,6 @@ func (t *target) Found(f finding.Finding) {
 	}
 }
 
-// Intended marks an object's state as deliberate, so that findings about the object are not listed.
-func (t *target) Intended(subject, host string) {
-	if all := t.b.findings; all != nil {
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		all.intended[[2]string{subject, host}] = true
-	}
-}
-
 // emitFinding emits a finding once, and returns it as the list has it.
 func (t *target) emitFinding(f finding.Finding, listed bool) finding.Finding {
 	if t.n.task.Sensitive {
@@ -90,47 +106,33 @@ func (t *target) emitFinding(f finding.Finding, listed bool) finding.Finding {
 	return f
 }
 
-// reportPendingFollowUps reports the follow-ups that are due: the task's hook, and the task itself if it has changes.
-func (t *target) reportPendingFollowUps(changes bool) {
-	all, path, host := t.b.findings, t.n.task.Path, t.n.hostKey(t.key.host)
-	for _, change := range t.b.pendingChanges(t.n, t.key.host, t.key.item) {
-		if !changes && change.Step != path {
-			continue
-		}
-		f := t.emitFinding(finding.Finding{
-			Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
-			Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
-				change.Step, change.Run, path),
-		}, all != nil)
-		if all != nil {
-			all.mu.Lock()
-			all.due = append(all.due, followUpFinding{f, completion{change.Token, path, host, t.key.item}})
-			all.mu.Unlock()
-		}
+// Intended marks an object's state as deliberate, so that findings about the object are not listed.
+func (t *target) Intended(subject, host string) {
+	if all := t.b.findings; all != nil {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		all.intended[findingObject{subject, host}] = true
 	}
 }
 
-// collectFindings calls look, which plans the target's task. The new findings replace the task's previous findings,
-// unless look fails without reporting any.
-func (t *target) collectFindings(asked *call, look func() error) error {
-	all := t.b.findings
-	if all == nil || t.key.step == "" {
-		return look()
+// recheckFindings plans a task again if the run has made a change since the task's findings, because the change may
+// have fixed them.
+func (r *run) recheckFindings(ctx context.Context) {
+	all := r.b.findings
+	if all == nil || r.stopped() != nil {
+		return
 	}
-	t.found = nil
-	t.collects = t.n.spec.Purpose == module.State || traits.Of(t.n.task.Module).Finds
-	err := look()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.collects = false
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if len(t.found) > 0 {
-		all.last[t.key] = taskFindings{t.n, asked, t.hosts, all.changes.Load(), t.found}
-	} else if err == nil {
-		delete(all.last, t.key)
+	ctx, done := r.stopper.waiting(ctx) // An interrupt cancels the reads.
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
+	defer cancel()
+	for _, key := range all.keys() {
+		if s := all.last[key]; s.changes < all.changes.Load() && ctx.Err() == nil {
+			readOnly := &target{e: r.e, b: r.b, n: s.n, hosts: s.hosts, run: r, key: key}
+			r.warm(ctx, s.n, s.evaluated, s.hosts)      // Prefetch the task's reads.
+			_, _ = s.n.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.
+		}
 	}
-	return err
 }
 
 // keys returns the keys of all.last in the order of the runbook.
@@ -146,36 +148,10 @@ func (b *book) listFindings() []finding.Finding {
 	if all == nil {
 		return nil
 	}
-	var found, due []finding.Finding
+	var found []finding.Finding
 	for _, key := range all.keys() {
 		found = append(found, all.last[key].found...)
 	}
-	for _, d := range all.due {
-		if !b.followUps.completed[d.completion] {
-			due = append(due, d.Finding)
-		}
-	}
-	slices.SortFunc(due, func(a, b finding.Finding) int { return cmp.Compare(a.Line(), b.Line()) })
-	intended := func(f finding.Finding) bool { return all.intended[[2]string{f.Subject, f.Host}] }
-	return finding.List(slices.DeleteFunc(found, intended), due)
-}
-
-// recheckFindings plans a task again if the run has made a change since the task's findings, because the change may
-// have fixed them.
-func (r *run) recheckFindings(ctx context.Context) {
-	all := r.b.findings
-	if all == nil || r.stopped() != nil {
-		return
-	}
-	ctx, done := r.stopper.waiting(ctx)
-	defer done()
-	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
-	defer cancel()
-	for _, key := range all.keys() {
-		if s := all.last[key]; s.changes < all.changes.Load() && ctx.Err() == nil {
-			look := &target{e: r.e, b: r.b, n: s.n, hosts: s.hosts, run: r, key: key}
-			r.warm(ctx, s.n, s.asked, s.hosts)
-			_, _ = s.n.plan(ctx, look, s.asked) // what cannot be read stays in the list
-		}
-	}
+	intended := func(f finding.Finding) bool { return all.intended[findingObject{f.Subject, f.Host}] }
+	return finding.List(slices.DeleteFunc(found, intended), b.pendingFollowUpFindings())
 }

@@ -1,24 +1,24 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
-	"github.com/zclconf/go-cty/cty"
-
-	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// A follow-up task (a handler in Ansible) runs only if another task has changed something, such as a restart after a new
-// config file. If a run stops between the two, the next run finds the file correct, and would never restart the service. A
-// run therefore writes a note on the host before such a change, and a completion note after the follow-up (ADR 80). A random
-// token links the notes of one task and process.
+// A follow-up task (a handler in Ansible) runs only if another task, its source, has changed something: a restart follows a
+// new config file. If a run stops between the two, the next run finds the file correct, and would never restart the service.
+// To prevent that (ADR 80):
 //
-// linkFollowUps wraps the expressions of each follow-up (a node of the book, the flattened runbook), so that they see a
-// noted change as if this run had made it. followups_notes.go reads and writes the notes, and followups_due.go decides which
-// tasks run.
+//  1. A run writes a note on the host before such a change, and another note, a completion, after the follow-up. A random
+//     token links the notes of one source and process (followups_notes.go).
+//  2. The next run reads the notes (followups_read.go), and works out which follow-ups are due (followups_due.go).
+//  3. Their expressions see the noted change as if this run had made it (followups_expressions.go).
+//  4. When all follow-ups of a change have succeeded, its notes are removed (followups_cleanup.go).
+//
+// This file has the state that those steps share. Task.Follows lists the paths of a task's sources.
 
 // pendingFollowUps holds the follow-up tasks of a runbook, and the notes that this process has read or written.
 type pendingFollowUps struct {
@@ -46,8 +46,7 @@ type completion struct{ token, by, host, item string }
 
 func completionOf(n followup.Note) completion { return completion{n.Token, n.By, n.Host, n.Item} }
 
-// linkFollowUps finds the tasks that depend on another task's change. If an earlier run made that change and then
-// stopped, they still run.
+// linkFollowUps finds the follow-ups among the tasks (nodes) of a runbook, and prepares their expressions for step 3.
 func (b *book) linkFollowUps() {
 	b.followUps = &pendingFollowUps{
 		followers: map[string][]*node{}, declared: map[*node]*Task{}, tokens: map[string]string{}, tokensByHost: map[string][]string{},
@@ -57,7 +56,7 @@ func (b *book) linkFollowUps() {
 		for _, path := range n.followedPaths() {
 			b.followUps.followers[path] = append(b.followUps.followers[path], n)
 		}
-		if len(n.task.Follows) > 0 {
+		if n.hasFollowUpSources() {
 			b.followUps.declared[n] = n.task
 			n.plainWhen = n.task.When
 			n.task = b.asFollowUp(n)
@@ -65,94 +64,9 @@ func (b *book) linkFollowUps() {
 	}
 }
 
-// asFollowUp returns a copy of a task in which every expression sees the changes of earlier runs.
-func (b *book) asFollowUp(n *node) *Task {
-	declared := n.task
-	t := *declared
-	t.Hosts = withFollowUpScope(b, n, t.Hosts)
-	t.Items = withFollowUpScope(b, n, t.Items)
-	t.Args = withFollowUpScope(b, n, t.Args)
-	t.When = func(s Scope) (bool, *Unknown, diag.List) { return b.shouldRunFollowUp(n, s) }
-	if t.Values != nil {
-		t.Values = func(s Scope) cty.Value { return declared.Values(b.followUpScope(n, s)) }
-	}
-	if t.LoopItem != nil {
-		t.LoopItem = func(s Scope) cty.Value { return declared.LoopItem(b.followUpScope(n, s)) }
-	}
-	if t.KnownArgs != nil {
-		t.KnownArgs = func(s Scope) any { return declared.KnownArgs(b.followUpScope(n, s)) }
-	}
-	linkHook := func(h *Hook) *Hook {
-		if h == nil {
-			return nil
-		}
-		linked := *h
-		linked.Args = withFollowUpScope(b, n, h.Args)
-		return &linked
-	}
-	t.Before = linkHook(t.Before)
-	t.After = linkHook(t.After)
-	t.Checks = lists.Map(t.Checks, linkHook)
-	return &t
-}
+func (n *node) hasFollowUpSources() bool { return len(n.task.Follows) > 0 }
 
-// shouldRunFollowUp is the condition of a follow-up. It must hold with the changes that all tasks of the host see, and
-// also without those for which this task is complete.
-func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
-	due := b.dueFollowUps()
-	if s.Host == nil || len(due.changesFor(n, "")) == 0 {
-		return b.followUps.declared[n].evaluateWhen(s)
-	}
-	if problems := b.checkLoopItem(n, s); problems != nil {
-		return false, nil, problems
-	}
-	holds, unknown, problems := b.followUpApplies(n, b.withChangesAndOutputs(s, due.changesToFollowUp(n, s.Host.Name, s.Item)))
-	if !holds && !b.hasNewLoopItem(n, s) {
-		return false, unknown, b.explainLostOutput(n, s, problems)
-	}
-	return b.followUpApplies(n, b.followUpScope(n, s))
-}
-
-// followUpApplies reports whether the hosts, the items and the condition of a follow-up all include the scope's host and item.
-func (b *book) followUpApplies(n *node, s Scope) (bool, *Unknown, diag.List) {
-	t := b.followUps.declared[n]
-	if t.Hosts != nil && n.hostKey(s.Host.Name) != "" {
-		hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
-		isRestricted := hosts != nil && unknown == nil && !problems.HasErrors() // nil means all hosts
-		if isRestricted && !slices.Contains(hosts, s.Host.Name) {
-			return false, nil, nil
-		}
-	}
-	if s.Item != nil {
-		items, unknown, problems := t.Items(s)
-		if i := slices.IndexFunc(items, func(item Item) bool { return item.Key == s.Item.Key }); i >= 0 {
-			s.Item = &items[i]
-		} else if unknown == nil && !problems.HasErrors() {
-			return false, nil, nil
-		}
-	}
-	return t.evaluateWhen(s)
-}
-
-func (t *Task) evaluateWhen(s Scope) (bool, *Unknown, diag.List) {
-	if t.When == nil {
-		return true, nil, nil
-	}
-	return t.When(s)
-}
-
-// rollingHosts gives the hosts of a rolling block, including those on which one of its follow-ups is due.
-func (b *book) rollingHosts(block *Rolling, s Scope) ([]string, *Unknown, diag.List) {
-	due := b.dueFollowUps()
-	for _, n := range b.nodes {
-		if n.block == block {
-			s = b.withChanges(s, due.changesForHostSelection(n))
-		}
-	}
-	return block.Over(s)
-}
-
-// followedPaths are the paths of the tasks that a task follows up.
+// followedPaths lists the sources of a task. An after hook counts as a follow-up whose source is its own task.
 func (n *node) followedPaths() []string {
 	if n.task.After != nil {
 		return append(slices.Clip(n.task.Follows), n.task.Path)
@@ -171,29 +85,33 @@ func (n *node) hostKey(subject string) string {
 
 // pendingChanges returns the changes of earlier runs that a task has yet to follow up for a host and item. If host is
 // "", as when the task's hosts are evaluated, each change is checked for the host on which it was made.
-func (b *book) pendingChanges(n *node, host, item string) []followup.Note {
+func (b *book) pendingChanges(n *node, host, item string) (pending []followup.Note) {
 	followUps := b.followUps
 	followUps.mu.Lock()
 	defer followUps.mu.Unlock()
-	var pending []followup.Note
 	for _, change := range followUps.earlier {
 		source := b.byPath(change.Step)
-		if source == nil || !slices.Contains(n.followedPaths(), change.Step) {
+		subject := cmp.Or(host, change.Host)
+		if source == nil || !n.isTriggeredBy(source, change, subject, item) {
 			continue
 		}
-		subject := host
-		if host == "" {
-			subject = change.Host
-		}
-		perHost := source == n || (n.block != nil && source.block == n.block)
-		switch {
-		case perHost && change.Host != "" && change.Host != subject: // The change belongs to another host.
-		case source == n && change.Item != item: // An after hook follows only its own item.
-		case n.isBuiltInAfter(source):
-			pending = append(pending, change)
-		case !followUps.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]:
+		isCompleted := followUps.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]
+		if !isCompleted || n.isBuiltInAfter(source) { // A built-in runbook runs whole, including its completed tasks.
 			pending = append(pending, change)
 		}
 	}
 	return pending
+}
+
+// isTriggeredBy reports whether a noted change of source concerns task n for a host and item.
+func (n *node) isTriggeredBy(source *node, change followup.Note, host, item string) bool {
+	if !slices.Contains(n.followedPaths(), change.Step) {
+		return false
+	}
+	onThisHost := change.Host == "" || change.Host == host
+	if isAfterHook := source == n; isAfterHook {
+		return onThisHost && change.Item == item
+	}
+	sameRollingBlock := n.isInRollingBlock() && source.block == n.block
+	return onThisHost || !sameRollingBlock // Otherwise expressions can see the results of all hosts.
 }

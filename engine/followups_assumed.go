@@ -14,12 +14,15 @@ import (
 // To find the follow-up tasks (handlers) that an earlier run has left pending, dueFollowUps must evaluate their hosts, items
 // and conditions before any task has a result. This file builds a Scope with assumed results for that purpose, from the
 // notes in which earlier runs have recorded their changes.
+//
+// For example, a note says that the task conf has changed host a. conf is first assumed to succeed everywhere without a change
+// (unchangedResult), and the noted change is then added. "when = task.conf.changed" is now true on a, and false elsewhere.
 
 // assumedScope returns a scope in which the tasks that n follows up have the changes from the notes. All other results
 // are unknown.
 func (d *dueFollowUps) assumedScope(n *node) Scope {
 	s := Scope{Results: map[string]TaskResult{}}
-	changes := d.changesFor(n, "")
+	changes := d.changesFor(n, onAllHosts)
 	for _, change := range changes {
 		source := d.b.byPath(change.Step)
 		testsForFailure := slices.Contains(n.task.Handles, change.Step) // Success must not be assumed then.
@@ -37,7 +40,7 @@ func (d *dueFollowUps) assumedScope(n *node) Scope {
 func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
 	fields := map[string]cty.Value{"changed": cty.False}
 	for _, field := range n.task.Module.Outputs().Fields() {
-		fields[field.Name] = cty.DynamicVal
+		fields[field.Name] = cty.DynamicVal // unknown
 	}
 	outputs := cty.ObjectVal(fields)
 	hosts := map[string]HostResult{}
@@ -55,7 +58,8 @@ func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
 	return taskResult(hosts), true
 }
 
-// resultsOfChanged keeps the results of the tasks that have changed a host, if any has. The others may still change it in this run.
+// resultsOfChanged narrows the assumed results for one host. If a noted change concerns the host, only the tasks with such a
+// change keep their results. The others become unknown, because they may still change the host in this run.
 func (d *dueFollowUps) resultsOfChanged(all map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
 	kept := map[string]TaskResult{}
 	for _, change := range changes {
@@ -75,21 +79,22 @@ func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
 	for _, h := range b.rb.Site.Hosts {
 		hosts = append(hosts, h.Name)
 	}
-	var own, over []string // the hosts of the task and of its rolling block; nil allows all
+	var ofTask, ofRolling []string // the hosts of the task and of its rolling block; nil allows all
 	if t := cmp.Or(b.followUps.declared[n], n.task); t.Hosts != nil {
-		own, _, _ = t.Hosts(s)
-	} else if n.block == nil && b.rb.Cluster != nil {
-		own = b.rb.Cluster.Nodes
+		ofTask, _, _ = t.Hosts(s)
+	} else if !n.isInRollingBlock() && b.rb.Cluster != nil {
+		ofTask = b.rb.Cluster.Nodes
 	}
-	if n.block != nil {
-		over, _, _ = n.block.Over(s)
+	if n.isInRollingBlock() {
+		ofRolling, _, _ = n.block.Over(s)
 	}
 	allows := func(names []string, host string) bool { return names == nil || slices.Contains(names, host) }
-	return lists.Filter(hosts, func(host string) bool { return allows(own, host) && allows(over, host) })
+	return lists.Filter(hosts, func(host string) bool { return allows(ofTask, host) && allows(ofRolling, host) })
 }
 
+// scopeOn returns the scope with the host of a follow-up.
 func (d *dueFollowUps) scopeOn(f followUpOn, s Scope) Scope {
 	s.Host = d.b.host(f.host)
-	s.AllHosts = f.n.hostKey(f.host) == ""
+	s.AllHosts = f.n.hostKey(f.host) == onAllHosts
 	return s
 }

@@ -4,34 +4,35 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/zclconf/go-cty/cty"
-
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// A runbook can be called once for each item of a list, and the paths of its tasks then contain the item's index. If the
-// user reorders the list, the notes in which earlier runs recorded pending follow-up tasks (handlers) point to the wrong
-// tasks. This file finds the right tasks again, by a digest of their arguments.
+// A runbook can be called once for each item of a list, and the paths of its tasks then contain the item's index. Runs leave
+// notes with those paths on the hosts, to keep follow-up tasks (handlers) pending. If the user edits the list [a, b] to [b],
+// a note about site/app[1]/conf must now apply to site/app[0]/conf.
+//
+// The note of a change therefore has a digest of its task's arguments. This file finds the task with that digest, and corrects
+// the index in all notes about the change, which share a token. "Call" here means the call of a runbook.
 
 // callIndex matches the index in the path of a runbook that is called for each item of a list, as in site/app[1]/conf.
 var callIndex = lazy.Compile(`\[\d+\]/`)
 
 // renumberCalls gives notes the present paths of their tasks.
 func (b *book) renumberCalls(notes []followup.Note) []followup.Note {
-	callOf := func(path string) string { return path[:strings.LastIndex(path, "]/")+1] }
 	moves := map[string]*strings.Replacer{} // by token
 	for _, note := range notes {
-		if note.Arguments == "" {
+		if hasDigest := note.Arguments != ""; !hasDigest {
 			continue
 		}
 		if path := b.movedTask(note); path != "" {
-			moves[note.Token] = strings.NewReplacer(callOf(note.Step), callOf(path))
+			moves[note.Token] = strings.NewReplacer(indexedCallPath(note.Step), indexedCallPath(path))
 		}
 	}
 	return lists.Map(notes, func(note followup.Note) followup.Note {
-		if move := moves[note.Token]; move != nil {
+		if move := moves[note.Token]; move != nil { // These three fields hold the paths of tasks.
 			note.Step = move.Replace(note.Step)
 			note.By = move.Replace(note.By)
 			note.Finished = move.Replace(note.Finished)
@@ -40,7 +41,11 @@ func (b *book) renumberCalls(notes []followup.Note) []followup.Note {
 	})
 }
 
-// movedTask is the path that the task of a change has now, if its call has another index; otherwise "".
+// indexedCallPath returns site/app[1] for site/app[1]/conf.
+func indexedCallPath(taskPath string) string { return taskPath[:strings.LastIndex(taskPath, "]/")+1] }
+
+// movedTask returns the new path of the task that made a change: the first that differs only in its index, and has the noted
+// arguments. It returns "" if there is none, or if the task at the old path still has those arguments.
 func (b *book) movedTask(change followup.Note) (path string) {
 	withoutIndex := func(path string) string { return callIndex.ReplaceAllString(path, "[]/") }
 	for _, n := range b.nodes {
@@ -55,16 +60,19 @@ func (b *book) movedTask(change followup.Note) (path string) {
 	return path
 }
 
-// argumentsInCall identifies a task of such a runbook by its arguments for the host of a change. It is "" for other tasks.
+// argumentsInCall returns the digest of a task's arguments for the host of a change. It is "" for a sensitive task, and for
+// one whose path has no index.
 func (b *book) argumentsInCall(n *node, change followup.Note) string {
-	t := cmp.Or(b.followUps.declared[n], n.task)
+	t := cmp.Or(b.followUps.declared[n], n.task) // as the site declares it
 	if t.Values == nil || t.Sensitive || !callIndex.MatchString(t.Path) {
 		return ""
 	}
 	s := Scope{Host: b.host(change.Host)}
+	// A task with a for_each of its own is represented by its first item, unless it loops over results (ItemsOf).
 	if items, _ := b.declaredItems(n, change.Host); len(items) > 0 && t.ItemsOf == "" {
 		s.Item = items[0]
 	}
+	// Arguments that depend on results count as null. The marks flag secrets, and are restored so that the digest omits those.
 	values, marks := t.Values(s).UnmarkDeepWithPaths()
 	return itemDigest(change.Token, cty.UnknownAsNull(values).MarkWithPaths(marks))
 }

@@ -6,42 +6,55 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sourcegraph/conc/iter"
-
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/followup"
+	"github.com/sourcegraph/conc/iter"
 )
 
-// Before a change that needs a follow-up task (a handler), a run writes a note on the host, so that a later run can catch up
-// on the follow-up. At the end of a run, this file removes the notes that have served their purpose. For the other notes, it
-// records which follow-ups have finished. All notes of one task and process share a random token.
+// Before a task, the source, makes a change that needs a follow-up task (a handler), the run writes a note on the host, so that
+// a later run can catch up on the follow-up. Each follow-up then adds a completion note. The notes of one source and process
+// share a random token. At the end of a run, this file removes the notes of a token in two cases:
+//
+//  1. The source and all of its follow-ups have succeeded in this run.
+//  2. Only completions are left, because an earlier run was interrupted while it removed the notes.
 
-// clearFollowUpNotes removes the notes of changes whose follow-ups are complete.
+// clearFollowUpNotes removes the notes that have served their purpose, and records the progress on the others.
 func (r *run) clearFollowUpNotes(ctx context.Context) {
-	tokens, tokensByHost := r.completedTokens(), r.b.followUps.tokensByHost
+	tokens := r.completedTokens()
 	r.recordFinishedFollowUps(ctx, tokens)
-	hosts := slices.DeleteFunc(slices.Sorted(maps.Keys(tokensByHost)), func(host string) bool {
-		return !slices.ContainsFunc(tokensByHost[host], func(token string) bool { return slices.Contains(tokens, token) })
-	})
+	hosts := r.b.followUps.hostsWithNotes(tokens)
 	// Remove the changes from all hosts before any completion, or the follow-ups would become pending again.
-	for _, ending := range []string{followup.ChangesSuffix, followup.CompletionsSuffix} {
-		_, err := iter.Mapper[string, bool]{MaxGoroutines: r.e.cfg.Parallelism}.MapErr(hosts, func(host *string) (bool, error) {
-			asked, err := r.runIfConnected(ctx, *host, followup.Remove(ending, tokens))
-			if !asked {
-				err = fmt.Errorf("%s is not connected", *host)
-			}
-			return asked, err
-		})
-		if err != nil {
-			r.e.tell(ctx, "", "", event.Warning{Text: "cannot remove the records of completed follow-up tasks (the next apply tries again): " + err.Error()})
+	for _, suffix := range []string{followup.ChangesSuffix, followup.CompletionsSuffix} {
+		if err := r.removeNoteFiles(ctx, hosts, tokens, suffix); err != nil {
+			text := "cannot remove the records of completed follow-up tasks (the next apply tries again): " + err.Error()
+			r.e.tell(ctx, "", "", event.Warning{Text: text})
 			return
 		}
 	}
 }
 
-// completedTokens returns the tokens whose notes can be removed, because the task and all its follow-ups have
-// succeeded.
+func (f *pendingFollowUps) hostsWithNotes(tokens []string) (hosts []string) {
+	for _, host := range slices.Sorted(maps.Keys(f.tokensByHost)) {
+		if slices.ContainsFunc(f.tokensByHost[host], func(token string) bool { return slices.Contains(tokens, token) }) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+func (r *run) removeNoteFiles(ctx context.Context, hosts, tokens []string, suffix string) error {
+	inParallel := iter.Mapper[string, bool]{MaxGoroutines: r.e.cfg.Parallelism}
+	_, err := inParallel.MapErr(hosts, func(host *string) (bool, error) {
+		connected, err := r.runIfConnected(ctx, *host, followup.Remove(suffix, tokens))
+		if !connected {
+			err = fmt.Errorf("%s is not connected", *host)
+		}
+		return connected, err
+	})
+	return err
+}
+
+// completedTokens returns the tokens whose notes can be removed.
 func (r *run) completedTokens() []string {
 	followUps := r.b.followUps
 	followUps.mu.Lock()
@@ -49,39 +62,47 @@ func (r *run) completedTokens() []string {
 	return append(r.tokensFollowedUp(), r.orphanedTokens()...)
 }
 
-// tokensFollowedUp returns the tokens of the changes that need no more work. The caller holds followUps.mu.
+// allChanges lists the noted changes of earlier processes and of this one.
+func (f *pendingFollowUps) allChanges() []followup.Note { return slices.Concat(f.earlier, f.own) }
+
+// tokensFollowedUp returns the tokens of case 1. The caller holds followUps.mu.
 func (r *run) tokensFollowedUp() (tokens []string) {
-	followUps := r.b.followUps
 	checked := map[string]bool{}
-	for _, change := range slices.Concat(followUps.earlier, followUps.own) {
+	for _, change := range r.b.followUps.allChanges() {
 		source := r.b.byPath(change.Step)
-		if source == nil || checked[change.Token] || !change.Within(r.e.cfg.Limit) {
+		limitCoversItsHosts := change.Within(r.e.cfg.Limit)
+		if source == nil || checked[change.Token] || !limitCoversItsHosts {
 			continue
 		}
 		checked[change.Token] = true
-		isUnfinished := func(n *node) bool {
-			// The task that made the change may be excluded from this run, unless it has an after hook to run.
-			isExcludedSource := n == source && n.left != "" && n.task.After == nil
-			return !r.hasSucceeded(n) && !isExcludedSource
-		}
-		involved := append(r.b.withDependents(followUps.followers[change.Step]), source)
-		if !slices.ContainsFunc(involved, isUnfinished) {
+		if r.hasSucceededWithFollowUps(source) {
 			tokens = append(tokens, change.Token)
 		}
 	}
 	return tokens
 }
 
-// orphanedTokens returns the tokens that have completions but no change, because a run was interrupted while it removed
-// their notes. The caller holds followUps.mu.
+// hasSucceededWithFollowUps checks a source, its follow-ups, and the follow-ups that depend on those.
+func (r *run) hasSucceededWithFollowUps(source *node) bool {
+	for _, n := range r.b.withDependents(r.b.followUps.followers[source.task.Path]) {
+		if n != source && !r.hasSucceeded(n) {
+			return false
+		}
+	}
+	// The source has made its change, so this run may leave it out, unless it has an after hook to run.
+	isExcused := !source.isSelectedForRun() && source.task.After == nil
+	return isExcused || r.hasSucceeded(source)
+}
+
+// orphanedTokens returns the tokens of case 2. The caller holds followUps.mu.
 func (r *run) orphanedTokens() (tokens []string) {
 	if len(r.e.cfg.Limit) > 0 || slices.ContainsFunc(r.b.hosts, r.e.links.failed) {
 		return nil // a host that was not read may have a change
 	}
-	followUps := r.b.followUps
-	for _, note := range followUps.completions {
-		pending := slices.ContainsFunc(slices.Concat(followUps.earlier, followUps.own), func(change followup.Note) bool { return change.Token == note.Token })
-		if source := r.b.byPath(note.Step); source != nil && source.left == "" && !pending {
+	changes := r.b.followUps.allChanges()
+	for _, note := range r.b.followUps.completions {
+		hasChange := slices.ContainsFunc(changes, func(change followup.Note) bool { return change.Token == note.Token })
+		if source := r.b.byPath(note.Step); source != nil && source.isSelectedForRun() && !hasChange {
 			tokens = append(tokens, note.Token)
 		}
 	}
@@ -102,78 +123,10 @@ func (r *run) hasSucceeded(n *node) bool {
 }
 
 // isWhollySelected reports whether tags and the selection exclude neither the task nor any of its items.
-func (n *node) isWhollySelected() bool { return n.left == "" && !n.narrowed }
+func (n *node) isWhollySelected() bool { return n.isSelectedForRun() && !n.narrowed }
 
+// hasSucceededOn counts a skipped task as successful, unless a failure in its block has bypassed it.
 func (r *run) hasSucceededOn(n *node, host string) bool {
 	o := r.records[n.index].outcomeOf(host)
 	return o != nil && !o.bypassed && severity[o.status] <= severity[event.Changed]
-}
-
-// recordFinishedFollowUps notes, for the changes that stay pending, which follow-ups have no work left on a host. A skipped
-// task writes no completion, so the next run could not otherwise distinguish it from a task that was never reached.
-func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
-	d := r.b.followUps
-	byToken := map[string][]followup.Note{}
-	for _, change := range slices.Concat(d.earlier, d.own) {
-		if !slices.Contains(completedTokens, change.Token) {
-			byToken[change.Token] = append(byToken[change.Token], change)
-		}
-	}
-	if len(byToken) == 0 {
-		return
-	}
-	iter.Iterator[string]{MaxGoroutines: r.e.cfg.Parallelism}.ForEach(slices.Sorted(maps.Keys(r.b.byName)), func(host *string) {
-		var notes []followup.Note
-		for _, token := range slices.Sorted(maps.Keys(byToken)) {
-			notes = append(notes, r.finishedFollowUps(byToken[token], *host)...)
-		}
-		if len(notes) == 0 {
-			return
-		}
-		if _, err := r.runIfConnected(ctx, *host, followup.Write(notes...)); err != nil {
-			r.e.tell(ctx, "", *host, event.Warning{Text: "cannot record the finished follow-up tasks, so a later apply may repeat them: " + err.Error()})
-		}
-	})
-}
-
-// finishedFollowUps returns the notes of recordFinishedFollowUps for the changes of one token, and one host.
-func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []followup.Note) {
-	first := changes[0]
-	source := r.b.byPath(first.Step)
-	wasHidden := func(change followup.Note) bool { // a failure or --limit hid the change from the follow-up's condition
-		succeeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)
-		return !succeeded || !change.Within(r.e.cfg.Limit)
-	}
-	if source == nil || !source.isWhollySelected() {
-		return nil
-	}
-	for _, n := range r.b.followUps.followers[first.Step] {
-		relevant := lists.Filter(changes, func(change followup.Note) bool { return n.seesChange(source, change, host) })
-		ranWhole := n.isWhollySelected() && n.includes(host)
-		if n == source || !ranWhole || slices.ContainsFunc(relevant, wasHidden) {
-			continue
-		}
-		finished := r.hasSucceededOn(n, host)
-		if n.runsForAllHosts() {
-			finished = r.hasSucceeded(n)
-		}
-		if finished || r.blockIgnoredFailure(n, host) {
-			note := first.Finish(n.task.Path, n.followUpHost(host))
-			note.Sequence = r.b.followUps.sequence + 1
-			notes = append(notes, note)
-		}
-	}
-	return notes
-}
-
-// blockIgnoredFailure reports whether a block has made its changes despite an ignored failure of n. Such a failure must not
-// make every later apply repeat the block.
-func (r *run) blockIgnoredFailure(n *node, host string) bool {
-	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
-		return false
-	}
-	return slices.ContainsFunc(r.b.nodes, func(other *node) bool {
-		o := r.records[other.index].outcomeOf(host)
-		return o != nil && o.status == event.Changed && n.runsTogetherWith(other)
-	})
 }

@@ -9,14 +9,17 @@ import (
 )
 
 // A follow-up task (a handler) runs after another task's change, such as a restart after a new config file. Runs leave notes
-// on the hosts: one for each such change, and a completion for each follow-up that has run. A token links the two. From
-// those notes, findDueFollowUps works out what earlier runs have left undone.
+// on the hosts: one for each such change, and a completion for each follow-up that has run. From those notes,
+// findDueFollowUps works out in two steps what earlier runs have left undone:
 //
-// A follow-up is pending on a host if it has work left there. It is repeated if it is complete, but a pending follow-up
-// needs it. It is due if it is either. The host "" stands for all hosts.
+//  1. A follow-up is pending on a host if it has work left there.
+//  2. A follow-up is repeated, even if it is complete, when a pending one needs it. In a block of "stop, convert, start", a
+//     pending conversion needs the stop again.
 //
-// There are two kinds of completion. If Note.Finished is empty, the follow-up has run for one item. Otherwise it had no
-// work left on the host when a run ended, possibly because it was skipped. Later processes use a higher Note.Sequence.
+// A follow-up is due if it is pending or repeated.
+
+// onAllHosts takes the place of a host's name for a task that runs once for all hosts. In a query, it matches any host.
+const onAllHosts = ""
 
 // dueFollowUps lists the follow-up tasks that are due. It depends only on the runbook and on the notes of other processes,
 // so the plan and the run reach the same decisions.
@@ -30,12 +33,13 @@ type dueFollowUps struct {
 	pending, repeated map[followUpOn]bool
 }
 
-// followUpOn is a follow-up on one host: see followUpHost.
+// followUpOn is a follow-up task on one host, or onAllHosts.
 type followUpOn struct {
 	n    *node
 	host string
 }
 
+// dueFollowUps caches the result of findDueFollowUps.
 func (b *book) dueFollowUps() *dueFollowUps {
 	d := b.followUps
 	d.mu.Lock()
@@ -52,39 +56,30 @@ func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollow
 		pending: map[followUpOn]bool{}, repeated: map[followUpOn]bool{},
 	}
 	for _, note := range completions {
-		key := followUpOn{b.byPath(cmp.Or(note.Finished, note.By)), note.Host}
+		followUpPath := cmp.Or(note.Finished, note.By) // The field depends on the kind of completion.
+		key := followUpOn{b.byPath(followUpPath), note.Host}
 		d.completions[key] = append(d.completions[key], note)
 	}
 	// The order matters: whether a follow-up is pending depends on the follow-ups before it.
 	for _, n := range b.nodes {
-		if len(d.changesFor(n, "")) == 0 {
-			continue
+		if d.hasChangesFor(n) {
+			d.markPendingHosts(n)
 		}
-		d.markPendingHosts(n)
 	}
-	expanded := map[followUpOn]bool{}
-	for f := range d.pending {
-		d.markDependenciesRepeated(f, true, expanded)
-	}
+	d.markRepeated()
 	return d
 }
 
-// markPendingHosts records the hosts on which a follow-up may run, and on which of them it is pending.
-func (d *dueFollowUps) markPendingHosts(n *node) {
-	s := d.assumedScope(n)
-	d.hosts[n] = lists.Filter(d.b.possibleHosts(n, s), func(host string) bool { return len(d.changesFor(n, host)) > 0 })
-	if n.runsForAllHosts() {
-		d.hosts[n] = []string{""}
-	}
-	for _, host := range d.hosts[n] {
-		selected := n.left == "" && (host == "" || d.b.followUps.limitAllows(host))
-		if f := (followUpOn{n, host}); selected && d.hasWorkLeft(f, s) {
-			d.pending[f] = true
-		}
-	}
+// isDue reports whether a follow-up is pending or repeated on a host.
+func (d *dueFollowUps) isDue(n *node, host string) bool {
+	return slices.ContainsFunc(d.hosts[n], func(own string) bool {
+		return hostsOverlap(own, host) && (d.pending[followUpOn{n, own}] || d.repeated[followUpOn{n, own}])
+	})
 }
 
-// changesFor lists the earlier changes of the tasks that n follows up.
+func (d *dueFollowUps) hasChangesFor(n *node) bool { return len(d.changesFor(n, onAllHosts)) > 0 }
+
+// changesFor lists the noted changes that trigger the follow-up n on a host. Each function below returns a part of this list.
 func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 	return lists.Filter(d.changes, func(change followup.Note) bool {
 		if !slices.Contains(n.task.Follows, change.Step) {
@@ -95,95 +90,16 @@ func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 	})
 }
 
-// hasWorkLeft reports whether a follow-up has an item that is not complete, and whose condition may hold.
-func (d *dueFollowUps) hasWorkLeft(f followUpOn, s Scope) bool {
-	changes := d.changesFor(f.n, f.host)
-	if slices.ContainsFunc(changes, func(change followup.Note) bool { return f.n.isBuiltInAfter(d.b.byPath(change.Step)) }) {
-		d.repeated[f] = true // A built-in runbook runs whole, so its completed tasks run again too.
-		return true
-	}
-	blockHasRerun := d.hasBlockRerunSince(f)
-	if !blockHasRerun && d.hasFinished(f, changes) && !d.usesPending(f) {
-		return false
-	}
-	if f.n.place.RescueOf() != nil && slices.ContainsFunc(d.b.nodes[:f.n.index], d.isBodyOf(f.n)) {
-		return false // a rescue task is due only when the body of its block is due
-	}
-	s = d.scopeOn(f, s)
-	s.Results = d.resultsOfChanged(s.Results, changes, f.host)
-	items, known := d.b.evaluateDeclaredItems(f.n, s)
-	return !known || slices.ContainsFunc(items, func(item *Item) bool {
-		s.Item = item
-		holds, unknown, problems := d.b.followUps.declared[f.n].evaluateWhen(s)
-		mayHold := holds || unknown != nil || problems.HasErrors()
-		return mayHold && (blockHasRerun || len(d.notCompleted(f, item)) > 0)
-	})
-}
-
-// isBodyOf returns a test for the tasks that have a change to follow up, and after which the rescue task cleans up.
-func (d *dueFollowUps) isBodyOf(rescue *node) func(*node) bool {
-	return func(earlier *node) bool { return len(d.hosts[earlier]) > 0 && rescue.cleansUpAfter(earlier) }
-}
-
-// hasFinished reports whether earlier runs have recorded, for each of the changes, that the follow-up has no work left.
-func (d *dueFollowUps) hasFinished(f followUpOn, changes []followup.Note) bool {
-	return !slices.ContainsFunc(changes, func(change followup.Note) bool {
-		return !slices.ContainsFunc(d.completions[f], func(note followup.Note) bool { return note.Finished != "" && note.Token == change.Token })
-	})
-}
-
-// usesPending reports whether a follow-up uses the result of a pending one, whose failure may be why it was skipped.
-func (d *dueFollowUps) usesPending(f followUpOn) bool {
-	for other := range d.pending {
-		if hostsOverlap(f.host, other.host) && slices.Contains(d.b.usersOf(other.n), f.n) {
-			return true
-		}
-	}
-	return false
-}
-
-// hasBlockRerunSince reports whether an earlier task of a follow-up's block has run again since the follow-up last ended.
-func (d *dueFollowUps) hasBlockRerunSince(f followUpOn) bool {
-	last := 0
-	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.n, ""}]) {
-		last = max(last, note.Sequence)
-	}
-	isLater := func(note followup.Note) bool { return note.Finished == "" && note.Sequence > last }
-	for _, earlier := range d.b.nodes[:f.n.index] {
-		for _, host := range d.hosts[earlier] {
-			ranAgain := hostsOverlap(host, f.host) && slices.ContainsFunc(d.completions[followUpOn{earlier, host}], isLater)
-			if ranAgain && f.n.runsTogetherWith(earlier) && !d.b.onlyReads(earlier) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// notCompleted lists the changes for which an item of a follow-up has no completion.
-func (d *dueFollowUps) notCompleted(f followUpOn, item *Item) []followup.Note {
-	return lists.Filter(d.changesFor(f.n, f.host), func(change followup.Note) bool {
-		return !slices.ContainsFunc(d.completions[followUpOn{f.n, f.n.hostKey(f.host)}], func(note followup.Note) bool {
-			return note.Finished == "" && note.Token == change.Token && coversItem(note, item)
-		})
-	})
-}
-
-// isDue reports whether a follow-up is pending or repeated on a host; for "", on any host.
-func (d *dueFollowUps) isDue(n *node, host string) bool {
-	return slices.ContainsFunc(d.hosts[n], func(own string) bool {
-		return hostsOverlap(own, host) && (d.pending[followUpOn{n, own}] || d.repeated[followUpOn{n, own}])
-	})
-}
-
-// visibleChanges lists the changes that the expressions of a host see: those of which any follow-up is due there.
+// visibleChanges lists the changes that the expressions of n see on a host. All follow-ups of a change see it there as long
+// as one of them is due, so that they agree with each other.
 func (d *dueFollowUps) visibleChanges(n *node, host string) []followup.Note {
+	isDueHere := func(follower *node) bool { return d.isDue(follower, n.followUpHost(host)) }
 	return lists.Filter(d.changesFor(n, host), func(change followup.Note) bool {
-		return slices.ContainsFunc(d.b.followUps.followers[change.Step], func(other *node) bool { return d.isDue(other, n.followUpHost(host)) })
+		return slices.ContainsFunc(d.b.followUps.followers[change.Step], isDueHere)
 	})
 }
 
-// changesToFollowUp lists the changes for which an item of a follow-up has to run on a host.
+// changesToFollowUp lists the changes for which n itself has to run, for a host and for_each item.
 func (d *dueFollowUps) changesToFollowUp(n *node, host string, item *Item) []followup.Note {
 	switch f := (followUpOn{n, n.followUpHost(host)}); {
 	case d.repeated[f]:
@@ -194,10 +110,11 @@ func (d *dueFollowUps) changesToFollowUp(n *node, host string, item *Item) []fol
 	return nil
 }
 
-// changesForHostSelection lists the changes with which the hosts of a follow-up are chosen. It omits the changes of hosts that have
-// finished, unless a host on which the follow-up is due would then not be chosen.
+// changesForHostSelection lists the changes that n's hosts expression sees. It omits those of hosts that have finished, so
+// that they are not selected again. But if n is due on a host without a change of its own, the change of any other host may be
+// what selects it, and none is omitted.
 func (d *dueFollowUps) changesForHostSelection(n *node) []followup.Note {
-	all := d.changesFor(n, "")
+	all := d.changesFor(n, onAllHosts)
 	unfinished := lists.Filter(all, func(change followup.Note) bool { return d.isDue(n, change.Host) })
 	for _, host := range d.hosts[n] {
 		hasOwn := slices.ContainsFunc(unfinished, func(change followup.Note) bool { return change.Host == host })

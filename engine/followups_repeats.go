@@ -7,57 +7,89 @@ import (
 )
 
 // A follow-up task that an earlier run has left pending may need follow-ups that are already complete. In a block of "stop,
-// convert, start", a pending conversion needs the stop again. This file marks those tasks as repeated, on the hosts on which
-// they are needed. book.needsFollowUp says which task needs which.
+// convert, start", a pending conversion needs the stop again. This file walks from each pending follow-up through the tasks
+// (nodes) that it needs, and marks them as repeated. book.needsFollowUp says which task needs which. The walk adds two rules:
+//
+//  1. A needed task is repeated on the same host. It is repeated on all of its hosts if the two tasks have no host in common,
+//     or if its outputs from other hosts are used.
+//  2. A repeated task brings the rest of its block along. A read does so only if a task outside the block uses its output.
+//     Otherwise a read that rule 1 repeats on all hosts would start the block on all of them.
 
-// markDependenciesRepeated recursively marks the follow-ups that f needs as repeated. withBlock includes the other
-// tasks of f's block. It is false for a read that is repeated only for its own block, because that read must not start
-// the block on further hosts.
-func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, withBlock bool, expanded map[followUpOn]bool) {
-	// expanded has the follow-ups that were visited, each with its value of withBlock.
-	if hadBlock, seen := expanded[f]; seen && (hadBlock || !withBlock) {
+// repeatExtent says how much is repeated along with a task. A higher value includes the lower ones.
+type repeatExtent int
+
+const (
+	repeatWithoutBlock repeatExtent = iota + 1 // Of its own block, only the tasks whose outputs it uses.
+	repeatWithBlock
+)
+
+// markRepeated fills d.repeated from d.pending.
+func (d *dueFollowUps) markRepeated() {
+	visited := map[followUpOn]repeatExtent{}
+	for f := range d.pending {
+		d.markDependenciesRepeated(f, repeatWithBlock, visited)
+	}
+}
+
+func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, extent repeatExtent, visited map[followUpOn]repeatExtent) {
+	if visited[f] >= extent {
 		return
 	}
-	expanded[f] = withBlock
-	for other, hosts := range d.hosts {
-		together := f.n.runsTogetherWith(other)
-		usesOutput := d.b.usesOutputOf(f.n, other)
-		if skipsBlock := together && !withBlock && !usesOutput; skipsBlock || !d.b.needsFollowUp(f.n, other) {
+	visited[f] = extent
+	for other := range d.hosts { // d.hosts has the hosts on which each follow-up may run.
+		onlySharesBlock := f.n.runsTogetherWith(other) && !d.b.usesOutputOf(f.n, other)
+		if (extent == repeatWithoutBlock && onlySharesBlock) || !d.b.needsFollowUp(f.n, other) {
 			continue
 		}
-		// Usually the other task is repeated only on f's host. It is repeated on all of its hosts if the two tasks have
-		// no host in common, or if f uses its outputs from other hosts.
-		sharesHost := slices.ContainsFunc(hosts, func(host string) bool { return slices.Contains(d.hosts[f.n], host) })
-		everywhere := !sharesHost || (usesOutput && d.usesOtherHosts(f, other))
-		needsItsBlock := !d.b.onlyReads(other) || (usesOutput && !together)
-		for _, host := range hosts {
-			if everywhere || host == f.host {
-				d.repeated[followUpOn{other, host}] = true
-				d.markDependenciesRepeated(followUpOn{other, host}, needsItsBlock, expanded)
-			}
+		otherExtent := d.extentOfRepeat(f.n, other)
+		for _, host := range d.hostsOfRepeat(f, other) {
+			needed := followUpOn{other, host}
+			d.repeated[needed] = true
+			d.markDependenciesRepeated(needed, otherExtent, visited)
 		}
 	}
 }
 
-// usesOtherHosts reports whether the expressions of a follow-up become invalid if an earlier task runs only on the same host.
+// hostsOfRepeat applies rule 1 to a task that f needs.
+func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string) {
+	sharesHost := slices.ContainsFunc(d.hosts[needed], func(host string) bool { return slices.Contains(d.hosts[f.n], host) })
+	everywhere := !sharesHost || (d.b.usesOutputOf(f.n, needed) && d.usesOtherHosts(f, needed))
+	for _, host := range d.hosts[needed] {
+		if everywhere || host == f.host {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// extentOfRepeat applies rule 2 to a task that n needs.
+func (d *dueFollowUps) extentOfRepeat(n, needed *node) repeatExtent {
+	usedOutsideBlock := d.b.usesOutputOf(n, needed) && !n.runsTogetherWith(needed)
+	if d.b.onlyReads(needed) && !usedOutsideBlock {
+		return repeatWithoutBlock
+	}
+	return repeatWithBlock
+}
+
+// usesOtherHosts finds out by experiment whether f uses an earlier task's outputs from other hosts. If so, its expressions are
+// valid with a made-up result for all hosts, and invalid once the other hosts are skipped.
 func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
 	result, known := d.b.unchangedResult(earlier)
-	if !known {
+	if !known || !d.isValidWithResult(f, earlier, result) {
 		return false
 	}
-	t := d.b.followUps.declared[f.n]
-	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
-	isValid := func() bool {
-		_, _, inCondition := t.evaluateWhen(s)
-		_, _, inArguments := t.Args(s)
-		return !inCondition.HasErrors() && !inArguments.HasErrors()
-	}
-	validWithAll := isValid()
-	// The scope shares this map, so the second evaluation sees the other hosts as skipped.
 	for host := range result.Hosts {
 		if host != f.host {
 			result.Hosts[host] = HostResult{Status: event.Skipped}
 		}
 	}
-	return validWithAll && !isValid()
+	return !d.isValidWithResult(f, earlier, result)
+}
+
+func (d *dueFollowUps) isValidWithResult(f followUpOn, earlier *node, result TaskResult) bool {
+	task := d.b.followUps.declared[f.n]
+	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
+	_, _, conditionProblems := task.evaluateWhen(s)
+	_, _, argumentProblems := task.Args(s)
+	return !conditionProblems.HasErrors() && !argumentProblems.HasErrors()
 }

@@ -19,7 +19,7 @@ import (
 
 // followUpScope adds the changes of earlier runs that still count on the scope's host.
 func (b *book) followUpScope(n *node, s Scope) Scope {
-	if s.Host == nil {
+	if s.Host == nil { // The expression selects the hosts.
 		return b.withChanges(s, b.dueFollowUps().changesForHostSelection(n))
 	}
 	return b.withChangesAndOutputs(s, b.dueFollowUps().visibleChanges(n, s.Host.Name))
@@ -55,7 +55,8 @@ func (b *book) withChanges(s Scope, changes []followup.Note) Scope {
 func withChange(result TaskResult, change followup.Note) TaskResult {
 	hosts := maps.Clone(result.Hosts)
 	for name, h := range hosts {
-		if h.Failed || h.Status == event.NotRun || (change.Host != "" && change.Host != name) {
+		wasChanged := change.Host == onAllHosts || change.Host == name
+		if !wasChanged || h.Failed || h.Status == event.NotRun {
 			continue
 		}
 		h.Changed, h.Status = true, worse(h.Status, event.Changed)
@@ -67,7 +68,8 @@ func withChange(result TaskResult, change followup.Note) TaskResult {
 		}
 		hosts[name] = h
 	}
-	sum := taskResult(hosts) // in a rolling block, hosts has only the current one, and result sums up all
+	// Compute the totals again, and merge the old totals in: in a rolling block, they cover more hosts than result.Hosts has.
+	sum := taskResult(hosts)
 	sum.Changed = sum.Changed || result.Changed
 	sum.Failed = result.Failed
 	sum.Forecast = result.Forecast
@@ -76,7 +78,7 @@ func withChange(result TaskResult, change followup.Note) TaskResult {
 }
 
 // explainLostOutput adds advice to the errors of a follow-up that uses the output of a command of an earlier run. Only that
-// run has the output, and the command's own guard keeps it from running again.
+// run has the output, and the command's creates or unless condition keeps it from running again.
 func (b *book) explainLostOutput(n *node, s Scope, problems diag.List) diag.List {
 	if !problems.HasErrors() || s.Host == nil {
 		return problems

@@ -17,16 +17,16 @@ func (f *Folding) addCalls(e Event) {
 			h.addCall(replay.Entry{Kind: replay.Ended})
 		}
 	case StageDone:
-		if !b.Before {
+		if completedBeforeResume := b.Before; !completedBeforeResume {
 			h.addCall(replay.Entry{Kind: replay.Completed, Scope: b.Stage})
 		}
 	case UndoRegistered:
-		if p := (Pending{ID: b.ID, Undo: b.Undo}); !p.isOfScript() {
+		if p := (Pending{ID: b.ID, Undo: b.Undo}); !p.isOfScript() { // The script records its own undos in a Batch.
 			h.addCall(replay.Entry{Kind: replay.Registered, Key: p.callKey(), Value: e.Step})
 		}
 	case UndoDone:
 		p, known := f.pending[undoKey{e.Host, b.ID}]
-		ownRun := b.Of == "" || b.Of == e.Run
+		ownRun := b.Of == "" || b.Of == e.Run // Of names the run that registered the undo.
 		if known && ownRun && b.Error == "" {
 			h.addCall(p.completionEntry(b))
 		}
@@ -58,6 +58,7 @@ func (p Pending) isOfScript() bool {
 	return p.Undo.Origin != nil && p.Undo.Origin.Task == "" && p.Undo.Origin.Key != ""
 }
 
+// callKey identifies a pending undo in the log.
 func (p Pending) callKey() string {
 	if p.isOfScript() {
 		return p.Undo.Origin.Key

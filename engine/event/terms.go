@@ -8,6 +8,16 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
+// A rolling block works on one host after the other. Each host goes through these events, which Terms.Add folds into its state:
+//
+//  1. Paused asks a person whether the host may start, if the block requires that. Continued approves, and Rejected declines.
+//  2. NodeStarted opens the work on the host.
+//  3. Waiting and Waited enclose the soak, the time for which the host is watched before the next one starts.
+//  4. NodeDone closes the work, unless a part is unfinished.
+//
+// The state has three lifetimes. An Attempt lasts until the run ends (RunDone). HostTerms also survive a resume of that run.
+// An Obligation even passes to the next run, in an Inherited event.
+
 // Terms is the saved progress of a run's rolling blocks: the approvals, rejections, soaks and unfinished work of each
 // host. It is computed from the run's events, so a resumed process gets the same state. The zero value is a run that
 // has not begun.
@@ -142,15 +152,21 @@ func (t *Terms) Add(e Event) {
 	case Rejected:
 		t.recordRejection(e.Host, b)
 	case RunDone:
-		t.each(func(h *HostTerms) {
-			h.Attempt = Attempt{}
-			if b.Status == OK || b.Status == Changed || b.Status == Skipped {
-				h.First = false
-				h.Open = false
-				h.SoakSince = time.Time{}
-			}
-		})
+		t.recordRunEnd(b.Status)
 	}
+}
+
+// recordRunEnd ends all attempts. A successful run also leaves no unfinished work to the next run.
+func (t *Terms) recordRunEnd(status Status) {
+	succeeded := status == OK || status == Changed || status == Skipped
+	t.each(func(h *HostTerms) {
+		h.Attempt = Attempt{}
+		if succeeded {
+			h.First = false
+			h.Open = false
+			h.SoakSince = time.Time{}
+		}
+	})
 }
 
 func (t *Terms) inherit(owed Obligation) {
@@ -171,7 +187,7 @@ func (t *Terms) revokeApprovals(block string) {
 }
 
 func (t *Terms) recordStart(e Event, b NodeStarted) {
-	if !t.Of(b.Block, e.Host).Started {
+	if !t.Of(b.Block, e.Host).Started { // The start of a new host ends earlier rejections.
 		t.each(func(h *HostTerms) {
 			if h.Block == b.Block {
 				h.RejectedBy = ""
@@ -194,7 +210,7 @@ func (h *HostTerms) recordDone(b NodeDone) {
 	switch b.Status {
 	case OK, Changed, Skipped:
 		h.Open = b.Unfinished
-	case Cancelled:
+	case Cancelled: // The work stays open, but has not failed.
 	default:
 		h.Attempt.Failed = true
 	}
@@ -212,6 +228,11 @@ func (t *Terms) recordSoak(host, code string, since time.Time) {
 	})
 }
 
+// asksToStartHost is false for the other two kinds of question: whether a person has finished manual work on the host
+// (Handover), and the confirmation of a single action (Confirm).
+func (q Paused) asksToStartHost() bool { return !q.Handover && !q.Confirm }
+
+// recordApproval answers the host's open question with yes. One approval may cover further hosts (Releases).
 func (t *Terms) recordApproval(block, host string) {
 	q := t.Of(block, host).Attempt.Question
 	if q == nil {
@@ -220,7 +241,7 @@ func (t *Terms) recordApproval(block, host string) {
 	a := &t.ensureHost(block, host).Attempt
 	a.Question = nil
 	a.WorkDone = q.Handover
-	if q.Handover || q.Confirm { // Such an answer does not approve the start of a host.
+	if !q.asksToStartHost() {
 		return
 	}
 	for _, released := range append([]string{host}, q.Releases.Names()...) {
@@ -233,11 +254,12 @@ func (t *Terms) recordApproval(block, host string) {
 	})
 }
 
+// recordRejection answers the host's open question with no. All hosts of the block then need a new approval.
 func (t *Terms) recordRejection(host string, b Rejected) {
 	h := t.ensureHost(b.Block, host)
 	q := h.Attempt.Question
 	h.Attempt.Question = nil
-	if q != nil && (q.Handover || q.Confirm) {
+	if q != nil && !q.asksToStartHost() {
 		return // declining a confirmation does not reject the host
 	}
 	h.RejectedBy, h.Attempt.Rejected = b.By, true

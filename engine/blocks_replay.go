@@ -1,0 +1,115 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// The body, rescue and always sections of a block work like try, catch and finally. A host that was interrupted in the rescue
+// section must continue there. A resume therefore replays the failure that led there: the task (node) fails again with its
+// recorded error, without being executed. The same goes for a task whose failure was ignored.
+//
+// resumeInBlock applies the first rule that fits:
+//
+//  1. A failed task replays its failure. An ignored failure is not replayed if an earlier task has made a new change.
+//  2. A skipped task of a block is planned afresh, so that the block decides again whether it runs.
+//  3. A completed task keeps its result if rescue or always has changed the host since. Planning it again would restore what
+//     that cleanup has reverted.
+//
+// In a progress.Task, End and LastChange are positions in the journal (0 is never), and Handled means ignored or rescued.
+
+// resumeInBlock decides on a task that is in a block, or whose failure is ignored. Unless it has decided, the resume's general
+// rules apply. fresh has the changes that the resume itself makes.
+func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (_ resumption, decided bool) {
+	if !n.isInBlockOrIgnored() {
+		return resumption{}, false
+	}
+	host, recorded := w.taskOn(n, c.host)
+	failedOn, hasFailed := w.hostWithFailureToReplay(n, host)
+	followsNewChange := fresh.requiresRerun(w.b, n, host, s) || !w.isStillValid(n, host, recorded.End)
+
+	retriesIgnoredFailure := n.task.OnFailure == Ignore && followsNewChange
+	if hasFailed && !retriesIgnoredFailure {
+		return w.replayFailure(n, c, failedOn)
+	}
+	if wasSkipped := recorded.Ending == progress.Skipped && recorded.LastChange == 0; wasSkipped {
+		// An empty resumption plans the task afresh. Tasks with facts or run_once are left to the general rules.
+		return resumption{}, n.isInBlock() && !n.task.NeedsFacts && !n.once()
+	}
+	if recorded.IsDone() && !followsNewChange && w.mayBeReverted(n, host) {
+		result := w.itemResult(n, host, c, recorded)
+		if neededOutputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; neededOutputsLost {
+			return resumption{result: result}, false
+		}
+		return resumeWithRecordedResult(result), true
+	}
+	return resumption{}, false
+}
+
+// resumeWithRecordedResult is the decision that a task keeps its result, and is not planned again.
+func resumeWithRecordedResult(result HostResult) resumption {
+	return resumption{superseded: true, result: result}
+}
+
+// hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.
+func (w *pastWork) hostWithFailureToReplay(n *node, host string) (failedOn string, found bool) {
+	isClusterWide := n.whole()
+	for _, other := range w.hostsOf[n.task.Path] {
+		if (other == host || isClusterWide) && w.shouldReplayInBlock(n, other) {
+			return other, true
+		}
+	}
+	return "", false
+}
+
+// shouldReplayInBlock reports whether a task has a failure that the resume replays, instead of retrying the task.
+func (w *pastWork) shouldReplayInBlock(n *node, host string) bool {
+	recorded := w.progressOf(n, host)
+	if recorded.Failure == "" {
+		return false
+	}
+	if n.task.OnFailure == Ignore && w.checkOfResultEndedRun(n, host) { // A replay would only fail that check again.
+		return false
+	}
+	return recorded.Handled || n.isInBlock()
+}
+
+// checkOfResultEndedRun reports whether the run has ended with the failure of a check, such as an assertion, that uses n's result.
+func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
+	for _, user := range w.b.usersOf(n) {
+		key := progress.Key{Step: user.task.Path, Host: host}
+		hasFailed := w.Tasks[key].Ending == progress.Failed && !w.Tasks[key].Handled
+		if user.spec.Purpose == module.Check && hasFailed && !w.FailedBeforeKill(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayBeReverted reports whether a rescue or always section has begun to change a host after a task.
+func (w *pastWork) mayBeReverted(n *node, host string) bool {
+	return slices.ContainsFunc(w.blocks[n.place.Outermost()], func(m *node) bool {
+		return m.cleansUpAfter(n) && w.progressOf(m, host).LastChange > w.progressOf(n, host).LastChange
+	})
+}
+
+// progressOf returns what the journal says about a task on a host.
+func (w *pastWork) progressOf(n *node, host string) progress.Task {
+	return w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+}
+
+// isInsideBlock reports whether a task of n's block has changed the host before the resume. w is nil if the run is not resumed.
+func (w *pastWork) isInsideBlock(n *node, host string) bool {
+	return w != nil && slices.ContainsFunc(w.blocks[n.place.Outermost()], func(m *node) bool { return w.hasChanged(m, host) })
+}
+
+// handledFailure is the error with which a task was ignored or rescued before the resume, or "".
+func (w *pastWork) handledFailure(n *node, host string) string {
+	if w == nil || n.handledStatus() == "" || !w.progressOf(n, host).Handled {
+		return ""
+	}
+	return w.progressOf(n, host).Failure
+}

@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Two claims conflict if they require different values for one field of an object. This file tells mistakes from deliberate
+// sequences, such as "stop the service, run a command, start the service", and words the advice for a mistake. was is the
+// earlier claim and now the later one. A claim's field by has the task (n) and the host that made it.
+
+// conflictFix returns advice on resolving a conflict, or "" if the later claim may override the earlier one.
+func (b *book) conflictFix(was, now ownedClaim) string {
+	if was.Fix != "" { // The module allows no override of this claim.
+		return was.Fix
+	}
+	if fix := b.fixForUnorderedClaims(was.by, now.by); fix != "" {
+		return fix
+	}
+	if b.isDeliberateOverride(was, now) {
+		return ""
+	}
+	const generalAdvice = "set the value in only one task. If the first value is temporary, add a task that uses this value " +
+		"(such as a command or a pause) between the two tasks"
+	return cmp.Or(was.Advice, now.Advice, generalAdvice)
+}
+
+// fixForUnorderedClaims returns the advice for claims that cannot be a sequence, because they come from one task or from
+// parallel tasks. For other claims it returns "".
+func (b *book) fixForUnorderedClaims(first, second claimOwner) string {
+	sameTask := first.n == second.n
+	switch {
+	case sameTask && first.host != second.host:
+		return "the hosts share this setting: use the same value for all hosts, or set run_once = true"
+	case sameTask:
+		return "give each for_each item its own object, or declare the whole object in one task without for_each"
+	case runInParallel(b.rb.Steps, first.n.task, second.n.task):
+		return "the tasks run at the same time: set the value in only one task"
+	}
+	return ""
+}
+
+// isDeliberateOverride reports whether two tasks look like a sequence: they use the same module, or an action between them,
+// such as a command, may need the first value.
+func (b *book) isDeliberateOverride(was, now ownedClaim) bool {
+	first, second := was.by.n, now.by.n
+	sameModule := first.spec.Name == second.spec.Name
+	if sameModule && !now.Sole { // Sole marks an object that two tasks of one module cannot manage in sequence.
+		return true
+	}
+	for _, between := range b.nodes[first.index+1 : second.index] {
+		isUnrelated := !sameModule && between.followsOnlyOthers(first)
+		if between.performsAction() && !isUnrelated {
+			return true
+		}
+	}
+	return false
+}
+
+// followsOnlyOthers reports whether a task is a follow-up that has nothing to do with another, unconditional task.
+func (n *node) followsOnlyOthers(other *node) bool {
+	return len(n.task.Follows) > 0 && other.task.When == nil && !slices.Contains(n.task.Follows, other.task.Path)
+}
+
+// describeConflict formats two contradicting claims, with the source positions of their tasks.
+func describeConflict(was, now ownedClaim) string {
+	describe := func(o ownedClaim) string {
+		if was.by.n == now.by.n && was.by.host != now.by.host {
+			return fmt.Sprintf("task %s requires %s for %s", o.by, o.Claim, o.by.host)
+		}
+		return fmt.Sprintf("task %s requires %s", o.by, o.Claim)
+	}
+	return describe(was) + "\n" + describe(now)
+}

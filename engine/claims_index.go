@@ -1,0 +1,106 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/claim"
+)
+
+// A claim is the value that a task (node) requires for a field of an object, such as the memory of a VM. The planner adds the
+// claims of each task to a claimIndex, which finds the tasks that contradict each other.
+
+// claimOwner identifies the task, host and for_each item that made a claim.
+type claimOwner struct {
+	n          *node
+	host, item string
+}
+
+func (o claimOwner) String() string {
+	name := o.n.task.Path
+	if o.item != "" {
+		name += "[" + o.item + "]"
+	}
+	if at := o.n.task.Range; at.Filename != "" {
+		name += fmt.Sprintf(" (%s:%d)", at.Filename, at.Start.Line)
+	}
+	return name
+}
+
+type ownedClaim struct {
+	by claimOwner
+	claim.Claim
+}
+
+// claimConflict is a pair of claims that contradict each other.
+type claimConflict struct{ earlier, later ownedClaim }
+
+// claimIndex holds the claims that no later task has overridden, by object ID. naturals are the created or changed
+// objects with their natural keys: values besides the ID that should be unique.
+type claimIndex struct {
+	claims        map[string][]ownedClaim
+	changing      map[claimOwner]bool // the owners whose plans have changes, or are deferred
+	naturals      []claim.Natural
+	naturalOwners []claimOwner // the owner of each entry in naturals
+}
+
+// addClaims adds all claims of one owner. It returns one conflict for each object and earlier owner.
+func (o *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts []claimConflict) {
+	slices.SortFunc(sheet.Claims, claim.Compare)
+	for _, c := range sheet.Claims {
+		c.Hidden = c.Hidden || owner.n.task.Sensitive
+		now := ownedClaim{owner, c}
+		for _, was := range o.addClaim(now) {
+			isListed := func(other claimConflict) bool { return other.earlier.by == was.by && other.earlier.ID == c.ID }
+			if !slices.ContainsFunc(conflicts, isListed) {
+				conflicts = append(conflicts, claimConflict{earlier: was, later: now})
+			}
+		}
+	}
+	for _, natural := range sheet.Naturals {
+		o.naturals = append(o.naturals, natural)
+		o.naturalOwners = append(o.naturalOwners, owner)
+	}
+	return conflicts
+}
+
+// addClaim adds one claim. It removes and returns the earlier claims that the new one contradicts.
+func (o *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
+	kept := o.claims[now.ID][:0]
+	for _, was := range o.claims[now.ID] {
+		competes := now.by.competesWith(was.by)
+		switch {
+		case competes && now.Contradicts(was.Claim):
+			contradicted = append(contradicted, was)
+		case competes && now.Removes(): // Removing an object also removes the claims on its fields.
+		default:
+			kept = append(kept, was)
+		}
+	}
+	kept = append(kept, now)
+	o.claims[now.ID] = kept
+	return contradicted
+}
+
+// competesWith reports whether the claims of o are compared with those of another owner. Each host of a rolling block may
+// set its own value, because the block works on one host after the other.
+func (o claimOwner) competesWith(other claimOwner) bool {
+	otherHostOfBlock := o.n.block != nil && other.n.block == o.n.block && other.host != o.host
+	return other != o && other.n.index <= o.n.index && !otherHostOfBlock
+}
+
+// warnOfDuplicateKeys warns about each object that would get the same natural key as another object.
+func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
+	index := &p.owners
+	removed := func(id string) bool { return slices.ContainsFunc(index.claims[id], ownedClaim.Removes) }
+	for _, duplicate := range claim.FindDuplicates(index.naturals, removed) {
+		original := duplicate.Original.Name + ", which already exists"
+		if claims := index.claims[duplicate.Original.ID]; len(claims) > 0 {
+			original = duplicate.Original.Name + " of task " + claims[0].by.String()
+		}
+		p.warn(ctx, index.naturalOwners[duplicate.At], fmt.Sprintf("%s gets the same %s as %s",
+			index.naturals[duplicate.At].Name, strings.Join(duplicate.Shared, " and "), original))
+	}
+}
