@@ -1,8 +1,6 @@
 package lua
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -10,70 +8,85 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A resume runs a script again from its first line. This file handles a step(name, fn) that an earlier attempt has
-// completed. The step's replay.Scope has its recorded calls. The step diverges if fn now makes other calls, or needs a
-// result that is lost. It follows a retry if the resume has repeated an earlier operation, whose new result may explain
-// the difference.
+// A resume runs a script again from its first line. This file handles a step(name, fn) that is already completed.
+// The step is replayed: fn runs with its calls answered from the record (a replay.Scope). That changes no host, but
+// restores what fn assigns to outer variables. The replay fails ("diverges") if fn now makes other calls, or needs a
+// result that is lost. The first matching rule applies:
+//
+//  1. The replay succeeds. The step returns its recorded results, or its new ones if it follows a retry.
+//  2. fn assigns an outer variable. The resume fails, because the rest of the script would see a wrong value.
+//  3. A result is lost. The step is skipped: it only returns its recorded results.
+//  4. The step follows no retry. It is skipped with a warning.
+//  5. The step runs anew, with real calls. If that would do any of its work twice, the resume fails instead.
+//
+// A step "follows a retry" if the resume has tried a failed operation again, which may have given the step new inputs.
 
-// repeatStep returns the results of a step that was completed before a resume. The step's function runs again, with its
-// calls answered from the record, to repeat its assignments to outer variables. If the function has such assignments
-// and cannot be replayed, the script fails.
+// repeatStep returns the results of a completed step. The journal has them in two forms: plain is ordinary JSON, and
+// exact is a lossless encoding, or "" if there is none.
 func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
 	if recordsCalls := s.root != nil; !recordsCalls {
 		return s.restoreResults(l, name, stepResults{plain: plain})
 	}
-	scope := s.scopeOf(l).Rerun(s.scopeName(name))
+	scope := s.scopeOf(l).Rerun(s.scopeName(name)) // only opens the step's record
 	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
 	results, replayed := s.replayFunction(l, name, scope, f)
 	if !replayed {
-		return s.skipOrRedoStep(l, name, f, scope, recorded)
+		return s.handleFailedReplay(l, name, f, scope, recorded)
 	}
-	// The recorded results stay valid, unless a retry explains why the function now returns others.
 	now, err := s.storeResults(l, scope, results)
-	same := now.exact != "" && now.exact == recorded.exact
-	if err == nil && (same || scope.FollowsRetry()) {
+	equalsRecord := now.exact != "" && now.exact == recorded.exact
+	if err == nil && (equalsRecord || scope.FollowsRetry()) {
 		return s.restoreResults(l, name, now)
 	}
-	s.checkStoredGuests(l, recorded.exact, nil)
-	return s.restoreResults(l, name, recorded)
+	return s.useRecordedStepResults(l, name, recorded)
 }
 
-// skipOrRedoStep returns the results of a completed step whose replay has failed. It ends the script if the step can
-// neither be skipped nor run anew.
-func (s *session) skipOrRedoStep(l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults) []lua.LValue {
-	// If the function assigns an outer variable, the rest of the script would see a wrong value.
+// handleFailedReplay applies rules 2 to 5.
+func (s *session) handleFailedReplay(
+	l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults,
+) []lua.LValue {
 	if line := s.findOuterChange(f); line > 0 {
-		s.must(l, s.meter.end(fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope))))
+		s.failStepResume(l, fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope)))
+	}
+	if scope.Divergence() == replay.Lost { // nothing suggests that the step has changed
+		return s.useRecordedStepResults(l, name, recorded)
 	}
 	file, line := s.currentLine(l)
 	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
-	switch {
-	case scope.Divergence() == replay.Lost:
-	// Nothing suggests that the step has changed, so it is skipped without a warning.
-	case !scope.FollowsRetry():
+	if !scope.FollowsRetry() {
 		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
-	case scope.Reopen(): // succeeds only if no part of the step's work would be repeated
-		scope.Warn(differs + ", so it runs again")
-		delete(s.random, scope.Name()) // the step draws its random numbers from the start again
-		return s.runStep(l, name, f)
-	default:
-		s.must(l, s.meter.end(fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues)))
+		return s.useRecordedStepResults(l, name, recorded)
 	}
+	if reopened := scope.Reopen(); !reopened { // some work would be done twice
+		s.failStepResume(l, fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues))
+	}
+	scope.Warn(differs + ", so it runs again")
+	delete(s.random, scope.Name()) // the step draws its random numbers from the start again
+	return s.runStep(l, name, f)
+}
+
+// useRecordedStepResults converts the results to Lua values, after checking that nobody has replaced a guest in them.
+func (s *session) useRecordedStepResults(l *lua.LState, name string, recorded stepResults) []lua.LValue {
 	s.checkStoredGuests(l, recorded.exact, nil)
 	return s.restoreResults(l, name, recorded)
 }
 
+// failStepResume ends the script with an error. It does not return.
+func (s *session) failStepResume(l *lua.LState, err error) { s.must(l, s.meter.end(err)) }
+
 // replayFunction calls the function of a completed step, and reports whether it came to its end.
 func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope, f *lua.LFunction) (results []lua.LValue, ok bool) {
-	defer s.enterStep(l, name, scope)()
+	leaveStep := s.enterStep(l, name, scope)
+	defer leaveStep()
+	// Call f as Lua's pcall would, so that its error does not end the script.
 	l.Push(l.NewFunction(func(l *lua.LState) int {
 		results = callForResults(l, f)
 		return 0
 	}))
 	err := catch(l, 0, 0)
-	s.explained = false     // the error, if any, has been caught
-	s.must(l, s.meter.over) // an exceeded limit still ends the script
-	awaitTurn := s.keepOrder(l, "end")
+	s.explained = false                // reset the session's error state, because the error has been caught
+	s.must(l, s.meter.over)            // an exceeded limit still ends the script
+	awaitTurn := s.keepOrder(l, "end") // inside parallel(), steps must end in their recorded order
 	awaitTurn()
 	if raised, ok := errors.AsType[*lua.ApiError](err); ok && scope.HasNewAnswer() && !scope.HasDiverged() {
 		// The step made the same calls, but a read returned a new value, and a check such as assert rejected it.
@@ -98,69 +111,4 @@ func whyNotReplayed(scope *replay.Scope) string {
 	}
 	return "the step makes different calls with the current arguments, variables and files. " +
 		"Resume with the original arguments, variables and files, or start a new run"
-}
-
-// guestFinder is stepResults.findGuest for a function that was not replayed. It finds the only guest in the function's
-// variables that has the stored fields.
-func (s *session) guestFinder(f *lua.LFunction) func(int, any) *lua.LTable {
-	var reached map[lua.LValue]bool
-	return func(_ int, fields any) (found *lua.LTable) {
-		if reached == nil {
-			_, reached = s.reachableFrom(f)
-		}
-		want, _ := json.Marshal(fields) //nolint:errchkjson // it was JSON
-		for t, g := range s.guests {
-			if !reached[t] {
-				continue
-			}
-			if have, err := json.Marshal(g.Fields()); err != nil || !bytes.Equal(have, want) {
-				continue
-			}
-			if found != nil {
-				return nil
-			}
-			found = t.(*lua.LTable)
-		}
-		return found
-	}
-}
-
-// reachableFrom returns the Lua functions that f can reach through upvalues and globals, and the set of all tables and
-// functions that the search visited.
-func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen map[lua.LValue]bool) {
-	seen = map[lua.LValue]bool{s.state.G.Global: true} // _G would lead to every global, even those that f never reads
-	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
-		if seen[queue[0]] {
-			continue
-		}
-		switch v := queue[0].(type) {
-		case *lua.LTable:
-			seen[v] = true
-			queue = append(queue, v.Metatable)
-			v.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
-		case *lua.LFunction:
-			seen[v] = true
-			if v.IsG { // implemented in Go
-				continue
-			}
-			all = append(all, v)
-			for _, upvalue := range v.Upvalues {
-				queue = append(queue, upvalue.Value())
-			}
-			for _, name := range globalsOf(v.Proto) {
-				queue = append(queue, s.state.G.Global.RawGetString(name))
-			}
-		}
-	}
-	return all, seen
-}
-
-// globalsOf names the global variables that a function, or one inside it, reads.
-func globalsOf(p *lua.FunctionProto) (names []string) {
-	var uses globalUses
-	uses.scanCode(p)
-	for _, read := range uses.firstReads {
-		names = append(names, read.name)
-	}
-	return names
 }

@@ -13,8 +13,16 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file encodes Lua values as JSON without loss, for the journal. nil, booleans, finite numbers and UTF-8 strings
-// become plain JSON values. Everything else becomes an object; see docs/internals/compatibility.md.
+// This file encodes Lua values as JSON without loss, for the journal (see docs/internals/compatibility.md):
+//
+//	nil, boolean, finite number, UTF-8 string   the plain JSON value
+//	NaN, infinity                               {"number": "NaN"}
+//	any other string                            {"bytes": BASE64}
+//	host, cluster                               {"host": NAME}, {"cluster": NAME}
+//	table, guest                                a storedTable
+//
+// Functions, secrets and metatables are refused. Only the encoder for an undo's variables, which has an encodeHook,
+// can handle them. meter.work counts the encoding against the script's limits.
 
 // storedTable is the JSON of a table: {"a", n = 1} becomes {"id": 1, "items": ["a"], "pairs": ["n", 1]}. A second
 // occurrence of the same table becomes {"ref": 1}, which preserves sharing and cycles.
@@ -126,8 +134,8 @@ func (e *encoder) encodeTable(path string, t *lua.LTable) (_ any, err error) {
 	switch g, isGuest := e.s.guests[t]; {
 	case isGuest:
 		stored.Guest = g.Fields()
-	case t.Metatable == lua.LNil:
-	case e.encodeHook == nil:
+	case t.Metatable == lua.LNil: // an ordinary table has only its fields
+	case e.encodeHook == nil: // this is not the encoder of an undo
 		return nil, atPath(path, errors.New("a table with a metatable cannot be stored"))
 	default:
 		if stored.Meta, err = e.encode(path+".metatable", t.Metatable); err != nil {
@@ -146,7 +154,7 @@ func (e *encoder) addField(path string, stored *storedTable, k, v lua.LValue) er
 	if err != nil {
 		return err
 	}
-	if k == lua.LNumber(len(stored.Items)+1) {
+	if continuesList := k == lua.LNumber(len(stored.Items)+1); continuesList {
 		stored.Items = append(stored.Items, value)
 		return nil
 	}
@@ -192,16 +200,28 @@ func isPlainJSON(stored any) bool {
 	case nil, bool, float64, string:
 		return true
 	case *storedTable:
-		for i, v := range stored.Pairs {
-			_, isText := v.(string)
-			if isKey := i%2 == 0; (isKey && !isText) || !isPlainJSON(v) {
-				return false
-			}
-		}
-		mixed := len(stored.Pairs) > 0 && (len(stored.Items) > 0 || stored.List)
-		return stored.Guest == nil && !mixed && !slices.ContainsFunc(stored.Items, func(v any) bool { return !isPlainJSON(v) })
+		return stored.isPlainListOrObject()
 	}
 	return false
+}
+
+func (t *storedTable) isPlainListOrObject() bool {
+	isList := len(t.Items) > 0 || t.List
+	isObject := len(t.Pairs) > 0
+	if t.Guest != nil || (isList && isObject) {
+		return false
+	}
+	for i := 0; i < len(t.Pairs); i += 2 {
+		if _, keyIsString := t.Pairs[i].(string); !keyIsString {
+			return false
+		}
+	}
+	for _, v := range slices.Concat(t.Items, t.Pairs) {
+		if !isPlainJSON(v) {
+			return false
+		}
+	}
+	return true
 }
 
 // storedResults are the results of a call or a step.

@@ -17,8 +17,9 @@ import (
 // JSON. A table is {"id": 1, "items": [list items], "pairs": [key, value, …]}, a repeated table is {"ref": 1}, and
 // other values are tagged, as in {"host": "pve1"}. The JSON may come from a run record on a node, so it is not trusted.
 //
-// The parameter old is the value that the decoded one replaces. It is passed down for the hooks, with which an undo
-// keeps the functions and secrets that the JSON cannot hold.
+// The parameter old matters only for an undo. An undo first runs the top of its script, and then overwrites the
+// script's variables with the recorded ones. old is the value that is overwritten. The decoder only passes it to its
+// two hooks, which keep functions and secrets from it, and trust a recorded string that equals it.
 
 var errDamaged = errors.New("the record is damaged")
 
@@ -36,16 +37,20 @@ type decoder struct {
 
 // decode converts a stored value to a Lua value. old is the current value of the variable or field, or lua.LNil.
 func (d *decoder) decode(stored any, old lua.LValue) (lua.LValue, error) {
-	object, isObject := stored.(map[string]any)
-	if !isObject {
-		if _, isList := stored.([]any); isList {
-			return nil, errDamaged
+	switch stored := stored.(type) {
+	case map[string]any:
+		return d.decodeObject(stored, old)
+	case []any: // a Lua list is stored as an object too
+		return nil, errDamaged
+	case string:
+		if d.compare != nil {
+			d.compare(stored, old)
 		}
-		if text, isText := stored.(string); isText && d.compare != nil {
-			d.compare(text, old)
-		}
-		return d.s.lua(d.l, stored)
 	}
+	return d.s.lua(d.l, stored) // converts a Go value to Lua
+}
+
+func (d *decoder) decodeObject(object map[string]any, old lua.LValue) (lua.LValue, error) {
 	if d.decodeHook != nil {
 		if v, done, err := d.decodeHook(object, old); done || err != nil {
 			return v, err
@@ -101,6 +106,7 @@ func (d *decoder) table(id float64) *lua.LTable {
 	return d.tables[id]
 }
 
+// decodeTable fills the empty table t, and counts it against the script's memory limit.
 func (d *decoder) decodeTable(t *lua.LTable, stored map[string]any, old lua.LValue) (_ lua.LValue, err error) {
 	oldTable, _ := old.(*lua.LTable)
 	if oldTable == nil {
@@ -133,6 +139,7 @@ func (d *decoder) decodeTable(t *lua.LTable, stored map[string]any, old lua.LVal
 	return t, errors.Join(err, d.s.meter.alloc(tableCost))
 }
 
+// decodeKey decodes the key of a field. If the old table has the same key, that key counts as its old value.
 func (d *decoder) decodeKey(stored any, oldTable *lua.LTable) (lua.LValue, error) {
 	old := lua.LValue(lua.LNil)
 	if name, isName := stored.(string); isName && oldTable.RawGetString(name) != lua.LNil {
@@ -177,6 +184,7 @@ func (s *session) attachGuest(t *lua.LTable, stored map[string]any) error {
 	return s.makeGuest(t, guestObject{cluster.Guest(decodeGuestFields(stored))})
 }
 
+// decodeGuestFields gives a guest's fields the Go types that JSON has lost. A missing field gets its zero value.
 func decodeGuestFields(stored map[string]any) map[string]Value {
 	fields := map[string]Value{}
 	if identity, recorded := stored[replay.GuestIdentity].(string); recorded {

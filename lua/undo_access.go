@@ -16,30 +16,33 @@ import (
 // another process, with values from a run record on a node. A compromised node could forge that record to attack other
 // machines, so this file restricts what the function may access:
 //
-// With untrusted single words, such as names and IDs, it may send HTTP requests only to servers that the site names.
-// With any other untrusted string, it may send none, and may access only the nodes that hold the record
-// (inputs.Keepers). It may never change a host that the run's --limit excluded.
+//  1. After restoring an untrusted single word, such as an ID, it may send HTTP requests only to servers in the site.
+//  2. After restoring any other untrusted text, it may send none, and access only the nodes that hold the record.
+//  3. It may never change a host that the run's --limit excluded.
+//
+// A recorded string is trusted if the whole record is, or if the script has just computed the same string itself.
 
-// checkAccess refuses a call that the run itself could not have made, or that a forged record could lead astray.
+// checkAccess applies the rules to one API call of a running undo function.
 func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
-	if strings.HasPrefix(name, "http.") {
-		if invocation.hasUntrustedText {
-			return errors.New(unverifiedAdvice)
-		}
-		if invocation.hasUntrustedWords {
-			address, _ := args[0].(string)
-			return checkServer(address, invocation.trustedTexts)
-		}
+	isHTTP := strings.HasPrefix(name, "http.")
+	switch {
+	case isHTTP && invocation.hasUntrustedText:
+		return errors.New(unverifiedAdvice)
+	case isHTTP && invocation.hasUntrustedWords:
+		address, _ := args[0].(string)
+		return checkServer(address, invocation.trustedTexts)
 	}
 	host := hostOfReceiver(args)
-	leavesScript := isRecorded(name)
-	if host == "" || !leavesScript {
+	accessesHost := host != "" && isRecorded(name) // the recorded calls are those that reach the outside world
+	if !accessesHost {
 		return nil
 	}
-	switch limit := invocation.inputs.Limit; {
-	case invocation.hasUntrustedText && !slices.Contains(invocation.inputs.Keepers, host):
+	holdsRecord := slices.Contains(invocation.inputs.Keepers, host)
+	if invocation.hasUntrustedText && !holdsRecord {
 		return errors.New(unverifiedAdvice)
-	case limit != nil && mayChange(name, args) && !slices.Contains(limit, host):
+	}
+	limit := invocation.inputs.Limit
+	if excluded := limit != nil && !slices.Contains(limit, host); excluded && mayChange(name, args) {
 		return fmt.Errorf("the undo was registered by a run whose --limit excludes %s", host)
 	}
 	return nil
@@ -82,7 +85,8 @@ func mayChange(name string, args []Value) bool {
 		return false
 	}
 	options, _ := args[len(args)-1].(map[string]Value)
-	return !slices.Contains(readingCalls, name) && options["changes"] != false
+	declaredReadOnly := options["changes"] == false
+	return !slices.Contains(readingCalls, name) && !declaredReadOnly
 }
 
 // readingCalls change nothing.
@@ -144,4 +148,5 @@ func checkServer(address string, named []string) error {
 		"write the URL of %s in the script or its args", server)
 }
 
+// writtenURL finds URLs in a text, and captures their host without login or port.
 var writtenURL = lazy.Compile(`https?://(?:[^\s/@"']+@)?(\[[\w:.]+\]|[\w.-]+)`)

@@ -3,19 +3,22 @@ package lua
 import (
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/secret"
 	lua "github.com/yuin/gopher-lua"
 )
 
 // An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, so its variables are recorded. This file walks all values that the function can reach, and writes
-// them to undoCapture.record.
+// another process, so its variables are recorded. This file walks all that the function can reach, in this order, and
+// writes it to undoCapture.record:
+//
+//  1. its upvalues, which are the outer local variables that it uses;
+//  2. the globals that it reads;
+//  3. the loaded modules, if it uses require;
+//  4. the values that were assigned after the registration. They come last, so that a table which they share with an
+//     older variable is stored under that variable, where the other process finds the table's functions and secrets.
 //
 // A slot is one variable or table field, with the value that the undo gets. A path names it, such as "config.token".
-// Functions and secrets are stored only as a marker, because the other process recreates them by running the script's
-// preamble (the code before the first call that may access a host or a server).
+// Each value goes to c.encoder, whose hook encodeSpecial calls encodeTable and encodeFunction for nested values.
 
 // encodeVariables writes the values of the slots to the record. It adds a slot for each variable and field that has none.
 func (c *undoCapture) encodeVariables() (err error) {
@@ -28,11 +31,12 @@ func (c *undoCapture) encodeVariables() (err error) {
 	}
 	// Encoding a value can discover more globals and modules. The record has two entries for each: name and value.
 	for err == nil {
+		globalsDone, modulesDone := len(c.record.Globals)/2, len(c.record.Modules)/2
 		switch {
-		case len(c.record.Globals)/2 < len(c.globals):
-			err = c.encodeGlobal(c.globals[len(c.record.Globals)/2])
+		case globalsDone < len(c.globals):
+			err = c.encodeGlobal(c.globals[globalsDone])
 		case c.hasUnrecordedModule():
-			err = c.encodeModule(c.s.undos.modules[len(c.record.Modules)/2])
+			err = c.encodeModule(c.s.undos.modules[modulesDone])
 		case len(c.postponed) > 0:
 			err = c.postponed[0]()
 			c.postponed = c.postponed[1:]
@@ -49,7 +53,8 @@ func (c *undoCapture) encodeGlobal(name string) error {
 	return err
 }
 
-// encodeSlot returns a pointer to the encoded value, because an updated slot is encoded later (see postponed).
+// encodeSlot returns a pointer to the encoded value. For a slot that was updated after the registration, the pointer's
+// target is only filled in step 4.
 func (c *undoCapture) encodeSlot(path string, place *slot) (*any, error) {
 	place.path = path
 	c.usedSlots = append(c.usedSlots, place)
@@ -65,6 +70,7 @@ func (c *undoCapture) encodeSlot(path string, place *slot) (*any, error) {
 	return stored, encode()
 }
 
+// encodeFunction encodes the upvalues of a function, and queues its globals for step 2. Its code is not recorded.
 func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error) {
 	c.functions[f] = true
 	stored := &storedFunction{Upvalues: []any{}}
@@ -113,83 +119,11 @@ func (c *undoCapture) encodeField(path string, stored *storedTable, field *slot)
 	if err != nil || field.value == lua.LNil {
 		return err
 	}
-	if field.key == lua.LNumber(len(stored.Items)+1) {
+	if continuesList := field.key == lua.LNumber(len(stored.Items)+1); continuesList {
 		stored.Items = append(stored.Items, value)
 		return nil
 	}
 	key, err := c.encoder.encode(path+keySuffix, field.key)
 	stored.Pairs = append(stored.Pairs, key, value)
 	return err
-}
-
-// encodeSpecial is the encoder's hook for tables, functions, secrets, and strings that may be secrets. If done is
-// false, the encoder handles the value in the ordinary way.
-func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
-	if t, isTable := v.(*lua.LTable); isTable && !c.s.isLibrary(t) {
-		if !c.scanOnly {
-			c.s.resolvePlaceholder(c.l, t, "")
-		}
-		stored, err = c.encodeTable(path, c.captureTable(t))
-		return stored, true, err
-	}
-	text, isText := v.(lua.LString)
-	f, isFunction := v.(*lua.LFunction)
-	// These values cannot be written to the journal, so the preamble must recreate them.
-	needsPreamble := isFunction || isSecret(v) || c.s.isLibrary(v) || (isText && c.s.isSecretText(string(text)))
-	if !needsPreamble && !isText {
-		return nil, false, nil
-	}
-	if c.scanOnly { // this walk only collects what the preamble has made
-		c.preamble[path] = v
-	}
-	madeByPreamble := c.preamble[path] == v
-	isUnvisitedLuaFunction := isFunction && !f.IsG && !c.functions[f]
-	switch {
-	case madeByPreamble && isUnvisitedLuaFunction: // the preamble recreates its code, but not its variables
-		stored, err = c.encodeFunction(path, f)
-		return stored, true, err
-	case madeByPreamble:
-		// An ordinary string is recorded anyway, because the site may be edited before the undo runs.
-		storeOnlyMarker := needsPreamble || looksSecret(path, string(text))
-		return fromPreamble, storeOnlyMarker, nil
-	case needsPreamble:
-		return nil, true, fmt.Errorf("%s is a function or a secret: set it before the script first uses a host or a server", path)
-	case looksSecret(path, string(text)) || c.s.isConfidential(string(text)):
-		stored, err = c.encodePrivate(path, string(text))
-		return stored, true, err
-	}
-	return nil, false, nil
-}
-
-// isLibrary reports whether a value is one of Lua's or pxrun's functions, or a table of them.
-func (s *session) isLibrary(v lua.LValue) bool {
-	t, isTable := v.(*lua.LTable)
-	if !isTable {
-		f, isFunction := v.(*lua.LFunction)
-		return isFunction && f.IsG
-	}
-	functions, others := 0, 0
-	t.ForEach(func(_, field lua.LValue) {
-		if f, isFunction := field.(*lua.LFunction); isFunction && f.IsG {
-			functions++
-		} else if field.Type() != lua.LTNumber { // a library may have constants, such as math.pi
-			others++
-		}
-	})
-	return t == s.state.G.Global || t == s.guestMeta || (functions > 0 && others == 0)
-}
-
-func (s *session) isSecretText(text string) bool {
-	recorder, ok := s.environment().Undos.(undoRecorder)
-	return secret.InText(text) || (ok && recorder.IsSecret(text))
-}
-
-// looksSecret reports whether a text may be a secret, by the name of its variable or as the address of a webhook.
-func looksSecret(path, text string) bool {
-	if strings.HasSuffix(path, keySuffix) {
-		return false
-	}
-	name := path[strings.LastIndex(path, ".")+1:]
-	isURL := strings.Contains(text, "://")
-	return secret.ByName(name, text) || strings.EqualFold(name, "authorization") || (isURL && secret.LooksRandom(text))
 }

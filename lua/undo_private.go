@@ -14,8 +14,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// The variables of an undo function are recorded in the journal, which is copied to nodes. This file detects strings
-// that may be undeclared secrets, such as the content of a protected file, and stores them only on the controller.
+// The variables of a script's undo function are recorded in the journal, which is copied to nodes. They may hold an
+// undeclared secret, as after `old = host:read("/etc/shadow")`. This file keeps such strings out of the journal:
+//
+//  1. noteSource remembers each output that may come from a file.
+//  2. isConfidential compares a string with those outputs, and asks the host whether the file is protected.
+//  3. encodePrivate stores such a string in a file on the controller, and decodePrivate loads it for the undo.
 
 // textSource is output that may contain the content of files: the result of host:read, or of a command that names
 // paths.
@@ -42,36 +46,42 @@ var (
 // minConfidential is the length below which a part of a protected file is an ordinary value, such as "yes" or "1500".
 const minConfidential = 5
 
-// noteSource remembers the files from which a call's result on the stack may come. results is the number of results,
-// and is returned unchanged.
-func (s *session) noteSource(l *lua.LState, name string, args []Value, results int) int {
-	if len(s.undos.defined) == 0 || results == 0 {
-		return results
+// noteSource remembers the output of the API call that has just pushed its results on the Lua stack. It returns
+// resultCount unchanged, for the caller to return to Lua.
+func (s *session) noteSource(l *lua.LState, name string, args []Value, resultCount int) int {
+	if len(s.undos.defined) == 0 || resultCount == 0 {
+		return resultCount
 	}
-	source := &textSource{}
-	switch name {
-	case "host:read":
-		source.paths = []string{args[1].(string)}
-	case "host:run", "host:query", "guest:run", "guest:query":
-		command := strings.Join(appendTexts(nil, args[1]), " ")
-		// The path in `pvesh get /nodes` is not a file, so it is removed first.
-		for _, found := range pathInCommand.FindAllStringSubmatch(apiPath.ReplaceAllString(command, ""), -1) {
-			source.paths = append(source.paths, found[1])
-		}
+	paths := filesNamedByCall(name, args)
+	output := l.Get(-resultCount) // the first result
+	if t, isTable := output.(*lua.LTable); isTable {
+		output = t.RawGetString("stdout")
 	}
-	result := l.Get(-results)
-	if t, isTable := result.(*lua.LTable); isTable {
-		result = t.RawGetString("stdout")
-	}
-	if source.text = lua.LVAsString(result); source.text != "" && len(source.paths) > 0 {
+	if text := lua.LVAsString(output); text != "" && len(paths) > 0 {
+		source := &textSource{text: text, words: sourceWord.FindAllString(text, -1), paths: paths}
 		source.host, _ = HostOf(args[0])
-		source.words = sourceWord.FindAllString(source.text, -1)
 		s.undos.sources = append(s.undos.sources, source)
 	}
-	return results
+	return resultCount
+}
+
+// filesNamedByCall returns the paths that a call may read. args[0] is the host or the guest.
+func filesNamedByCall(name string, args []Value) (paths []string) {
+	switch name {
+	case "host:read":
+		return []string{args[1].(string)}
+	case "host:run", "host:query", "guest:run", "guest:query":
+		command := strings.Join(appendTexts(nil, args[1]), " ")
+		command = apiPath.ReplaceAllString(command, "") // the path in `pvesh get /nodes` is not a file
+		for _, found := range pathInCommand.FindAllStringSubmatch(command, -1) {
+			paths = append(paths, found[1])
+		}
+	}
+	return paths
 }
 
 // isConfidential reports whether a text looks like a generated secret, or shares a part with a protected file.
+// Anything that is written in the script's own source is no secret.
 func (s *session) isConfidential(text string) bool {
 	inScript := func(part string) bool { return bytes.Contains(s.script.text, []byte(part)) }
 	if len(text) < minConfidential || inScript(text) {
@@ -92,11 +102,17 @@ func (s *session) isConfidential(text string) bool {
 
 // isProtected reports whether one of the source's files has restricted access. It asks the host at most once.
 func (s *session) isProtected(source *textSource) bool {
-	if recorder, ok := s.environment().Undos.(undoRecorder); ok && !source.checked && s.preview == nil {
+	if recorder, ok := s.activeUndoRecorder(); ok && !source.checked {
 		source.checked = true
 		source.protected = source.host == nil || recorder.HasProtectedFile(s.meter.ctx, source.host.Name(), source.paths)
 	}
 	return source.protected
+}
+
+// activeUndoRecorder returns the store of the run's undos. ok is false if there is none, or the script is only planned.
+func (s *session) activeUndoRecorder() (recorder undoRecorder, ok bool) {
+	recorder, ok = s.environment().Undos.(undoRecorder)
+	return recorder, ok && s.preview == nil
 }
 
 // encodePrivate stores a text on the controller. The file's name is random, since a digest would let a reader test guesses.
@@ -105,11 +121,11 @@ func (c *undoCapture) encodePrivate(path, text string) (any, error) {
 	index := slices.IndexFunc(state.private, func(p privateText) bool { return p.text == text })
 	if index < 0 {
 		file := rand.Text()
-		if recorder, ok := c.s.environment().Undos.(undoRecorder); ok && c.s.preview == nil {
+		if recorder, ok := c.s.activeUndoRecorder(); ok {
 			if err := recorder.SaveText(file, strconv.Quote(text)); err != nil { // the quotes show that a file is complete
 				return nil, atPath(path, err)
 			}
-			if len(state.private) == 0 {
+			if isFirst := len(state.private) == 0; isFirst {
 				recorder.Warn(fmt.Sprintf("the undo %q uses a string that may be secret, so only this machine can run the undo", c.name))
 			}
 		}

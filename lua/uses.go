@@ -11,9 +11,11 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
-// This file lists the API functions that a script mentions, so that callers can inspect a script without running it.
-// Each top-level statement is scanned as a section. A function of a required library counts only if reachable code
-// mentions its name, and names that the files define themselves are left out.
+// This file lists the API functions that a script mentions, so that callers can inspect a script without running it:
+//
+//  1. Each top-level statement of the script and of its required files is scanned as a section (uses_scan.go).
+//  2. A section that defines a function in a required file is dropped, unless reachable code mentions that function.
+//  3. Names that the files define themselves are dropped.
 
 // Use is a place in a script's text that names something which the script does not define.
 type Use struct {
@@ -41,7 +43,7 @@ func (s *Script) Uses() []Use {
 		}
 		for _, statement := range f.statements() {
 			part := &section{file: f}
-			if f != s {
+			if isRequiredFile := f != s; isRequiredFile {
 				part.defines = definedFunction(statement)
 			}
 			part.scan(statement, defined)
@@ -72,155 +74,29 @@ type section struct {
 	file *Script
 	// defines names the function that the statement defines in a required file. It is "" for code that is always reachable.
 	defines  string
-	mentions []string
-	uses     []Use
+	mentions []string // all identifiers, field names and method names in the statement
+	uses     []Use    // only its globals, their fields, and its method calls
 }
 
 // reachableUses collects the uses of the sections. It skips the functions that no reachable section mentions.
 func reachableUses(waiting []*section) (uses []Use) {
-	mentioned := map[string]bool{"": true}
+	mentioned := map[string]bool{}
 	// A reached section can make others reachable, so repeat until a pass reaches none.
-	for before := 0; before != len(waiting); {
-		before = len(waiting)
-		waiting = slices.DeleteFunc(waiting, func(part *section) bool {
-			if !mentioned[part.defines] {
-				return false
+	for {
+		var unreached []*section
+		for _, part := range waiting {
+			if isLibraryFunction := part.defines != ""; isLibraryFunction && !mentioned[part.defines] {
+				unreached = append(unreached, part)
+				continue
 			}
 			for _, name := range part.mentions {
 				mentioned[name] = true
 			}
 			uses = append(uses, part.uses...)
-			return true
-		})
-	}
-	return uses
-}
-
-func definedFunction(statement ast.Stmt) string {
-	isFunction := func(values []ast.Expr) bool {
-		if len(values) != 1 {
-			return false
 		}
-		_, is := values[0].(*ast.FunctionExpr)
-		return is
-	}
-	switch s := statement.(type) {
-	case *ast.FuncDefStmt:
-		return cmp.Or(s.Name.Method, lastName(s.Name.Func))
-	case *ast.LocalAssignStmt:
-		if isFunction(s.Exprs) {
-			return s.Names[0]
+		if len(unreached) == len(waiting) {
+			return uses
 		}
-	case *ast.AssignStmt:
-		if isFunction(s.Rhs) {
-			return lastName(s.Lhs[0])
-		}
+		waiting = unreached
 	}
-	return ""
-}
-
-// lastName returns "c" for the expression a.b.c.
-func lastName(expr ast.Expr) string {
-	switch e := expr.(type) {
-	case *ast.IdentExpr:
-		return e.Value
-	case *ast.AttrGetExpr:
-		name, _ := literal(e.Key).(string)
-		return name
-	}
-	return ""
-}
-
-// scan finds the uses and the mentions of a statement, and adds the fields and methods that it defines to defined.
-func (part *section) scan(statement ast.Stmt, defined map[string]bool) {
-	isCallee := map[ast.Expr]bool{}
-	walk([]ast.Stmt{statement}, func(node any) {
-		switch n := node.(type) {
-		case *ast.FuncDefStmt:
-			defined[":"+definedFunction(n)] = true
-			defined[part.globalName(n.Name.Func)] = true
-		case *ast.AssignStmt:
-			defined[":"+definedFunction(n)] = true
-			for _, target := range n.Lhs {
-				defined[part.globalName(target)] = true
-			}
-		case *ast.Field:
-			name, _ := literal(n.Key).(string)
-			if _, isFunction := n.Value.(*ast.FunctionExpr); isFunction {
-				defined[":"+name] = true
-			}
-		case *ast.FuncCallExpr:
-			isCallee[n.Func] = true
-			part.addCall(n)
-		case *ast.IdentExpr, *ast.AttrGetExpr:
-			expr := n.(ast.Expr)
-			part.mentions = append(part.mentions, lastName(expr))
-			if name := part.globalName(expr); name != "" && !isCallee[expr] {
-				part.uses = append(part.uses, Use{Name: name, At: part.file.wordAt(expr.Line(), name)})
-			}
-		}
-	})
-}
-
-func (part *section) addCall(n *ast.FuncCallExpr) {
-	name := part.globalName(n.Func)
-	if n.Method != "" {
-		name = ":" + n.Method
-		part.mentions = append(part.mentions, n.Method)
-	}
-	if name == "" {
-		return
-	}
-	use := Use{Name: name, At: part.file.wordAt(n.Line(), name), Called: true}
-	for _, arg := range n.Args {
-		use.Args = append(use.Args, literal(arg))
-	}
-	if name == "require" && len(use.Args) > 0 {
-		module, written := use.Args[0].(string)
-		use.Missing = written && part.file.runtime.required(strings.ReplaceAll(module, "/", ".")) == nil
-	}
-	part.uses = append(part.uses, use)
-}
-
-// globalName is the name of a global or of one of its fields; "" for any other expression.
-func (part *section) globalName(expr ast.Expr) string {
-	suffix := ""
-	if field, ok := expr.(*ast.AttrGetExpr); ok && lastName(field) != "" {
-		expr, suffix = field.Object, "."+lastName(field)
-	}
-	ident, ok := expr.(*ast.IdentExpr)
-	if !ok || !part.file.globals.reads[globalAtLine{ident.Value, ident.Line()}] {
-		return ""
-	}
-	return ident.Value + suffix
-}
-
-// literal returns the value of an expression as described at Use.Args.
-func literal(expr ast.Expr) Value {
-	switch e := expr.(type) {
-	case *ast.StringExpr:
-		return e.Value
-	case *ast.TrueExpr:
-		return true
-	case *ast.FalseExpr:
-		return false
-	case *ast.TableExpr:
-		fields := map[string]Value{}
-		var list []Value
-		for _, f := range e.Fields {
-			switch key := f.Key.(type) {
-			case *ast.StringExpr:
-				fields[key.Value] = literal(f.Value)
-			case nil:
-				list = append(list, literal(f.Value))
-			default: // it may be any field
-				return nil
-			}
-		}
-		if len(fields) == 0 && list != nil {
-			return list
-		}
-		return fields
-	}
-	return nil
 }

@@ -33,12 +33,7 @@ func (w *world) recordCensus(t module.Target) {
 		if !bootKnown || !guestsKnown {
 			continue
 		}
-		running := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Running)), func(id int) bool {
-			g, _ := w.Guest(id)
-			// QEMU also runs on the target of a migration, and for the backup of a stopped VM.
-			onlyBackedUp := g.Lock == "backup" && g.Status != "running"
-			return g.Node != s.Host || g.Template || onlyBackedUp
-		})
+		running := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Running)), func(id int) bool { return !w.countsInCensus(id, s.Host) })
 		census := module.Census{Node: s.Host, BootID: s.BootID, At: s.Time.Unix(), Running: running}
 		previous := latest[s.Host]
 		census.Arrived = w.guestsArrivedBetween(previous, census)
@@ -47,6 +42,14 @@ func (w *world) recordCensus(t module.Target) {
 			t.Record(s.Host, census)
 		}
 	}
+}
+
+// countsInCensus reports whether a guest that has a process on a node really runs there. QEMU also runs on the target
+// of a migration, and for the backup of a stopped VM.
+func (w *world) countsInCensus(id int, node string) bool {
+	g, _ := w.Guest(id)
+	onlyBackedUp := g.Lock == "backup" && g.Status != "running"
+	return g.Node == node && !g.Template && !onlyBackedUp
 }
 
 // guestsArrivedBetween names the guests that started on a node, or migrated to it, between two of its censuses.
@@ -93,28 +96,35 @@ func guestHistories(t module.Target) map[int]*guestHistory {
 	return nil
 }
 
+// buildGuestHistories compares each census with the previous one of the same node.
 func buildGuestHistories(censuses []module.Census) map[int]*guestHistory {
-	all := map[int]*guestHistory{}
-	latest, restarted := map[string]module.Census{}, map[string]bool{}
+	histories := map[int]*guestHistory{}
+	latest := map[string]module.Census{}
+	everRebooted := map[string]bool{}
 	for _, c := range censuses {
-		last, seen := latest[c.Node]
-		booted := seen && last.BootID != c.BootID
+		previous, hasPrevious := latest[c.Node]
 		latest[c.Node] = c
-		restarted[c.Node] = restarted[c.Node] || booted
-		// A guest of the previous census has stopped if it is missing now, or if the node has rebooted in between.
-		for _, id := range last.Running {
-			if h := all[id]; h.node == c.Node && (booted || !slices.Contains(c.Running, id)) {
-				h.running, h.lostWithNode = false, booted
+		justRebooted := hasPrevious && previous.BootID != c.BootID
+		if justRebooted {
+			everRebooted[c.Node] = true
+		}
+		for _, id := range previous.Running {
+			h := histories[id]
+			migratedAway := h.node != c.Node // another node's census has listed it since
+			interrupted := justRebooted || !slices.Contains(c.Running, id)
+			if interrupted && !migratedAway {
+				h.running = false
+				h.lostWithNode = justRebooted
 			}
 		}
 		for _, id := range c.Running {
-			if all[id] == nil {
-				all[id] = &guestHistory{initial: !seen, afterBoot: restarted[c.Node]}
+			if histories[id] == nil {
+				histories[id] = &guestHistory{initial: !hasPrevious, afterBoot: everRebooted[c.Node]}
 			}
-			all[id].addCensus(c)
+			histories[id].addCensus(c)
 		}
 	}
-	return all
+	return histories
 }
 
 // addCensus updates the history with a census that lists the guest as running.

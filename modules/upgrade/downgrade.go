@@ -85,10 +85,15 @@ func (a downgradeArgs) intent() rollbackIntent {
 	return rollbackIntent(fmt.Sprint(a.Run, a.KernelOnly, a.Packages))
 }
 
+// planDowngrade has three cases:
+//
+//  1. Nothing is left to roll back, or an earlier task plans the same rollback. At most a kernel remains to be removed.
+//  2. An installation is still running on the host. The change is a forecast, and the packages are not checked yet.
+//  3. Otherwise the rollback is checked, and planned with its exact packages.
 func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {
 	host := t.Host().Name
-	// A run that rolls back its own upgrade names itself. If it has installed nothing, the default would roll back an
-	// earlier, good upgrade.
+	// By default, the last upgrade is rolled back. A run that reverts its own upgrade must not rely on that: if it has
+	// installed nothing, the last upgrade is an earlier, good one.
 	if rollbacks.OfOwnRun(t) {
 		a.Run = t.Run()
 	}
@@ -96,10 +101,10 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	if err != nil {
 		return nil, err
 	}
-	alreadyPlanned, _ := forecast.Last[rollbackIntent](forecast.Of(t).On(host))
-	job, jobRunning := plan.state.Running(Job)
+	earlierTaskIntent, _ := forecast.Last[rollbackIntent](forecast.Of(t).On(host))
+	job, jobRunning := plan.state.Running(Job) // Job names the detached apt process
 	nothingToDo := plan.Nothing() && len(plan.Objections) == 0 && !jobRunning
-	if nothingToDo || alreadyPlanned == a.intent() {
+	if nothingToDo || earlierTaskIntent == a.intent() {
 		return a.predictKernelRemoval(t, plan), nil
 	}
 	if !jobRunning {
@@ -115,7 +120,7 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	}
 	c := a.change(host, plan.Packages)
 	plan.describe(&c)
-	demand := plan.demand(ctx, t)
+	demand := plan.demand(ctx, t) // tells the other tasks whether the rollback needs a drain or a reboot
 	demand.Unsure = jobRunning
 	forecast.Add(&c, demand)
 	if jobRunning {
@@ -127,28 +132,30 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 // removedAfterReboot is the reason why a kernel's removal is a forecast although its packages are known.
 const removedAfterReboot = "the kernel is removed after the reboot"
 
-// predictKernelRemoval returns the forecast that the running kernel is removed after a planned reboot. b.Later holds
-// that kernel's packages, which cannot be removed while it runs.
+// predictKernelRemoval returns the forecast that the running kernel is removed after a planned reboot.
 func (a downgradeArgs) predictKernelRemoval(t module.Target, b rollback) []module.Change {
-	if len(b.Later) == 0 || !planned(t, forecast.Reboots) {
+	runningKernelPackages := b.Later // they cannot be removed while the kernel runs
+	if len(runningKernelPackages) == 0 || !planned(t, forecast.Reboots) {
 		return nil
 	}
-	c := a.change(t.Host().Name, packages.Simulation{Removes: b.Later})
+	c := a.change(t.Host().Name, packages.Simulation{Removes: runningKernelPackages})
 	c.Summary = "remove kernel " + b.state.Boot.Running
 	c.Predicted = removedAfterReboot
 	c.Code = reasons.AfterReboot
-	forecast.Add(&c, packages.Demand{})
+	forecast.Add(&c, packages.Demand{}) // the removal needs neither a drain nor another reboot
 	return []module.Change{c}
 }
 
+// change returns the change that installs and removes the packages in back.
 func (a downgradeArgs) change(host string, back packages.Simulation) module.Change {
 	before, after := versions(back)
 	return module.Change{
 		ID: host + "/" + Job, Host: host, Action: module.Update, Risk: module.RiskDisruptive,
-		Before: before, After: after, Varies: true,
-		Intent: forecast.Several{arriving(back), a.intent()},
+		Before: before, After: after,
+		Varies: true,                                         // the list of packages may differ in the next plan
+		Intent: forecast.Several{arriving(back), a.intent()}, // for the plans of later tasks
 		Impact: module.Impact{Packages: packageVersions(back)},
-		Undoes: []string{host + "/pin"},
+		Undoes: []string{host + "/pin"}, // cancels the pending undo of a kernel pin
 		Apply:  a.apply,
 	}
 }
@@ -176,7 +183,7 @@ func (b rollback) describe(c *module.Change) {
 		c.Summary += ": " + strings.Join(parts, ", ")
 	}
 	c.Facts = []any{b.Runs(), map[string]any{"kernel": b.Kernel}}
-	for _, touch := range b.Packages.Touches() {
+	for _, touch := range b.Packages.Touches() { // the parts of the node that the packages affect
 		if touch.Disruptive {
 			c.Impact.Effects = append(c.Impact.Effects, touch.Text)
 		}

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -11,109 +10,38 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 // The canary is the node that is upgraded first. Guests must run on it for some time, the soak, before a second node is
-// upgraded, so that a bad update harms only one node.
+// upgraded, so that a bad update harms only one node. A guest that counts for the soak is a rolling.Witness.
 //
-// readSoak finds the canary and its guests, as input for the simulation of the drains in package rolling. The
-// simulation returns each required soak as a rolling.CanaryTest, and canarySoaksOf turns that into a wait that the engine
-// performs.
+//  1. readSoak finds the canary and its guests, as input for the simulation of the drains in package rolling.
+//  2. The simulation returns each required soak as a rolling.CanaryTest, which canarySoaksOf hands to the engine.
+//  3. The engine calls awaitCanarySoak before it upgrades the second node.
 
 // readSoak returns the duration of the soak, the canary (First), and the guests that already run there (Ran).
 func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll, remaining []rolling.Node) (*rolling.Soak, error) {
-	soak := &rolling.Soak{Seconds: block.Soak.Seconds()}
-	soak.First, soak.Opening = w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
-	if soak.Opening && block.Soak == 0 {
-		soak.First = "" // a block without a soak, such as a maintenance, need not continue an earlier run
+	canary, noneFinishedByThisRun := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
+	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), Opening: noneFinishedByThisRun}
+	if noneFinishedByThisRun && block.Soak == 0 {
+		return soak, nil // a block without a soak, such as a maintenance, ignores the canary of an earlier run
 	}
-	hasCanary := soak.First != ""
-	nodesInProgress := len(block.Away) > 0
-	if !hasCanary || nodesInProgress {
+	soak.First = canary
+	if nodesInProgress := len(block.Away) > 0; canary == "" || nodesInProgress {
 		return soak, nil
 	}
-	canary := w.Nodes[soak.First]
-	guestsKnown := canary != nil && canary.Err == nil
-	if guestsKnown && (block.Soak == 0 || len(canary.Running) == 0) {
+	state, drainRecord := w.Nodes[canary], w.latest[canary]
+	guestsKnown := state != nil && state.Err == nil
+	if guestsKnown && (block.Soak == 0 || len(state.Running) == 0) {
 		// The guests' uptimes do not matter here, which saves a round trip.
-		soak.Ran = canaryGuestsOf(guest.Uptimes{Running: canary.Running}, w.Site, w.latest[soak.First])
+		soak.Ran = canaryGuestsOf(guest.Uptimes{Running: state.Running}, w.Site, drainRecord)
 		return soak, nil
 	}
 	var err error
-	soak.Ran, err = w.readCanaryGuests(ctx, t, soak.First)
+	soak.Ran, err = w.readCanaryGuests(ctx, t, canary)
 	return soak, err
-}
-
-// drainHistory holds the latest drain record of each node. From these records, any run on any controller can determine
-// the canary: the node that was upgraded first.
-type drainHistory struct {
-	finished []*ledger // nodes of the rolling block that need no more work
-	waiting  []*ledger // nodes of the rolling block that still need work
-	outside  []*ledger // nodes that --limit excludes, and that may have the update
-}
-
-// pendingCanary returns the node that was upgraded first, if no second node has followed it, and otherwise "". opening
-// is true if this run has not finished any node.
-func (h drainHistory) pendingCanary(run string) (node string, opening bool) {
-	if byThisRun := recordsOfRun(h.finished, run); len(byThisRun) == 1 {
-		return byThisRun[0].Node, false
-	} else if len(byThisRun) > 1 {
-		return "", false
-	}
-	// An earlier run may have upgraded the canary and then ended, for example because of --limit.
-	earlier := slices.Concat(h.finished, h.outside)
-	if len(earlier) == 0 {
-		return "", true
-	}
-	latest := slices.MaxFunc(earlier, func(a, b *ledger) int { return cmp.Compare(a.Since, b.Since) })
-	upgraded := lists.Filter(h.finished, h.isAheadOfWaitingNodes)
-	secondNodeFollowed := len(upgraded) > 1 || len(recordsOfRun(earlier, latest.Run)) > 1
-	if secondNodeFollowed {
-		return "", true
-	}
-	return latest.Node, true
-}
-
-// isAheadOfWaitingNodes reports whether no waiting node was drained after the given drain, or by the same run. Such a
-// drain is taken to belong to the present update.
-func (h drainHistory) isAheadOfWaitingNodes(drain *ledger) bool {
-	return !slices.ContainsFunc(h.waiting, func(other *ledger) bool { return other.Since > drain.Since || other.Run == drain.Run })
-}
-
-func recordsOfRun(records []*ledger, run string) []*ledger {
-	return lists.Filter(records, func(record *ledger) bool { return record.Run == run })
-}
-
-// drainHistoryOf groups the latest drain records by the state of their nodes in the rolling block.
-func (w *world) drainHistoryOf(t module.Target, block module.Roll, remaining []rolling.Node) (history drainHistory) {
-	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
-		record := w.latest[node]
-		host, inBlock := block.Find(node)
-		hasNoWork := block.Planning && host.Idle != ""
-		inService := w.ledgers[node] == nil // it has no open drain record
-		switch {
-		case record.InPlace: // a node that was not drained does not count as the canary
-		case slices.Contains(block.Done, node), hasNoWork:
-			history.finished = append(history.finished, record)
-		case inBlock:
-			history.waiting = append(history.waiting, record)
-		case !t.Selected(node) && inService && !w.lacksPlannedVersions(node, remaining):
-			history.outside = append(history.outside, record)
-		}
-	}
-	return history
-}
-
-// lacksPlannedVersions reports whether a node is known to lack versions that others are about to get.
-func (w *world) lacksPlannedVersions(node string, others []rolling.Node) bool {
-	has := w.Nodes[node]
-	return has == nil || slices.ContainsFunc(others, func(n rolling.Node) bool {
-		return pve.CompareVersions(has.QEMU, n.Work.QEMU) < 0 || pve.CompareVersions(has.Manager, n.Work.Manager) < 0
-	})
 }
 
 // readCanaryGuests reads the running guests that show that an upgraded node works.
@@ -138,7 +66,9 @@ func canaryGuestsOf(u guest.Uptimes, site *guest.Site, drainRecord *ledger) (all
 			g = guest.Guest{ID: id, Kind: u.Running[id]}
 		}
 		entry, _ := drainRecord.Find(g.SID())
-		keptRunning := entry.MayRun() && u.Now.Add(-u.Ages[id]).Unix() <= drainRecord.Since
+		startedAt := u.Now.Add(-u.Ages[id]).Unix()
+		leftOnNode := entry.MayRun() // the drain neither moved nor stopped it
+		keptRunning := leftOnNode && startedAt <= drainRecord.Since
 		if !keptRunning && !g.Paused() {
 			all = append(all, rolling.Witness{Guest: g.String(), Kind: g.Kind, Seconds: u.Ages[id].Seconds()})
 		}
@@ -152,9 +82,9 @@ func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 		out := module.Trial{
 			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.Loads,
 		}
-		// Loads means that the canary gets one of its guests only when the second node is drained.
-		// A gap is a guest type that the canary is not expected to run. The HA manager may still move such a guest there.
-		if trial.Loads || trial.Wait > 0 || len(trial.Gaps) > 0 {
+		getsGuestFromSecondNode := trial.Loads
+		lacksGuestType := len(trial.Gaps) > 0 // the HA manager may still move such a guest there
+		if getsGuestFromSecondNode || trial.Wait > 0 || lacksGuestType {
 			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
 				return w.awaitCanarySoak(ctx, t, trial, sleep)
 			}
@@ -175,7 +105,7 @@ func (w *world) awaitCanarySoak(
 	}
 	var names []string
 	secondsLeft := 0.0
-	for _, g := range rolling.Oldest(guests) {
+	for _, g := range rolling.Oldest(guests) { // the longest-running VM and container
 		names, secondsLeft = append(names, g.Guest), max(secondsLeft, trial.Soak-g.Seconds)
 	}
 	if secondsLeft > 0 {

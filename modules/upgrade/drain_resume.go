@@ -22,35 +22,16 @@ import (
 //
 // The nodes in away are not contacted. Cluster-wide reads use another node than avoid, if there is one.
 func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
-	var mu sync.Mutex
-	openRecords := map[string]*ledger{}
-	latest := map[string]*ledger{} // the open record of each node, or else the closed one
-	errs := map[string]error{}
-	connect := func(ctx context.Context, node string) (transport.Conn, error) {
-		collect := func(open, closed *ledger, err error) {
-			mu.Lock()
-			defer mu.Unlock()
-			errs[node] = err
-			if open != nil {
-				openRecords[node], latest[node] = open, open
-			} else if closed != nil {
-				latest[node] = closed
-			}
-		}
-		conn, err := t.Conn(ctx, node)
-		if err != nil {
-			collect(nil, nil, err)
-		}
-		return drainRecordConn{Conn: conn, node: node, onRecords: collect}, err
-	}
+	records := &drainRecordCollector{t: t, open: map[string]*ledger{}, latest: map[string]*ledger{}, errs: map[string]error{}}
+	// lookThrough reads the cluster. It runs one command on each node through records.connect, which fills records.
 	const withLinks = true
-	w, err := lookThrough(ctx, t, avoid, away, withLinks, connect) // runs one command on each node, through connect
+	w, err := lookThrough(ctx, t, avoid, away, withLinks, records.connect)
 	if err != nil {
 		return nil, err
 	}
-	w.ledgers, w.latest = openRecords, latest
-	w.addRecordedServers(slices.Collect(maps.Values(openRecords))...)
-	for node, err := range errs {
+	w.ledgers, w.latest = records.open, records.latest
+	w.addRecordedServers(slices.Collect(maps.Values(records.open))...) // infrastructure guests that a drain has stopped
+	for node, err := range records.errs {
 		if n := w.Nodes[node]; n != nil && n.Err == nil {
 			n.Err = err // the node may be out of service, so it is neither drained nor used as a target
 		}
@@ -58,22 +39,52 @@ func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, 
 	return w, nil
 }
 
+// drainRecordCollector gathers the drain records by node, while the nodes are read in parallel.
+type drainRecordCollector struct {
+	t module.Target
+
+	mu     sync.Mutex
+	open   map[string]*ledger
+	latest map[string]*ledger // the open record, or else the closed one
+	errs   map[string]error
+}
+
+func (r *drainRecordCollector) connect(ctx context.Context, node string) (transport.Conn, error) {
+	conn, err := r.t.Conn(ctx, node)
+	if err != nil {
+		r.add(node, nil, nil, err)
+	}
+	return drainRecordConn{Conn: conn, node: node, records: r}, err
+}
+
+func (r *drainRecordCollector) add(node string, open, closed *ledger, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.errs[node] = err
+	if open != nil {
+		r.open[node], r.latest[node] = open, open
+	} else if closed != nil {
+		r.latest[node] = closed
+	}
+}
+
 // drainRecordConn is a connection that reads the node's drain record in the same round trip as another command.
 // Reading the cluster state already uses all four sessions of a connection.
 type drainRecordConn struct {
 	transport.Conn
-	node      string
-	onRecords func(open, closed *ledger, err error)
+	node    string
+	records *drainRecordCollector
 }
 
 // Run reads the drain record and then runs c, in one batch.
 func (w drainRecordConn) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	results, err := w.Batch(ctx, []transport.Command{ledgerProbe, c})
 	if len(results) == 0 {
-		w.onRecords(nil, nil, fmt.Errorf("%s: cannot read %s: %w", w.node, ledgerFile, err))
+		w.records.add(w.node, nil, nil, fmt.Errorf("%s: cannot read %s: %w", w.node, ledgerFile, err))
 		return transport.Result{}, err
 	}
-	w.onRecords(parseLedgers(w.node, results[0]))
+	open, closed, parseErr := parseLedgers(w.node, results[0])
+	w.records.add(w.node, open, closed, parseErr)
 	if err != nil {
 		return transport.Result{}, err
 	}

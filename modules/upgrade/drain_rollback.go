@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -17,11 +16,14 @@ import (
 )
 
 // A drain normally requires a healthy cluster. A rollback, however, runs because an update has broken something. This
-// file holds the exceptions that the drains of a rollback make for four kinds of damage: a node has dropped out of the
-// cluster, its HA agent has stopped, its Ceph daemons are down, or no node can read /etc/pve.
+// file says how its drains treat each kind of damage:
 //
-// world is the cluster state that the drain has read. rollbacks.Tolerates says which damage the current task may
-// tolerate.
+//  1. A drained node has dropped out of the cluster: assume that the rollback brings it back.
+//  2. A node in service has dropped out: refuse, because its guests cannot migrate.
+//  3. A node's HA agent has stopped: start it first.
+//  4. A node's Ceph daemons are down: roll that node back first.
+//
+// drain_without_quorum.go handles a cluster that cannot be read at all.
 
 // assumeRejoined treats drained nodes that have dropped out of the cluster as online, because a rollback is about to
 // repair them. This only affects the simulation of the drains. The gates read the real state of the cluster.
@@ -78,7 +80,7 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 		}
 		changes = append(changes, module.Change{
 			ID: node + "/agent", Host: t.Host().Name, Action: module.Run, Summary: "start the HA agent of " + node,
-			Implied: true,
+			Implied: true, // the task's approval covers it
 			Apply: func(ctx context.Context, t module.Target) error {
 				if err := runOn(ctx, t, node, "start pve-ha-lrm", start); err != nil {
 					return fmt.Errorf("%w\n  next: start the service manually. %s", err, undrainedRollbackAdvice(node))
@@ -92,19 +94,6 @@ func (w *world) planHAAgentStarts(ctx context.Context, t module.Target, nodes []
 		changes[len(changes)-1].Invalidates = func() bool { return true }
 	}
 	return changes
-}
-
-// nodesAwaitingRollback returns the nodes whose rollback has not begun. It returns nil if the rolling block is not a
-// rollback.
-func nodesAwaitingRollback(t module.Target, r module.Roll) (nodes []string) {
-	for _, h := range r.Hosts {
-		begun := slices.Contains(slices.Concat(r.Away, r.Done, r.Failed), h.Name)
-		hasWork := h.Idle == ""
-		if rollbacks.Tolerates(t).BrokenNodes && hasWork && !begun {
-			nodes = append(nodes, h.Name)
-		}
-	}
-	return nodes
 }
 
 // hasCephDaemonDown reports whether an OSD or the monitor of a node is down.
@@ -130,47 +119,4 @@ func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) 
 	for i, n := range s.Nodes {
 		s.Nodes[i].Canary = slices.Contains(broken, n.Name) // canaries go first
 	}
-}
-
-// drainedAmong returns those of the nodes that have a drain record.
-func drainedAmong(ctx context.Context, t module.Target, nodes []string) []string {
-	return lists.Filter(nodes, func(node string) bool {
-		l, err := readLedger(ctx, t, node)
-		return err == nil && l != nil
-	})
-}
-
-// courseWithoutClusterState orders the nodes of a rollback when no node can report the state of the guests, as on a
-// single node without pmxcfs. It starts with an already drained node, which does not need that state. If no such node
-// can start, it returns the read error unread.
-func courseWithoutClusterState(ctx context.Context, t module.Target, r module.Roll, unread error) (module.Course, error) {
-	left := nodesAwaitingRollback(t, r)
-	drained := drainedAmong(ctx, t, left)
-	nodeInProgress := len(r.Away) > 0
-	if len(drained) == 0 || nodeInProgress {
-		return module.Course{}, unread
-	}
-	c := module.Course{Order: lists.AppendNew(slices.Clone(drained), left...), Next: drained[:1]}
-	c.Impact.Warnings = []string{"No node has quorum and a readable /etc/pve. pxrun applies the guest policies when " +
-		drained[0] + " is back."}
-	return c, nil
-}
-
-// drainWithoutClusterState plans the drain of a node that courseWithoutClusterState has chosen. It only assigns the
-// existing drain record to this run.
-func drainWithoutClusterState(ctx context.Context, t module.Target, args drainArgs, readErr error) ([]module.Change, error) {
-	if !rollbacks.Tolerates(t).NoQuorum {
-		return nil, readErr
-	}
-	record, err := readLedger(ctx, t, t.Host().Name)
-	if err != nil || record == nil {
-		return nil, readErr
-	}
-	if record.Run == t.Run() {
-		return nil, nil
-	}
-	record.TakeOver(t.Run())
-	record.QuorumLoss = args.QuorumLoss
-	writeRecord := emptying{node: record.Node}.note(*record)
-	return []module.Change{writeRecord}, nil
 }

@@ -3,12 +3,9 @@ package upgrade
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -26,8 +23,8 @@ import (
 )
 
 // The module major_download prepares the upgrade from Proxmox VE 8 to 9 while the node is still in service. It "stages"
-// the upgrade: it writes the new apt sources to a separate folder, fetches their package lists, checks apt's
-// simulation, and downloads the packages. The node's own sources stay unchanged until major_install.
+// the upgrade: it writes the new apt sources to a separate folder, and downloads their packages. The node's own sources
+// stay unchanged until major_install. This file plans that change, and major_staging.go performs it.
 //
 // A major.AptState therefore has two views: Live uses the node's own sources, and Staged uses the new ones.
 
@@ -81,7 +78,7 @@ func (majorDownloadModule) Traits() traits.Traits {
 func majorDownload() module.Module {
 	return majorDownloadModule{module.Define(module.Spec{
 		Name: "major_download", Summary: "Simulate and download the upgrade to Proxmox VE 9, without installing it", Doc: majorDownloadDoc,
-		Serves:        true,
+		Serves:        true, // this task alone is no reason for a rolling block to work on a node
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[MajorArgs, struct{}]{
@@ -98,7 +95,7 @@ func aptStateProbes(t module.Target) []module.Probe {
 func readAptState(ctx context.Context, t module.Target) (major.AptState, error) {
 	s, err := readParsed(ctx, t, major.AptProbe(), major.ParseAptState)
 	s.Live = majorUpgrade.Bind(t, t.Host().Name, s.Live)
-	s.Staged = majorUpgrade.Follow(t, t.Host().Name, s.Staged)
+	s.Staged = majorUpgrade.Follow(t, t.Host().Name, s.Staged) // like Bind, but falls back to the other nodes' versions
 	return s, err
 }
 
@@ -113,37 +110,40 @@ func readParsed[T any](ctx context.Context, t module.Target, c transport.Command
 
 func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]module.Change, error) {
 	s, err := readAptState(ctx, t)
-	if err != nil || s.Stage > major.Switched { // the installation has already begun
+	if installationBegun := s.Stage > major.Switched; err != nil || installationBegun {
 		return nil, err
 	}
-	sources, predicted, err := args.preview(ctx, t, s)
-	if err != nil || predicted == "" { // everything is already downloaded and checked
+	sources, whyUnchecked, err := args.preview(ctx, t, s)
+	if downloadedAndChecked := whyUnchecked == ""; err != nil || downloadedAndChecked {
 		return nil, err
 	}
 	host := t.Host().Name
 	c := module.Change{
-		ID: host + "/download", Host: host, Action: module.Update, CacheOnly: true, Predicted: predicted,
+		ID: host + "/download", Host: host, Action: module.Update, CacheOnly: true, Predicted: whyUnchecked,
 		Summary: "fetch the package lists of Proxmox VE 9, check the upgrade and download it",
 		Apply: func(ctx context.Context, t module.Target) error {
-			return module.Untouched(args.stageUpgrade(ctx, t, s.Live, sources))
+			return module.Untouched(args.stageUpgrade(ctx, t, s.Live, sources)) // a failure leaves the node as it was
 		},
 	}
 	return []module.Change{c}, nil
 }
 
 // preview derives the new apt sources of a Proxmox VE 8 node, and checks the staged upgrade. If the upgrade cannot be
-// checked yet, predicted gives the reason.
-func (a MajorArgs) preview(ctx context.Context, t module.Target, s major.AptState) (sources major.Sources, predicted string, err error) {
+// checked yet, whyUnchecked gives the reason.
+func (a MajorArgs) preview(
+	ctx context.Context, t module.Target, s major.AptState,
+) (sources major.Sources, whyUnchecked string, err error) {
 	if planned(t, forecast.Sources) {
 		return sources, "an earlier task changes the repositories", nil
 	}
 	if sources, err = a.sources(t.Host().Name, s.Live); err != nil {
 		return sources, "", err
 	}
+	isDownloaded := a.hasCurrentLists(s, sources) && s.Staged.Stocked()
 	switch {
-	case !a.hasCurrentLists(s, sources), !s.Staged.Stocked(): // Stocked: all packages are downloaded
+	case !isDownloaded:
 		return sources, "the packages are known after the Proxmox VE 9 package lists are fetched", nil
-	case planned(t, forecast.Stages):
+	case planned(t, forecast.Stages): // an earlier task of this plan prepares the node
 		return sources, "the node is prepared first", nil
 	}
 	_, err = checkMajorUpgrade(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.StockLists))
@@ -158,11 +158,11 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 		return sources, &module.Refusal{Host: host, Gate: majorGate, Saw: err.Error(), Want: "repositories of Debian and Proxmox VE", Look: "apt-cache policy"}
 	}
 	s.Files = sources.Files
-	rs := unsubscribed(host, majorGate, s, a.limits())
-	for _, r := range rs {
+	refusals := unsubscribed(host, majorGate, s, a.limits())
+	for _, r := range refusals { // WithFix changes r
 		_ = permit.WithFix(r, permit.Set("channel", "no-subscription").After("enter a subscription, or set "))
 	}
-	return sources, asError(rs)
+	return sources, asError(refusals)
 }
 
 // hasCurrentLists reports whether the staged package lists were fetched from these sources, and are recent enough.
@@ -174,110 +174,14 @@ func (a MajorArgs) hasCurrentLists(s major.AptState, sources major.Sources) bool
 // checkMajorUpgrade refuses an upgrade that would not result in a complete Proxmox VE 9 node. options are the apt
 // options with which the upgrade was simulated.
 func checkMajorUpgrade(ctx context.Context, t module.Target, s packages.State, l packages.Limits, options []string) (major.Removals, error) {
-	var relations major.Relations
+	var relations major.Relations // they show which removed packages have a replacement
 	if len(s.Upgrade.Removes) > 0 {
 		var err error
 		if relations, err = readParsed(ctx, t, major.RelationsProbe(s.Upgrade, options), major.ParseRelations); err != nil {
 			return major.Removals{}, err
 		}
 	}
-	return major.SortRemovals(s, relations), asError(refused(t.Host().Name, majorGate, major.JudgeUpgrade(s, relations, l, options)))
-}
-
-// stageUpgrade fetches the package lists of Proxmox VE 9 into a separate folder, checks the upgrade, and fills apt's
-// cache.
-func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packages.State, sources major.Sources) error {
-	host := t.Host().Name
-	if rs := refused(host, majorGate, major.PackageBlockers(live)); len(rs) > 0 {
-		return rs
-	}
-	if err := fetchStaged(ctx, t, sources); err != nil {
-		return err
-	}
-	s, err := readAptState(ctx, t)
-	if err != nil {
-		return err
-	}
-	check := func(ctx context.Context, s packages.State, options []string) (major.Removals, error) {
-		removals, err := checkMajorUpgrade(ctx, t, s, a.limits(), options)
-		if err != nil {
-			// The next run fetches the lists again: a mirror may be the cause.
-			err = errors.Join(err, members.Do(ctx, t, host, transport.Command{Argv: []string{"rm", "-f", major.FetchedFile}, Mutates: true}))
-		}
-		return removals, err
-	}
-	// If apt chooses the versions, check its choice now. Versions that the run has fixed, or that a staging cluster has
-	// tested, are only checked by the downloader.
-	versionsFixed := s.Staged.Terms.Pinned
-	simulated := s.Staged.Unknown == ""
-	followsTestedVersions := s.Staged.Terms.Tested != nil && simulated
-	if !versionsFixed && !followsTestedVersions {
-		if _, err := check(ctx, s.Staged, major.StagedOptions); err != nil {
-			return err
-		}
-	}
-	downloader := a.newDownloader()
-	downloader.Lists, downloader.Options = major.StagingDir+"/lists", slices.Concat(major.StagedOptions, downloader.Options)
-	downloader.Refresh = func(ctx context.Context) error { return fetchStaged(ctx, t, sources) }
-	downloader.Judge = func(ctx context.Context, s packages.State) error {
-		removals, err := check(ctx, s, slices.Concat(major.StagedOptions, apt.StockLists))
-		if err != nil {
-			return err
-		}
-		t.Log(host, s.Upgrade.Count())
-		if gone := slices.Concat(removals.Manual, removals.Unneeded); len(gone) > 0 {
-			t.Warn(host, "the upgrade removes these packages without a replacement: "+strings.Join(gone, ", "))
-		}
-		return nil
-	}
-	_, err = downloader.Fill(ctx, t, host, s.Staged)
-	return err
-}
-
-// newDownloader returns a downloader whose Fill fetches the packages. The caller sets two callbacks: Refresh fetches
-// the package lists again, and Judge checks the resulting upgrade.
-func (a MajorArgs) newDownloader() apt.Stock {
-	return apt.Stock{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
-}
-
-// fetchStaged writes the new sources to the staging folder, and runs apt-get update for them.
-func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) error {
-	host := t.Host().Name
-	// An earlier run's apt-get update may still be running. It has already read its sources, and the job below waits for
-	// it.
-	if err := members.Do(ctx, t, host, transport.Command{Script: major.ClearStagedScript, Mutates: true}); err != nil {
-		return err
-	}
-	for _, path := range slices.Sorted(maps.Keys(sources.Files)) {
-		mode := fs.FileMode(0o644)
-		if strings.Contains(sources.Files[path], "@") { // an address with a login
-			mode = 0o600
-		}
-		if err := putText(ctx, t, major.StagedPath(path), sources.Files[path], mode); err != nil {
-			return err
-		}
-	}
-	update := apt.Get(slices.Concat(major.StagedOptions, []string{"-q", "--error-on=any", "update"})...)
-	r, err := apt.Job(ctx, t, host, "major-update", update)
-	if err != nil && r.Exit > 0 {
-		fix := permit.Text("make sure that each repository serves trixie (see the \"mirrors\" argument), and that the archive keyrings are current")
-		if len(unauthorized(string(r.Stdout)+"\n"+string(r.Stderr))) > 0 {
-			fix = permit.Set("channel", "no-subscription").After("renew apt's credentials with pvesubscription update --force, or set ")
-		}
-		return permit.WithFix(&module.Refusal{
-			Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "),
-		}, fix)
-	}
-	if err != nil {
-		return err
-	}
-	return putText(ctx, t, major.FetchedFile, sources.Digest(), 0o600)
-}
-
-func putText(ctx context.Context, t module.Target, path, text string, mode fs.FileMode) error {
-	conn, err := t.Conn(ctx, t.Host().Name)
-	if err != nil {
-		return err
-	}
-	return conn.Put(ctx, transport.File{Path: path, Content: strings.NewReader(text), Size: int64(len(text)), Mode: mode})
+	removals := major.SortRemovals(s, relations)
+	problems := major.JudgeUpgrade(s, relations, l, options)
+	return removals, asError(refused(t.Host().Name, majorGate, problems))
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -15,14 +13,16 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
-	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // The module major_install upgrades a node from Proxmox VE 8 to 9 in three changes: it switches the apt sources,
-// installs the packages, and cleans up. After an interruption it continues from the node's major.Stage: Old, Switched
-// (only the sources are new), Torn (partly installed), Installed (not yet rebooted) or New.
+// installs the packages, and cleans up. This file plans the changes that remain, by the node's major.Stage:
+//
+//	Old, Switched (only the sources are new)   all three
+//	Torn (partly installed)                    install, clean up
+//	Installed (not yet rebooted), New          clean up, if anything is left
 //
 // In a major.AptState, Live is apt's state with the node's own sources. Staged is its state with the sources of 9,
 // which major_download has put into a staging folder. Staging is true while that folder exists.
@@ -80,18 +80,14 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 	}
 	switch {
 	case s.Stage <= major.Switched:
-		sources, predicted, err := args.preview(ctx, t, s)
+		sources, predicted, err := args.preview(ctx, t, s) // predicted says why the packages are not known yet
 		if err != nil {
 			return nil, err
 		}
 		install.Predicted = predicted
 		if packagesKnown := predicted == ""; packagesKnown {
-			install.Summary += ": " + s.Staged.Upgrade.Count()
-			install.Before, install.After = versions(s.Staged.Upgrade)
+			describeMajorPackages(&install, s.Staged.Upgrade)
 			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged}) // the run installs exactly these versions
-			install.Varies = true
-			install.Impact.Packages = packageVersions(s.Staged.Upgrade)
-			install.Intent = arriving(s.Staged.Upgrade) // tells the plans of later tasks
 		}
 		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, cleanUp)
 	case s.Stage == major.Torn, majorPackagesRemain(s):
@@ -101,11 +97,24 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 			install.Facts = []any{job.Run}
 		}
 		return oneNodeOnly(t, install, cleanUp)
-	case s.Staging, s.Stage == major.Installed && len(major.WithoutStrayEnterprise(s.Live.Files)) > 0:
-		// Only the staging folder or an unused enterprise repository is left.
+	case needsMajorCleanUp(s):
 		return []module.Change{cleanUp}, nil
 	}
 	return nil, nil
+}
+
+func describeMajorPackages(install *module.Change, simulation packages.Simulation) {
+	install.Summary += ": " + simulation.Count()
+	install.Before, install.After = versions(simulation)
+	install.Varies = true // the list of packages may differ in the next plan
+	install.Impact.Packages = packageVersions(simulation)
+	install.Intent = arriving(simulation) // tells the plans of later tasks
+}
+
+// needsMajorCleanUp reports whether the staging folder or an unused enterprise repository is left.
+func needsMajorCleanUp(s major.AptState) bool {
+	// WithoutStrayEnterprise returns only the source files that need a correction.
+	return s.Staging || (s.Stage == major.Installed && len(major.WithoutStrayEnterprise(s.Live.Files)) > 0)
 }
 
 // majorPackagesRemain reports whether an installation may only look complete. apt may have stopped between two runs of
@@ -130,7 +139,8 @@ func oneNodeOnly(t module.Target, changes ...module.Change) ([]module.Change, er
 // is safe to repeat, installs the checked package lists, and registers the undo.
 func (a majorInstallArgs) switchChange(host string, s major.AptState, sources major.Sources, predicted string) module.Change {
 	c := module.Change{
-		ID: host + "/sources", Host: host, Action: module.Update, Summary: "switch the apt sources to trixie", Prepares: true,
+		ID: host + "/sources", Host: host, Action: module.Update, Summary: "switch the apt sources to trixie",
+		Prepares: true, // it is reverted if the run fails before the installation begins
 		Undo: &module.Undo{
 			Host: host, Summary: "restore the apt sources of " + host, State: host + " has the apt sources of trixie",
 			Command: transport.Command{Script: major.RestoreScript(detach.Unit(host, Job), module.UndoCaveat), Timeout: time.Minute},
@@ -154,123 +164,4 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 		c.Before, c.After = major.DescribeSources(s.Live.Files), major.DescribeSources(sources.Files)
 	}
 	return c
-}
-
-// install starts or resumes the upgrade. Its error is Untouched only if the node still has all packages of Proxmox VE
-// 8.
-func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
-	s, err := readAptState(ctx, t)
-	if err != nil {
-		return err
-	}
-	if s.Stage <= major.Switched {
-		return a.checkAndInstall(ctx, t, s.Live, a.limits())
-	}
-	err = a.resume(ctx, t, s)
-	if untouched, ok := errors.AsType[*module.UntouchedError](err); ok {
-		return untouched.Cause // an earlier attempt has already changed the node
-	}
-	return err
-}
-
-// checkAndInstall checks apt's simulation, downloads the missing packages, checks the cluster, and runs the
-// installation.
-func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
-	host := t.Host().Name
-	aptChoosesVersions := !s.Terms.Pinned && !s.Estimated() // fixed or tested versions are only checked by the downloader
-	if aptChoosesVersions {
-		if _, err := checkMajorUpgrade(ctx, t, s, limits, nil); err != nil {
-			return module.Untouched(err)
-		}
-	}
-	downloader := a.newDownloader()
-	downloader.Refresh = func(ctx context.Context) error { return refreshLists(ctx, t, host, majorGate) }
-	downloader.Judge = func(ctx context.Context, s packages.State) error {
-		_, err := checkMajorUpgrade(ctx, t, s, limits, apt.StockLists)
-		return err
-	}
-	s, err := downloader.Fill(ctx, t, host, s)
-	complete := s.Upgrade.Nothing() && len(s.Unfinished) == 0
-	if err != nil || complete {
-		return module.Untouched(err)
-	}
-	if err := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).checkClusterGates(ctx, t, majorGate, s); err != nil {
-		return module.Untouched(err)
-	}
-	return runUpgradeJob(ctx, t, s, majorCommand())
-}
-
-func majorCommand() transport.Command {
-	return upgradeCommand(append([]string{major.FixBroken}, apt.FromStock...)...)
-}
-
-// resumeFreeRoot caps min_free_root for an upgrade that has already used part of that space.
-const resumeFreeRoot = 1024 * mib
-
-// resume continues an upgrade that is still running or was interrupted.
-func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.AptState) error {
-	host := t.Host().Name
-	if _, running := s.Live.Running(Job); running {
-		return runUpgradeJob(ctx, t, s.Live, majorCommand())
-	}
-	if len(s.Live.Unfinished) > 0 || s.Live.Interrupted {
-		// dpkg cannot configure a package whose dependencies are not unpacked yet; apt brings them.
-		failure := configure(ctx, t)
-		var err error
-		if s, err = readAptState(ctx, t); err != nil {
-			return errors.Join(failure, err)
-		}
-		aptCanContinue := !s.Live.Interrupted && !s.Live.Upgrade.Nothing()
-		if failure != nil && !aptCanContinue {
-			return failure
-		}
-	}
-	if err := disableStrayEnterprise(ctx, t, s); err != nil {
-		return err
-	}
-	downloaded := s.Live.Stocked()
-	mayNeedMirror := len(s.Live.Missing) > 0 || !s.Staging
-	if !downloaded && mayNeedMirror { // the mirror may no longer have the versions of the lists
-		if err := refreshLists(ctx, t, host, majorGate); err != nil {
-			return err
-		}
-	}
-	s, err := readAptState(ctx, t)
-	if err != nil {
-		return err
-	}
-	l := a.limits()
-	l.FreeRoot = min(l.FreeRoot, resumeFreeRoot)
-	return a.checkAndInstall(ctx, t, s.Live, l)
-}
-
-func disableStrayEnterprise(ctx context.Context, t module.Target, s major.AptState) error {
-	for path, text := range major.WithoutStrayEnterprise(s.Live.Files) {
-		if err := putText(ctx, t, path, text, 0); err != nil {
-			return err
-		}
-		t.Log(t.Host().Name, "disabled "+path)
-	}
-	return nil
-}
-
-// finishMajor cleans up after the installation. It removes the staging folder last, because every run checks LVM's
-// filter again while that folder exists.
-func finishMajor(ctx context.Context, t module.Target) error {
-	s, err := readAptState(ctx, t)
-	if err != nil {
-		return err
-	}
-	if err := disableStrayEnterprise(ctx, t, s); err != nil {
-		return err
-	}
-	if err := startQDevice(ctx, t); err != nil {
-		return err
-	}
-	if len(s.LostFilters) > 0 {
-		return fmt.Errorf("global_filter in /etc/lvm/lvm.conf has lost %s: after a reboot, LVM would activate volumes inside guests' disks\n"+
-			"  next: copy the filter from %s/lvm.conf (or delete that copy to accept the change), run update-initramfs -u -k all, then resume",
-			strings.Join(s.LostFilters, ", "), major.SourcesBackup)
-	}
-	return members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"rm", "-rf", major.StagingDir}, Mutates: true})
 }

@@ -14,9 +14,16 @@ import (
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
-// This file has the steps of a planned shutdown of a whole cluster, one without a deadline. It saves the list of running
-// guests, stops HA, shuts the guests down in stages (one for each startup order), and schedules each node's power-off.
-// Any failure before that last step leaves all nodes on. power_off.go decides the order; s.up are the reachable nodes.
+// This file has the steps of a planned shutdown of a whole cluster, one without a deadline:
+//
+//  1. Save the list of running guests (the shutdown record), for cluster_start.
+//  2. Stop HA.
+//  3. Shut the guests down in stages, one for each startup order.
+//  4. Prepare the next boot: disable autostarts, and set Ceph's noout flag.
+//  5. Schedule each node's power-off. Only now do the guests in s.Last stop, such as the one that runs pxrun.
+//
+// Any failure before the last step leaves all nodes on. readAndSchedule changes nothing: it fills s with the reachable
+// nodes (up) and the Stages. s.StopHA, s.Down and s.Order only build the commands for steps 2, 3 and 5.
 
 // plan reads the cluster and runs the safety checks, both the site's own gates and the built-in ones. It returns either
 // their refusals or the steps of the stop.
@@ -39,7 +46,7 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 		if v.Stops() {
 			refusals = append(refusals, v.Refusal("", stopGate))
 		} else {
-			t.Record(s.up[0], v.Reading)
+			t.Record(s.up[0], v.Reading) // the journal notes an accepted problem
 		}
 	}
 	refusals = append(refusals, refuseUnstartable(t, s.policy(t), stopGate, s.startRefusals(ctx, t))...)
@@ -47,15 +54,17 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 		return nil, refusals
 	}
 	steps := s.steps(cephState)
-	steps[0].Impact.Warnings = s.servers.Notes()
+	steps[0].Impact.Warnings = s.servers.Notes() // about guests that the cluster itself needs, such as a storage VM
 	return steps, nil
 }
 
 // startRefusals refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.
 func (s *clusterStop) startRefusals(ctx context.Context, t module.Target) module.Refusals {
 	var ids []int
-	for _, g := range s.guestsWhere(func(g guest.Guest) bool { return s.quorate() && s.wasRunning(g) && slices.Contains(s.up, g.Node) }) {
-		ids = append(ids, g.ID)
+	for _, g := range s.site.Guests {
+		if s.quorate() && s.wasRunning(g) && slices.Contains(s.up, g.Node) {
+			ids = append(ids, g.ID)
+		}
 	}
 	return provision.StartRefusals(ctx, t, ids...)
 }
@@ -81,8 +90,8 @@ func (s *clusterStop) steps(cephState *ceph.Cluster) (changes []module.Change) {
 			changes[len(changes)-1].Impact = stopsOf(stage)
 		}
 	}
-	if onboots, resources := s.autostartsToDisable(); len(onboots)+len(resources) > 0 && s.quorate() {
-		guests := guestList(slices.Concat(onboots, resources))
+	if onbootGuests, haGuests := s.autostartsToDisable(); len(onbootGuests)+len(haGuests) > 0 && s.quorate() {
+		guests := guestList(slices.Concat(onbootGuests, haGuests))
 		add("hold", "keep onboot and HA from starting "+guests+" before cluster_start", s.disableAutostarts, guests)
 	}
 	if cephState != nil && !slices.Contains(cephState.Map.Flags, "noout") {
@@ -151,7 +160,7 @@ func (s *clusterStop) shutDown(ctx context.Context, t module.Target, stage int) 
 
 func (s *clusterStop) warnOfForcedStops(t module.Target, r power.Record, guests []guest.Guest) {
 	for _, g := range guests {
-		if _, hard := r[power.Entry{Stop: s.ID, Kind: power.Hard, Name: g.SID()}]; hard {
+		if _, forced := r[power.Entry{Stop: s.ID, Kind: power.Hard, Name: g.SID()}]; forced {
 			t.Warn(g.Node, g.String()+" did not shut down in time and was forced to stop")
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,71 +12,12 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/power"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // This file reads a cluster for the modules that stop and start it as a whole: power_off, power_on and power_restore.
 // Nodes may be off and quorum may be missing, so readPowerView never fails. It returns a powerView with whatever could
 // be read. That includes the shutdown record, the file in which power_off lists what must be restored.
-
-// powerNode is the state that a node can report without /etc/pve, during the stop or start of a whole cluster.
-type powerNode struct {
-	bootID  string
-	running []string // the running guests, such as "vm:100"
-	record  string   // the text of the node's shutdown record
-
-	hasMonitor    bool // the node has a Ceph monitor
-	hasCephConfig bool
-	haRunning     bool // one of the two HA services has not stopped yet
-	haOff         bool // one of the two HA services is not active
-
-	offScheduled bool // pxrun has scheduled the node's power-off
-	poweringOff  bool // that power-off has begun
-	stopping     bool // the node is shutting down, for any reason
-}
-
-// powerNodeScript prints one fact on each line, then the line "record", and then the shutdown record.
-const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/random/boot_id)"
-running_guests || exit 1
-for d in /var/lib/ceph/mon/*; do [ ! -d "$d" ] || echo monitor; done
-[ ! -L /etc/ceph/ceph.conf ] || echo ceph
-[ ! -d ` + power.Orders + ` ] || echo ordered
-[ ! -e ` + power.Going + ` ] || echo going
-systemctl is-system-running
-systemctl is-active pve-ha-lrm pve-ha-crm
-echo record
-[ ! -e ` + power.File + ` ] || cat ` + power.File
-
-func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode, error) {
-	var n powerNode
-	out, err := outputOf(ctx, t, node, "read guests and "+power.File, transport.Command{Script: powerNodeScript, Timeout: time.Minute})
-	if err != nil {
-		return n, err
-	}
-	head, record, _ := strings.Cut(out, "\nrecord\n")
-	lines := strings.Split(head, "\n")
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(lines, w) })
-	}
-	n = powerNode{
-		bootID:        strings.TrimPrefix(lines[0], "boot "),
-		record:        record,
-		hasMonitor:    has("monitor"),
-		hasCephConfig: has("ceph"),
-		haRunning:     has("active", "activating", "deactivating"),
-		haOff:         has("inactive", "failed", "deactivating"),
-		offScheduled:  has("ordered"),
-		poweringOff:   has("going"),
-		stopping:      has("stopping"),
-	}
-	n.running = slices.DeleteFunc(lines, func(l string) bool { return !strings.HasPrefix(l, "vm:") && !strings.HasPrefix(l, "ct:") })
-	return n, nil
-}
-
-// isRebooting reports whether something other than pxrun is shutting the node down, which cancels the scheduled
-// power-off.
-func (n powerNode) isRebooting() bool { return n.stopping && !n.poweringOff }
 
 // powerView is the state of a cluster that is stopping or starting, as far as it could be read.
 type powerView struct {
@@ -119,8 +59,16 @@ func readPowerView(ctx context.Context, t module.Target, nodes []string, within 
 	v := readPowerNodes(ctx, t, nodes, within)
 	ctx, cancel := context.WithTimeout(ctx, 2*within)
 	defer cancel()
+	v.readGuestConfigs(ctx, t)
+	return v
+}
+
+// readGuestConfigs sets v.site from the first node that has quorum, or else from a node without it. If no node answers,
+// v.site stays empty.
+func (v *powerView) readGuestConfigs(ctx context.Context, t module.Target) {
 	var mu sync.Mutex
-	_, _ = members.Ask(ctx, v.up, func(ctx context.Context, node string) (*guest.Site, error) { // a failure leaves v.site empty
+	// Ask tries the nodes, possibly several at once, until one call returns no error.
+	_, _ = members.Ask(ctx, v.up, func(ctx context.Context, node string) (*guest.Site, error) {
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
 			return nil, err
@@ -140,7 +88,6 @@ func readPowerView(ctx context.Context, t module.Target, nodes []string, within 
 		}
 		return s, nil
 	})
-	return v
 }
 
 var errNoQuorum = errors.New("no node has quorum and can read /etc/pve")
@@ -189,8 +136,10 @@ func (v *powerView) askCeph(ctx context.Context, t module.Target) (*ceph.Cluster
 		}
 		c, err := ceph.ReadCluster(ctx, node, conn)
 		switch {
-		case err != nil, c.Answers:
+		case err != nil:
 			return c, err
+		case c.Answers: // Ceph has responded
+			return c, nil
 		case c.Conf == nil && len(c.Unread) == 0: // everything was read, and there is no ceph.conf
 			return nil, nil
 		}

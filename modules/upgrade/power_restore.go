@@ -13,16 +13,16 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
-	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // The module power_restore is the second half of the runbook cluster_start. It works through the shutdown record that
 // power_off has left on the nodes. Each entry of that record names something to restore: a guest that ran (power.Ran),
 // a guest whose onboot or HA state was changed (power.Onboot, power.HAState), stopped HA services (power.HAOff), or
 // Ceph's noout flag (power.Flag). Entries that could not be restored stay open for the next run.
+//
+// This file checks that the cluster is ready, and decides which guests start. power_restore_steps.go has the changes.
 
 //go:embed power_restore.md
 var powerRestoreDoc string
@@ -51,11 +51,12 @@ func powerRestore() module.Module {
 type clusterRestore struct {
 	args          powerRestoreArgs
 	expectedNodes []string
-	*powerView
+	*powerView    // the reachable nodes (up), the guests (site) and the shutdown record
 }
 
 func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArgs) ([]module.Change, error) {
-	held.Ends(t) // later tasks need not leave out changes to the settings that this task restores
+	// While a cluster is stopped, other tasks leave its temporary settings alone. After this task, they no longer need to.
+	held.Ends(t)
 	nodes, err := nodesExceptDead(t, args.Dead)
 	if err != nil {
 		return nil, err
@@ -113,7 +114,8 @@ func (r clusterRestore) shouldRun(g guest.Guest) bool {
 		return false
 	case g.ByHA():
 		ranUnderHA := r.record.Has(power.Ran, g.SID()) && g.Managed.State == "started"
-		return r.record.Has(power.HAState, g.SID()) || ranUnderHA
+		stoppedInHAByPxrun := r.record.Has(power.HAState, g.SID())
+		return stoppedInHAByPxrun || ranUnderHA
 	}
 	return r.record.Has(power.Ran, g.SID())
 }
@@ -124,6 +126,7 @@ func (r clusterRestore) needsStart(g guest.Guest) bool {
 	return r.shouldRun(g) && (!r.runs(g) || notRequested)
 }
 
+// usable reports whether both pxrun and the cluster can reach a node.
 func (r clusterRestore) usable(node string) bool {
 	return slices.Contains(r.up, node) && r.site.Online(node)
 }
@@ -131,159 +134,4 @@ func (r clusterRestore) usable(node string) bool {
 func (r clusterRestore) startable(g guest.Guest) bool {
 	movedByHA := g.ByHA() && slices.Contains(r.args.Dead, g.Node)
 	return r.needsStart(g) && (r.usable(g.Node) || movedByHA)
-}
-
-// thawScript lets HA fence the given dead nodes and recover their guests. HA keeps a node's guests frozen for as long
-// as the last status of the node's agent says "restart".
-const thawScript = `for n in "$@"; do
-	f=/etc/pve/nodes/$n/lrm_status
-	[ -e "$f" ] || continue
-	status=$(sed 's/"restart"/"active"/' "$f") && printf '%s\n' "$status" >"$f" || exit 1
-done`
-
-// steps returns the changes of the start in their order: Ceph, HA, the guests by startup order, onboot, and the final
-// check.
-func (r clusterRestore) steps() (changes []module.Change) {
-	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
-		changes = append(changes, powerStep(r.site.From, id, summary, apply, facts...))
-	}
-	if len(r.cephNodes()) > 0 && r.args.CephWithin > 0 {
-		add("ceph", "wait until all Ceph data is available", r.awaitCeph)
-	}
-	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
-		add("noout", "unset Ceph's noout flag", r.unsetNoout)
-	}
-	haStopped := r.nodesWhere(func(n powerNode) bool { return n.haOff })
-	haStopped = slices.DeleteFunc(haStopped, func(node string) bool { return !r.record.Has(power.HAOff, node) })
-	if len(haStopped) > 0 {
-		add("ha", "start the HA services on "+strings.Join(haStopped, ", "), func(ctx context.Context, t module.Target) error {
-			return runOnEach(ctx, t, haStopped, "start the HA services", transport.Command{
-				Argv: []string{"systemctl", "start", "pve-ha-crm", "pve-ha-lrm"}, Mutates: true, Timeout: 5 * time.Minute,
-			})
-		}, haStopped)
-	}
-	if len(r.args.Dead) > 0 && len(r.site.HA.Resources) > 0 {
-		add("dead", "let HA recover the guests of "+strings.Join(r.args.Dead, ", "), func(ctx context.Context, t module.Target) error {
-			return runOn(ctx, t, r.site.From, "unfreeze HA resources", transport.Command{Script: thawScript, Argv: r.args.Dead, Mutates: true, Timeout: time.Minute})
-		}, r.args.Dead)
-	}
-	queue := &moves.StartQueue{Servers: r.servers}
-	for _, stage := range power.Stages(r.guestsWhere(r.startable)) {
-		starts := r.queueStarts(queue, stage)
-		add(stageName(stage), "start "+guestList(stage), func(ctx context.Context, t module.Target) error {
-			return r.start(ctx, t, starts)
-		}, guestList(stage))
-	}
-	onboots := r.guestsWhere(func(g guest.Guest) bool { return r.record.Has(power.Onboot, g.SID()) && r.usable(g.Node) })
-	if len(onboots) > 0 {
-		summary := "turn on onboot of " + guestList(onboots) + " again"
-		unwanted := slices.DeleteFunc(slices.Clone(onboots), func(g guest.Guest) bool { return !r.startsUnwanted(g) })
-		if len(unwanted) > 0 {
-			summary += ", and shut down " + guestList(unwanted) + ", which did not run before the stop"
-		}
-		add("onboot", summary, func(ctx context.Context, t module.Target) error {
-			restore := func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }
-			return onlyWarn(ctx, t, forGuestsByNode(ctx, onboots, restore))
-		}, guestList(onboots), guestList(unwanted))
-	}
-	add("close", "verify the cluster start, and remove the shutdown record of "+r.record.Since(), r.verifyAndCloseRecord, r.record.Since())
-	return changes
-}
-
-// onlyWarn makes a failure a warning, unless the run must end.
-func onlyWarn(ctx context.Context, t module.Target, err error) error {
-	if err == nil {
-		return nil
-	}
-	if stop := module.GoOn(ctx, t, t.Host().Name); stop != nil {
-		return stop
-	}
-	t.Warn(t.Host().Name, err.Error())
-	return nil
-}
-
-func (r clusterRestore) awaitCeph(ctx context.Context, t module.Target) error {
-	err := t.WaitFor(ctx, module.Condition{Name: "all Ceph data is available", Timeout: r.args.CephWithin, Every: 5 * time.Second, Check: func(ctx context.Context) error {
-		c, err := r.askCeph(ctx, t)
-		if c != nil && c.Status.Serving() != "" { // Serving says why data is unavailable
-			return errors.New(c.Status.Serving())
-		}
-		return err
-	}})
-	if err != nil {
-		return fmt.Errorf("%w\nTo start the guests anyway: pxrun apply cluster_start --arg ceph_within=0s", err)
-	}
-	return nil
-}
-
-func (r clusterRestore) unsetNoout(ctx context.Context, t module.Target) error {
-	err := runOn(ctx, t, r.cephNodes()[0], "unset noout", nooutCommand("unset"))
-	if err == nil { // record it now, because a noout flag that is found later was set by somebody else
-		err = r.markDone(ctx, t, func(e power.Entry) bool { return e.Kind == power.Flag })
-	}
-	return onlyWarn(ctx, t, err)
-}
-
-// markDone marks entries of the shutdown record as done on the reachable nodes.
-func (r clusterRestore) markDone(ctx context.Context, t module.Target, done func(power.Entry) bool) error {
-	for e, was := range r.record {
-		r.record[e] = was || done(e)
-	}
-	return runOnEach(ctx, t, r.up, "write the shutdown record", power.Append(r.record))
-}
-
-// verifyAndCloseRecord reads the cluster again, marks the restored entries as done, and fails if any entry remains.
-func (r clusterRestore) verifyAndCloseRecord(ctx context.Context, t module.Target) error {
-	r.powerView = readPowerView(ctx, t, r.expectedNodes, powerReadTimeout)
-	if !r.hasCurrentConfigs() {
-		return errNoQuorum
-	}
-	open, problems := r.findUnrestored(t)
-	if err := r.markDone(ctx, t, func(e power.Entry) bool { return !open[power.Entry{Kind: e.Kind, Name: e.Name}] }); err != nil {
-		return err
-	}
-	if len(problems) > 0 {
-		return fmt.Errorf("%s\nThese items stay in the shutdown record. Fix the cause, then run: pxrun apply cluster_start\n"+
-			"If a node stays off, add --arg 'dead=[\"NODE\"]' to let HA recover its guests. "+
-			"To leave a guest stopped, add --arg 'skip=[ID]'", strings.Join(problems, "\n"))
-	}
-	if len(r.up) < len(t.Cluster().Nodes) { // keep the record: its done entries must override the old copy on a node that returns
-		return nil
-	}
-	return runOnEach(ctx, t, r.up, "remove the shutdown record", transport.Command{Argv: []string{"rm", "-f", power.File}, Mutates: true, Timeout: time.Minute})
-}
-
-// findUnrestored returns the entries that must stay open, keyed by kind and name only, and the reasons for the user.
-// It also warns about guests that run although they did not before the stop.
-func (r clusterRestore) findUnrestored(t module.Target) (map[power.Entry]bool, []string) {
-	open := map[power.Entry]bool{}
-	var problems []string
-	keepOpen := func(name, why string, kinds ...string) {
-		problems = append(problems, why)
-		for _, kind := range kinds {
-			open[power.Entry{Kind: kind, Name: name}] = true
-		}
-	}
-	for _, g := range r.site.Guests {
-		if r.needsStart(g) {
-			why := fmt.Sprintf("%s is not running on %s", g, g.Node)
-			if g.Lock != "" {
-				why += fmt.Sprintf(". It is locked (%s): check the guest, then run on its node: %s unlock %d", g.Lock, g.Kind.Tool(), g.ID)
-			}
-			keepOpen(g.SID(), why, power.Ran, power.HAState)
-		}
-		if !g.OnBoot && r.record.Has(power.Onboot, g.SID()) {
-			keepOpen(g.SID(), "onboot is still off for "+g.String(), power.Onboot)
-		}
-		if r.record.Has(power.Onboot, g.SID()) && !r.record.Has(power.Ran, g.SID()) && r.runs(g) {
-			t.Warn(g.Node, g.String()+" is running, but was not running before the cluster stopped")
-		}
-	}
-	if r.record.Has(power.Flag, "noout") && len(r.cephNodes()) > 0 {
-		keepOpen("noout", "Ceph's noout is still set", power.Flag)
-	}
-	for _, name := range r.record.Open(power.Serves) { // the next attempt needs the order too
-		open[power.Entry{Kind: power.Serves, Name: name}] = len(problems) > 0
-	}
-	return open, problems
 }

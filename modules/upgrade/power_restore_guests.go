@@ -26,7 +26,8 @@ import (
 const removeBackupLockScript = `[ "$4" != backup ] || has_backup || "$1" unlock "$2"
 `
 
-// startOnceScript starts a guest unless the node's boot has already started it.
+// startOnceScript waits for the node's own autostarts, and then starts the guest unless it is already running. A VM in
+// the state prelaunch has a process only for a backup, and so still needs the start.
 var startOnceScript = guest.StartFunc + guest.RunningFunc + awaitBootScript + `if running_guests | grep -qx "$3"; then
 	[ "$1" = qm ] && qm status "$2" | grep -q prelaunch || exit 0 # a backup's QEMU does not run the guest
 else
@@ -37,11 +38,12 @@ start_guest "$1" "$2"`
 var prepareHAStartScript = guest.StartFunc + `await_unlock "$1" "$2" || exit
 ` + removeBackupLockScript
 
-// queueStarts adds the guests of one startup order to the queue.
+// queueStarts prepares the starts of one stage, without running them. The queue is shared by all stages.
 func (r clusterRestore) queueStarts(queue *moves.StartQueue, stage []guest.Guest) []*moves.QueuedStart {
 	return lists.Map(stage, func(g guest.Guest) *moves.QueuedStart {
 		start := queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
-			return moves.RecordStart(ctx, t, g, r.startOne(ctx, t, g, onLocked))
+			err := r.startOne(ctx, t, g, onLocked)
+			return moves.RecordStart(ctx, t, g, err)
 		})
 		start.Delay = g.Startup.Up
 		return start
@@ -52,7 +54,8 @@ func (r clusterRestore) queueStarts(queue *moves.StartQueue, stage []guest.Guest
 func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*moves.QueuedStart) error {
 	const atOnce = 4 // for each node
 	guests := lists.Map(stage, func(s *moves.QueuedStart) guest.Guest { return s.Guest })
-	stopWatchingHA := moves.NewHAStarts(r.site.From, lists.Filter(guests, guest.Guest.ByHA)...).Watch(ctx, t)
+	haGuests := lists.Filter(guests, guest.Guest.ByHA)
+	stopWatchingHA := moves.NewHAStarts(r.site.From, haGuests...).Watch(ctx, t)
 	defer stopWatchingHA()
 	starts := pool.New().WithErrors().WithMaxGoroutines(atOnce * len(r.up))
 	var delay time.Duration
@@ -70,7 +73,7 @@ func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*mov
 
 // awaitRunning waits until the guests are running, and reports those that are not.
 func (r clusterRestore) awaitRunning(ctx context.Context, t module.Target, starts []*moves.QueuedStart) error {
-	var down []*moves.QueuedStart
+	var down []*moves.QueuedStart // as of the latest check
 	err := t.WaitFor(ctx, module.Condition{Name: "the guests are running", Timeout: r.args.StartWithin, Check: func(ctx context.Context) error {
 		now := readPowerNodes(ctx, t, r.up, powerReadTimeout)
 		if ctx.Err() != nil {
@@ -96,7 +99,8 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 		}
 		return moves.Start{Guest: g, Command: command, OnLocked: onLocked}.Run(ctx, t)
 	}
-	if r.usable(g.Node) {
+	nodeIsUp := r.usable(g.Node) // otherwise the node stays off, and HA recovers the guest elsewhere
+	if nodeIsUp {
 		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), startTests(r.servers, g)); err != nil {
 			return err
 		}
@@ -104,7 +108,7 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 	if !g.ByHA() {
 		return runScript(startOnceScript)
 	}
-	if r.usable(g.Node) { // otherwise the node is dead, and HA recovers the guest elsewhere
+	if nodeIsUp {
 		if err := runScript(prepareHAStartScript); err != nil {
 			return err
 		}
@@ -120,7 +124,9 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 // clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
 func (r clusterRestore) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
 	// Only "disabled" clears the error. Record that first, so that a later run starts the guest after an interruption.
-	note := power.Append(power.Record{{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}: false})
+	entry := power.Entry{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}
+	const done = false
+	note := power.Append(power.Record{entry: done})
 	if err := runOnEach(ctx, t, r.up, "write the shutdown record", note); err != nil {
 		return err
 	}
@@ -134,24 +140,4 @@ func (r clusterRestore) clearError(ctx context.Context, t module.Target, g guest
 		}
 		return nil
 	}})
-}
-
-// startsUnwanted reports whether the boot starts a guest that did not run, because the stop could not turn off its onboot.
-func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
-	return g.OnBoot && !r.record.Has(power.Ran, g.SID())
-}
-
-// stopStrayScript shuts a guest down if the node's boot has started it.
-const stopStrayScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
-exec "$1" shutdown "$2"`
-
-// restoreOnboot turns a guest's onboot on again. If it was never turned off and the guest should not run, restoreOnboot
-// shuts the guest down instead.
-func (r clusterRestore) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
-	if r.startsUnwanted(g) {
-		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
-			Script: stopStrayScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,
-		})
-	}
-	return runOn(ctx, t, g.Node, "turn on onboot of "+g.String(), restoreOnbootCommand(g))
 }

@@ -15,10 +15,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// When a node returns to service (type filling), its guests migrate back. If the update has broken the node, a guest
-// can end up stopped and locked there. A "rescue" unlocks the guest, moves it to the node on which it last ran (always
-// called last below), and starts it. qm and pct may be what is broken, so unlocking and moving each have a fallback
-// that does without them. A guest is rescued only if both nodes confirm that it is not running.
+// When a node (f.node) returns to service, its guests migrate back. If the update has broken the node, a guest can end
+// up stopped and locked there. A "rescue" takes it back to the node on which it last ran, always called last below:
+//
+//  1. Confirm that neither node runs the guest, and that no task is working on it.
+//  2. Remove the lock of the failed migration (release_unlock.go).
+//  3. Migrate the stopped guest to last, and start it. qm and pct may be what is broken, so the API is the fallback.
+//  4. Verify that the guest is running.
 
 // rescueScript starts a stopped guest ($1) on the node where it last ran ($2), and first migrates it there from the
 // released node ($3). It respects a stop that somebody has ordered since a time ($4).
@@ -26,16 +29,8 @@ var rescueScript = reviveScript + `mkdir -p ` + notesDir + ` || exit 1
 since=$4
 revive "$1" "$2" "$3"`
 
-// reassignScript moves the configuration $1 to $2, as a migration does. The lock keeps the guest from starting meanwhile.
-const reassignScript = `grep -q '^lock: migrate' "$1" && mv "$1" "$2"`
-
-// deleteLockScript deletes a migration's lock from the configuration $1, under the lock file $2, as remove_lock of
-// PVE::AbstractConfig does. The API cannot unlock a container: PUT config refuses a locked one, and has no skiplock.
-const deleteLockScript = `mkdir -p "${2%/*}" && flock -w 10 "$2" sh -c '
-sed "/^lock: migrate\$/d" "$1" >"$1.tmp.$$" && mv "$1.tmp.$$" "$1" || { rm -f "$1.tmp.$$"; exit 1; }' sh "$1"`
-
-// rescue starts a guest that has failed while returning, on the node where it last ran. It adds the outcome to the
-// failure, because a node that cannot run its guests must not return to service.
+// rescue handles the failure of a returning guest. It always returns an error, which includes the rescue's outcome,
+// because a node that cannot run its guests must not return to service.
 func (f filling) rescue(ctx context.Context, t module.Target, g guest.Guest, last string, failure error) error {
 	if ctx.Err() != nil {
 		return failure
@@ -89,7 +84,12 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 	if err := f.migrateAndStart(ctx, t, g, last); err != nil {
 		return "", err
 	}
-	site, err := moves.Again(ctx, t, f.w.actor, site.Names()...)
+	return f.verifyRescue(ctx, t, site.Names(), g, move)
+}
+
+// verifyRescue reads the nodes again, records the guest's move, and returns the node on which it runs.
+func (f filling) verifyRescue(ctx context.Context, t module.Target, nodes []string, g guest.Guest, move guest.Move) (string, error) {
+	site, err := moves.Again(ctx, t, f.w.actor, nodes...)
 	if err != nil {
 		return "", err
 	}
@@ -101,19 +101,6 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 		t.Record(f.node, module.Moved{Guest: g.String(), From: g.Node, To: now.Node, Way: string(move.Way), Why: "put back"})
 	}
 	return now.Node, nil
-}
-
-// unlockForRescue unlocks a guest with qm or pct. If that tool fails, it hands the guest to last, whose tool works. If
-// that would need a copy of disks or would bypass HA, it deletes the lock from the configuration instead.
-func unlockForRescue(ctx context.Context, t module.Target, g guest.Guest, move guest.Move, last string) error {
-	if unlockGuest(ctx, t, g) == nil {
-		return nil
-	}
-	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
-	if g.Node != last && onlyConfigMoves {
-		return reassignGuest(ctx, t, g, last)
-	}
-	return deleteMigrationLock(ctx, t, g)
 }
 
 // migrateAndStart starts an unlocked guest on its last node. If qm or pct cannot migrate the guest there, the API may.
@@ -132,11 +119,18 @@ func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.G
 	if err != nil {
 		return errors.Join(failure, err)
 	}
-	if now, _ := site.Guest(g.ID); !isStoppedOn(site, now, f.node) {
+	if now, _ := site.Guest(g.ID); !isStoppedOn(site, now, f.node) { // the migration is not what has failed
 		return failure
 	}
+	if err := f.migrateThroughAPI(ctx, t, g, last); err != nil {
+		return fmt.Errorf("%w\n%w", failure, err)
+	}
+	return start.Run(ctx, t) // this time, the script only has to start the guest
+}
+
+func (f filling) migrateThroughAPI(ctx context.Context, t module.Target, g guest.Guest, last string) error {
 	unit := "pxrun-back-" + strconv.Itoa(g.ID)
-	err = runOn(ctx, t, f.node, "migrate "+g.String()+" through the API", transport.Command{
+	err := runOn(ctx, t, f.node, "migrate "+g.String()+" through the API", transport.Command{
 		Argv: []string{
 			"systemd-run", "--quiet", "--collect", "--wait", "--unit=" + unit,
 			"pvesh", "create", fmt.Sprintf("/nodes/%s/%s/%d/migrate", f.node, g.Kind.API(), g.ID), "--target", last,
@@ -144,12 +138,12 @@ func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.G
 		Mutates: true, Timeout: f.args.Move,
 	})
 	if err != nil {
-		return fmt.Errorf("%w\n%w (check: journalctl -u %s)", failure, err, unit)
+		return fmt.Errorf("%w (check: journalctl -u %s)", err, unit)
 	}
-	return start.Run(ctx, t)
+	return nil
 }
 
-// moveWhileStopped is the migration of a stopped guest to the node that has just run it, once its lock is removed.
+// moveWhileStopped computes whether and how a stopped guest could migrate once it is unlocked. It changes nothing.
 func moveWhileStopped(site *guest.Site, g guest.Guest, to string) guest.Move {
 	g.Lock = ""
 	return guest.CanMove(site, g, to, guest.Options{LocalDisks: true, Returning: true, Overcommit: true})
@@ -172,93 +166,4 @@ func (f filling) refuseBusyGuest(ctx context.Context, t module.Target, g guest.G
 		}
 	}
 	return nil
-}
-
-func unlockGuest(ctx context.Context, t module.Target, g guest.Guest) error {
-	if g.Lock == "" {
-		return nil
-	}
-	return runOn(ctx, t, g.Node, "unlock "+g.String(), transport.Command{
-		Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: askTimeout,
-	})
-}
-
-// deleteMigrationLock unlocks a guest without using the tools of its node.
-func deleteMigrationLock(ctx context.Context, t module.Target, g guest.Guest) error {
-	lockFile := fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", g.ID)
-	if g.Kind == guest.CT {
-		lockFile = fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", g.ID)
-	}
-	return runOn(ctx, t, g.Node, "delete the lock of "+g.String(), transport.Command{
-		Script: deleteLockScript, Argv: []string{guestConfigOn(g.Node, g), lockFile}, Mutates: true, Timeout: askTimeout,
-	})
-}
-
-func guestConfigOn(node string, g guest.Guest) string {
-	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
-	return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID)
-}
-
-// reassignGuest gives a locked, stopped guest to another node, without using the tools of its present node.
-func reassignGuest(ctx context.Context, t module.Target, g guest.Guest, to string) error {
-	err := runOn(ctx, t, to, "move the configuration of "+g.String(), transport.Command{
-		Script: reassignScript, Argv: []string{guestConfigOn(g.Node, g), guestConfigOn(to, g)}, Mutates: true, Timeout: askTimeout,
-	})
-	if err != nil {
-		return err
-	}
-	g.Node = to
-	return unlockGuest(ctx, t, g)
-}
-
-// returnedFrom is the node from which a guest has migrated back to the released node, or "".
-func (f filling) returnedFrom(g guest.Guest) string {
-	if g.Node != f.node {
-		return ""
-	}
-	if before, _ := f.guest(g.SID()); before.Node != f.node { // where it was when this task was planned
-		return before.Node
-	}
-	recorded, _ := f.l.Find(g.SID()) // it was already back then, so ask the drain record
-	return recorded.To
-}
-
-// startOrRescue starts a guest where it is. If the guest has just migrated back, it removes the lock of that migration
-// first, and rescues a guest that does not start.
-func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
-	last := f.returnedFrom(g)
-	if last == "" {
-		return startAgain(ctx, t, g, f.args.Start, onLocked)
-	}
-	if g.Lock == "backup" {
-		g.Lock = "" // the lock stays in place, and the start waits for its backup
-	}
-	if g.Lock != "" {
-		if !isStoppedOn(f.w.Site, g, f.node, last) {
-			return fmt.Errorf("%s is locked (%s), and may still run on %s", g, g.Lock, last)
-		}
-		if err := f.refuseBusyGuest(ctx, t, g, last); err != nil {
-			return err
-		}
-	}
-	err := unlockGuest(ctx, t, g)
-	if err == nil {
-		err = startAgain(ctx, t, g, f.args.Start, onLocked)
-	}
-	if err != nil {
-		return f.rescue(ctx, t, g, last, err)
-	}
-	return nil
-}
-
-// rescueHAGuests rescues the guests that have returned to the node, and that the HA manager has stopped trying to start.
-func (f filling) rescueHAGuests(ctx context.Context, t module.Target, dead []deadGuest) error {
-	var errs []error
-	for _, d := range dead {
-		last := f.returnedFrom(d.guest)
-		if d.lasting && last != "" && !slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID)) {
-			errs = append(errs, f.rescue(ctx, t, d.guest, last, errors.New(d.saw)))
-		}
-	}
-	return errors.Join(errs...)
 }

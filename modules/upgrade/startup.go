@@ -3,14 +3,11 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/infra"
-	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -19,14 +16,15 @@ import (
 // emptying) shuts guests down, and when the return to service (type filling) starts them. Startup.Lead is pxrun's
 // addition, which puts an infrastructure guest ("server") before the guests that need it.
 
-// isSmallCluster reports whether the site is a single node, two without a QDevice, or two of which one is a spare:
-// a node that the run skips because it is off.
+// isSmallCluster reports whether the site is a single node, two without a QDevice, or two of which one is a spare (a node
+// that the run skips because it is off). There, pxrun keeps the order of startall even for guests without the option.
 func (w *world) isSmallCluster() bool {
 	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
 	return len(w.Names()) == 1 || w.ballot().Pair() || hasSpare
 }
 
-// startupGroup names the group of changes for guests with the same startup order.
+// startupGroup returns a Change.Group that only guests with the same startup order share, so that only these are
+// started or stopped together.
 func startupGroup(group string, g guest.Guest) string {
 	if lead := g.Startup.Lead; lead > 0 {
 		return fmt.Sprintf("%s/%d-%d", group, g.Startup.Rank(), lead)
@@ -42,67 +40,39 @@ func startupGroup(group string, g guest.Guest) string {
 func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change {
 	hasOrder := func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }
 	if e.w.isSmallCluster() || slices.ContainsFunc(guests, hasOrder) {
-		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) })
+		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) }) // in reverse
 	}
-	locked := slices.DeleteFunc(slices.Clone(guests), func(g guest.Guest) bool { return g.Lock == "" })
+	locked := lists.Filter(guests, func(g guest.Guest) bool { return g.Lock != "" })
 	var out []module.Change
 	for _, g := range guests {
-		c := e.stop(g)
-		stop := c.Apply
-		c.Apply = func(ctx context.Context, t module.Target) error {
-			for _, other := range locked { // wait for all locks first, so that no guest is down during the wait
-				if err := e.awaitUnlocked(ctx, t, other); err != nil {
-					return err
-				}
-			}
-			return stop(ctx, t)
-		}
-		out = append(out, c)
+		out = append(out, e.stopAfterUnlocks(g, locked))
 	}
-	if e.deferring || e.args.OnlyOld { // the reboot task handles onboot, or there is no reboot
+	rebootTaskHandlesOnboot := e.deferring
+	neverReboots := e.args.OnlyOld // the drain only serves to give VMs the installed QEMU
+	if rebootTaskHandlesOnboot || neverReboots {
 		return out
 	}
 	return append(out, e.suspendOnboot(l)...)
 }
 
-// guestsNotToAutostart returns the guests that the node's boot must not start. It omits guests that provide network
-// access or DNS, because pxrun may need them to reach the node.
-func (e emptying) guestsNotToAutostart(l *ledger) []guest.Guest {
-	byOrder := lists.Map(e.guestsDelayedByOrder(l), guest.Guest.SID)
-	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
-		if _, ran := l.Find(g.SID()); ran && e.w.servers.Has(g.ID, infra.Access, infra.Names) {
-			return false
+// stopAfterUnlocks returns the change that shuts g down. It first waits for all locked guests, so that no guest is down
+// while the drain waits for another one's backup.
+func (e emptying) stopAfterUnlocks(g guest.Guest, locked []guest.Guest) module.Change {
+	c := e.stop(g)
+	shutDown := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		for _, other := range locked {
+			if err := e.awaitUnlocked(ctx, t, other); err != nil {
+				return err
+			}
 		}
-		return slices.Contains(byOrder, g.SID()) || e.startsAfterServer(l, g)
-	})
+		return shutDown(ctx, t)
+	}
+	return c
 }
 
-// guestsDelayedByOrder returns the guests that the boot must not start, regardless of their dependencies. In a small
-// cluster, these are the guests that were not running, and those ordered after a guest that only the task release will
-// start.
-func (e emptying) guestsDelayedByOrder(record *ledger) []guest.Guest {
-	if !e.w.isSmallCluster() {
-		return e.keepStopped
-	}
-	// Find the first guest in the start order that the drain stops and the boot does not start.
-	firstRankWithoutOnboot := math.MaxInt
-	for _, g := range e.w.Guests {
-		if entry, _ := record.Find(g.SID()); entry.Fate == rolling.StopsIt && !g.OnBoot {
-			firstRankWithoutOnboot = min(firstRankWithoutOnboot, g.Startup.Rank())
-		}
-	}
-	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
-		if g.Node != e.node || !g.Autostarts() {
-			return false // the boot would not start it anyway
-		}
-		entry, wasRunning := record.Find(g.SID())
-		wouldStartTooEarly := entry.Fate == rolling.StopsIt && g.Startup.Rank() > firstRankWithoutOnboot
-		return !wasRunning || wouldStartTooEarly
-	})
-}
-
-// withStartOrder extends a guest's start command to keep the startup order. The command first waits for the guests
-// that the boot starts, and afterwards for the guest's startup delay.
+// withStartOrder extends a guest's start command. As far as each part is needed, the resulting script waits for the
+// boot's own starts, waits for the guest's storages, starts the guest, and sleeps for its startup delay.
 func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Command {
 	if tests := startTests(w.servers, g); len(tests) > 0 {
 		c.Script = awaitScript(tests) + c.Script

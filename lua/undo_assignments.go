@@ -1,0 +1,129 @@
+package lua
+
+import (
+	"slices"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// This file decides which assignments an undo function sees, if the script makes them after registering the undo:
+//
+//	limit, stopped = 5, {}
+//	undo.call("restore")   -- the function uses both variables
+//	stopped[100] = true    -- progress: the undo sees it
+//	limit = 9              -- the undo still gets 5, the value to restore
+//
+// A slot is a variable or a table field. slot.value is what the undo gets, and slot.read() what the script has now.
+// A slot is either tracked, so that assignments are copied to it (it is then "updated"), or frozen.
+//
+//  1. A slot that is new, or was empty at the registration, is tracked. All others are frozen.
+//  2. A script that overwrites a frozen slot seems to reuse its variables. Tracked slots then keep needed values too.
+//  3. The emptying of a slot is not copied before a mere read: the script may be preparing its next registration.
+//  4. An empty value that was set on purpose, such as was_enabled = false, is frozen at the first change to a host.
+//  5. If the function is registered again, the older ("superseded") undo tracks only slots that still await a value.
+
+// applyAssignments applies rules 1 to 3 to each slot that the script has changed, and updates the record. It returns the
+// changed slots that keep their old value.
+func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
+	c.l = l
+	c.addNewFields()
+	frozenSlotChanged := slices.ContainsFunc(c.usedSlots, func(place *slot) bool { return !place.tracked && c.differs(place) })
+	for _, place := range c.usedSlots {
+		if !c.differs(place) {
+			continue
+		}
+		isEmptied := !isEmpty(place.value) && isEmpty(place.read())
+		switch {
+		case !place.tracked: // rule 1
+			ignored = append(ignored, place)
+		case frozenSlotChanged && c.mayNeedOldValue(place): // rule 2
+			ignored = append(ignored, place)
+		case beforeRead && isEmptied: // rule 3
+		default:
+			c.copyAssignment(place)
+		}
+	}
+	if c.s.preview != nil { // a preview stores no record, and must not read results that are not known yet
+		return ignored, nil
+	}
+	if err := c.refreshRecord(); err != nil {
+		return nil, err
+	}
+	return ignored, nil
+}
+
+// mayNeedOldValue reports whether overwriting a slot could lose something that the undo needs.
+func (c *undoCapture) mayNeedOldValue(place *slot) bool {
+	isNewField := !place.isVariable && isEmpty(place.value) // such as stopped[id] = true, which overwrites nothing
+	return !isNewField && (c.changeMade || place.updated)
+}
+
+// copyAssignment gives the undo the current value of a slot.
+func (c *undoCapture) copyAssignment(place *slot) {
+	place.value = place.read()
+	place.updated = true
+	laterValuesAreForNewerUndo := c.superseded && c.changeMade
+	place.tracked = !laterValuesAreForNewerUndo
+	c.outdated = true
+	c.s.undos.updated[c.id] = true
+}
+
+// markFirstChange applies rule 4, before the script's first change after the registration.
+func (c *undoCapture) markFirstChange() {
+	c.changeMade = true
+	for _, place := range c.usedSlots {
+		atDefinition := c.s.undos.declared[c.name][place.slotKey] // the slot as undo.define saw it
+		isLocal := place.upvalue != nil
+		setBeforeRegistration := atDefinition != nil && atDefinition.value != place.value && !place.updated
+		if isLocal && setBeforeRegistration {
+			place.tracked = false
+		}
+	}
+}
+
+// freezeSupersededSlots applies rule 5, when the function of c is registered again.
+func (c *undoCapture) freezeSupersededSlots() {
+	for _, place := range c.usedSlots {
+		hasItsValue := !isEmpty(place.value)
+		assignedForNewUndo := place.isVariable && c.differs(place)
+		if hasItsValue || assignedForNewUndo {
+			place.tracked = false
+		}
+	}
+}
+
+// addNewFields makes an empty slot for each field that a table has gained.
+func (c *undoCapture) addNewFields() {
+	for _, t := range c.usedTables {
+		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
+			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
+				place := c.slotAt(key)
+				place.value = lua.LNil
+				t.fields = append(t.fields, place)
+				c.usedSlots = append(c.usedSlots, place)
+			}
+		}
+	}
+}
+
+// differs reports whether the script has assigned another value than the undo gets.
+func (c *undoCapture) differs(place *slot) bool {
+	now := place.read()
+	if now == place.value {
+		return false
+	}
+	if t := c.tables[place.table]; t != nil && t.guest[place.key.String()] != nil { // a guest's methods update its fields
+		return false
+	}
+	bothNumbers := now.Type() == lua.LTNumber && place.value.Type() == lua.LTNumber
+	return !bothNumbers || now.String() != place.value.String() // as text, because NaN is unequal to itself
+}
+
+// isEmpty reports whether a value is nil, false, 0, "" or a table without fields.
+func isEmpty(v lua.LValue) bool {
+	if t, isTable := v.(*lua.LTable); isTable {
+		first, _ := t.Next(lua.LNil)
+		return first == lua.LNil
+	}
+	return lua.LVIsFalse(v) || v == lua.LNumber(0) || v == lua.LString("")
+}

@@ -1,0 +1,110 @@
+package lua
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/secret"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// The variables of a script's undo function are recorded in the journal, so that another process can run the function.
+// That process first runs the script's preamble: the code before the first call that may access a host or a server.
+// This file decides how each value is recorded:
+//
+//  1. A table of the script is recorded field by field.
+//  2. A function, a library or a known secret cannot be stored. The preamble must have made it, and the journal gets
+//     the marker fromPreamble.
+//  3. A string that only looks secret gets that marker too if the preamble has made it. Otherwise it is stored in a
+//     private file on the controller.
+//  4. Anything else is written as it is.
+//
+// To learn what the preamble has made, the same walk runs at its end with scanOnly set, and fills c.preamble.
+
+// encodeSpecial is the encoder's hook. path names the value, such as "config.token". If done is false, the encoder
+// writes the value to the journal as it is.
+func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
+	if t, isTable := v.(*lua.LTable); isTable && !c.s.isLibrary(t) {
+		if !c.scanOnly {
+			c.s.resolvePlaceholder(c.l, t, "") // the table may be a stand-in for a call's result, which is now used
+		}
+		stored, err = c.encodeTable(path, c.captureTable(t))
+		return stored, true, err
+	}
+	text, isText := v.(lua.LString)
+	_, isFunction := v.(*lua.LFunction)
+	unstorable := isFunction || isSecret(v) || c.s.isLibrary(v) || (isText && c.s.isSecretText(string(text)))
+	if !unstorable && !isText {
+		return nil, false, nil
+	}
+	if c.scanOnly {
+		c.preamble[path] = v
+	}
+	if unstorable {
+		stored, err = c.encodeUnstorable(path, v)
+		return stored, true, err
+	}
+	return c.encodeIfSuspect(path, string(text))
+}
+
+// encodeUnstorable applies rule 2.
+func (c *undoCapture) encodeUnstorable(path string, v lua.LValue) (any, error) {
+	if madeByPreamble := c.preamble[path] == v; !madeByPreamble {
+		return nil, fmt.Errorf("%s is a function or a secret: set it before the script first uses a host or a server", path)
+	}
+	if f, isFunction := v.(*lua.LFunction); isFunction {
+		writtenInGo, visited := f.IsG, c.functions[f]
+		if !writtenInGo && !visited { // the preamble recreates its code, but not its variables
+			return c.encodeFunction(path, f)
+		}
+	}
+	return fromPreamble, nil
+}
+
+// encodeIfSuspect applies rule 3. It leaves a harmless string to the encoder.
+func (c *undoCapture) encodeIfSuspect(path, text string) (stored any, done bool, err error) {
+	madeByPreamble := c.preamble[path] == lua.LString(text)
+	switch {
+	case madeByPreamble && looksSecret(path, text):
+		return fromPreamble, true, nil
+	case madeByPreamble: // it is recorded anyway, because the site may be edited before the undo runs
+		return nil, false, nil
+	case looksSecret(path, text) || c.s.isConfidential(text):
+		stored, err = c.encodePrivate(path, text)
+		return stored, true, err
+	}
+	return nil, false, nil
+}
+
+// isLibrary reports whether a value is one of Lua's or pxrun's functions, or a table of them.
+func (s *session) isLibrary(v lua.LValue) bool {
+	t, isTable := v.(*lua.LTable)
+	if !isTable {
+		f, isFunction := v.(*lua.LFunction)
+		return isFunction && f.IsG
+	}
+	functions, others := 0, 0
+	t.ForEach(func(_, field lua.LValue) {
+		if f, isFunction := field.(*lua.LFunction); isFunction && f.IsG {
+			functions++
+		} else if field.Type() != lua.LTNumber { // a library may have constants, such as math.pi
+			others++
+		}
+	})
+	return t == s.state.G.Global || t == s.guestMeta || (functions > 0 && others == 0)
+}
+
+func (s *session) isSecretText(text string) bool {
+	recorder, ok := s.environment().Undos.(undoRecorder)
+	return secret.InText(text) || (ok && recorder.IsSecret(text))
+}
+
+// looksSecret reports whether a text may be a secret, by the name of its variable or as the address of a webhook.
+func looksSecret(path, text string) bool {
+	if strings.HasSuffix(path, keySuffix) {
+		return false
+	}
+	name := path[strings.LastIndex(path, ".")+1:]
+	isURL := strings.Contains(text, "://")
+	return secret.ByName(name, text) || strings.EqualFold(name, "authorization") || (isURL && secret.LooksRandom(text))
+}

@@ -1,0 +1,100 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// People and backup jobs keep working while pxrun runs. A migration or a start may therefore fail only because somebody
+// else has removed, moved, stopped or locked the guest. The independent checks in this file recognize such cases, so
+// that the run does not treat them as its own failure. If the evidence cannot be read, the failure stands.
+
+// whyMigrationIsObsolete explains why a failed migration is no longer needed, or returns "" if it is still needed.
+// since is the Unix time at which the migration was planned.
+func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Move, failed error, since int64) string {
+	if errors.Is(failed, moves.ErrStopped) {
+		return move.Guest.String() + " is no longer running, so it stays on " + move.Guest.Node
+	}
+	_, hangs := errors.AsType[*members.HungError](failed)
+	_, lost := errors.AsType[*members.LostError](failed)
+	if failed == nil || hangs || lost { // a hung or lost migration may still be running
+		return ""
+	}
+	site, err := moves.Again(ctx, t, move.Actor, move.Guest.Node, move.Target) // reads the guests afresh
+	if err != nil {
+		return ""
+	}
+	g, exists := site.Guest(move.Guest.ID)
+	switch runs, known := site.Runs(g); {
+	case !exists:
+		return move.Guest.String() + " was removed outside this run"
+	case g.Node != move.Guest.Node && g.Node != move.Target:
+		return fmt.Sprintf("%s was migrated to %s outside this run", g, g.Node)
+	case known && !runs:
+		if byHand, _ := stoppedByHand(ctx, t, g, since, move.Guest.Node); byHand { // in doubt the move has failed
+			return g.String() + " was stopped outside this run"
+		}
+	}
+	return ""
+}
+
+// restartedInPlace reports whether somebody has started a guest on the migration's source node since the given Unix
+// time.
+func restartedInPlace(ctx context.Context, t module.Target, move *moves.Move, since int64) bool {
+	order, _ := lastOrder(ctx, t, move.Guest.Node, move.Guest.ID, since) // in doubt the move has failed
+	return order == orderStart && !move.DownOnTarget
+}
+
+// wasChangedExternally reports whether somebody has removed, migrated or stopped a guest that pxrun meant to start.
+// Only a stop after the Unix time since counts.
+func wasChangedExternally(ctx context.Context, t module.Target, was guest.Guest, since int64) bool {
+	site, err := moves.Read(ctx, t, was.Node)
+	if err != nil {
+		return false
+	}
+	g, exists := site.Guest(was.ID)
+	if !exists {
+		return true
+	}
+	if g.Node != was.Node && !g.ByHA() { // an HA guest may move without a person
+		return true
+	}
+	byHand, _ := stoppedByHand(ctx, t, g, since) // in doubt the start has failed
+	timeKnown := since > 0                       // otherwise the stop may be an old one
+	return byHand && timeKnown
+}
+
+// isLockedByRunningTask reports whether a guest is locked by a task that is still running, such as a backup that has stopped it.
+func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) bool {
+	if g.Lock == "" {
+		return false
+	}
+	return slices.ContainsFunc(gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true}).Workers, func(w gates.Worker) bool {
+		if w.Type == "vzdump" { // a job for several guests names none
+			return g.Lock == "backup"
+		}
+		return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" // an open console holds no lock
+	})
+}
+
+// isShutDownByBackup reports whether a backup in the mode "stop" has shut a container down, and so will restart it.
+// Unlike for a VM, that shutdown has no task. Only the backup's log shows it (pve-manager 9, VZDump.pm).
+func isShutDownByBackup(ctx context.Context, t module.Target, g guest.Guest) bool {
+	if g.Lock != "backup" || g.Kind != guest.CT {
+		return false
+	}
+	r, err := members.Try(ctx, t, g.Node, transport.Command{
+		Argv: []string{"grep", "-qs", "INFO: stopping virtual guest", fmt.Sprintf("/var/log/vzdump/lxc-%d.log", g.ID)}, Timeout: askTimeout,
+	})
+	return err == nil && r.Exit == 0
+}

@@ -1,0 +1,35 @@
+package upgrade
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Before a whole cluster is shut down, pxrun turns off the option onboot of guests that the next boot must not start.
+// This file reverts that when the cluster is back. The shutdown record lists the guests that were running as power.Ran.
+
+// restoreOnboot turns a guest's onboot on again. If it was never turned off and the guest should not run, restoreOnboot
+// shuts the guest down instead.
+func (r clusterRestore) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
+	if r.startsUnwanted(g) {
+		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
+			Script: stopStrayScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,
+		})
+	}
+	return runOn(ctx, t, g.Node, "turn on onboot of "+g.String(), restoreOnbootCommand(g))
+}
+
+// startsUnwanted reports whether the boot starts a guest that did not run, because the stop could not turn off its onboot.
+func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
+	return g.OnBoot && !r.record.Has(power.Ran, g.SID())
+}
+
+// stopStrayScript shuts a guest down if the node's boot has started it. $1 is qm or pct, $2 the guest's ID, and $3 its
+// HA ID (vm:100).
+const stopStrayScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
+exec "$1" shutdown "$2"`
