@@ -1,38 +1,32 @@
 package controller
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/sourcegraph/conc/pool"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/drift"
-	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// A command for several clusters is split into one Part per cluster. PlanMany plans the parts in parallel, AgreeMany
-// asks for one approval, and ApplyMany gives each part an ordinary run. A wave is a group of clusters that must finish
-// before the next group starts.
+// A command for several clusters is split into one Part per cluster. This file has what all such commands share: the
+// part, its exit code, and reading all clusters in parallel. PlanMany and ApplyMany build on it.
 
 // Part holds the request, plan and result for one cluster of a command that works on several clusters.
 type Part struct {
 	Request Request
 	// Note is a short text for the cluster's line in tables, such as its wave.
 	Note string
-	// Skip lists the cluster with its Note, but does not plan it. Later means that the cluster will still run, so the
-	// approval must cover it.
-	Skip, Later bool
-	// Wave orders the parts: a cluster that cannot be planned holds those of higher waves. AtOnce is how many of its wave may run
-	// together; 0 means one.
-	Wave, AtOnce int
+	// Skip lists the cluster with its Note, but does not plan it.
+	Skip bool
+	// Later means that a skipped cluster will still run, so the approval must cover it.
+	Later bool
+	// Wave is the number of the cluster's wave. A wave must finish before the next one starts.
+	Wave int
+	// AtOnce is how many clusters of the wave may run together; 0 means one.
+	AtOnce int
 
 	// Plan is nil if the cluster was not planned. It may be blocked. Drift is the result of DriftMany.
 	Plan  *engine.Plan
@@ -53,12 +47,13 @@ const NoCluster = "other hosts"
 
 // ManyView is a View that can show several clusters together.
 type ManyView interface {
-	// For gives a View that is safe beside others, and says which cluster a line is about.
+	// For returns the view of a cluster that is worked on in parallel with others. Its lines name the cluster.
 	For(cluster string) View
-	// Alone is For, for a run beside which there is no other.
+	// Alone returns the view of a cluster that has the terminal to itself.
 	Alone(cluster string) View
-	// Plans shows the one plan, and Outcome what became of each cluster.
+	// Plans shows the plans of all clusters together.
 	Plans(parts []*Part) error
+	// Outcome shows the result of each cluster.
 	Outcome(parts []*Part) error
 }
 
@@ -113,8 +108,12 @@ func (p *Part) Ready() bool {
 
 // shouldRun reports whether the cluster gets a run. A script runs even without changes, because it may print output.
 func (p *Part) shouldRun() bool {
-	planned := !p.Began && p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
-	return planned && (p.Plan.Script || !p.Plan.Empty())
+	return !p.Began && p.hasApplicablePlan() && (p.Plan.Script || !p.Plan.Empty())
+}
+
+// hasApplicablePlan reports whether the cluster was planned without a problem, and no other cluster holds it back.
+func (p *Part) hasApplicablePlan() bool {
+	return p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
 }
 
 // Worst returns the most serious exit code of the parts. As for a single cluster, drift ranks above an unknown state.
@@ -136,7 +135,7 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 	c.ReadSecretsOnce()
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Skip })
 	all := *c
-	all.sharedLoader = runbooks.Shared(ctx)
+	all.sharedLoader = runbooks.Shared(ctx) // the parts share the work of loading the site
 	var reading sync.WaitGroup
 	for _, p := range parts {
 		reading.Go(func() { p.Err = read(all.For(p.Request.Cluster), p) })
@@ -145,169 +144,20 @@ func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one 
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	hasOtherResult := func(p *Part) bool { return p.Code() != engine.ExitInvalid || p.Err.Error() != parts[0].Err.Error() }
-	if len(parts) > 0 && !slices.ContainsFunc(parts, hasOtherResult) {
-		return parts[0].Err
-	}
-	return nil
+	return commonInputError(parts)
 }
 
-// PlanMany plans the clusters in parallel and shows a combined plan. The problem of a single cluster is stored in its
-// part, not returned.
-func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
-	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
-	changelogs := changelog.NewReader(changelogTimeout)
-	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
-		p.Request.inCombinedPlan = true
-		p.Plan, err = one.planAndSave(ctx, p.Request, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
-			if s.book.Cluster != nil {
-				p.Nodes = s.book.Cluster.Nodes
-			}
-			if p.Request.Changelogs {
-				changelogs.Read(ctx, UpdatesOf(plan), s.net.Conn)
-			}
-			p.saved, err = s.inMemory(plan)
-			return err
-		})
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	holdLaterWaves(parts)
-	if v, ok := c.View.(ManyView); ok {
-		err = v.Plans(parts)
-	}
-	if err == nil && slices.ContainsFunc(parts, func(p *Part) bool { return p.Request.Changelogs }) {
-		return c.showChangelogs(changelogs)
-	}
-	return err
-}
-
-// holdLaterWaves holds each cluster that follows a wave with a failed or refused plan.
-func holdLaterWaves(parts []*Part) {
-	for _, p := range parts {
-		if p.Plan != nil && p.Plan.Empty() { // nothing to hold
-			continue
-		}
-		failedEarlier := func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }
-		if i := slices.IndexFunc(parts, failedEarlier); i >= 0 {
-			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
-		}
-	}
-}
-
-// AgreeMany asks for one approval of all plans from PlanMany, unless there is nothing to do. Apply then follows each
-// part's plan without asking again.
-func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
-	if slices.ContainsFunc(parts, func(p *Part) bool { return (p.Ready() || p.Later) && !p.Request.AutoApprove }) {
-		if c.Prompter == nil {
-			return errNoApproval
-		}
-		if err := c.View.Suspend(func() error { return c.Prompter.ApprovePlan(ctx) }); err != nil {
-			return err
-		}
+// commonInputError returns the error of the parts if all have rejected the input with the same message, and otherwise nil.
+func commonInputError(parts []*Part) error {
+	if len(parts) == 0 {
+		return nil
 	}
 	for _, p := range parts {
-		ready := p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
-		if p.Later || ready {
-			p.Request.combinedPlanApproved, p.Request.Saved = true, p.saved
+		if p.Code() != engine.ExitInvalid || p.Err.Error() != parts[0].Err.Error() {
+			return nil
 		}
 	}
-	return nil
-}
-
-var errNoApproval = Invalid("no terminal to ask for approval.\nUse --auto-approve")
-
-// Outcome shows the closing table, and returns the error that ends the command. It is not nil if a cluster is left to do.
-func (c *Controller) Outcome(parts []*Part) error {
-	if v, ok := c.View.(ManyView); ok {
-		if err := v.Outcome(parts); err != nil {
-			c.View.Warn(err.Error()) // the exit status describes the clusters
-		}
-	}
-	code := Worst(parts)
-	changed := slices.ContainsFunc(parts, func(p *Part) bool { return p.Began && p.Err == nil && p.Plan != nil && !p.Plan.Empty() })
-	switch {
-	case code == engine.ExitDone && slices.ContainsFunc(parts, (*Part).Ready):
-		code = engine.ExitInterrupted // between two runs
-	case changed && slices.Contains([]int{engine.ExitFailed, engine.ExitInvalid, engine.ExitRefused, engine.ExitUnreachable}, code):
-		code = engine.ExitPartly // the other codes would claim that nothing was changed
-	}
-	return Exit(code)
-}
-
-// ApplyMany plans the clusters, asks once, and applies each plan in an ordinary run, wave by wave. After a failure, an
-// incident or an interrupt no further cluster begins.
-func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
-	if !parts[0].Request.AutoApprove && c.Prompter == nil {
-		return errNoApproval
-	}
-	if err := c.PlanManyToApply(ctx, parts, signals); err != nil {
-		return err
-	}
-	if err := c.AgreeMany(ctx, parts); err != nil {
-		return err
-	}
-	incidents, err := c.newIncidentGate(ctx, parts)
-	if err != nil {
-		return err
-	}
-	defer incidents.close()
-	fan := signals.Fan()
-	defer fan.Close()
-	runner := &waveRunner{controller: c, incidents: incidents, fan: fan}
-	todo := slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return !p.shouldRun() })
-	for len(todo) > 0 {
-		wave := slices.DeleteFunc(slices.Clone(todo), func(p *Part) bool { return p.Wave != todo[0].Wave })
-		todo = todo[len(wave):] // the parts are sorted by wave
-		runner.applyWave(ctx, wave)
-	}
-	return c.Outcome(parts)
-}
-
-// waveRunner has the state that the runs of one ApplyMany share.
-type waveRunner struct {
-	controller *Controller
-	incidents  *incidentGate
-	fan        *Fan        // passes interrupts on to every run
-	failed     atomic.Bool // a cluster has failed or was held, so no further cluster begins
-}
-
-// applyWave applies the clusters of one wave, up to AtOnce at a time, and waits for all of them.
-func (w *waveRunner) applyWave(ctx context.Context, wave []*Part) {
-	atOnce := min(max(wave[0].AtOnce, 1), len(wave))
-	controllerFor := w.controller.For
-	if atOnce == 1 {
-		controllerFor = w.controller.Alone
-	}
-	running := pool.New().WithMaxGoroutines(atOnce)
-	for _, p := range wave {
-		running.Go(func() { w.applyCluster(ctx, p, controllerFor) })
-	}
-	running.Wait()
-}
-
-// applyCluster applies the plan of one cluster if it may still begin, and stores the outcome in p.
-func (w *waveRunner) applyCluster(ctx context.Context, p *Part, controllerFor func(cluster string) *Controller) {
-	if w.failed.Load() || w.fan.Interrupted() || ctx.Err() != nil {
-		return
-	}
-	if reason := w.incidents.checkCanStart(ctx, p.Request.Cluster); reason != "" {
-		p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
-		w.failed.Store(true)
-		return
-	}
-	p.Err = w.fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
-		p.Run, err = controllerFor(p.Request.Cluster).Apply(ctx, p.Request, own)
-		return err
-	})
-	p.Began = true
-	if p.Err != nil {
-		w.failed.Store(true)
-		return
-	}
-	w.incidents.recordUpdated(ctx, p)
+	return parts[0].Err
 }
 
 // DriftMany compares the clusters at once, and leaves each report in its part.

@@ -20,16 +20,25 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	if r.Script.File != "" {
 		return c.prepareFile(ctx, r)
 	}
-	if r.Runbook == "" { // the loader needs the name, to take its arguments and to read only its secrets
-		names, _ := runbooks.Peek(r.Paths())
-		if slices.Contains(names, runbooks.SiteRunbook) && len(names)+len(r.Arguments) > 1 {
-			r.Runbook = runbooks.SiteRunbook
-		}
+	s, err := c.loadSiteAndRunbook(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.applyTaskSelection(r); err != nil {
+		return nil, err
+	}
+	return s, s.limitTo(r.Limit)
+}
+
+// loadSiteAndRunbook returns a session with the site and the whole runbook that r asks for.
+func (c *Controller) loadSiteAndRunbook(ctx context.Context, r Request) (*session, error) {
+	if r.Runbook == "" && mustNameSiteRunbook(r) {
+		r.Runbook = runbooks.SiteRunbook
 	}
 	if r.Runbook != "" {
-		r.SecretsOf = []string{r.Runbook}
+		r.SecretsOf = []string{r.Runbook} // do not read the secrets of other runbooks
 	}
-	r.keptSecrets = &runbooks.KeptSecrets{}
+	r.keptSecrets = &runbooks.KeptSecrets{} // a second load must not prompt for them again
 	doc, err := c.loadToRun(ctx, r)
 	if err != nil {
 		return nil, err
@@ -38,26 +47,36 @@ func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 		return nil, Invalid("--arg requires a runbook name: pxrun apply RUNBOOK --arg NAME=VALUE")
 	}
 	s := &session{c: c, doc: doc, req: r, reads: checkout.Of(ctx)}
+	// If the runbook selects guests by tag, this looks them up and loads s.doc again with them.
 	if err := s.selectGuests(ctx, cmp.Or(r.Runbook, doc.DefaultRunbook())); err != nil {
 		return nil, err
 	}
-	doc = s.doc
-	s.reads.Loaded()
-	if s.book, err = c.chooseRunbook(doc, r.Runbook); err != nil {
+	s.reads.Loaded() // s.reads tracks the files that a saved plan depends on
+	if s.book, err = c.chooseRunbook(s.doc, r.Runbook); err != nil {
 		return nil, err
 	}
-	s.script = doc.ScriptOf(s.book.Name)
+	s.script = s.doc.ScriptOf(s.book.Name)
+	return s, nil
+}
+
+// mustNameSiteRunbook reports whether the default runbook, "site", must be chosen before the files are loaded. The loader
+// needs the name to pass arguments to that runbook, or to skip the secrets of other runbooks.
+func mustNameSiteRunbook(r Request) bool {
+	names, _ := runbooks.Peek(r.Paths())
+	return slices.Contains(names, runbooks.SiteRunbook) && (len(names) > 1 || len(r.Arguments) > 0)
+}
+
+// applyTaskSelection reduces the runbook to the tasks of --only. It only validates the tags, which the engine applies.
+func (s *session) applyTaskSelection(r Request) (err error) {
 	if s.script != nil && len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
-		return nil, Invalid("runbook %q is a script, so --only, --tags and --skip-tags cannot be used.\n"+
+		return Invalid("runbook %q is a script, so --only, --tags and --skip-tags cannot be used.\n"+
 			"Use --limit, or pass an argument to the script", s.book.Name)
 	}
-	if err := checkTags(doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
-		return nil, err
+	if err := checkTags(s.doc, s.book.Name, slices.Concat(r.Tags, r.SkipTags)); err != nil {
+		return err
 	}
-	if s.book, err = r.selectTasks(s.book); err != nil {
-		return nil, err
-	}
-	return s, s.limitTo(r.Limit)
+	s.book, err = r.selectTasks(s.book)
+	return err
 }
 
 // selectTasks returns the part of a runbook that --only selects.
@@ -84,7 +103,7 @@ func (s *session) limitTo(patterns []string) (err error) {
 // task that should be skipped.
 func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
 	info := runbookInfo(doc, runbook)
-	if info.Name == "" {
+	if listed := info.Name != ""; !listed {
 		return nil
 	}
 	tags := tagsOnAllClusters(doc, info)
@@ -101,15 +120,15 @@ func checkTags(doc *runbooks.Document, runbook string, wanted []string) error {
 	return nil
 }
 
-// tagsOnAllClusters lists the tags of a runbook. A runbook of several clusters is built for one cluster at a time, and
-// that build lacks the used runbooks that are only for other clusters.
+// tagsOnAllClusters lists the tags of a runbook. info.Tags covers only the current cluster. On its other clusters, the
+// runbook may include further runbooks (Uses), whose tags are valid too.
 func tagsOnAllClusters(doc *runbooks.Document, info runbooks.RunbookInfo) []string {
 	tags := slices.Clone(info.Tags)
 	if len(info.Clusters) < 2 {
 		return tags
 	}
 	used := slices.Clone(info.Uses)
-	for i := 0; i < len(used); i++ {
+	for i := 0; i < len(used); i++ { // the list grows with the runbooks that are used indirectly
 		inner := runbookInfo(doc, used[i])
 		tags = lists.AppendNew(tags, inner.Tags...)
 		used = lists.AppendNew(used, inner.Uses...)
@@ -132,14 +151,15 @@ func runbookName(doc *runbooks.Document, name string) (string, error) {
 	return doc.DefaultRunbook(), nil
 }
 
-// chooseRunbook returns the runbook of runbookName.
+// chooseRunbook builds the named runbook, or the default one, and shows its problems.
 func (c *Controller) chooseRunbook(doc *runbooks.Document, name string) (*engine.Runbook, error) {
 	name, err := runbookName(doc, name)
 	if err != nil {
 		return nil, err
 	}
 	book, problems := doc.Runbook(name)
-	if !slices.Contains(doc.RunbookNames(), name) && !runbooks.IsBuiltIn(name) && len(problems) == 1 {
+	unknown := !slices.Contains(doc.RunbookNames(), name) && !runbooks.IsBuiltIn(name)
+	if unknown && len(problems) == 1 {
 		problems[0].Detail += " To list them: pxrun runbooks" + c.Hint(Request{Files: doc.Names})
 	}
 	if err := c.showProblems(problems); err != nil {

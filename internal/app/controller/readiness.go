@@ -5,19 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
-	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -26,6 +20,9 @@ import (
 // pending. It plans the upgrade runbook as if a new kernel were available, so that each node must be drained and
 // rebooted. A refusal in that plan, such as for a guest that cannot migrate, makes the answer "blocked". `pxrun status`
 // and the periodic review use the check.
+//
+// A cluster gets one answer for each of its upgrade schedules. The callers combine three steps: upgradeRequests lists
+// the upgrades, whyUnplannable says whether this is a bad moment to check, and planReadiness plans them.
 
 // Readiness says whether each upgrade of the request's cluster could install a kernel now. It only reads, and runs no
 // code of the site. The answers are not redacted.
@@ -45,7 +42,8 @@ func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.D
 // the default upgrade.
 func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
 	r.Runbook, r.Arguments = defaultUpgradeRunbook, nil
-	r.ArgumentsInFile, r.ArgumentsOf = true, ""
+	r.ArgumentsInFile = true // the arguments come from the site, not from --arg
+	r.ArgumentsOf = ""       // the name of the schedule that sets them
 	for _, sch := range UpgradeSchedules(doc, r.Cluster) {
 		r.Runbook, r.Arguments = sch.Runbook, sch.Arguments
 		r.ArgumentsOf = sch.Name
@@ -69,7 +67,7 @@ func whyUnplannable(r health.Report) error {
 		return runningError{run.Run}
 	case !r.Formed && !r.Standalone:
 		return errors.New("the cluster was not found")
-	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Passing }):
+	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Passing }): // it ends by itself within minutes
 		return errHAChanging
 	}
 	return nil
@@ -95,6 +93,7 @@ func (c *Controller) planReadiness(
 ) (answers []readiness.Readiness, leased bool) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	// A node with a lease cancels ctx, and the cause then says what was found.
 	connect = connectUnlessLeased(ctx, cancel, connect)
 	answers = unknownReadiness(requests, nil)
 	for i, r := range requests {
@@ -105,7 +104,8 @@ func (c *Controller) planReadiness(
 		if running, found := errors.AsType[runningError](context.Cause(ctx)); found {
 			return unknownReadiness(requests, running), true
 		}
-		if cause := context.Cause(ctx); forms.In(cause) != nil { // a lease is in an unknown format
+		cause := context.Cause(ctx)
+		if leaseHasUnknownFormat := forms.In(cause) != nil; leaseHasUnknownFormat {
 			return unknownReadiness(requests, cause), false
 		}
 		if err != nil {
@@ -115,7 +115,8 @@ func (c *Controller) planReadiness(
 	return answers, false
 }
 
-// loadUpgrade reads no secrets. For a Lua runbook, it loads the upgrade that the script calls.
+// loadUpgrade loads an upgrade runbook without its secrets. A script must not be executed here, so for a Lua runbook it
+// finds the call task(NAME, ARGUMENTS) of the upgrade in the script's text, and loads that runbook instead.
 func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, error) {
 	doc, problems, err := c.Read(ctx, r, false)
 	if err := cmp.Or(err, firstError(problems)); err != nil {
@@ -134,87 +135,6 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 		return nil, errors.New("the script computes the upgrade arguments at run time")
 	}
 	called := s.requestOfCall(calledName(call), call)
-	called.ArgumentsOf = ""
+	called.ArgumentsOf = "" // the arguments are now the script's, not the schedule's
 	return c.loadUpgrade(ctx, called)
 }
-
-// planAssumedUpdate plans a hypothetical kernel update and fills in answer. Unlike the session's inventory, site
-// includes its secrets.
-func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
-	assumed := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
-	book := *s.book
-	book.Site = site
-	book.Steps = assumed.rewrite(book.Steps)
-	s.startOnConnections(connect)
-	defer func() { _ = s.Close() }() // it has only read
-	plan, problems := s.engine.Plan(readiness.WithCheck(ctx), &book)
-	if err := firstError(problems); err != nil {
-		return err
-	}
-	answer.Holds = assumed.holds
-	addPolicyReview(answer, plan)
-	answer.Problems, answer.Reason = lastingObstacles(plan)
-	answer.Problems = append(answer.Problems, assumed.packageRefusals()...)
-	s.req.beforeApply = true // the remedy suggests apply, not plan
-	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
-	answer.Unchecked = uncheckedParts(s.doc, s.book)
-	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.Accepts(s.doc, s.req), s.c.Now())
-	if answer.Schedule != "" {
-		*answer = answer.With(assumed.refuseWithoutApprover(s.doc, plan)...)
-	}
-	if len(answer.Problems) > 0 {
-		answer.State = readiness.Blocked
-	} else if answer.Reason == "" { // otherwise a part could not be planned, and the state stays Unknown
-		answer.State = readiness.Ready
-	}
-	return nil
-}
-
-// startOnConnections makes an engine that plans silently, over connections that stay open.
-func (s *session) startOnConnections(connect engine.Connect) {
-	dial := func(ctx context.Context, h inventory.Host) (transport.Conn, error) {
-		conn, err := connect(ctx, h.Name)
-		return borrowedConn{conn}, err
-	}
-	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
-	s.startEngine(engine.Config{Command: "plan", Dial: dial}, bus, NewInterrupts())
-}
-
-// lastingObstacles are the refusals of a plan that do not pass by themselves. unplanned is its first other error.
-func lastingObstacles(plan *engine.Plan) (refused module.Refusals, unplanned string) {
-	for _, t := range plan.Tasks {
-		if t.Continue { // its failure does not stop the run
-			continue
-		}
-		for _, h := range t.Hosts {
-			switch {
-			case h.Follows != "": // an earlier task reports the same obstacle
-			case len(h.Refused)+len(h.Away) > 0: // Away are other nodes that the task could not reach
-				refused = slices.Concat(refused, h.Refused, lists.Map(h.Away, refuseUnreachable))
-			case t.Module == "drain": // a drain that is planned only during the run proves nothing
-				unplanned = cmp.Or(unplanned, h.Error, h.Deferred)
-			default:
-				unplanned = cmp.Or(unplanned, h.Error)
-			}
-		}
-	}
-	for _, b := range plan.Blocks {
-		refused = append(refused, b.Refused...)
-		if len(b.Refused) == 0 {
-			unplanned = cmp.Or(unplanned, b.Error)
-		}
-	}
-	unplanned, _, _ = strings.Cut(unplanned, "\n")
-	return readiness.Lasting(refused), unplanned
-}
-
-func refuseUnreachable(away engine.Away) *module.Refusal {
-	name := checks.Problem{Check: "reachable", Node: away.Host}.Name()
-	return &module.Refusal{Host: away.Host, Gate: "connect", Saw: away.Error, Problem: name}
-}
-
-// borrowedConn is a connection that the Network owns, so Close does nothing.
-type borrowedConn struct{ transport.Conn }
-
-// Close implements transport.Conn.
-func (borrowedConn) Close() error { return nil }

@@ -15,18 +15,25 @@ import (
 )
 
 // assumedUpdate rewrites an upgrade runbook for the readiness check. The rewritten steps plan a hypothetical kernel
-// update, which shows whether the nodes could be drained and rebooted even if no update is pending.
+// update, which shows whether the nodes could be drained and rebooted even if no update is pending. The rules are:
+//
+//  1. The site's gates and hooks are removed, because the check must not run the user's code.
+//  2. A task that installs packages pretends to install a kernel (assumingModule).
+//  3. A task that can refuse any upgrade, such as the drain, is planned as usual (decidingModules).
+//  4. Every other task is disabled.
 type assumedUpdate struct {
-	mu    sync.Mutex // guards holds and refused while hosts are planned in parallel
-	holds []string   // the packages that the upgrade holds back
+	// keeps is an optional setting. It exempts tasks from rules 2 to 4, for a diagnosis that plans the real updates.
+	keeps func(engine.Task) bool
+
+	// The rewrite fills in these fields.
+	setsSources bool                       // a disabled task would set the apt repositories, so their present faults do not count
+	blocks      map[string]*engine.Rolling // the original rolling blocks, by name
+
+	// Planning fills in these fields, for several hosts in parallel.
+	mu    sync.Mutex
+	holds []string // the packages that the upgrade holds back
 	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
 	refused map[string]module.Refusals
-	// setsSources says that a task which is left out sets the repositories.
-	setsSources bool
-	// blocks are the rolling blocks before the rewrite, by name.
-	blocks map[string]*engine.Rolling
-	// keeps, if set, selects the tasks that are planned for the pending updates instead.
-	keeps func(engine.Task) bool
 }
 
 func (a *assumedUpdate) packageRefusals() (all module.Refusals) {
@@ -46,51 +53,65 @@ func (a *assumedUpdate) rewrite(steps []engine.Step) (kept []engine.Step) {
 		case *engine.Task:
 			kept = append(kept, a.rewriteTask(*s))
 		case *engine.Parallel:
-			steps := s.Steps
-			if s.Block != nil { // readiness assumes that nothing fails
-				// The steps are the body, then the rescue section, then the always section.
-				alwaysStart := len(steps) - s.Block.Always
-				rescueStart := alwaysStart - s.Block.Rescue
-				steps = slices.Concat(steps[:rescueStart], steps[alwaysStart:])
-			}
-			kept = append(kept, a.rewrite(steps)...)
+			kept = append(kept, a.rewrite(stepsWithoutRescue(s))...)
 		case *engine.Rolling:
 			a.blocks[s.Name] = s
 			block := *s
 			block.Steps = a.rewrite(s.Steps)
 			block.Between = a.rewrite(s.Between)
-			block.Hours = nil   // the answer must not depend on the time of day
-			block.StopAfter = 0 // addTimeReview covers both limits
+			// The answer must not depend on the time of day, so drop the time limits. addTimeReview checks them separately.
+			block.Hours, block.StopAfter = nil, 0
 			kept = append(kept, &block)
 		}
 	}
 	return kept
 }
 
-// rewriteTask removes the site's gates and hooks from a task, and disables the task unless it can refuse an upgrade. A
-// task that installs packages gets an assumingModule. Task.Point is set for the tasks of hooks.
+// stepsWithoutRescue omits the steps that run only after a failure, because the check assumes that nothing fails.
+func stepsWithoutRescue(group *engine.Parallel) []engine.Step {
+	if group.Block == nil {
+		return group.Steps
+	}
+	// The steps are the body, then the rescue section, then the always section. Block has the lengths of the last two.
+	alwaysStart := len(group.Steps) - group.Block.Always
+	rescueStart := alwaysStart - group.Block.Rescue
+	return slices.Concat(group.Steps[:rescueStart], group.Steps[alwaysStart:])
+}
+
+// rewriteTask applies the four rules to a copy of a task.
 func (a *assumedUpdate) rewriteTask(t engine.Task) *engine.Task {
 	t.Checks, t.Gates = nil, nil
 	t.Before, t.After = nil, nil
 	if a.keeps != nil && a.keeps(t) {
 		return &t
 	}
-	a.setsSources = a.setsSources || t.Module.Spec().Name == "repository"
-	_, installs := t.Module.NewArgs().(readiness.Assumer)
-	decides := installs || slices.Contains(decidingModules, t.Module.Spec().Name)
-	switch {
-	case t.Point != nil || !decides: // it stays in the list, since other tasks may refer to it
-		t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, nil }
-		t.Hosts, t.Items = nil, nil
-		t.Follows, t.Point = nil, nil
-		t.DelegateTo, t.Delegates = "", nil
-	case t.Refers != nil && len(t.Refers(nil)) > 0: // its condition may depend on a task that is left out
-		t.When = nil
+	if t.Module.Spec().Name == "repository" {
+		a.setsSources = true
 	}
-	if installs {
-		t.Module = assumingModule{t.Module, a, t.Choices}
+	_, installsPackages := t.Module.NewArgs().(readiness.Assumer)
+	canRefuse := installsPackages || slices.Contains(decidingModules, t.Module.Spec().Name)
+	if belongsToHook(&t) || !canRefuse {
+		disableForReadiness(&t)
+	} else if usesEarlierResults(&t) {
+		t.When = nil // always plan it: its condition may depend on a disabled task
+	}
+	if installsPackages {
+		t.Module = assumingModule{Module: t.Module, shared: a, choices: t.Choices}
 	}
 	return &t
+}
+
+func belongsToHook(t *engine.Task) bool { return t.Point != nil }
+
+func usesEarlierResults(t *engine.Task) bool { return t.Refers != nil && len(t.Refers(nil)) > 0 }
+
+// disableForReadiness gives a task a false condition, and clears what the engine would evaluate in spite of that. The
+// task cannot be deleted, since other tasks may refer to it.
+func disableForReadiness(t *engine.Task) {
+	t.When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, nil }
+	t.Hosts, t.Items = nil, nil
+	t.Follows, t.Point = nil, nil
+	t.DelegateTo, t.Delegates = "", nil
 }
 
 // uncheckedParts names the kinds of the site's code that a run would execute, and that the assumed plan leaves out.
@@ -98,15 +119,15 @@ func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []strin
 	for _, t := range book.Tasks() {
 		name := t.Module.Spec().Name
 		planned := name == "upgrade" || slices.Contains(decidingModules, name)
-		own := t.Point != nil || slices.Contains(doc.Names, t.Range.Filename)
-		ownGate := own && name == "gate"
-		if ownGate || len(t.Checks)+len(t.Gates) > 0 {
+		writtenByUser := belongsToHook(t) || slices.Contains(doc.Names, t.Range.Filename)
+		isUserGate := writtenByUser && name == "gate"
+		if isUserGate || len(t.Checks)+len(t.Gates) > 0 {
 			parts = lists.AppendNew(parts, "your gates")
 		}
 		switch {
-		case t.Point != nil, t.Before != nil, t.After != nil:
+		case belongsToHook(t), t.Before != nil, t.After != nil:
 			parts = lists.AppendNew(parts, "your hooks")
-		case own && !planned && !ownGate:
+		case writtenByUser && !planned && !isUserGate:
 			parts = lists.AppendNew(parts, "your tasks")
 		}
 	}
@@ -117,8 +138,7 @@ func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []strin
 type assumingModule struct {
 	module.Module
 	shared *assumedUpdate
-	// choices is the task's Choices, or nil. The engine never sees the package faults, so this module adds their remedies
-	// itself.
+	// choices lists the remedies for a refusal, and may be nil. The engine usually calls it, but never sees the package faults.
 	choices func(*module.Refusal) []module.Choice
 }
 
@@ -128,7 +148,8 @@ func (assumingModule) Probes(t module.Target, args any) []module.Probe {
 	return assumer.AssumedProbes(t)
 }
 
-// Plan implements module.Module.
+// Plan implements module.Module. It stores the faults that would prevent any upgrade of the host in m.shared, and
+// returns the changes of a kernel update.
 func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {
 	assumer, _ := args.(readiness.Assumer)
 	refused, err := assumer.StandingRefusals(ctx, t, m.shared.setsSources)

@@ -3,24 +3,25 @@ package controller
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/records"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
 // Each run copies its journal to nodes of its cluster; that copy is the run record. This file pulls the records into
-// the local journal.Store, so that commands also see the runs of other controllers. A pull is inconclusive if the nodes
-// could not be read. A parameter named word is a run as the user typed it: an ID, a part of one, or "last".
+// the local journal.Store, so that commands also see the runs of other controllers. All entry points end in pullRecords:
+//
+//   - Record and RecordOver fetch one run by its full ID.
+//   - Runs fetches the runs that match what the user typed, and WatchRecords does so repeatedly.
+//
+// A parameter named word is such input: an ID, a part of one, or "last". A pull is inconclusive if the nodes could not
+// be read.
 
-// Record is the newest state of a run, from the state folder and the nodes of r's site, or of r.Cluster. It is Running only while its process
-// lives. The error is a *journal.NotFoundError if nobody has the run, and another one if the nodes cannot say.
+// Record returns the newest state of a run, from the local store and the nodes of r's site (only those of r.Cluster, if
+// it is set). The error is a *journal.NotFoundError only if it is certain that the run does not exist.
 func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal.Record, error) {
 	store, err := c.Store()
 	if err != nil {
@@ -30,7 +31,8 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 		return nil, &journal.NotFoundError{Prefix: id}
 	}
 	local, err := store.Info(id)
-	if err == nil && local.State == journal.Running && local.Remote == nil {
+	runsHere := err == nil && local.State == journal.Running && local.Remote == nil
+	if runsHere { // no node can have a newer journal
 		return store.Load(id)
 	}
 	r.Lab = r.Lab || local.Lab
@@ -65,14 +67,15 @@ func (c *Controller) Runs(ctx context.Context, r Request, word string) (*journal
 	}
 	r.Lab = r.Lab || isLabRun(store, word)
 	err = c.withSession(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.nodes(), matchPartialID(word)) })
-	if _, unknown := store.WithScope(nil).Find(word); unknown != nil {
+	ofAllSites := store.WithScope(nil)
+	if _, notFound := ofAllSites.Find(word); notFound != nil {
 		return store, err
 	}
 	return store, c.warnIfInconclusive(err)
 }
 
-// WatchRecords connects to the nodes of r's site, or of r.Cluster, for the time of loop. Each pull copies the new records of the runs that
-// word may mean into the store. For a lab that is not running, loop is not called.
+// WatchRecords connects to the nodes, calls loop once, and disconnects. loop calls pull whenever it wants the store to
+// be updated with the runs that match word. For a lab that is not running, loop is not called.
 func (c *Controller) WatchRecords(ctx context.Context, r Request, word string, loop func(pull func(context.Context) error) error) error {
 	return c.withSession(ctx, r, func(s *session) error {
 		return loop(func(ctx context.Context) error { return s.pullRecords(ctx, s.nodes(), matchPartialID(word)) })
@@ -108,7 +111,7 @@ func isLabRun(store *journal.Store, word string) bool {
 	return info.Lab
 }
 
-// matchRunIDs returns a filter for pullRecords. Even without IDs, a pull copies the runs that concern temporary changes.
+// matchRunIDs returns a filter for pullRecords that selects exactly these runs.
 func matchRunIDs(ids ...string) func(string) bool {
 	return func(id string) bool { return slices.Contains(ids, id) }
 }
@@ -118,7 +121,7 @@ func matchPartialID(word string) func(string) bool {
 	return func(id string) bool { return word == "last" || strings.Contains(id, strings.ToUpper(word)) }
 }
 
-// withSession loads a site and connects to it for work outside a run. A lab that is not running has no records, so f is not called then.
+// withSession loads a site, connects to it, and calls f. A lab that is not running has no records, so f is not called then.
 func (c *Controller) withSession(ctx context.Context, r Request, f func(*session) error) (err error) {
 	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: []string{}, Lab: r.Lab}
 	doc, problems, err := c.Read(ctx, site, true)
@@ -150,7 +153,8 @@ func (s *session) nodes() records.Nodes {
 	return records.Nodes{Site: s.doc.Site, Hosts: records.Hosts(s.doc.Site, s.req.Cluster), Connect: s.net.Conn}
 }
 
-// pullRecords copies records from the nodes into the store.
+// pullRecords copies the wanted records from the nodes into the store. The records of runs that concern temporary
+// changes are always copied, even if wanted selects nothing.
 func (s *session) pullRecords(ctx context.Context, from records.Nodes, wanted func(id string) bool) error {
 	store, err := s.c.Store()
 	if err != nil {
@@ -166,57 +170,18 @@ func (s *session) pullRecords(ctx context.Context, from records.Nodes, wanted fu
 	})
 }
 
-// inheritPendingUndos passes the pending undos of other runs to the engine. It reads the nodes only if planning has
-// found such a run of another controller.
+// inheritPendingUndos tells the engine of a new run which temporary changes other runs have left. It first pulls the
+// records if the nodes have listed such a run during planning, and the store lacks its newest journal.
 func (s *session) inheritPendingUndos(ctx context.Context, run *journal.Run) {
 	store, err := s.c.Store()
 	if err != nil || len(run.Meta().Resumed) > 0 { // resuming has read the nodes
 		return
 	}
-	if hosts := s.mirror.Unsettled(store); len(hosts) > 0 { // empty if readObligations has pulled the records
-		if err := s.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: hosts, Connect: s.mirror.Conn}, matchRunIDs()); err != nil {
+	if withNewerRecords := s.mirror.Unsettled(store); len(withNewerRecords) > 0 {
+		nodes := records.Nodes{Site: s.doc.Site, Hosts: withNewerRecords, Connect: s.mirror.Conn}
+		if err := s.pullRecords(ctx, nodes, matchRunIDs()); err != nil {
 			s.warn(err.Error())
 		}
 	}
 	s.engine.Inherit(s.pendingUndosOfOtherRuns(run))
 }
-
-// syncJournal fetches the newest journal of a run, and fails if another controller still works on it. If that
-// controller's heartbeat is fresh, it waits until the heartbeat is renewed or expires. Unreadable nodes are ignored,
-// because the lease still protects them. wanted selects the records to copy, and must include the run.
-func (s *session) syncJournal(ctx context.Context, store *journal.Store, id string, wanted func(string) bool) (journal.Info, error) {
-	record, err := store.Load(id)
-	if err != nil {
-		return journal.Info{}, RecordError(err)
-	}
-	nodes := s.nodes()
-	nodes.Hosts = Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}.affectedHosts(store, s.doc.Site, record.History.Pending)
-	if onNodes := record.Generation > 0; !onNodes { // no other controller can have the run
-		return record.Info, nil
-	}
-	var first *journal.Remote // the first heartbeat seen; LiveUntil is its expiry
-	for {
-		if err := s.pullRecords(ctx, nodes, wanted); err != nil && !isInconclusive(err) {
-			return journal.Info{}, err
-		}
-		info, err := store.Info(id)
-		if err != nil || info.Remote == nil || !s.c.Now().Before(info.Remote.LiveUntil) {
-			return info, err
-		}
-		if first == nil {
-			first = info.Remote
-			s.c.View.Info(fmt.Sprintf("run %s of %s was active a moment ago: waiting up to %s to check whether it is still running", id, info.LastBy(),
-				humanize.Duration(first.LiveUntil.Sub(s.c.Now()))))
-		}
-		renewed := info.Remote.LiveUntil.Sub(first.LiveUntil) > heartbeatJitter
-		if renewed {
-			return info, Fail(engine.ExitRefused, fmt.Errorf("run %s is still running: %s is working on it\nSee: pxrun runs show %s%s", id, info.LastBy(), id, s.c.Flags))
-		}
-		if err := engine.SystemClock().Sleep(ctx, restartEvery); err != nil {
-			return info, err
-		}
-	}
-}
-
-// heartbeatJitter is by how much two readings of the same heartbeat may differ.
-const heartbeatJitter = 10 * time.Second

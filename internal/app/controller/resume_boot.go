@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -29,8 +26,6 @@ const (
 	// A run that was away for longer than proceedWithin only finishes the node that was begun. After finishWithin a
 	// person decides.
 	proceedWithin, finishWithin = time.Hour, 24 * time.Hour
-	// controllerWithin is how long a takeover waits for the node that the dead controller ran on.
-	controllerWithin = 10 * time.Minute
 )
 
 // ResumeAfterBoot continues a run that has rebooted this machine, with its saved settings and approval.
@@ -39,34 +34,46 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 	if err != nil {
 		return err
 	}
-	waits := func(run journal.Info) bool {
-		return run.State == journal.Interrupted && run.HandedOver != nil && run.HandedOver.Unit
-	}
 	record, err := store.Load(id)
 	if err != nil {
 		return RecordError(err)
 	}
-	if !waits(record.Info) {
+	if !awaitsBootUnit(record.Info) {
 		c.View.Info(fmt.Sprintf("Run %s is not waiting for this reboot.", id))
 		return nil
 	}
 	began := c.Now()
 	r, refusal := requestAfterBoot(record, began)
 	for {
-		if err = refusal; err == nil {
+		err := refusal // a refusal is reported like a failed attempt
+		if refusal == nil {
 			err = c.resume(ctx, store, id, r, signals)
 		}
+		if err == nil {
+			return nil
+		}
 		run, readErr := store.Info(id)
-		resumedMeanwhile := run.Generation != record.Generation || len(run.Resumed) != len(record.Resumed)
-		stillWaits := readErr == nil && waits(run) && !resumedMeanwhile
-		if err == nil || !stillWaits {
-			return err // this process or another one has continued it
+		if readErr != nil || !awaitsBootUnit(run) || wasResumedBetween(record.Info, run) {
+			return err // the process that has resumed the run, this one or another, reports its outcome
 		}
-		if ExitCode(err) == engine.ExitRefused || c.Now().Sub(began) > bootPatience ||
-			engine.SystemClock().Sleep(ctx, bootRetry) != nil {
-			return c.reportFailedResume(context.WithoutCancel(ctx), store, run.Meta, err)
+		giveUp := ExitCode(err) == engine.ExitRefused || c.Now().Sub(began) > bootPatience
+		if !giveUp {
+			if cancelled := engine.SystemClock().Sleep(ctx, bootRetry); cancelled == nil {
+				continue
+			}
 		}
+		return c.reportFailedResume(context.WithoutCancel(ctx), store, run.Meta, err)
 	}
+}
+
+// awaitsBootUnit reports whether a run has stopped, and expects the systemd unit to resume it.
+func awaitsBootUnit(run journal.Info) bool {
+	return run.State == journal.Interrupted && run.HandedOver != nil && run.HandedOver.Unit
+}
+
+// wasResumedBetween compares two readings of a run. Generation counts the processes that have written to its record.
+func wasResumedBetween(before, after journal.Info) bool {
+	return after.Generation != before.Generation || len(after.Resumed) != len(before.Resumed)
 }
 
 // requestAfterBoot builds the resume request. The length of the interruption decides whether the run continues fully,
@@ -77,20 +84,22 @@ func requestAfterBoot(record *journal.Record, now time.Time) (Request, error) {
 	if away <= proceedWithin {
 		return r, nil
 	}
-	if away > finishWithin || record.History.HandedOver == nil { // without a handover, this may be any later boot
+	stoppedForReboot := record.History.HandedOver != nil // if it crashed instead, this may be any later boot
+	if away > finishWithin || !stoppedForReboot {
 		return r, Fail(engine.ExitRefused, fmt.Errorf("the run stopped %s ago", humanize.Duration(away)))
 	}
 	r.BeginBy = now // the window ends now, so no further node is started
 	return r, nil
 }
 
-// reportFailedResume reports a run that cannot be resumed: to its followers, and through the site's notify blocks.
+// reportFailedResume writes the cause to the log that `pxrun runs follow` shows, marks the run as no longer waiting,
+// and sends a notification.
 func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Store, m journal.Meta, cause error) error {
 	r := Request{SecretsOf: []string{}}.withRecordedSite(m)
 	text := fmt.Sprintf("run %s was not resumed after the boot, and a node may be out of service: %s\nTo continue: pxrun resume %[1]s%[3]s",
 		m.ID, c.Secrets.Redact(transport.Explain(cause)), c.Flags)
-	failed := os.WriteFile(filepath.Join(store.Folder(m.ID), journal.StderrLog), []byte(text+"\n"), 0o600)
-	run, _, err := store.Resume(m.ID)
+	writeErr := os.WriteFile(filepath.Join(store.Folder(m.ID), journal.StderrLog), []byte(text+"\n"), 0o600)
+	run, _, err := store.Resume(m.ID) // only opens the journal for writing
 	if err == nil {
 		err = errors.Join(run.Update(func(m *journal.Meta) { m.HandedOver = nil }), run.Close())
 	}
@@ -98,25 +107,5 @@ func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Stor
 		subject := fmt.Sprintf("pxrun: %s was not resumed after the boot", m.Runbook)
 		err = errors.Join(err, c.Notify(ctx, doc, notify.Message{Event: string(event.Failed), Subject: subject, Body: text}))
 	}
-	return Fail(ExitCode(cause), errors.Join(errors.New(text), failed, err))
-}
-
-// awaitController waits for the node that the run's last process ran on. If that has lost power, the gates would end
-// the run with another node out of service, although the node may be back in a minute.
-func (s *session) awaitController(ctx context.Context, m journal.Meta, past event.History) error {
-	owner := m.Controller
-	if len(m.Resumed) > 0 {
-		owner = m.Resumed[len(m.Resumed)-1].Controller
-	}
-	name, _, _ := strings.Cut(owner[strings.LastIndex(owner, "@")+1:], ".") // root@pve1.example.com gives pve1
-	h, known := s.doc.Site.Host(name)
-	// If the run itself has rebooted that node, awaitRecovery has already waited for it.
-	awaited := slices.ContainsFunc(goesOn(past), func(u event.Unfinished) bool {
-		return u.Change.Host == name && u.Change.Action == module.Reboot
-	})
-	ranOnNode := known && m.Cluster != "" && h.Cluster == m.Cluster
-	if !s.req.unattended() || awaited || !ranOnNode {
-		return nil
-	}
-	return s.awaitNode(ctx, h, controllerWithin, "was the controller", past.Last, s.notBack)
+	return Fail(ExitCode(cause), errors.Join(errors.New(text), writeErr, err))
 }

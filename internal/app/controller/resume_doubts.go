@@ -12,8 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
@@ -27,7 +25,8 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 	err := s.c.resolveDoubts(ctx, s.req, func(choice resume.Choice) error {
 		attempt := *s
 		attempt.req.OnDoubt = choice
-		return closeSession(&attempt, attempt.discardOnDoubt(attempt.takeOver(ctx, store, run, signals)))
+		err := attempt.takeOver(ctx, store, run, signals)
+		return closeSession(&attempt, attempt.discardOnDoubt(err))
 	})
 	if len(DoubtsOf(err)) > 0 {
 		return s.refuseDoubts(run.ID, typed, err)
@@ -35,33 +34,63 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 	return err
 }
 
-// resolveDoubts has a person decide the doubts that try finds. The hosts may change while a question is open, so the
-// doubts are looked for again before an answer is used.
+// resolveDoubts calls try, which attempts the resume, until no doubt is unanswered. The hosts may change while a question
+// is open, so an answer is used only after a further attempt without it has found no other doubts. The usual sequence is:
+// try without an answer, ask, try without an answer again, try with the answer.
 func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error) error {
-	choice := r.OnDoubt
-	// answered reports whether choice was made for these doubts: at first in the request, later at the prompt.
-	answered := func(doubts []resume.Item) bool { return QuestionID(doubts) == r.Question }
-	if choice != "" && r.Question == "" { // --on-doubt answers any doubts in advance
-		return try(choice)
+	if answersAnyDoubt := r.OnDoubt != noDoubtChoice && r.Question == ""; answersAnyDoubt {
+		return try(r.OnDoubt)
 	}
-	const noAnswer resume.Choice = "" // makes try stop if it finds doubts
+	answer := doubtAnswer{choice: r.OnDoubt, questionID: r.Question}
 	for {
-		err := try(noAnswer)
+		err := try(noDoubtChoice)
 		doubts := DoubtsOf(err)
 		if len(doubts) == 0 {
 			return err
 		}
-		if choice != "" && answered(doubts) {
-			return try(choice)
+		if answer.choice != noDoubtChoice && answer.covers(doubts) {
+			return try(answer.choice)
 		}
-		if c.Prompter == nil || r.AutoApprove || r.unattended() {
+		if c.Prompter == nil || r.AutoApprove || r.unattended() { // nobody can be asked
 			return err
 		}
-		if choice, err = c.Prompter.ChooseOnDoubt(ctx, doubts); err != nil {
+		choice, err := c.Prompter.ChooseOnDoubt(ctx, doubts)
+		if err != nil {
 			return err
 		}
-		answered = func(now []resume.Item) bool { return containsWork(doubts, now) }
+		answer = doubtAnswer{choice: choice, shown: doubts}
 	}
+}
+
+// noDoubtChoice makes an attempt stop if it finds doubts.
+const noDoubtChoice resume.Choice = ""
+
+// doubtAnswer is the user's choice, together with the doubts for which it was made.
+type doubtAnswer struct {
+	choice     resume.Choice
+	shown      []resume.Item // the doubts, if the choice was made at the prompt
+	questionID string        // their QuestionID, if the choice came with the request
+}
+
+func (a doubtAnswer) covers(doubts []resume.Item) bool {
+	if fromPrompt := len(a.shown) > 0; fromPrompt {
+		return containsWork(a.shown, doubts)
+	}
+	return QuestionID(doubts) == a.questionID
+}
+
+// containsWork reports whether all current doubts were shown. It ignores their values: a counter differs at each read,
+// and the user approves the plan with the latest values.
+func containsWork(shown, now []resume.Item) bool {
+	for _, doubt := range now {
+		same := func(d resume.Item) bool {
+			return d.Reason == doubt.Reason && d.Work == doubt.Work && d.Host == doubt.Host
+		}
+		if !slices.ContainsFunc(shown, same) {
+			return false
+		}
+	}
+	return true
 }
 
 // DoubtsOf gives the doubts that have stopped a resume; nil for any other error.
@@ -91,20 +120,6 @@ func ParseChoice(text string) (resume.Choice, error) {
 	return choice, nil
 }
 
-// containsWork reports whether all current doubts were shown. It ignores their values: a counter differs at each read,
-// and the user approves the plan with the latest values.
-func containsWork(shown, now []resume.Item) bool {
-	for _, doubt := range now {
-		same := func(d resume.Item) bool {
-			return d.Reason == doubt.Reason && d.Work == doubt.Work && d.Host == doubt.Host
-		}
-		if !slices.ContainsFunc(shown, same) {
-			return false
-		}
-	}
-	return true
-}
-
 // doubtError is a *resume.DoubtError if the plan needs a choice.
 func doubtError(plan *engine.Plan) error {
 	doubts := lists.Filter(plan.Resume, func(item resume.Item) bool { return item.Action == resume.Ask })
@@ -114,8 +129,8 @@ func doubtError(plan *engine.Plan) error {
 	return &resume.DoubtError{Doubts: doubts}
 }
 
-// discardOnDoubt leaves no record of an attempt that has ended with doubts, or that the review of a script has refused.
-// It passes other errors through.
+// discardOnDoubt removes an attempt from the journal if it stopped before any work: because of doubts, or because the
+// check of a script's earlier work has refused the resume (OverwrittenError). It returns the error to report.
 func (s *session) discardOnDoubt(err error) error {
 	if errors.As(err, new(*replay.OverwrittenError)) {
 		s.run.DiscardAttempt()
@@ -127,51 +142,4 @@ func (s *session) discardOnDoubt(err error) error {
 	}
 	s.run.DiscardAttempt()
 	return Fail(engine.ExitRefused, &resume.DoubtError{Doubts: s.maskItems(doubts)})
-}
-
-func (s *session) maskItems(items []resume.Item) []resume.Item {
-	return lists.Map(items, func(item resume.Item) resume.Item {
-		item.Work = s.c.Secrets.Redact(item.Work)
-		item.Old = s.maskAnswer(item.Old)
-		item.New = s.maskAnswer(item.New)
-		return item
-	})
-}
-
-// maskAnswer hides the known secrets in a host's answer, and the lines that look like secrets.
-func (s *session) maskAnswer(text string) string {
-	shown, _ := secret.Shown(s.c.Secrets.WithholdOld(text, "")).(string)
-	return s.c.Secrets.Redact(strings.ReplaceAll(shown, " old text withheld:", " withheld:"))
-}
-
-// showResume reports the decisions of a resume where no plan shows them.
-func (s *session) showResume(items []resume.Item) error {
-	if len(items) == 0 || s.c.ShowResume == nil {
-		return nil
-	}
-	return s.c.ShowResume(s.maskItems(items))
-}
-
-// refuseDoubts names the commands that answer. They repeat the typed flags, since the refused attempt has recorded none.
-func (s *session) refuseDoubts(id string, typed Request, cause error) error {
-	site := Request{Files: s.req.Files, Lab: s.req.Lab, VarFiles: typed.VarFiles, Vars: typed.Vars}
-	arguments := lists.Map(typed.Arguments, func(argument string) string {
-		if s.req.Script.File != "" || s.sensitiveArgument(argument) {
-			return assignedName(argument) + "=..."
-		}
-		return argument
-	})
-	flags := s.c.CommandFlags(site) + remedy.Flags("--arg", arguments) + remedy.Flags("--accept", typed.Accept)
-	if typed.Script.File != "" {
-		flags += remedy.Flags("--script", []string{typed.Script.File})
-	}
-	if typed.AutoApprove && !typed.unattended() {
-		flags += " --auto-approve"
-	}
-	if typed.AcceptChanges {
-		flags += " --accept-changes"
-	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n"+
-		"To leave that work finished, and use the new values except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
-		"To repeat that work and the later work on its host with the new values: pxrun resume %[2]s --on-doubt=start-over%[3]s", cause, id, flags))
 }

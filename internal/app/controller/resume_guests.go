@@ -17,6 +17,9 @@ import (
 // Tasks can run inside guests, and Proxmox VE reuses guest IDs. If VM 101 is deleted and created again while a run is
 // stopped, the resume must not work on the new VM. A run therefore records an identity for each of its guests, and
 // rejectChangedGuests compares the identities before a resume.
+//
+// The guests of a run are those that its tasks have used, and those that it has selected by a Proxmox VE tag
+// (s.req.guests). noteGuests collects their identities in the session, and recordIn stores them in the run's metadata.
 
 const (
 	// extraGuestIdentities is the key of a run's guestIdentities in the journal's Extra.
@@ -34,11 +37,51 @@ type guestIdentity struct {
 	Tags        []string `json:"tags,omitempty"`
 }
 
-func identityOfGuest(g guest.Guest) guestIdentity {
-	if g.UUID != "" {
-		return guestIdentity{[]string{g.UUID}, g.Tags}
+// rejectChangedGuests fails if a guest of a resumed HCL runbook was replaced, or has lost the tag that selected it.
+// A script checks its guests itself.
+func (s *session) rejectChangedGuests(ctx context.Context, run *journal.Run) error {
+	if resumed := s.past != nil; !resumed || s.script != nil {
+		return nil
 	}
-	return guestIdentity{g.MACs, g.Tags}
+	var problems []string
+	for name, recorded := range recordedIdentities(run.Meta()) {
+		cluster, exists := s.doc.Site.Cluster(name)
+		if !exists || len(recorded) == 0 {
+			continue
+		}
+		all, err := readClusterGuests(ctx, s.net, cluster)
+		if err != nil {
+			return fmt.Errorf("cannot check the guests of cluster %s: %w", name, err)
+		}
+		problems = append(problems, s.describeChangedGuests(name, recorded, all)...)
+		// Keep only the guests that still exist: the resume may create a missing one again, with a new identity.
+		s.noteGuests(name, all, func(id int) bool {
+			_, isRecorded := recorded[id]
+			return isRecorded || len(s.req.guests.tagsOf(name, id)) > 0
+		})
+	}
+	if len(problems) == 0 {
+		return nil
+	}
+	slices.Sort(problems)
+	return Fail(engine.ExitRefused, fmt.Errorf("run %s cannot be resumed: %s.\nFix: start a new run, and review its plan",
+		run.ID(), strings.Join(problems, "; ")))
+}
+
+// describeChangedGuests compares the present guests of a cluster with the recorded ones. Directly after a crash, it
+// ignores the tags: the run itself may have changed them, and had no chance to record that.
+func (s *session) describeChangedGuests(cluster string, recorded map[int]guestIdentity, present []guest.Guest) (problems []string) {
+	followsCrash := s.replays
+	for _, g := range present {
+		var selectors []string
+		if !followsCrash {
+			selectors = s.req.guests.tagsOf(cluster, g.ID)
+		}
+		if text := recorded[g.ID].difference(identityOfGuest(g), selectors); text != "" {
+			problems = append(problems, g.String()+" "+text)
+		}
+	}
+	return problems
 }
 
 // difference says why a resume must not use a guest, or returns "". selectors are the tags that have selected it.
@@ -55,11 +98,46 @@ func (old guestIdentity) difference(now guestIdentity, selectors []string) strin
 	return ""
 }
 
-func recordedIdentities(m journal.Meta) (all guestIdentities) {
-	if json.Unmarshal([]byte(m.Extra[extraGuestIdentities]), &all) != nil || all == nil {
-		return guestIdentities{}
+// recordGuestsAtStop reads the guests again, because the run itself may have created, replaced or retagged some.
+func (s *session) recordGuestsAtStop(ctx context.Context, run *journal.Run) {
+	past := run.History()
+	if !past.Ended || !past.Began {
+		return
 	}
-	return all
+	ids := map[string][]int{}
+	for _, h := range s.doc.Site.Hosts {
+		g := h.Guest
+		if g == nil {
+			continue
+		}
+		usedByTask := slices.Contains(past.Looked, h.Name)
+		selectedByTag := len(s.req.guests.tagsOf(g.Cluster, g.ID)) > 0
+		if usedByTask || selectedByTag {
+			ids[g.Cluster] = append(ids[g.Cluster], g.ID)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, guestsWithin)
+	defer cancel()
+	for name, wanted := range ids {
+		cluster, _ := s.doc.Site.Cluster(name) // the loader has checked it
+		if all, err := readClusterGuests(ctx, s.net, cluster); err == nil {
+			s.noteGuests(name, all, func(id int) bool { return slices.Contains(wanted, id) })
+			_ = run.Update(s.guestIdentities.recordIn) // after an error, the identities that were recorded earlier remain
+		}
+	}
+}
+
+// noteGuests keeps the identities of the wanted guests of a cluster for the run's record.
+func (s *session) noteGuests(cluster string, all []guest.Guest, isWanted func(id int) bool) {
+	if s.guestIdentities == nil {
+		s.guestIdentities = guestIdentities{}
+	}
+	s.guestIdentities[cluster] = map[int]guestIdentity{}
+	for _, g := range all {
+		if isWanted(g.ID) {
+			s.guestIdentities[cluster][g.ID] = identityOfGuest(g)
+		}
+	}
 }
 
 // recordIn replaces the recorded guests of the clusters that were read.
@@ -76,6 +154,20 @@ func (g guestIdentities) recordIn(m *journal.Meta) {
 	m.Extra = extra
 }
 
+func identityOfGuest(g guest.Guest) guestIdentity {
+	if g.UUID != "" {
+		return guestIdentity{[]string{g.UUID}, g.Tags}
+	}
+	return guestIdentity{g.MACs, g.Tags}
+}
+
+func recordedIdentities(m journal.Meta) (all guestIdentities) {
+	if json.Unmarshal([]byte(m.Extra[extraGuestIdentities]), &all) != nil || all == nil {
+		return guestIdentities{}
+	}
+	return all
+}
+
 // tagsOf lists the tags that have selected a guest.
 func (g taggedGuests) tagsOf(cluster string, id int) (tags []string) {
 	for _, tag := range slices.Sorted(maps.Keys(g[cluster])) {
@@ -84,78 +176,4 @@ func (g taggedGuests) tagsOf(cluster string, id int) (tags []string) {
 		}
 	}
 	return tags
-}
-
-// noteGuests keeps the identities of the wanted guests of a cluster for the run's record.
-func (s *session) noteGuests(cluster string, all []guest.Guest, isWanted func(id int) bool) {
-	if s.guestIdentities == nil {
-		s.guestIdentities = guestIdentities{}
-	}
-	s.guestIdentities[cluster] = map[int]guestIdentity{}
-	for _, g := range all {
-		if isWanted(g.ID) {
-			s.guestIdentities[cluster][g.ID] = identityOfGuest(g)
-		}
-	}
-}
-
-// recordGuestsAtStop reads the guests again, because the run itself may have created, replaced or retagged some.
-func (s *session) recordGuestsAtStop(ctx context.Context, run *journal.Run) {
-	past := run.History()
-	if !past.Ended || !past.Began {
-		return
-	}
-	ids := map[string][]int{}
-	for _, h := range s.doc.Site.Hosts {
-		if g := h.Guest; g != nil && (slices.Contains(past.Looked, h.Name) || len(s.req.guests.tagsOf(g.Cluster, g.ID)) > 0) {
-			ids[g.Cluster] = append(ids[g.Cluster], g.ID)
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, guestsWithin)
-	defer cancel()
-	for name, wanted := range ids {
-		cluster, _ := s.doc.Site.Cluster(name) // the loader has checked it
-		if all, err := readClusterGuests(ctx, s.net, cluster); err == nil {
-			s.noteGuests(name, all, func(id int) bool { return slices.Contains(wanted, id) })
-			_ = run.Update(s.guestIdentities.recordIn) // the earlier record stays
-		}
-	}
-}
-
-// rejectChangedGuests fails if a guest of a resumed HCL runbook was replaced, or has lost the tag that selected it.
-// A script checks its guests itself.
-func (s *session) rejectChangedGuests(ctx context.Context, run *journal.Run) error {
-	if s.past == nil || s.script != nil {
-		return nil
-	}
-	var problems []string
-	for name, recorded := range recordedIdentities(run.Meta()) {
-		cluster, exists := s.doc.Site.Cluster(name)
-		if !exists || len(recorded) == 0 {
-			continue
-		}
-		all, err := readClusterGuests(ctx, s.net, cluster)
-		if err != nil {
-			return fmt.Errorf("cannot check the guests of cluster %s: %w", name, err)
-		}
-		for _, g := range all {
-			var selectors []string
-			if !s.replays {
-				selectors = s.req.guests.tagsOf(name, g.ID)
-			}
-			if text := recorded[g.ID].difference(identityOfGuest(g), selectors); text != "" {
-				problems = append(problems, g.String()+" "+text)
-			}
-		}
-		s.noteGuests(name, all, func(id int) bool { // the resume may create a missing guest again
-			_, isRecorded := recorded[id]
-			return isRecorded || len(s.req.guests.tagsOf(name, id)) > 0
-		})
-	}
-	if len(problems) == 0 {
-		return nil
-	}
-	slices.Sort(problems)
-	return Fail(engine.ExitRefused, fmt.Errorf("run %s cannot be resumed: %s.\nFix: start a new run, and review its plan",
-		run.ID(), strings.Join(problems, "; ")))
 }

@@ -9,27 +9,32 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // When a plan is approved, the run records its sources: a fingerprint for each part of the site that it uses, under a
 // name such as "var.version". A resume compares the fingerprints, so that the old approval does not cover later edits.
 
-// checkSources refuses to resume a run with other files than it was approved with, unless a person approves the new plan. asked is
-// the request without the recorded values. Runs of older versions have no fingerprints.
+// checkSources compares the site with the one that the run was approved with. asked has only the options that were given
+// to the resume. The comparison has two separate results:
+//
+//  1. s.edited tells the engine whether anything differs, so that finished work may be out of date.
+//  2. A difference that the user has not typed on this command line causes a warning or a refusal.
 func (s *session) checkSources(run journal.Info, asked Request) error {
-	if run.Sources == nil {
-		s.edited = true // an edit cannot be ruled out
+	if fromOlderVersion := run.Sources == nil; fromOlderVersion {
+		s.edited = true // without fingerprints, an edit cannot be ruled out
 		return nil
 	}
-	// An automatic resume only supplies the arguments that the record withholds.
+	// The arguments of an automatic resume are never new: they only supply the secrets that were not recorded.
 	newArguments := !asked.unattended() && addsArguments(run.Arguments, asked.Arguments)
-	var given []string // variables that a person has typed: they count as edits, but cause no refusal
-	if !asked.unattended() && !asked.KeepSources {
-		given = asked.Vars
-	}
 	sources := s.doc.Sources(s.book, run.ID)
 	s.edited = newArguments || len(changedSources(run.Sources, sources, nil)) > 0
-	changed := changedSources(run.Sources, sources, given)
+
+	var typedVars []string
+	if !asked.requiresApprovedSources() {
+		typedVars = asked.Vars
+	}
+	changed := changedSources(run.Sources, sources, typedVars)
 	if len(changed) == 0 {
 		return nil
 	}
@@ -42,11 +47,17 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
 }
 
-// changedSources names the parts of the site that differ from those that were approved. Variables in given are set on purpose.
-func changedSources(approved, now map[string]string, given []string) []string {
+// requiresApprovedSources reports whether a resume tolerates no edit at all: it is automatic, or its caller demands that.
+func (r Request) requiresApprovedSources() bool { return r.unattended() || r.KeepSources }
+
+// changedSources names the sources that were added, removed or edited, in sorted order. It omits the variables that
+// ignoredVars assign (NAME=VALUE).
+func changedSources(approved, now map[string]string, ignoredVars []string) []string {
+	ignored := lists.Map(ignoredVars, func(assignment string) string { return "var." + assignedName(assignment) })
 	names := slices.Concat(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
-	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool {
-		return approved[name] == now[name] || slices.ContainsFunc(given, func(v string) bool { return name == "var."+assignedName(v) })
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return approved[name] == now[name] || slices.Contains(ignored, name)
 	})
 }
 
@@ -59,10 +70,12 @@ func addsArguments(had, given []string) bool {
 // expected fix, so --auto-approve is enough. After a crash or the end of a window, a person must approve the edit
 // explicitly.
 func mayAcceptChanges(r Request, run journal.Info) bool {
-	if r.unattended() || r.KeepSources {
+	if r.requiresApprovedSources() {
 		return false
 	}
 	personSeesPlan := !r.AutoApprove
-	fixExpected := run.Ended != nil && run.Ended.Status != event.Deferred
+	crashed := run.Ended == nil
+	windowEnded := !crashed && run.Ended.Status == event.Deferred
+	fixExpected := !crashed && !windowEnded
 	return personSeesPlan || r.AcceptChanges || fixExpected
 }

@@ -17,7 +17,14 @@ import (
 
 // A node can be drained by several runs: for example, an upgrade fails, and a second upgrade fails on the same node.
 // Each run has its own pending undos. `pxrun release` must run all of them, even if the user names only one run.
-// readScope finds those runs through the journals and the node's drain record.
+// readScope therefore widens the undos that the user has chosen:
+//
+//  1. It finds the drained nodes that the user means (readSelectedDrains).
+//  2. It adds the undos of all other runs for these nodes (addSharedUndos).
+//  3. It orders the undos as if one run had made the changes (inDrainOrder).
+//  4. It refuses if an added undo would end somebody's manual work on a node (refuseReserved).
+//
+// The Subject of an undo is the host that it concerns.
 
 // releaseScope lists the undos and nodes that `pxrun release` works on.
 type releaseScope struct {
@@ -25,26 +32,6 @@ type releaseScope struct {
 	undos []event.Pending
 	// drained are the nodes that return to service, as they were before the release.
 	drained []drainrecord.Facts
-}
-
-func (scope releaseScope) drains(node string) bool {
-	return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Node == node })
-}
-
-func isDrain(p event.Pending) bool { return p.ID == nodestate.DrainID(p.Undo.Host) }
-
-func hasDrain(pending []event.Pending, node string) bool {
-	return slices.ContainsFunc(pending, func(p event.Pending) bool { return p.ID == nodestate.DrainID(node) })
-}
-
-// runs are the IDs of the runs that the selection names.
-func (selection Selection) runs(store *journal.Store) (ids []string) {
-	for _, word := range selection.Words {
-		if id, err := store.Find(word); err == nil {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }
 
 // readScope adds the drained nodes to the chosen undos, and the undos that other runs have pending for those nodes.
@@ -73,17 +60,13 @@ func (s *session) readSelectedDrains(
 	ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending,
 ) (drained []drainrecord.Facts, _ error) {
 	runs := selection.runs(store)
-	// Only its drain record tells which runs have drained a node, so all nodes of a selected run's cluster are read.
 	candidates := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
-		host, _ := s.doc.Site.Host(node)
-		inCluster := slices.ContainsFunc(runs, func(id string) bool {
-			info, err := store.Info(id)
-			return err == nil && info.Cluster == host.Cluster
-		})
 		selected := selection.All || slices.Contains(selection.Words, node)
-		return selected || inCluster || hasDrain(chosen, node)
+		// Only its drain record tells which runs have drained a node, so all nodes of a selected run's cluster are read.
+		return selected || hasDrain(chosen, node) || s.isInClusterOfRuns(store, node, runs)
 	})
-	for _, f := range wait.All(candidates, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) }) {
+	facts := wait.All(candidates, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) })
+	for _, f := range facts {
 		named := slices.Contains(selection.Words, f.Node)
 		selected := selection.All || named || slices.ContainsFunc(runs, f.Record.DrainedBy)
 		hasDrainRecord := f.Record != nil
@@ -98,25 +81,26 @@ func (s *session) readSelectedDrains(
 	return drained, nil
 }
 
+func (s *session) isInClusterOfRuns(store *journal.Store, node string, runs []string) bool {
+	host, _ := s.doc.Site.Host(node)
+	for _, id := range runs {
+		if info, err := store.Info(id); err == nil && info.Cluster == host.Cluster {
+			return true
+		}
+	}
+	return false
+}
+
 // addSharedUndos returns the undos of the scope, with those of all other runs for its nodes.
 func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scope releaseScope) ([]event.Pending, error) {
-	isInDrainRecord := func(run string) bool {
-		return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Record.DrainedBy(run) })
-	}
-	// The other runs may have begun on another controller, so first copy their journals from the nodes.
+	// The other runs may have begun on another controller, so first copy their journals from the nodes of the clusters.
+	drainedNodes := Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}
 	nodes := s.nodes()
-	nodes.Hosts = Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}.affectedHosts(store, s.doc.Site, nil)
-	if err := s.pullRecords(ctx, nodes, isInDrainRecord); err != nil && !isInconclusive(err) {
+	nodes.Hosts = drainedNodes.affectedHosts(store, s.doc.Site, nil)
+	if err := s.pullRecords(ctx, nodes, scope.hasNodeDrainedBy); err != nil && !isInconclusive(err) {
 		return nil, err
 	}
-	isInScope := func(p event.Pending) bool {
-		if !scope.drains(p.Subject()) { // for any other host, only the undos that were already chosen count
-			return slices.ContainsFunc(scope.undos, func(q event.Pending) bool { return sameUndo(p, q) })
-		}
-		info, err := store.Info(p.Run)
-		ofSite := func(m journal.Meta) bool { return m.ID == p.Run || sameMachines(m, info.Meta) } // other sites may use the node's name
-		return err == nil && (isInDrainRecord(p.Run) || slices.ContainsFunc(s.reverted, ofSite))
-	}
+	isInScope := func(p event.Pending) bool { return s.belongsToRelease(store, scope, p) }
 	pending, err := store.Pending()
 	if err != nil {
 		return nil, err
@@ -130,8 +114,19 @@ func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scop
 	return lists.Filter(pending, isInScope), err
 }
 
-func sameUndo(p, q event.Pending) bool {
-	return p.Run == q.Run && p.ID == q.ID && p.Undo.Host == q.Undo.Host
+// belongsToRelease reports whether an undo was chosen, or concerns one of the scope's drained nodes.
+func (s *session) belongsToRelease(store *journal.Store, scope releaseScope, p event.Pending) bool {
+	if !scope.drains(p.Subject()) {
+		return slices.ContainsFunc(scope.undos, func(q event.Pending) bool { return sameUndo(p, q) })
+	}
+	// The node's name is not enough, since many sites have a pve1. The undo's run must be in a drain record, or have used
+	// the same machines as a run that is already being reverted.
+	info, err := store.Info(p.Run)
+	if err != nil {
+		return false
+	}
+	onSameMachines := func(m journal.Meta) bool { return m.ID == p.Run || sameMachines(m, info.Meta) }
+	return scope.hasNodeDrainedBy(p.Run) || slices.ContainsFunc(s.reverted, onSameMachines)
 }
 
 // refuseReserved keeps the release of one run from ending the manual work for which another run has reserved the node.
@@ -146,19 +141,20 @@ func refuseReserved(undos, chosen []event.Pending) error {
 	return nil
 }
 
-// inDrainOrder reorders the undos of runs that share a drain. If a later run's hook ran before that run's drain, its
-// undo moves before the node's first drain. Undos run in reverse, so the hook's undo then finds the node in service.
-func inDrainOrder(undos []event.Pending) (ordered []event.Pending) {
-	for _, p := range undos {
-		drainsNode := func(q event.Pending) bool { return isDrain(q) && q.Subject() == p.Subject() }
-		ownDrain := func(q event.Pending) bool { return drainsNode(q) && q.Run == p.Run }
-		beforeOwnDrain := slices.ContainsFunc(undos, ownDrain) && !slices.ContainsFunc(ordered, ownDrain)
-		ofHook := !isModuleUndo(p)
-		if firstDrain := slices.IndexFunc(ordered, drainsNode); firstDrain >= 0 && ofHook && beforeOwnDrain {
-			ordered = slices.Insert(ordered, firstDrain, p)
-		} else {
-			ordered = append(ordered, p)
-		}
-	}
-	return ordered
+func sameUndo(p, q event.Pending) bool {
+	return p.Run == q.Run && p.ID == q.ID && p.Undo.Host == q.Undo.Host
+}
+
+func (scope releaseScope) drains(node string) bool {
+	return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Node == node })
+}
+
+func (scope releaseScope) hasNodeDrainedBy(run string) bool {
+	return slices.ContainsFunc(scope.drained, func(f drainrecord.Facts) bool { return f.Record.DrainedBy(run) })
+}
+
+func isDrain(p event.Pending) bool { return p.ID == nodestate.DrainID(p.Undo.Host) }
+
+func hasDrain(pending []event.Pending, node string) bool {
+	return slices.ContainsFunc(pending, func(p event.Pending) bool { return p.ID == nodestate.DrainID(node) })
 }

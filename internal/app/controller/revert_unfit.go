@@ -14,13 +14,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
-	"github.com/pxrun/pxrun/internal/pve/major"
-	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
 // `pxrun release` runs pending undos, which move guests back to drained nodes. It first checks each node. A node is
 // unfit if its package installation is unfinished, or if its API or tools are broken. The undos of an unfit node stay
-// pending, except for harmless ones.
+// pending, except for those that the failed check permits, such as starting the guests that were stopped on the node.
 
 // unfitNode is a node to which no guest may return. The checks return one without refusals for a fit node.
 type unfitNode struct {
@@ -46,18 +44,30 @@ func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope rel
 	nodes := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
 		return scope.drains(node) || slices.Contains(subjectsOf(scope.undos), node)
 	})
-	checked := wait.All(nodes, 64, func(node string) (n unfitNode) {
-		if !slices.Contains(allowed, node) {
-			n = s.checkInstallation(ctx, node, events, allowed)
+	checked := wait.All(nodes, 64, func(node string) unfitNode {
+		n := s.checkFitness(ctx, node, events, allowed)
+		if n.isRefused() {
+			s.adviseRollback(ctx, store, n)
 		}
-		if len(n.refusals) == 0 {
-			n = s.checkFunctions(ctx, node)
-		}
-		n.name = node
-		s.adviseRollback(ctx, store, n)
 		return n
 	})
-	return lists.Filter(checked, func(n unfitNode) bool { return len(n.refusals) > 0 }), nil
+	return lists.Filter(checked, unfitNode.isRefused), nil
+}
+
+// checkFitness checks a node's installation, and then its API and tools. events are those of the runs being reverted.
+func (s *session) checkFitness(ctx context.Context, node string, events []event.Event, allowed []string) (n unfitNode) {
+	if !slices.Contains(allowed, node) {
+		n = s.checkInstallation(ctx, node, events, allowed)
+	}
+	if !n.isRefused() {
+		n = s.checkFunctions(ctx, node)
+	}
+	n.name = node
+	return n
+}
+
+func (n unfitNode) isRefused() bool {
+	return len(n.refusals) > 0
 }
 
 func (all unfitNodes) has(node string) bool {
@@ -95,63 +105,16 @@ func (all unfitNodes) mayRun(p event.Pending, scope releaseScope) bool {
 	if n, unfit := lists.Find(all, func(n unfitNode) bool { return n.name == host }); unfit {
 		return n.permits != nil && n.permits(p)
 	}
-	// An undo that belongs to no drained node may protect the whole run, so it waits until all nodes are fit.
-	return scope.drains(host) || len(all) == 0
+	if scope.drains(host) { // a fit node returns to service, whatever the state of the others
+		return true
+	}
+	// Any other temporary change may protect the whole run, so it stays until all nodes are fit.
+	allNodesFit := len(all) == 0
+	return allNodesFit
 }
 
-// enablesRecovery selects the undos after which Ceph and HA recover from the loss of a node.
-func enablesRecovery(p event.Pending) bool {
-	return p.ID == p.Subject()+"/noout" || strings.HasPrefix(p.ID, p.Subject()+"/ha/")
-}
-
-// checkInstallation refuses a half upgraded node.
-func (s *session) checkInstallation(ctx context.Context, node string, events []event.Event, allowed []string) unfitNode {
-	refusal := &module.Refusal{
-		Host: node, Gate: "return " + node + " to service", Want: "no unfinished installation", Look: major.UnfinishedLook,
-		Override: "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), node), ","),
-	}
-	conn, err := s.net.Conn(ctx, node)
-	if err != nil {
-		return checkInstallationInJournals(node, events, refusal)
-	}
-	n := unfitNode{refusals: module.Refusals{refusal}}
-	installation, err := upgrade.Unfinished(ctx, conn)
-	refusal.Saw, refusal.Fix = installation.String(), installation.Remedy()
-	switch {
-	case err != nil:
-		refusal.Saw = "cannot read the node's packages: " + err.Error()
-	case refusal.Saw == "": // nothing is unfinished
-		return unfitNode{}
-	case installation.Stage == major.Old: // guests may start, since the node does not yet mix two major versions
-		n.permits = startsGuest
-	}
-	return n
-}
-
-// checkInstallationInJournals judges a node that does not respond, and completes refusal if the node is unfit. Such a
-// node cannot be skipped, because guests would return to it as soon as it is back.
-func checkInstallationInJournals(node string, events []event.Event, refusal *module.Refusal) unfitNode {
-	n := unfitNode{refusals: module.Refusals{refusal}}
-	run := findUnfinishedInstall(events, node)
-	if run != "" {
-		refusal.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
-	} else {
-		if run = findUntestedInstall(events, node); run == "" {
-			return unfitNode{}
-		}
-		refusal.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
-		refusal.Want = "a node that works with the update"
-		n.permits = enablesRecovery
-	}
-	refusal.Look, refusal.Fix = "pxrun runs show "+run, "bring the node back online, then: pxrun resume "+run
-	return n
-}
-
-// adviseRollback puts the rollback before the other fixes for a node, if the node has the old packages.
+// adviseRollback adds the rollback command to the first refusal of an unfit node, if the node still has the old packages.
 func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n unfitNode) {
-	if len(n.refusals) == 0 {
-		return
-	}
 	f := drainrecord.ReadFacts(ctx, n.name, s.net.Conn)
 	rolledBack := f.Upgrade.RolledBack > 0 && !f.Unfinished
 	hasOldPackages := f.Upgrade.HasArchives

@@ -23,17 +23,17 @@ import (
 // inheritPolicies gives a rollback the guest policies of the run that it rolls back. They become arguments of the
 // request, so a saved plan and a resume keep them. The session must be connected.
 func (s *session) inheritPolicies(ctx context.Context) error {
-	if !s.isRollback() || s.req.Saved != nil {
+	if !s.isRollback() || s.req.Saved != nil { // a saved plan already has them
 		return nil
 	}
 	upgrade := s.findUpgrade(ctx)
-	s.upgrade = upgrade
+	s.upgrade = upgrade // for refuseOlderUpgrade
 	inherited := s.policiesOf(upgrade)
 	if len(inherited) == 0 {
 		return nil
 	}
 	s.req.Arguments = slices.Concat(inherited, s.req.Arguments)
-	reloaded, err := s.c.prepare(ctx, s.req)
+	reloaded, err := s.c.prepare(ctx, s.req) // build the runbook again, with the new arguments
 	if err != nil {
 		return err
 	}
@@ -46,49 +46,6 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 	return nil
 }
 
-// policiesOf returns the guest policies of an upgrade that neither the request nor the site sets for the rollback.
-func (s *session) policiesOf(upgrade *journal.Record) []string {
-	if upgrade == nil || upgrade.Runbook != rollbacks.Upgrade { // the arguments of another runbook may mean something else
-		return nil
-	}
-	own, _ := s.doc.ClusterDefaults(rollbacks.Runbook, upgrade.Cluster)
-	own = append(own, lists.Map(s.req.Arguments, assignedName)...)
-	return lists.Filter(upgrade.Arguments, func(argument string) bool {
-		name := assignedName(argument)
-		return stock.Inherited.Includes(name) && !slices.Contains(own, name) && !s.doc.SetsDefault(rollbacks.Runbook, name)
-	})
-}
-
-// RehearsedPolicies returns the arguments that a real rollback would inherit, since a copy of a cluster has no run
-// records. last is the cluster's last upgrade. The nodes are asked for the record only if r has files.
-func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Document, r Request, last string) []string {
-	s := &session{c: c, doc: doc, req: r}
-	id := cmp.Or(s.namedUpgrade(), last)
-	if r.Runbook != rollbacks.Runbook || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
-		return nil
-	}
-	var upgrade *journal.Record
-	store, err := c.Runs(ctx, r, id)
-	if err == nil {
-		id, err = store.Find(id)
-	}
-	if err == nil {
-		upgrade, err = store.Load(id)
-	}
-	s.warnOfUnreadRecords(err)
-	return s.policiesOf(upgrade)
-}
-
-// namedUpgrade is the rollback's argument run.
-func (s *session) namedUpgrade() (word string) {
-	for _, argument := range s.req.Arguments {
-		if assignedName(argument) == "run" {
-			_, word, _ = strings.Cut(argument, "=")
-		}
-	}
-	return word
-}
-
 // findUpgrade returns the named run, or else the last one that has installed something on the cluster; nil if there is
 // no record of it.
 func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
@@ -97,11 +54,12 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 		s.warnOfUnreadRecords(err)
 		return nil
 	}
-	wanted := matchPartialID(s.namedUpgrade())
+	wanted := matchPartialID(s.namedUpgrade()) // "" matches every run
 	nodes := s.nodes()
 	nodes.Hosts = s.book.Cluster.Nodes
 	s.warnOfUnreadRecords(s.pullRecords(ctx, nodes, wanted))
 	files, _ := Absolute(s.req.Paths()) // the site was just read from them
+	// Latest tries the newest run first and stops at a match, so record is then the journal of that run.
 	_, found := store.Latest(func(m journal.Meta) bool {
 		ofSite := m.Lab == s.req.Lab && !isDifferentLab(m.LabID, labOf(s.net)) && siteRoot(m.Files) == siteRoot(files)
 		if !ofSite || m.Cluster != s.book.Cluster.Name || !wanted(m.ID) {
@@ -117,6 +75,58 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 	return record
 }
 
+// namedUpgrade returns the ID in --arg run=ID, or "" if the user wants to roll back the last upgrade.
+func (s *session) namedUpgrade() (word string) {
+	for _, argument := range s.req.Arguments {
+		if assignedName(argument) == "run" {
+			_, word, _ = strings.Cut(argument, "=")
+		}
+	}
+	return word
+}
+
+// policiesOf returns the guest policies of an upgrade that neither the request nor the site sets for the rollback.
+func (s *session) policiesOf(upgrade *journal.Record) []string {
+	if upgrade == nil || upgrade.Runbook != rollbacks.Upgrade { // the arguments of another runbook may mean something else
+		return nil
+	}
+	setForCluster, _ := s.doc.ClusterDefaults(rollbacks.Runbook, upgrade.Cluster)
+	setByRequest := lists.Map(s.req.Arguments, assignedName)
+	return lists.Filter(upgrade.Arguments, func(argument string) bool {
+		name := assignedName(argument)
+		isPolicy := stock.Inherited.Includes(name)
+		overridden := slices.Contains(setByRequest, name) || slices.Contains(setForCluster, name)
+		return isPolicy && !overridden && !s.doc.SetsDefault(rollbacks.Runbook, name)
+	})
+}
+
+// RehearsedPolicies returns the guest policies for the rehearsal of a rollback. A rehearsal runs on a simulated copy of
+// the cluster, which has no run records, so its caller looks the policies up in advance. last is the ID of the real
+// cluster's last upgrade.
+func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Document, r Request, last string) []string {
+	s := &session{c: c, doc: doc, req: r}
+	id := cmp.Or(s.namedUpgrade(), last)
+	if r.Runbook != rollbacks.Runbook || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
+		return nil
+	}
+	upgrade, err := c.fetchUpgradeRecord(ctx, r, id)
+	s.warnOfUnreadRecords(err)
+	return s.policiesOf(upgrade)
+}
+
+// fetchUpgradeRecord loads a run by its full or partial ID. The nodes are asked for it only if r has files.
+func (c *Controller) fetchUpgradeRecord(ctx context.Context, r Request, partialID string) (*journal.Record, error) {
+	store, err := c.Runs(ctx, r, partialID)
+	if err != nil {
+		return nil, err
+	}
+	id, err := store.Find(partialID)
+	if err != nil {
+		return nil, err
+	}
+	return store.Load(id)
+}
+
 // warnOfUnreadRecords only warns, since a rollback must work without the records.
 func (s *session) warnOfUnreadRecords(err error) {
 	if err != nil {
@@ -124,14 +134,15 @@ func (s *session) warnOfUnreadRecords(err error) {
 	}
 }
 
-// refuseOlderUpgrade stops a rollback if the last upgrade has reached only nodes that are off. The other nodes would
-// take the upgrade before it for the last one.
+// refuseOlderUpgrade keeps a rollback from reversing the wrong upgrade. Suppose that the last upgrade changed only pve1,
+// which is now off. The other nodes know nothing of it, and would roll back the upgrade before it.
 func (s *session) refuseOlderUpgrade(plan *engine.Plan) error {
 	if s.upgrade == nil || s.namedUpgrade() != "" {
 		return nil
 	}
-	for host := range s.upgrade.History.Rollback.Installs {
-		if !slices.ContainsFunc(plan.Offline, func(n offline.Skipped) bool { return n.Node == host }) {
+	for upgradedNode := range s.upgrade.History.Rollback.Installs {
+		isOff := slices.ContainsFunc(plan.Offline, func(n offline.Skipped) bool { return n.Node == upgradedNode })
+		if !isOff {
 			return nil
 		}
 	}

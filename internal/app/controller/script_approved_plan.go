@@ -10,25 +10,32 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// The approved plan of a script works as a checklist. When the running script reaches a task, approveChanges calls
-// consumeApproved, which ticks the task's changes off. A task is recognised by its name, its host and a digest of the
-// arguments that the script has passed.
+// The approved plan of a Lua script works as a checklist, with one entry for each task and host. When the running script
+// reaches a task, the task is planned again, and consumeApproved ticks off the entry that covers it. That entry must have
+//
+//  1. the same task name, host and item, and the same arguments from the script (sameTask);
+//  2. changes that cover the new ones, by the engine's rule for HCL tasks (HostPlan.Covers); and
+//  3. the same commands and new values (describeEffect).
+//
+// Throughout, "was" is an entry of the approved plan, and "now" is one that the run has just planned. The parameter
+// stemOf turns a task's path into its stem; see hostChanges.
 
 // shownChanges are the parts of a script's approved plan that its run has not come to yet.
 type shownChanges struct {
 	remaining  []hostChanges
 	blocks     []engine.BlockPlan // the rolling blocks
 	incomplete bool               // the plan has warned that the run may make further changes
-	// calls are the calls of the plan, by the paths of their tasks.
+	// calls says, by task path, how certain the plan was that the script would make the call.
 	calls map[string]plannedCall
-	// readings are the times that the script has read in the plan. The run gets the same.
+	// readings are the clock values that the script has read in the plan. The run gets the same values.
 	readings []replay.Entry
 }
 
 // hostChanges is what one task does on one host.
 type hostChanges struct {
 	path string
-	// stem is the task's path without its number, which depends on the order of parallel functions.
+	// stem is the path without the number that tells repeated tasks apart. Tasks are matched by stem, because parallel
+	// functions may be numbered differently in the run.
 	stem string
 	// call is the digest of the script's arguments.
 	call string
@@ -57,8 +64,7 @@ func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) strin
 	return unshown
 }
 
-// covers reports whether the approved changes h include now. It extends the engine's rule for HCL tasks: a script
-// computes its arguments, so the arguments, commands and new values must match too.
+// covers reports whether the approved entry h meets all three conditions for now.
 func (h hostChanges) covers(now hostChanges) bool {
 	if !h.sameTask(now) || !h.Covers(now.Changes) {
 		return false
@@ -89,23 +95,6 @@ func describeEffect(c module.Change) string {
 	return string(after)
 }
 
-// replacesFixed reports whether a task takes the place of a command or content from the certain part of the plan.
-func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
-	return slices.ContainsFunc(changesByHost(p, stemOf), func(now hostChanges) bool {
-		return slices.ContainsFunc(s.remaining, func(was hostChanges) bool { return s.calls[was.path].Fixed && now.replaces(was) })
-	})
-}
-
-// replaces reports whether h is the same task as was, but with other arguments for its command or for the same object.
-func (h hostChanges) replaces(was hostChanges) bool {
-	if h.stem != was.stem || h.Host != was.Host || h.call == was.call {
-		return false
-	}
-	return slices.ContainsFunc(was.Changes, func(old module.Change) bool {
-		return old.Impact.Opaque || slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.ID == old.ID })
-	})
-}
-
 // limitBlocks caps the parallelism of rolling blocks at the approved value, because the run plans each block again.
 func (s *shownChanges) limitBlocks(p *engine.Plan) {
 	for i, now := range p.Blocks {
@@ -117,7 +106,8 @@ func (s *shownChanges) limitBlocks(p *engine.Plan) {
 	}
 }
 
-// changesByHost flattens a plan into checklist entries. It leaves out mere questions (Change.Asks).
+// changesByHost flattens a plan into checklist entries. Work that can only be planned during the run (Deferred) gets an
+// entry without changes. A prompt to the user (Change.Asks) needs no approval, and is left out.
 func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {

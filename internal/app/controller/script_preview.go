@@ -4,55 +4,40 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/preview"
-	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
 )
 
 // The plan of a Lua runbook is a preview: the script runs with real reads, but its changes are only planned and return
 // placeholder results. Where the script depends on such a result, the real run may differ. preview.Tracker records
 // these places as gaps, which make the plan incomplete.
+//
+// A Stepwise script asks for approval before each change. Its preview is only shown, and never applied.
 
-// previewScript runs the script with all changes only planned.
+// previewScript runs the script with all changes only planned, and returns the plan. It also stores the plan in
+// s.approvedPlan, with which a following run compares its tasks.
 func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	s.signals.SetWorking(true)
 	defer s.signals.SetWorking(false)
-	if err := s.reviewScript(ctx); err != nil {
+	if err := s.reviewScript(ctx); err != nil { // in a resume: decide which earlier calls run again
 		return nil, err
 	}
-	stepwise := s.req.Script.Stepwise // each change is approved separately, so this plan is never applied
 	pass, tracker := s.beginPreview(ctx)
 	callLog := pass.newLog()
-	failure := pass.interpret(callLog.In(tracker.In(pass.series.Context())))
-	if errors.Is(failure, preview.ErrEndless) {
+	scriptCtx := callLog.In(tracker.In(pass.series.Context())) // the script's calls find both in their context
+	failure := pass.interpret(scriptCtx)
+	if errors.Is(failure, preview.ErrEndless) { // a loop waits for a change that a preview does not make
 		s.warn(failure.Error())
 		failure = nil
 	}
 
 	plan := s.planOfPreview(pass, tracker)
-	// Judge the plan before addFailure adds a task to it.
-	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
-	applicable := !stepwise && runsDespite(failure, plan, pass.printed.Load())
-	failedBeforeAnyTask := stepwise && failure != nil && len(plan.Tasks) == 0
-	if interrupted := pass.series.Context().Err() != nil; !interrupted {
-		pass.addFailure(ctx, plan, failure)
-	}
-	for i := range plan.Tasks {
-		task := &plan.Tasks[i]
-		call := pass.calls[task.Step]
-		task.Call = call.digest
-		if call.AfterRead && s.req.approvesAnyPlan() && !stepwise { // the arguments may come from a read that the run repeats
-			markReadInRun(task.Hosts)
-		}
-		if applicable && hasError(*task) {
-			task.Continue = true // the error must not block the plan
-		}
-	}
+	failedBeforeAnyTask := s.req.Script.Stepwise && failure != nil && len(plan.Tasks) == 0
+	pass.addPreviewErrors(ctx, plan, failure)
+	pass.linkTasksToCalls(plan)
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}
@@ -74,10 +59,12 @@ func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracke
 	if s.req.Saved != nil {
 		s.plannedAt = s.req.Saved.plan.Created
 	}
-	tracker := &preview.Tracker{Patient: s.req.Script.Stepwise} // Patient: sleeps are real until the first change
-	if s.req.Saved != nil && !s.req.approvesAnyPlan() {
-		// After the approval of a complete plan, the run refuses any other change.
-		tracker.Binding = len(s.req.Saved.plan.Incomplete) == 0
+	appliesReviewedPlan := s.req.Saved != nil && !s.req.approvesAnyPlan()
+	tracker := &preview.Tracker{
+		// Whether the script's sleeps are real until it plans its first change.
+		Patient: s.req.Script.Stepwise,
+		// Whether the run will refuse every change that the plan does not show.
+		Binding: appliesReviewedPlan && len(s.req.Saved.plan.Incomplete) == 0,
 	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
 	return pass, tracker
@@ -97,43 +84,29 @@ func (s *session) planOfPreview(pass *scriptRun, tracker *preview.Tracker) *engi
 	return plan
 }
 
-func hasError(t engine.TaskPlan) bool {
-	return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Error != "" })
-}
-
-// runsDespite reports whether a plan can be applied whatever problems it has. That is so if the script catches them, if
-// they may come from a placeholder, and if it calls fail on purpose after printing or doing something.
-func runsDespite(failure error, plan *engine.Plan, printed bool) bool {
-	if errors.Is(failure, replay.ErrLost) {
-		return false
-	}
-	_, onPurpose := errors.AsType[*verdictError](failure)
-	return failure == nil || len(plan.Incomplete) > 0 || (onPurpose && (printed || !plan.Empty()))
-}
-
-// addFailure puts the error that has ended the script into its plan.
-func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure error) {
-	if failure == nil {
-		return
-	}
-	for _, text := range s.notes.warnings(failure) {
-		s.warn(text)
-	}
-	if _, ofTask := errors.AsType[*engine.BlockedError](failure); ofTask {
-		s.warn(failure.Error()) // the plan has the problem, but not its line
-		return
-	}
-	step := s.book.Name + "/script"
-	failed := engine.HostPlan{Host: "controller", Error: failure.Error(), Unreachable: ExitCode(failure) == engine.ExitUnreachable}
-	plan.Tasks = append(plan.Tasks, engine.TaskPlan{Step: step, Module: "lua", Hosts: []engine.HostPlan{failed}})
-	if s.req.Script.Stepwise {
-		s.warn(failed.Error)
-	} else if !s.recorded { // programs read a plan in its events
-		_ = s.bus.Emit(ctx, step, failed.Host, event.HostDone{Status: event.Failed, Error: failed.Error})
+// linkTasksToCalls gives each task the digest of the arguments that the script has passed, by which the run recognises it.
+func (s *scriptRun) linkTasksToCalls(plan *engine.Plan) {
+	approvedInAdvance := s.req.approvesAnyPlan() && !s.req.Script.Stepwise
+	for i := range plan.Tasks {
+		task := &plan.Tasks[i]
+		call := s.calls[task.Step]
+		task.Call = call.digest
+		if argumentsMayChange := call.AfterRead; argumentsMayChange && approvedInAdvance {
+			markReadInRun(task.Hosts)
+		}
 	}
 }
 
-// noteChecking marks the lines at which a script asks whether it is previewed.
+// markReadInRun shows changes as conditional, because a run that is approved in advance uses current values.
+func markReadInRun(hosts []engine.HostPlan) {
+	for i, h := range hosts {
+		if len(h.Changes) > 0 && h.Condition == "" {
+			hosts[i].Condition = "with the values that the script reads in the run"
+		}
+	}
+}
+
+// noteChecking records a gap wherever the script uses the Lua variable `checking`, which is true only in a preview.
 func noteChecking(tracker *preview.Tracker, script *lua.Script) {
 	for _, use := range script.Uses() {
 		if use.Name == "checking" {

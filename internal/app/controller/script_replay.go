@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
@@ -21,13 +18,15 @@ import (
 // interpretRecorded runs the script and records its calls, so that a resume can replay them.
 func (s *scriptRun) interpretRecorded(ctx context.Context) error {
 	log := s.newLog()
-	if err := log.RecordReview(ctx); err != nil {
+	if err := log.RecordReview(ctx); err != nil { // store which calls this resume skips or repeats, for later resumes
 		return err
 	}
 	err := s.interpret(log.In(s.series.Context()))
-	// If the script stops, its reads are repeated and recorded, so that a resume can recognise other people's changes.
-	// A resume that has begun no change keeps the results from the previous stop.
-	if resumed := s.past != nil; !resumed || log.HasBegun() {
+	// When a run stops early, recordAnswers takes a snapshot of what the script's reads return at that moment. A resume
+	// compares the hosts with it to recognise other people's changes. A resume that has changed nothing must not replace
+	// the snapshot, or those changes would go unnoticed.
+	resumed := s.past != nil
+	if keepSnapshot := resumed && !log.HasBegun(); !keepSnapshot {
 		s.series.AfterStop(s.recordAnswers)
 	}
 	return cmp.Or(err, earlierFailures(log.ReplayedFailures()))
@@ -36,30 +35,37 @@ func (s *scriptRun) interpretRecorded(ctx context.Context) error {
 // replayConfig returns the replay settings, with the calls that earlier processes of the run have recorded.
 func (s *session) replayConfig() replay.Config {
 	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact}
-	if s.past != nil {
+	if resumed := s.past != nil; resumed {
 		cfg.Past = s.past.Calls
 		cfg.Attended = !s.req.unattended()
-		cfg.Edited = s.edited
-		if s.req.Script.File != "" { // a file of the command line is not among the site's sources
-			cfg.Edited = s.run.Meta().Extra[extraDigest] != s.scriptDigest
-		}
+		cfg.Edited = s.scriptWasEdited()
 	}
 	if s.run != nil {
-		cfg.Files = s.run
+		cfg.Files = s.run // confidential results go to files in the run's local folder, not into the journal
 	}
 	return cfg
 }
 
+// scriptWasEdited reports whether a resume has another script or other inputs than its run had.
+func (s *session) scriptWasEdited() bool {
+	if s.req.Script.File != "" { // the file of `pxrun run` is not part of the site, and has its own digest
+		return s.run.Meta().Extra[extraDigest] != s.scriptDigest
+	}
+	return s.edited
+}
+
+// writeBatch appends log entries to the journal, even if the run is being cancelled.
 func (s *session) writeBatch(ctx context.Context, b replay.Batch) error {
 	return s.bus.Emit(context.WithoutCancel(ctx), "", "", b)
 }
 
-// newLog makes the record of this pass through the script.
+// newLog creates the call log for this pass through the script.
 func (s *scriptRun) newLog() *replay.Scope {
 	cfg := s.replayConfig()
-	cfg.Review = s.scriptReview
-	cfg.Skip = func(stem string) { s.countTask(stem) } // later tasks keep their numbers if one is skipped
-	if s.previews {                                    // a preview writes no journal
+	cfg.Review = s.scriptReview // which earlier calls a resume skips or repeats
+	// Tasks of the same name are numbered. Count the skipped ones too, so that later tasks keep their numbers.
+	cfg.Skip = func(taskName string) { s.countTask(taskName) }
+	if s.previews { // a preview writes no journal
 		return replay.New(cfg)
 	}
 	if s.approvedPlan != nil && !s.req.approvesAnyPlan() {
@@ -70,37 +76,11 @@ func (s *scriptRun) newLog() *replay.Scope {
 	return replay.New(cfg)
 }
 
-// earlierFailures returns an error if the script caught failures before it was killed. They would have failed the
-// original run, so they also fail the resume.
+// earlierFailures returns an error for the calls that failed before the run was interrupted. A failed call fails the run
+// at its end even if the script has caught the error, and replaying the call must not turn that into a success.
 func earlierFailures(lines []string) error {
 	if len(lines) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%s failed before the run was interrupted. Resume again to retry", humanize.Few(slices.Compact(lines), 3))
-}
-
-// plannedCall is the call of a script that has asked for a task of the plan.
-type plannedCall struct {
-	digest string
-	preview.Certainty
-}
-
-// noteCall remembers which call of the script has asked for tasks, for the plan.
-func (s *scriptRun) noteCall(ctx context.Context, call *replay.Call, paths ...string) {
-	if call == nil || !s.previews {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, path := range paths {
-		s.calls[path] = plannedCall{call.Digest, preview.CertaintyOf(ctx)}
-	}
-}
-
-// runsCommands reports whether a plan has a change that cannot tell by itself whether it is needed.
-func runsCommands(p *engine.Plan) bool {
-	isCommand := func(c module.Change) bool { return c.Impact.Opaque }
-	return slices.ContainsFunc(p.Tasks, func(t engine.TaskPlan) bool {
-		return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, isCommand) })
-	})
 }

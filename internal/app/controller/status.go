@@ -3,68 +3,20 @@ package controller
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// This file implements `pxrun status`. A Monitor loads sites and reads their clusters in parallel. For each cluster,
-// readCluster judges the health of the nodes, and adds what pxrun itself has stored: temporary changes, open questions
-// and the results of schedules.
-
-// ClusterStatus is the state of one cluster, or the error of a site. Its texts are not redacted.
-type ClusterStatus struct {
-	Site   string
-	Report health.Report
-	// Left are the temporary changes that runs of any controller have in place.
-	Left []event.Pending
-	// Err is set if the site or the state folder cannot be read. Nodes that do not answer are in the Report.
-	Err error
-	// LastSuccess is by schedule. It has the zero time for a schedule that has never succeeded.
-	LastSuccess map[string]time.Time
-}
-
-// Code returns the exit code. Maintenance findings (Report.Upkeep) and accepted problems do not affect it.
-func (s ClusterStatus) Code() int {
-	r := s.Report
-	r.Findings = lists.Filter(r.Findings, func(f pve.Finding) bool { return f.Accepted == "" })
-	switch {
-	case s.Err != nil:
-		return engine.ExitFailed // ExitInvalid would say that nothing was contacted
-	case !slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool { return n.Error == "" }):
-		return engine.ExitUnreachable
-	case slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Severity == pve.Critical }):
-		return engine.ExitFailed
-	case len(s.Left) > 0 || slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Check == "service" || f.Check == "maintenance" }):
-		return engine.ExitLeft
-	}
-	return engine.ExitDone
-}
-
-// StatusCode is the most serious exit status of several clusters.
-func StatusCode(all []ClusterStatus) int {
-	order := []int{engine.ExitFailed, engine.ExitUnreachable, engine.ExitLeft, engine.ExitDone}
-	worst := engine.ExitDone
-	for _, s := range all {
-		if code := s.Code(); slices.Index(order, code) < slices.Index(order, worst) {
-			worst = code
-		}
-	}
-	return worst
-}
+// This file implements `pxrun status`. A Monitor loads sites, connects to them, and reads their clusters in parallel.
+// status_cluster.go reads a single cluster.
 
 // Monitor reads the clusters of sites, repeatedly over the same connections. It serves one caller at a time.
 type Monitor struct {
@@ -74,17 +26,18 @@ type Monitor struct {
 	Clusters ClusterChoice
 	// Pending, if set, replaces Store.Pending, which reads every run. The caller must then keep the store up to date.
 	Pending func() ([]event.Pending, error)
-	// Readiness adds to each report whether an update with a reboot could run. BeforeReadiness, unless nil, gets the
-	// status before the wait for a new answer.
-	Readiness       bool
+	// Readiness adds the readiness check to each report: could an update with a reboot run now?
+	Readiness bool
+	// BeforeReadiness, unless nil, gets a cluster's status early, before that slow check starts.
 	BeforeReadiness func(ClusterStatus)
-	// Failures predicts the single failures even if no readiness check has read what that needs.
+	// Failures predicts the effect of each single failure, such as the loss of a node, even without a readiness check.
 	Failures bool
 
 	c     *Controller
 	sites []*monitoredSite
 }
 
+// monitoredSite is a site with its connections, and with what the monitor remembers between two reads.
 type monitoredSite struct {
 	Site
 	doc       *runbooks.Document // nil until it is open
@@ -119,6 +72,7 @@ func (m *Monitor) Open(ctx context.Context) (clusters int, err error) {
 	return clusters, nil
 }
 
+// open loads a site and connects to it, unless that was done before. check turns the loader's problems into an error.
 func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.List) error) error {
 	if s.doc != nil {
 		return nil
@@ -132,25 +86,35 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	if err := check(problems); err != nil {
 		return err
 	}
-	s.clusters = slices.DeleteFunc(slices.Clone(doc.Site.Clusters), func(c *inventory.Cluster) bool {
-		return (name != "" && c.Name != name) || !m.Clusters.Has(c.Name)
-	})
-	onlySite := s.Name == "" // in a folder of sites, a requested cluster may belong to another site
-	wantsAllClusters := name == "" && len(m.Clusters) == 0
-	if onlySite && len(doc.Site.Clusters) > 0 {
-		if err := m.Clusters.Check(clusterNames(doc.Site), "the site"); err != nil {
+	if s.clusters, err = m.selectClusters(s, doc, name); err != nil {
+		return err
+	}
+	if len(s.clusters) > 0 {
+		if s.net, err = m.c.Connect(ctx, doc, r, m.c.View.Warn); err != nil {
 			return err
 		}
 	}
-	if len(s.clusters) > 0 {
-		s.net, err = m.c.Connect(ctx, doc, r, m.c.View.Warn)
-	} else if wantsAllClusters || onlySite {
+	s.doc = doc
+	return nil
+}
+
+// selectClusters returns the site's clusters that match both m.Clusters and name, where "" matches all. Finding none is
+// an error, unless the user has asked for a cluster that another site may have.
+func (m *Monitor) selectClusters(s *monitoredSite, doc *runbooks.Document, name string) (selected []*inventory.Cluster, err error) {
+	selected = lists.Filter(doc.Site.Clusters, func(c *inventory.Cluster) bool {
+		return (name == "" || c.Name == name) && m.Clusters.Has(c.Name)
+	})
+	onlySite := s.Name == "" // sites have names only in a folder of sites
+	if onlySite && len(doc.Site.Clusters) > 0 {
+		if err := m.Clusters.Check(clusterNames(doc.Site), "the site"); err != nil {
+			return selected, err
+		}
+	}
+	wantsAllClusters := name == "" && len(m.Clusters) == 0
+	if len(selected) == 0 && (onlySite || wantsAllClusters) {
 		_, err = ChooseCluster(doc, name) // only for its error about the missing cluster
 	}
-	if err == nil {
-		s.doc = doc
-	}
-	return err
+	return selected, err
 }
 
 // firstError returns the first error of a site, for output that has only one line per site.
@@ -165,29 +129,18 @@ func firstError(problems diag.List) error {
 // tried again by the next Read. ready, unless nil, gets each entry as soon as it is there, from several goroutines.
 func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []ClusterStatus {
 	bySite := make([][]ClusterStatus, len(m.sites))
-	done := func(status ClusterStatus) ClusterStatus {
+	announce := func(status ClusterStatus) {
 		if ready != nil && ctx.Err() == nil {
 			ready(status)
 		}
-		return status
 	}
 	var wg sync.WaitGroup
 	for i, s := range m.sites {
-		wg.Go(func() {
-			if err := m.open(ctx, s, firstError); err != nil {
-				bySite[i] = []ClusterStatus{done(ClusterStatus{Site: s.Name, Err: err})}
-				return
-			}
-			bySite[i] = make([]ClusterStatus, len(s.clusters))
-			planner := *m.c
-			planner.sharedLoader = runbooks.Shared(ctx)
-			for j, cluster := range s.clusters {
-				wg.Go(func() { bySite[i][j] = done(m.readWithReadiness(ctx, &planner, s, cluster)) })
-			}
-		})
+		wg.Go(func() { bySite[i] = m.readClustersOfSite(ctx, s, announce) })
 	}
 	wg.Wait()
-	for i, s := range m.sites { // an acceptance may cover several clusters, so judge it again with all new reports
+	// An accept block of the site is stale if its problem is gone. It may cover several clusters, so that is certain only now.
+	for i, s := range m.sites {
 		for j := range bySite[i] {
 			r := &bySite[i][j].Report
 			if s.doc != nil {
@@ -198,62 +151,25 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 	return slices.Concat(bySite...)
 }
 
-// readCluster reads and judges one cluster. The lookout attaches further reads to the first command on each node, so
-// that they cost no round trip.
-func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
-	var lookout records.Lookout
-	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
-		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
+// readClustersOfSite reads the clusters of one site in parallel, and announces each status as soon as it is known.
+func (m *Monitor) readClustersOfSite(ctx context.Context, s *monitoredSite, announce func(ClusterStatus)) []ClusterStatus {
+	if err := m.open(ctx, s, firstError); err != nil {
+		failed := ClusterStatus{Site: s.Name, Err: err}
+		announce(failed)
+		return []ClusterStatus{failed}
 	}
-	ofGuests := addGuestPolicyRead(&lookout, s.doc.GuestPolicies(cluster.Name))
-	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(connect))
-	upkeep.Findings = append(upkeep.Findings, ofGuests(cluster.Nodes)...)
-	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
-	wanted := pve.WantedCluster(cluster, s.doc.Site)
-	report := health.Judge(snapshot, wanted)
-
-	// The run records and schedules append their findings. These are set aside, because the health may be judged again.
-	status := ClusterStatus{Site: s.Name, Report: report}
-	m.readRecords(ctx, s, cluster, &lookout, &status)
-	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
-	recorded := status.Report.Findings[len(report.Findings):]
-	snapshot.Reserved = reservations(status.Left)
-	snapshot.LastKnown = m.lastKnownStates(report.States, status.Left)
-	if len(snapshot.Reserved)+len(snapshot.LastKnown) > 0 { // only the records say why a node is off
-		report = health.Judge(snapshot, wanted)
+	planner := *m.c
+	planner.sharedLoader = runbooks.Shared(ctx) // the readiness checks share the work of loading the site
+	all := make([]ClusterStatus, len(s.clusters))
+	var wg sync.WaitGroup
+	for i, cluster := range s.clusters {
+		wg.Go(func() {
+			all[i] = m.readWithReadiness(ctx, &planner, s, cluster)
+			announce(all[i])
+		})
 	}
-	report.Findings = slices.Concat(report.Findings, recorded)
-	report.FitRemedies(upkeep.Findings)
-	report.Upkeep = upkeep
-
-	// Store the plain report first, since staleAcceptances reads it. In the returned report, accepted findings are
-	// marked (Under), and consequences are grouped under their cause (Folded).
-	s.states.Store(cluster.Name, snapshot.States())
-	s.reports.Store(cluster.Name, report)
-	status.Report = report.Under(m.policy(s, cluster.Name)).Folded()
-	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
-	s.boards.Store(cluster.Name, peekedBoard(s, cluster, &lookout))
-	status.Report.Declared = m.latestFindings(s, cluster, peekedBoard(s, cluster, &lookout))
-	return status
-}
-
-func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if m.Timeout == 0 {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no response within %s", humanize.Span(m.Timeout)))
-}
-
-func (m *Monitor) readHealth(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) (health.Snapshot, *health.Maintenance) {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
-	kept, _ := s.backups.LoadOrStore(cluster.Name, &health.BackupLists{})
-	lists, _ := kept.(*health.BackupLists)
-	snapshot, upkeep := health.ReadWithMaintenance(ctx, cluster.Nodes, connect, cache, lists)
-	save(cache)
-	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
-	return snapshot, upkeep
+	wg.Wait()
+	return all
 }
 
 // Close closes the connections.

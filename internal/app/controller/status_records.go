@@ -24,47 +24,109 @@ import (
 // recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
 const recordsWithin = 15 * time.Second
 
-// readRecords adds what runs have left in place, and the messages that wait. It copies records from the nodes that answer
-// only if a run of another machine may have left something, or may have reverted what is known here.
-func (m *Monitor) readRecords(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus) {
+// readRecords adds the three kinds of unfinished business to status.
+func (m *Monitor) readRecords(
+	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
+) {
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
-	warn := func(f pve.Finding) {
-		f.Severity = pve.Warning
-		status.Report.Findings = append(status.Report.Findings, f)
+	m.addTemporaryChanges(ctx, s, cluster, lookout, status)
+	openRuns := lookout.Unsettled()
+	for _, id := range openRuns {
+		if question := m.c.Asks(id); question != "" {
+			status.addWarning(pve.Finding{
+				Check: "question", Subject: id, Run: id, Saw: "run " + id + " is waiting: " + question, Look: "pxrun runs show " + id,
+				Remedy: "approve or reject the run: pxrun approve " + id + m.c.Hint(s.Request),
+			})
+		}
 	}
+	if waiting := m.undelivered(s, cluster, lookout); len(waiting) > 0 {
+		status.addWarning(pve.Finding{
+			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
+			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
+			Remedy: "fix the notification service or its URL; delivery is retried by the timer, by pxrun serve or by the next run",
+		})
+	}
+}
+
+func (s *ClusterStatus) addWarning(f pve.Finding) {
+	f.Severity = pve.Warning
+	s.Report.Findings = append(s.Report.Findings, f)
+}
+
+// addTemporaryChanges sets status.Left from the local journals. These may be out of date in two cases: the nodes list
+// newer records, or there are temporary changes, which another controller may have reverted. It then pulls the records
+// from the nodes, and looks again.
+func (m *Monitor) addTemporaryChanges(
+	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
+) {
+	status.Left, status.Err = m.leftInCluster(s, cluster)
 	var reachable []string
 	for _, n := range status.Report.Nodes {
 		if _, known := s.doc.Site.Host(n.Name); known && n.Error == "" {
 			reachable = append(reachable, n.Name)
 		}
 	}
-	status.Left, status.Err = m.leftInCluster(s, cluster)
 	callerUpdatesStore := m.Pending != nil
-	if store, err := m.c.Store(); err == nil && len(reachable) > 0 && !callerUpdatesStore {
-		if updatedRuns := lookout.News(store); len(updatedRuns)+len(status.Left) > 0 {
-			reader := &session{c: m.c, doc: s.doc, req: s.Request}
-			if err := reader.pullRecords(ctx, records.Nodes{Site: s.doc.Site, Hosts: reachable, Connect: s.net.Conn}, matchRunIDs(updatedRuns...)); err != nil {
-				warn(pve.Finding{Check: "records", Saw: "runs that were started on other machines may be missing here: " + err.Error(), Look: "pxrun runs"})
-			}
-			status.Left, status.Err = m.leftInCluster(s, cluster)
-		}
+	store, err := m.c.Store()
+	if err != nil || len(reachable) == 0 || callerUpdatesStore {
+		return
 	}
-	for _, id := range lookout.Unsettled() {
-		if asks := m.c.Asks(id); asks != "" {
-			warn(pve.Finding{
-				Check: "question", Subject: id, Run: id, Saw: "run " + id + " is waiting: " + asks, Look: "pxrun runs show " + id,
-				Remedy: "approve or reject the run: pxrun approve " + id + m.c.Hint(s.Request),
-			})
-		}
+	newerOnNodes := lookout.News(store)
+	if len(newerOnNodes) == 0 && len(status.Left) == 0 {
+		return
 	}
-	if waiting := m.undelivered(s, cluster, lookout); len(waiting) > 0 {
-		warn(pve.Finding{
-			Check: "outbox", Look: "pxrun notify test " + waiting[0].To,
-			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
-			Remedy: "fix the notification service or its URL; delivery is retried by the timer, by pxrun serve or by the next run",
+	reader := &session{c: m.c, doc: s.doc, req: s.Request}
+	nodes := records.Nodes{Site: s.doc.Site, Hosts: reachable, Connect: s.net.Conn}
+	if err := reader.pullRecords(ctx, nodes, matchRunIDs(newerOnNodes...)); err != nil {
+		status.addWarning(pve.Finding{
+			Check: "records", Saw: "runs that were started on other machines may be missing here: " + err.Error(), Look: "pxrun runs",
 		})
 	}
+	status.Left, status.Err = m.leftInCluster(s, cluster)
+}
+
+// leftInCluster returns the temporary changes that runs have left on a cluster.
+func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster) ([]event.Pending, error) {
+	store, err := m.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	sitePaths, err := Absolute(site.Request.Paths())
+	if err != nil {
+		return nil, err
+	}
+	read := store.Pending
+	if m.Pending != nil {
+		read = m.Pending
+	}
+	pending, err := read()
+	isUnrelated := func(p event.Pending) bool {
+		if !undoConcernsCluster(p, site.doc.Site, cluster) {
+			return true
+		}
+		run, err := store.Info(p.Run)
+		return err == nil && (ranElsewhere(run.Meta, sitePaths[0], cluster.Name) || isDifferentLab(run.LabID, labOf(site.net)))
+	}
+	return slices.DeleteFunc(slices.Clone(pending), isUnrelated), err
+}
+
+// undoConcernsCluster reports whether an undo runs on a node of the cluster, or is about one (its Subject). A host outside
+// all clusters has no status of its own, so what hooks and scripts have left there concerns every cluster.
+func undoConcernsCluster(p event.Pending, site *inventory.Site, cluster *inventory.Cluster) bool {
+	if slices.Contains(cluster.Nodes, p.Undo.Host) || slices.Contains(cluster.Nodes, p.Subject()) {
+		return true
+	}
+	host, known := site.Host(p.Subject())
+	ofHookOrScript := !isModuleUndo(p)
+	return ofHookOrScript && known && host.Cluster == outsideClusters
+}
+
+// ranElsewhere reports whether a run used other files and another cluster. Host names cannot decide this, because many
+// sites have a pve1. In doubt it returns false.
+func ranElsewhere(run journal.Meta, path, cluster string) bool {
+	sameSite := slices.ContainsFunc(run.Files, func(f string) bool { return f == path || filepath.Dir(f) == path || f == filepath.Dir(path) })
+	return !sameSite && run.Cluster != "" && run.Cluster != cluster
 }
 
 // undelivered returns the messages that could not be sent. Without the board, it knows only this machine's messages.
@@ -90,39 +152,4 @@ func peekedBoard(s *monitoredSite, cluster *inventory.Cluster, lookout *records.
 		}
 	}
 	return found
-}
-
-// leftInCluster returns the temporary changes that runs have left on a cluster.
-func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster) ([]event.Pending, error) {
-	store, err := m.c.Store()
-	if err != nil {
-		return nil, err
-	}
-	own, err := Absolute(site.Request.Paths())
-	if err != nil {
-		return nil, err
-	}
-	read := store.Pending
-	if m.Pending != nil {
-		read = m.Pending
-	}
-	pending, err := read()
-	return slices.DeleteFunc(slices.Clone(pending), func(p event.Pending) bool {
-		host, known := site.doc.Site.Host(p.Subject())
-		inCluster := slices.Contains(cluster.Nodes, p.Undo.Host) || slices.Contains(cluster.Nodes, p.Subject())
-		// A host outside all clusters has no status of its own, so every cluster shows what hooks and scripts left there.
-		ofPlainHost := !isModuleUndo(p) && known && host.Cluster == ""
-		if !inCluster && !ofPlainHost {
-			return true
-		}
-		run, err := store.Info(p.Run)
-		return err == nil && (ranElsewhere(run.Meta, own[0], cluster.Name) || isDifferentLab(run.LabID, labOf(site.net)))
-	}), err
-}
-
-// ranElsewhere reports whether a run used other files and another cluster. Host names cannot decide this, because many
-// sites have a pve1. In doubt it returns false.
-func ranElsewhere(run journal.Meta, path, cluster string) bool {
-	sameSite := slices.ContainsFunc(run.Files, func(f string) bool { return f == path || filepath.Dir(f) == path || f == filepath.Dir(path) })
-	return !sameSite && run.Cluster != "" && run.Cluster != cluster
 }

@@ -2,19 +2,21 @@ package controller
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
-	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
 // A gate is a safety check that must pass before a run continues. Users can try their own gates and hooks without a
 // run, to find a broken one before an upgrade depends on it. The engine does the trying. A Lua runbook has no list of
-// tasks, so this file finds its gates through the task() calls in the script's text.
+// tasks, so this file finds its gates through the calls task(NAME, ARGUMENTS) in the script's text:
+//
+//   - If NAME is a module that the site's gate blocks guard, such as a drain, these blocks are tried (gatedCalls).
+//   - If NAME is a runbook, that runbook is tried in turn (tryCalledRunbooks).
+//   - A call that cannot be understood without running the script is reported as skipped.
 
 // TryGates tries the site's gates and hooks in a runbook, and in the runbooks that its script calls. It changes
 // nothing. The results are not redacted.
@@ -22,8 +24,11 @@ func (c *Controller) TryGates(ctx context.Context, r Request) ([]tryout.Result, 
 	return c.tryRunbook(ctx, r, func(tryout.Subject) bool { return true }, nil)
 }
 
-// tryRunbook tries what wanted selects. callers are the Lua runbooks that have led here.
-func (c *Controller) tryRunbook(ctx context.Context, r Request, wanted func(tryout.Subject) bool, callers []string) (_ []tryout.Result, err error) {
+// tryRunbook tries the gates and hooks that wanted selects. callers are the Lua runbooks that have led here; they are not
+// entered again.
+func (c *Controller) tryRunbook(
+	ctx context.Context, r Request, wanted func(tryout.Subject) bool, callers []string,
+) (_ []tryout.Result, err error) {
 	s, err := c.prepare(ctx, r)
 	if err != nil {
 		return nil, err
@@ -48,22 +53,11 @@ func (c *Controller) tryRunbook(ctx context.Context, r Request, wanted func(tryo
 	return results, context.Cause(ctx)
 }
 
+// isOwnTask reports whether the user has written the task.
 func isOwnTask(t *engine.Task) bool { return !runbooks.IsBuiltInFile(t.Range.Filename) }
 
-// taskCalls are the places where the session's script calls task.
-func (s *session) taskCalls() []lua.Use {
-	return slices.DeleteFunc(s.script.Code.Uses(), func(u lua.Use) bool { return u.Name != "task" })
-}
-
-// calledName is the module or runbook of a call, or "" if the script computes the name.
-func calledName(call lua.Use) (name string) {
-	if len(call.Args) > 0 {
-		name, _ = call.Args[0].(string)
-	}
-	return name
-}
-
-// gatedCalls returns a task that has the site's gate blocks, if the script calls a module that asks them.
+// gatedCalls returns a stand-in task for the script's first call of a guarded module, so that the engine finds the site's
+// gate blocks on it. Document.Guard attaches them to task.Gates.
 func (s *session) gatedCalls() []engine.Step {
 	if s.book.Cluster == nil {
 		return nil
@@ -81,24 +75,23 @@ func (s *session) gatedCalls() []engine.Step {
 	return nil
 }
 
-// tryCalledRunbooks finds the calls in the script's text, since a preview reaches only those that have work today.
+// tryCalledRunbooks tries the runbooks that the script calls. It uses the script's text, because a preview would reach
+// only the calls that have work to do today.
 func (s *session) tryCalledRunbooks(ctx context.Context, wanted func(tryout.Subject) bool, callers []string) (results []tryout.Result) {
-	skip := func(path, reason string) {
-		results = append(results, tryout.Result{Subject: tryout.Subject{Path: path}, Answer: tryout.Answer{Outcome: tryout.Skipped, Reading: reason}})
-	}
 	for _, call := range s.taskCalls() {
 		name, modules, books := s.resolveCall(s.script, calledName(call))
 		isRunbook := slices.Contains(books, name)
 		_, isModule := modules.Get(name)
 		switch {
 		case name == "":
-			skip(call.At.String(), "the name of this task is not known until the script runs")
-		case name == "gate" || name == "lua":
-			skip(call.At.String(), "the arguments of this "+name+" task are not known until the script runs")
+			results = append(results, skippedTryout(call.At.String(), "the name of this task is not known until the script runs"))
+		case name == "gate" || name == "lua": // the check itself is in the arguments
+			results = append(results, skippedTryout(call.At.String(), "the arguments of this "+name+" task are not known until the script runs"))
 		case isRunbook && !isModule && !slices.Contains(callers, name):
 			found, err := s.c.tryRunbook(ctx, s.requestOfCall(name, call), wanted, callers)
 			if err != nil {
-				skip(name, "the runbook cannot be loaded with the arguments that are written in the script: "+err.Error())
+				reason := "the runbook cannot be loaded with the arguments that are written in the script: " + err.Error()
+				results = append(results, skippedTryout(name, reason))
 			}
 			results = append(results, found...)
 		}
@@ -106,33 +99,6 @@ func (s *session) tryCalledRunbooks(ctx context.Context, wanted func(tryout.Subj
 	return results
 }
 
-// requestOfCall builds the request for a runbook that a script calls. It passes the literal arguments; computed
-// arguments keep their defaults.
-func (s *session) requestOfCall(name string, call lua.Use) Request {
-	r := s.req
-	r.Runbook, r.Arguments, r.ArgumentsInFile = name, nil, true
-	if s.book.Cluster != nil {
-		r.Cluster = s.book.Cluster.Name
-	}
-	if len(call.Args) < 2 {
-		return r
-	}
-	args, _ := call.Args[1].(map[string]lua.Value)
-	for _, argument := range slices.Sorted(maps.Keys(args)) {
-		if text, err := argumentText(args[argument]); err == nil && isLiteralValue(args[argument]) {
-			r.Arguments = append(r.Arguments, argument+"="+text)
-		}
-	}
-	return r
-}
-
-func isLiteralValue(v lua.Value) bool {
-	computed := func(item lua.Value) bool { return !isLiteralValue(item) }
-	switch v := v.(type) {
-	case []lua.Value:
-		return !slices.ContainsFunc(v, computed)
-	case map[string]lua.Value:
-		return !slices.ContainsFunc(slices.Collect(maps.Values(v)), computed)
-	}
-	return v != nil
+func skippedTryout(path, reason string) tryout.Result {
+	return tryout.Result{Subject: tryout.Subject{Path: path}, Answer: tryout.Answer{Outcome: tryout.Skipped, Reading: reason}}
 }

@@ -1,0 +1,66 @@
+package controller
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// This file shows the user what a resume has decided about earlier work, or cannot decide. Each resume.Item names a piece
+// of work, with the old and the new value that it depends on. These values come from hosts and may contain secrets.
+
+// refuseDoubts returns the error for doubts about which nobody could be asked. It gives a command for each choice. These
+// repeat the flags that the user has typed, since the refused attempt has recorded none.
+func (s *session) refuseDoubts(id string, typed Request, cause error) error {
+	site := Request{Files: s.req.Files, Lab: s.req.Lab, VarFiles: typed.VarFiles, Vars: typed.Vars}
+	arguments := lists.Map(typed.Arguments, func(argument string) string {
+		if s.req.Script.File != "" || s.sensitiveArgument(argument) {
+			return assignedName(argument) + "=..."
+		}
+		return argument
+	})
+	flags := s.c.CommandFlags(site) + remedy.Flags("--arg", arguments) + remedy.Flags("--accept", typed.Accept)
+	if typed.Script.File != "" {
+		flags += remedy.Flags("--script", []string{typed.Script.File})
+	}
+	if typed.AutoApprove && !typed.unattended() {
+		flags += " --auto-approve"
+	}
+	if typed.AcceptChanges {
+		flags += " --accept-changes"
+	}
+	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n"+
+		"To leave that work finished, and use the new values except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
+		"To repeat that work and the later work on its host with the new values: pxrun resume %[2]s --on-doubt=start-over%[3]s",
+		cause, id, flags))
+}
+
+// showResume reports the decisions of a resume where no plan shows them.
+func (s *session) showResume(items []resume.Item) error {
+	if len(items) == 0 || s.c.ShowResume == nil {
+		return nil
+	}
+	return s.c.ShowResume(s.maskItems(items))
+}
+
+// maskItems returns the items without secrets.
+func (s *session) maskItems(items []resume.Item) []resume.Item {
+	return lists.Map(items, func(item resume.Item) resume.Item {
+		item.Work = s.c.Secrets.Redact(item.Work)
+		item.Old = s.maskAnswer(item.Old)
+		item.New = s.maskAnswer(item.New)
+		return item
+	})
+}
+
+// maskAnswer hides the known secrets in a host's output, and the lines that look like secrets. It borrows the masking of
+// the old side of a diff, and adapts the placeholder's wording.
+func (s *session) maskAnswer(text string) string {
+	shown, _ := secret.Shown(s.c.Secrets.WithholdOld(text, "")).(string)
+	return s.c.Secrets.Redact(strings.ReplaceAll(shown, " old text withheld:", " withheld:"))
+}

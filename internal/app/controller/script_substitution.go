@@ -1,0 +1,41 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+)
+
+// replacesFixed reports whether a script's task, planned as p, alters a change that the approved plan showed as certain.
+//
+// An incomplete plan warns that the script may do more than it shows, so its approval covers additional changes. It
+// does not cover a substitute: if the plan was sure that the script runs `rm /tmp/a`, the run must not execute
+// `rm /tmp/b` instead. s.remaining are the approved changes that the run has not made yet.
+func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
+	for _, now := range changesByHost(p, stemOf) {
+		for _, was := range s.remaining {
+			if shownAsCertain := s.calls[was.path].Fixed; shownAsCertain && now.replaces(was) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// replaces reports whether h is the same task as was, but with other arguments for its command or for the same object.
+func (h hostChanges) replaces(was hostChanges) bool {
+	sameNameAndHost := h.stem == was.stem && h.Host == was.Host
+	sameArguments := h.call == was.call
+	if !sameNameAndHost || sameArguments {
+		return false
+	}
+	for _, old := range was.Changes {
+		isCommand := old.Impact.Opaque
+		changesSameObject := slices.ContainsFunc(h.Changes, func(c module.Change) bool { return c.ID == old.ID })
+		if isCommand || changesSameObject {
+			return true
+		}
+	}
+	return false
+}
