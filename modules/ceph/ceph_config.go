@@ -126,7 +126,7 @@ func (a configArgs) Validate() error {
 
 // askJSON asks the monitors. Without any, the answer stays as it is.
 func askJSON(ctx context.Context, s *reconcile.Session, answer any, question ...string) error {
-	const script = `timeout 10 sh -c '` + frame.Present + `present "$1" && grep -qs mon.host "$1"' sh /etc/pve/ceph.conf
+	const script = `timeout -k 1 10 sh -c '` + frame.Present + `present "$1" && grep -qs mon.host "$1"' sh /etc/pve/ceph.conf
 case $? in 0) ;; 1|2) exit 0;; *) exit 1;; esac
 (` + ceph.IfAble + `) || { printf elsewhere; exit 0; }
 exec ` + ceph.Concurrent + ` "$@" -f json`

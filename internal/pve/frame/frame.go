@@ -154,3 +154,12 @@ const (
 // frameTail ends a snapshot script. Without its line the output is known to be cut.
 const frameTail = `printf '@@%s end\n' "$N"
 }`
+
+// line is how a script makes a read that does not touch pmxcfs.
+func (r Read) line() string {
+	line := fmt.Sprintf("c %s %d %s\n", r.Name, r.Seconds, r.Command)
+	if r.EmptyIf == "" {
+		return line
+	}
+	return r.EmptyIf + ` && printf '@@%s ` + r.Name + `\n\n@@%s rc 0\n' "$N" "$N" || ` + line
+}

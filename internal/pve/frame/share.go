@@ -10,15 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// line is how a script makes a read that does not touch pmxcfs.
-func (r Read) line() string {
-	line := fmt.Sprintf("c %s %d %s\n", r.Name, r.Seconds, r.Command)
-	if r.EmptyIf == "" {
-		return line
-	}
-	return r.EmptyIf + ` && printf '@@%s ` + r.Name + `\n\n@@%s rc 0\n' "$N" "$N" || ` + line
-}
-
 // Without takes a read out of a script that Script has made, and reports whether it was there. Reads of pmxcfs stay.
 func Without(script string, r Read) (rest string, had bool) {
 	before, after, had := strings.Cut(script, "\n"+r.line())

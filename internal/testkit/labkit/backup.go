@@ -17,7 +17,7 @@ import (
 func (t *Target) BeginBackup(node string, id int, takes string) {
 	t.Fault(lab.Fault{Kind: "slow", Target: node, Phase: "backup:run", Value: takes})
 	t.Must(node, fmt.Sprintf("systemd-run --quiet vzdump %[1]d --storage local; "+
-		"timeout 60 sh -c 'until grep -qs ^lock: /etc/pve/local/*/%[1]d.conf; do sleep 0.07; done'", id))
+		"timeout -k 1 60 sh -c 'until grep -qs ^lock: /etc/pve/local/*/%[1]d.conf; do sleep 0.07; done'", id))
 }
 
 // BeforeFirstStart calls a function just before qm or pct starts a guest for the first time. It counts all such starts.
