@@ -6,93 +6,137 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// A rolling block skips a host that has no work left. But if a run stopped between a host's upgrade and its smoke test, the
-// test must still run. unfinishedTasks finds such hooks and checks.
+// A rolling block does this on each host:
 //
-// The type parts divides the tasks of a rolling block: work is its purpose, such as the upgrade, and after has the tasks
-// that return the host to service. Spec.Serves marks the drain and the return to service, and Task.Aside marks the tasks of
-// hooks. pastWork is the journal of a resumed run, and is nil in a new run.
+//	before hooks, drain, main work (such as an upgrade), return to service, after hooks and checks
+//
+// It skips a host that has no main work left. But if a run stopped between a host's upgrade and its smoke test, the test must
+// still run. This file finds such tasks. A hook or check is unfinished if:
+//
+//  1. a run has started the host, and has not finished it;
+//  2. the task comes after main work that has changed the host; and
+//  3. the task has not completed there.
+//
+// If the host was released meanwhile (returned to service by `pxrun release` or a rollback), only its failed hooks remain.
+//
+// A node is a task. parts.work is the main work, and parts.after has the tasks that return the host to service. book.past is
+// the journal of a resumed run. It is nil in a new run, which may still find a host that another run has left unfinished.
 
-// unfinishedTasks lists the hooks and checks that must still run on a host with no other work, because a run stopped
-// after changing that host. outOfService reports whether the host still has to be returned to service.
-func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) (due []*node) {
+// findUnfinished returns, for the plan, the unfinished tasks of each host that has no main work left.
+func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
+	byHost := map[string][]*node{}
+	tasks, _ := p.b.partsOf(block)
+	for host := range idleOf(works) {
+		outOfService := func() bool { return p.plansReturnToService(ctx, tasks, host) }
+		if unfinished := p.e.unfinishedTasks(p.b, tasks, host, outOfService); len(unfinished) > 0 {
+			byHost[host] = unfinished
+		}
+	}
+	return byHost
+}
+
+// plansReturnToService finds out whether a host is out of service, from a throwaway plan of the tasks that return it.
+func (p *planner) plansReturnToService(ctx context.Context, tasks parts, host string) bool {
+	scratch := p.e.newScratchPlanner(p.b, p.results.view())
+	hasWork := func(h HostPlan) bool { return h.needsCleanUp() }
+	for _, n := range tasks.after {
+		if n.drainsOrReturnsHost() && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), hasWork) {
+			return true
+		}
+	}
+	return false
+}
+
+// unfinishedTasks applies the three conditions to one host. outOfService reads the host, so it is called only if needed.
+func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) (unfinished []*node) {
 	if len(tasks.work) == 0 || b.scripted {
 		return nil
 	}
+	// 1. Has a run left the host unfinished?
 	block := tasks.work[0].block
-	terms := e.earlierTerms().Of(block.Name, host)
-	if !terms.Open { // No run has left its work on this host unfinished.
+	saved := e.earlierTerms().Of(block.Name, host)
+	startedButUnfinished, leftByOtherRun := saved.Open, saved.Unclosed
+	if !startedButUnfinished {
 		return nil
 	}
-	firstChanged := slices.IndexFunc(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) })
-	if firstChanged < 0 { // only the journal of another run, if any, says how far the host has come
-		if !terms.Unclosed || !outOfService() {
+	// 2. Which main task has changed it first? This run's journal does not show the work of another run. If that run has
+	// left the host out of service, assume the first task.
+	firstChange, found := lists.Find(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) })
+	if !found {
+		if !leftByOtherRun || !outOfService() {
 			return nil
 		}
-		firstChanged = 0
+		firstChange = tasks.work[0]
 	}
+	// 3. Which hooks and checks after it have not completed?
 	released := b.past.leftOutOfService(tasks, host) && !outOfService()
-	for _, n := range b.under(&Parallel{Steps: block.Steps}) {
-		if released && !b.past.isFailedHookToRetry(n, host) { // pxrun release or a rollback has ended the work on the host
+	for _, n := range b.tasksOfHostPass(block) {
+		if released && !b.past.isFailedHookToRetry(n, host) {
 			continue
 		}
-		followsChange := n.index > tasks.work[firstChanged].index
 		isHookOrCheck := n.task.Aside || n.spec.Purpose == module.Check
-		isExcluded := n.left != "" // by --tags, for example
-		if !followsChange || !isHookOrCheck || isExcluded {
+		if n.index <= firstChange.index || !isHookOrCheck || n.isDeselected() {
 			continue
 		}
 		if n.includes(host) && !b.past.hasCompleted(n, host) {
-			due = append(due, n)
+			unfinished = append(unfinished, n)
 		}
 	}
-	return due
+	return unfinished
 }
 
-// repeatsOnResume reports whether a task runs again whenever its host is started again. Checks and hooks that prepare
-// something do, since their effect may be gone. A hook that follows the work on the host does not.
-func (b *book) repeatsOnResume(n *node) bool {
-	if !n.task.Aside || n.block == nil {
-		return n.task.Aside
-	}
-	p, _ := b.partsOf(n.block)
-	followsWork := len(p.work) > 0 && n.index > p.work[0].index
-	isAfterHook := n.task.Point != nil && strings.HasPrefix(n.task.Point.Name, string(module.After))
-	return !followsWork || !isAfterHook
-}
+// tasksOfHostPass lists the tasks that a rolling block runs on each host, without those that run between hosts.
+func (b *book) tasksOfHostPass(block *Rolling) []*node { return b.under(&Parallel{Steps: block.Steps}) }
 
-// leftOutOfService reports whether the run has taken a host out of service, and has not begun to return it.
-func (w *pastWork) leftOutOfService(p parts, host string) bool {
-	hasChangedService := func(n *node) bool { return n.spec.Serves && w.hasChanged(n, host) }
-	returnsToService := slices.ContainsFunc(p.after, func(n *node) bool { return n.spec.Serves })
-	returnHasBegun := slices.ContainsFunc(p.after, hasChangedService)
-	if w == nil || !returnsToService || returnHasBegun {
+// leftOutOfService reports whether the journal shows the drain of a host, but not the beginning of its return to service.
+func (w *pastWork) leftOutOfService(tasks parts, host string) bool {
+	hasDrainedOrReturned := func(n *node) bool { return n.drainsOrReturnsHost() && w.hasChanged(n, host) }
+	hasReturnTask := slices.ContainsFunc(tasks.after, (*node).drainsOrReturnsHost)
+	returnHasBegun := slices.ContainsFunc(tasks.after, hasDrainedOrReturned)
+	if w == nil || !hasReturnTask || returnHasBegun {
 		return false
 	}
-	return slices.ContainsFunc(w.b.under(&Parallel{Steps: p.work[0].block.Steps}), hasChangedService)
+	return slices.ContainsFunc(w.b.tasksOfHostPass(tasks.work[0].block), hasDrainedOrReturned)
 }
 
-// isFailedHookToRetry reports whether a task belongs to a hook that has failed on a host, such as a smoke test, and
-// that pxrun release does not run. That command runs only the after hooks whose before hook has made a change.
+// isFailedHookToRetry reports whether a task belongs to a hook that has failed, and that a released host still needs. After
+// a rollback it needs none. `pxrun release` itself runs each after hook whose matching before hook has made a change.
 func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
-	if _, rolledBack := w.rolledBack.Load(host); rolledBack {
+	hook := n.task.Point
+	if _, rolledBack := w.rolledBack.Load(host); rolledBack || hook == nil {
 		return false
 	}
-	failedInHook := func(m *node) bool {
-		return m.task.Point == n.task.Point && w.progressOf(m, host).Ending == progress.Failed
-	}
-	changedInBeforeHook := func(m *node) bool { return m.matchingAfterHook() == n.task.Point && w.hasChanged(m, host) }
-	return n.task.Point != nil && slices.ContainsFunc(w.b.nodes, failedInHook) && !slices.ContainsFunc(w.b.nodes, changedInBeforeHook)
+	hasFailed := slices.ContainsFunc(w.b.nodes, func(other *node) bool {
+		return other.task.Point == hook && w.progressOf(other, host).Ending == progress.Failed
+	})
+	wasRunByRelease := slices.ContainsFunc(w.b.nodes, func(before *node) bool {
+		return before.matchingAfterHook() == hook && w.hasChanged(before, host)
+	})
+	return hasFailed && !wasRunByRelease
 }
 
-// NoteRolledBack implements rollbacks.Informed.
+// NoteRolledBack implements rollbacks.Informed. A module calls it if another run has rolled back this run's upgrade of a host.
 func (t *target) NoteRolledBack(host string) {
 	if t.b.past != nil {
 		t.b.past.rolledBack.Store(host, true)
 	}
+}
+
+// repeatsOnResume reports whether a task runs again, even if it has completed, whenever a resume starts its host again.
+// All hooks do, since their effect may be gone, except for the after hooks that follow the main work.
+func (b *book) repeatsOnResume(n *node) bool {
+	isHook := n.task.Aside
+	if !isHook || n.block == nil {
+		return isHook
+	}
+	tasks, _ := b.partsOf(n.block)
+	followsMainWork := len(tasks.work) > 0 && n.index > tasks.work[0].index
+	isAfterHook := n.task.Point != nil && strings.HasPrefix(n.task.Point.Name, string(module.After))
+	return !followsMainWork || !isAfterHook
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {
@@ -105,22 +149,4 @@ func (w *pastWork) hasCompleted(n *node, host string) bool {
 	}
 	t := w.progressOf(n, host)
 	return t.IsDone() && w.isStillValid(n, host, t.End)
-}
-
-// findUnfinished is unfinishedTasks for the idle hosts of a block that is planned.
-func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
-	all := map[string][]*node{}
-	parts, _ := p.b.partsOf(block)
-	for host := range idleOf(works) {
-		outOfService := func() bool {
-			scratch := p.e.newScratchPlanner(p.b, p.results.view())
-			return slices.ContainsFunc(parts.after, func(n *node) bool {
-				return n.spec.Serves && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), func(h HostPlan) bool { return h.needsCleanUp() })
-			})
-		}
-		if tasks := p.e.unfinishedTasks(p.b, parts, host, outOfService); len(tasks) > 0 {
-			all[host] = tasks
-		}
-	}
-	return all
 }

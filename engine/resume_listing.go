@@ -13,43 +13,72 @@ import (
 // builds that list, Plan.Resume. The planner adds an entry for each call (a task on one host, for one item), and gets the
 // sorted list from listDecisions.
 
-// recordResumeDecision adds the decision about a call to the plan. It leaves out the tasks that neither had nor have anything to do.
+// decisionKey identifies a call in the list. task is the task's index in the runbook.
+type decisionKey struct {
+	task       int
+	host, item string
+}
+
+// recordResumeDecision adds a call of task n to the list. r says how the call is resumed, and hp is its new plan.
 func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
-	w := p.b.past
+	w := p.b.past           // nil in a new run
 	isTrialPlan := p.weighs // It only finds out whether a host has work, and is not shown.
-	if w == nil || isTrialPlan || r.failure != nil {
+	keepsOldFailure := r.failure != nil
+	if w == nil || isTrialPlan || keepsOldFailure {
 		return
 	}
-	w.recordCauseOfWork(n, r.decision, hp)
-	_, t := w.taskOn(n, hp.Host)
-	hasWork := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
-	item := resume.Item{Decision: r.decision, Work: n.task.Name, Host: hp.Host, Old: r.oldValue, New: r.newValue}
-	item.KeepsOld = r.keepsOld
-	item.OldLost = r.oldLost
-	listed := true
-	switch item.Reason {
-	case "", resume.Failed: // Started but unfinished work is listed as a retry.
-		wasStarted := t.Latest() > 0
-		isUnfinished := item.Reason == resume.Failed || !t.IsDone()
-		listed = wasStarted && isUnfinished && hp.Skipped == ""
-		item.Decision = resume.Decide(resume.History{}, "")
-	case resume.Finished:
-		if hasWork { // the plan restores the state
-			item.Decision = resume.Decide(resume.History{Finished: true, WorkReverted: true}, resume.ChoiceStartOver)
-		}
-		listed = t.BegunItems[hp.Item] && n.causesWork()
-	case resume.FollowsChange, resume.Edited, resume.Undone, resume.CleanedUp:
-		listed = hp.mayChange()
-	default:
+	w.recordCauseOfWork(n, r.decision, hp) // The decisions about later commands depend on this.
+	decision, isListed := w.decisionToList(n, r.decision, hp)
+	if !isListed {
+		return
+	}
+	item := resume.Item{
+		Decision: decision, Work: n.task.Name, Host: hp.Host,
+		// A question about a changed value shows both values, and says which of them the run would continue with.
+		Old: r.oldValue, New: r.newValue, KeepsOld: r.keepsOld, OldLost: r.oldLost,
 	}
 	if hp.Item != "" {
 		item.Work += "[" + hp.Item + "]"
 	}
-	if listed {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.decisions[decisionKey{n.index, hp.Host, hp.Item}] = item
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.decisions[decisionKey{n.index, hp.Host, hp.Item}] = item
+}
+
+// decisionToList adjusts a decision, which was made before the call was planned, to what the plan hp has found. A call that
+// neither had nor has anything to do is not listed.
+func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPlan) (_ resume.Decision, isListed bool) {
+	_, recorded := w.taskOn(n, hp.Host)
+	switch decision.Reason {
+	case simplyPlannedAgain, resume.Failed:
+		wasStarted := recorded.Latest() > 0
+		isUnfinished := decision.Reason == resume.Failed || !recorded.IsDone()
+		isSkippedNow := hp.Skipped != ""
+		return decisionToRetry(), wasStarted && isUnfinished && !isSkippedNow
+	case resume.Finished:
+		hasWorkAgain := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
+		if hasWorkAgain { // So the work was reverted, and the plan restores it.
+			decision = resume.Decide(resume.History{Finished: true, WorkReverted: true}, resume.ChoiceStartOver)
+		}
+		hadWork := recorded.BegunItems[hp.Item] && n.causesWork() // Checks and drains do not count.
+		return decision, hadWork
+	case resume.FollowsChange, resume.Edited, resume.Undone, resume.CleanedUp: // The call starts over.
+		return decision, hp.mayChange()
+	default:
+		return decision, true
 	}
+}
+
+const (
+	// simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
+	simplyPlannedAgain resume.Reason = ""
+	// withoutUserChoice makes resume.Decide use the facts alone.
+	withoutUserChoice resume.Choice = ""
+)
+
+// decisionToRetry is the decision about unfinished work.
+func decisionToRetry() resume.Decision {
+	return resume.Decide(resume.History{Finished: false}, withoutUserChoice)
 }
 
 // keepFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
@@ -60,14 +89,9 @@ func (w *pastWork) keepFinished(n *node, hp HostPlan) {
 	}
 	key := decisionKey{n.index, hp.Host, hp.Item}
 	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
-		item.Decision = resume.Decide(resume.History{Finished: true}, "")
+		item.Decision = resume.Decide(resume.History{Finished: true}, withoutUserChoice)
 		w.decisions[key] = item
 	}
-}
-
-type decisionKey struct {
-	task       int
-	host, item string
 }
 
 // listDecisions returns Plan.Resume.
@@ -75,7 +99,7 @@ func (w *pastWork) listDecisions() (items []resume.Item) {
 	if w == nil {
 		return nil
 	}
-	w.addLateDoubts()
+	w.addLateDoubts() // These concern calls that the plan cannot evaluate.
 	byPlace := func(a, b decisionKey) int {
 		return cmp.Or(cmp.Compare(a.task, b.task), cmp.Compare(a.item, b.item), cmp.Compare(a.host, b.host))
 	}

@@ -12,28 +12,99 @@ import (
 )
 
 // The journal identifies the for_each items of a list by their positions. If the list [a, b] has become [b] before a resume,
-// "item 0 is finished" would wrongly apply to b. This file detects such shifts for decideResumption. The list may have been
-// edited, or may come from a read-only command (a read) whose output (answer) has changed.
+// "item 0 is finished" would wrongly apply to b. This file has three independent defences against such shifts:
+//
+//   - hasNewList notices that a list may have shifted although nobody has edited it.
+//   - resultOfMovedItem recognises a finished command at its new position, so that it does not run twice.
+//   - checkSameLoopItem refuses a shift in a loop that calls a whole runbook for each item.
+//
+// Each gets a pastCall: a task evaluated for one host and item, with the task's recorded progress.
 
-// checkSameLoopItem refuses to count one item's finished task for another item. The journal names the tasks of a runbook
-// that is called in a loop by position, so the other item would run only the later tasks: a removal without its backup.
+// hasNewList reports whether the task loops over a list that comes from a read-only command, and the resume uses a new
+// output of that command.
+func (w *pastWork) hasNewList(pc pastCall) bool {
+	if pc.node.task.Items == nil || !pc.call.runs() || !w.loopsOverNewOutput(pc) {
+		return false
+	}
+	items, _, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, pc.scope.Results)
+	for i, item := range items {
+		if item.Key != strconv.Itoa(i) { // It is a map, whose keys do not shift.
+			return false
+		}
+	}
+	return true
+}
+
+// loopsOverNewOutput evaluates for_each without the results that have a new output. If it becomes unknown, it depends on them.
+func (w *pastWork) loopsOverNewOutput(pc pastCall) bool {
+	unchanged := maps.Clone(pc.scope.Results)
+	for _, choice := range w.listChoices() { // The journal records the use of each new output as a choice.
+		if read := w.b.byPath(choice.Step); read != nil && usesCurrentAnswer(choice) {
+			delete(unchanged, read.task.Name)
+		}
+	}
+	if len(unchanged) == len(pc.scope.Results) {
+		return false
+	}
+	_, unknown, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, unchanged)
+	return unknown != nil
+}
+
+// resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
+func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
+	if pc.node.task.Items == nil || !pc.call.runs() || !pc.node.isImperative(pc.call.args) {
+		return HostResult{}, false
+	}
+	oldKey, moved := w.oldKeyOfCommand(pc)
+	if !moved {
+		return HostResult{}, false
+	}
+	result := w.itemResult(pc.node, pc.host, &call{item: oldKey, args: pc.call.args}, pc.recorded)
+	if !pc.node.outputsUsed() {
+		return result, true
+	}
+	// Another item may have replaced the outputs that are stored under the old key.
+	hasOwnOutputs := result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKey)
+	return result, hasOwnOutputs
+}
+
+// oldKeyOfCommand finds the key under which the same command has run, by the digest of its arguments. Several items may
+// have that command. If it ran as items 1 and 2 and is now items 0 and 1, then 1 has kept its key, and 0 is paired with 2.
+func (w *pastWork) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
+	digest := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	oldKeys := slices.Clone(pc.recorded.MadeWith[digest])
+	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
+		return "", false // The command has not run, or must run again anyway.
+	}
+	var newKeys []string
+	for _, other := range w.callsOf(pc.node, pc.call.host, pc.scope.Results) {
+		if !other.call.runs() || w.b.identities.Compare(digest, other.call.args) != identity.Same {
+			continue
+		}
+		if kept := slices.Index(oldKeys, other.call.item); kept >= 0 {
+			oldKeys = slices.Delete(oldKeys, kept, kept+1)
+		} else {
+			newKeys = append(newKeys, other.call.item)
+		}
+	}
+	rank := slices.Index(newKeys, pc.call.item)
+	if rank < 0 || rank >= len(oldKeys) {
+		return "", false
+	}
+	return oldKeys[rank], true
+}
+
+// checkSameLoopItem refuses to count one item's finished task for another item. Suppose that a loop calls the runbook "back
+// up, then remove", and stopped after the backup of a. If b took a's position, b would be removed without a backup.
 func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) error {
 	n := pc.node
+	isCalledInLoop := n.task.LoopItem != nil
 	staysFinished := w.e.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver
-	if n.task.LoopItem == nil || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
+	if !isCalledInLoop || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
 		return nil
 	}
-	if w.hasFinishedHost(n, pc.call.host) { // No later task runs on this host either.
-		return nil
-	}
-	original := pc.scope
-	original.Results = w.originalResults()
-	before, now := n.task.LoopItem(original), n.task.LoopItem(pc.scope)
-	if !now.IsWhollyKnown() || now.IsNull() || now.RawEquals(before) {
-		return nil
-	}
-	// If the original item is lost, only different arguments prove that the item has moved.
-	if !before.IsWhollyKnown() && (!pc.call.known() || w.compareArguments(pc) != identity.Different) {
+	laterTasksAreSkippedToo := w.hasFinishedHost(n, pc.call.host)
+	if laterTasksAreSkippedToo || !w.hasOtherLoopItem(pc) {
 		return nil
 	}
 	return &module.Refusal{
@@ -44,63 +115,17 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 	}
 }
 
-// hasNewList reports whether a task loops over a list from a read that has got a new answer. An index may then mean another item.
-func (w *pastWork) hasNewList(pc pastCall) bool {
-	if pc.node.task.Items == nil || !pc.call.runs() {
+// hasOtherLoopItem evaluates the loop's item with the run's original results and with the present ones. It reports whether
+// the two are known to differ.
+func (w *pastWork) hasOtherLoopItem(pc pastCall) bool {
+	original := pc.scope
+	original.Results = w.originalResults()
+	before, now := pc.node.task.LoopItem(original), pc.node.task.LoopItem(pc.scope)
+	if !now.IsWhollyKnown() || now.IsNull() || now.RawEquals(before) {
 		return false
 	}
-	// The list depends on a repeated read if it becomes unknown without the results of those reads.
-	withoutAnswers := maps.Clone(pc.scope.Results)
-	for _, choice := range w.listChoices() {
-		if read := w.b.byPath(choice.Step); read != nil && usesCurrentAnswer(choice) {
-			delete(withoutAnswers, read.task.Name)
-		}
-	}
-	if len(withoutAnswers) == len(pc.scope.Results) { // No read was repeated.
-		return false
-	}
-	if _, unknown, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, withoutAnswers); unknown == nil {
-		return false
-	}
-	items, _, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, pc.scope.Results)
-	for i, item := range items {
-		if item.Key != strconv.Itoa(i) { // The keys of a map do not shift.
-			return false
-		}
+	if !before.IsWhollyKnown() { // The original item is lost, so only different arguments prove a shift.
+		return pc.call.known() && w.compareArguments(pc) == identity.Different
 	}
 	return true
-}
-
-// resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
-func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
-	if pc.node.task.Items == nil || !pc.call.runs() || !pc.node.isImperative(pc.call.args) {
-		return HostResult{}, false
-	}
-	commandIdentity := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
-	oldKeys := slices.Clone(pc.recorded.MadeWith[commandIdentity])
-	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
-		return HostResult{}, false
-	}
-	// Several items may have the same command. Drop those that have kept their key, and pair the others in order.
-	var newKeys []string
-	for _, other := range w.callsOf(pc.node, pc.call.host, pc.scope.Results) {
-		if !other.call.runs() || w.b.identities.Compare(commandIdentity, other.call.args) != identity.Same {
-			continue
-		}
-		if i := slices.Index(oldKeys, other.call.item); i >= 0 {
-			oldKeys = slices.Delete(oldKeys, i, i+1)
-		} else {
-			newKeys = append(newKeys, other.call.item)
-		}
-	}
-	rank := slices.Index(newKeys, pc.call.item)
-	if rank < 0 || rank >= len(oldKeys) {
-		return HostResult{}, false
-	}
-	result := w.itemResult(pc.node, pc.host, &call{item: oldKeys[rank], args: pc.call.args}, pc.recorded)
-	if !pc.node.outputsUsed() {
-		return result, true
-	}
-	// Another item may have replaced the outputs that are stored under the old key.
-	return result, result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKeys[rank])
 }

@@ -6,90 +6,115 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// A finished command may have prepared work that the resume repeats, and a later task may have reverted that preparation.
-// In "stop the service, convert its data, start the service", the conversion must not be retried without the stop.
-// This file finds such commands, so that the user is asked about them.
+// Consider three tasks: stop a service, convert its data, start the service. The stop prepares the conversion, and the start
+// reverts that preparation. If a resume runs the conversion again after the start has run, it needs the stop again too.
 //
-// The command is passed as pc, a task evaluated for one host and item. addPreparation calls failedBlockAfter,
-// editedBlockAfter and changesAfterFailure. Each returns "" if there is no reason to ask. Any other string identifies the
-// occasion, so that the user is asked only once about the same failure or edit. LastChange is a position in the journal, and
-// StopsBefore counts how often the run had stopped by then.
+// pxrun cannot know what a command does. So it asks the user about each finished command that may be such a stop, because
+// later work runs again for one of three reasons:
+//
+//  1. A later block has failed, and has run its rescue or always section (failedBlockAfter).
+//  2. A later finished task was edited, and tasks after it have run (editedTaskAfter).
+//  3. A later task has failed, and the run went on to make changes (changesAfterFailure).
+//
+// Each function returns an occasion: a label of that failure or edit, so that the user is asked about it only once. A failure
+// is labelled with its attempt, which is how often the run had ended before it (StopsBefore).
+//
+// In this file, pc is the finished command on one host, a node is a task, and LastChange is a position in the journal.
 
-// isDecidedByGuard reports whether a command's creates or unless condition showed that its work was still in effect
-// when the run stopped.
-func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
-	return footprintOf(pc.call.args).Reads != traits.Nothing && w.stateAtStop(pc.node, pc.work()) == progress.Intact
+// noOccasionToAsk means that a reason does not apply.
+const noOccasionToAsk = ""
+
+// addPreparation adds the three reasons to h, the facts from which the resume decides about the command.
+func (w *pastWork) addPreparation(h *callHistory, pc pastCall) {
+	if !w.mayAsk(pc.node) || !pc.isFinishedCommand() {
+		return
+	}
+	if w.isDecidedByGuard(pc) || w.mayBeReverted(pc.node, pc.host) { // The command's guard or its own block decides.
+		return
+	}
+	h.occasions[resume.MayHavePrepared] = w.failedBlockAfter(pc) + w.editedTaskAfter(pc) // Reasons 1 and 2 share a question.
+	h.occasions[resume.ChangesAfterFailure] = w.changesAfterFailure(pc)
+	h.MayHavePrepared = h.occasions[resume.MayHavePrepared] != noOccasionToAsk
+	h.ChangesAfterFailure = h.occasions[resume.ChangesAfterFailure] != noOccasionToAsk
 }
 
-// failedBlockAfter identifies the failure of a later block that has cleaned up and is yet to start over, or returns "".
-func (w *pastWork) failedBlockAfter(pc pastCall) string {
+// isDecidedByGuard reports whether a command's guard (creates or unless) showed that its work was still in effect when the
+// run ended.
+func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
+	hasGuard := footprintOf(pc.call.args).Reads != traits.Nothing
+	return hasGuard && w.stateAtStop(pc.node, pc.work()) == progress.Intact
+}
+
+// failedBlockAfter checks reason 1. w.awaitsRetry has the tasks of such blocks, each with the attempt of the failure.
+func (w *pastWork) failedBlockAfter(pc pastCall) (occasion string) {
 	latest := 0
-	for key, stop := range w.awaitsRetry {
-		if key.Host != pc.host && !pc.node.once() {
+	for key, attempt := range w.awaitsRetry {
+		if key.Host != pc.host && !pc.node.once() { // A run_once command may have prepared any host.
 			continue
 		}
-		if later := w.b.byPath(key.Step); later.index > pc.node.index && later.place.Outermost() != pc.node.enclosing.Outermost() {
-			latest = max(latest, stop)
+		task := w.b.byPath(key.Step)
+		isInLaterBlock := task.index > pc.node.index && task.place.Outermost() != pc.node.enclosing.Outermost()
+		if isInLaterBlock {
+			latest = max(latest, attempt)
 		}
 	}
 	if latest <= w.StopsBefore(pc.recorded.LastChange) { // No block has failed since the command ran.
-		return ""
+		return noOccasionToAsk
 	}
 	return strconv.Itoa(latest)
 }
 
-// editedBlockAfter identifies a later finished task that runs again for an edit, although the tasks that clean up after it
-// have run. The result is "" if there is none.
-func (w *pastWork) editedBlockAfter(pc pastCall) string {
+// editedTaskAfter checks reason 2. The occasion is the digest of the edited arguments.
+func (w *pastWork) editedTaskAfter(pc pastCall) (occasion string) {
 	if !w.edited {
-		return ""
+		return noOccasionToAsk
 	}
 	for _, later := range w.b.nodes[pc.node.index+1:] {
-		if !later.isGeneral() || w.progressOf(later, pc.host).LastChange < pc.recorded.LastChange {
+		isCommandOrFile := later.isGeneral() // as opposed to a task for a Proxmox VE object
+		ranAfterCommand := w.progressOf(later, pc.host).LastChange >= pc.recorded.LastChange
+		if !isCommandOrFile || !ranAfterCommand || !w.mayLackPreparation(later, pc) {
 			continue
 		}
-		if !w.mayLackPreparation(later, pc) {
-			continue
-		}
-		for _, other := range w.callsOf(later, pc.host, w.originalResults()) {
-			if other.recorded.IsDone() && w.compareArguments(other) == identity.Different {
-				return w.b.identities.Of(other.call.args, later.task.Sensitive)
+		for _, item := range w.callsOf(later, pc.host, w.originalResults()) {
+			if item.recorded.IsDone() && w.compareArguments(item) == identity.Different {
+				return w.b.identities.Of(item.call.args, later.task.Sensitive)
 			}
 		}
 	}
-	return ""
+	return noOccasionToAsk
 }
 
-// mayLackPreparation reports whether work after a task may have reverted what an earlier call has prepared for that task.
-func (w *pastWork) mayLackPreparation(n *node, earlier pastCall) bool {
-	host := earlier.host
-	// A rescue or always section has run, or later tasks have reacted to the result of n.
+// mayLackPreparation takes task n for the conversion, and reports whether anything that could be the start has run after it.
+func (w *pastWork) mayLackPreparation(n *node, pc pastCall) bool {
+	host := pc.host
+	// The start could be in a rescue or always section, or be a reaction to the result of n.
 	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
 		return true
 	}
-	// n lies between two commands, as in "stop, convert, start".
-	hasRunCommand := func(m *node) bool {
-		isCommand := m.isGeneral() && m.isUserTask() && !m.writesFiles()
-		return isCommand && m.causesWork() && w.progressOf(m, host).HasMade("")
+	// If n is a command, the start could be any later command.
+	const anyItem = ""
+	hasRunCommand := func(task *node) bool {
+		isCommand := task.isGeneral() && task.isUserTask() && !task.writesFiles() && task.causesWork()
+		return isCommand && w.progressOf(task, host).HasMade(anyItem)
 	}
-	if n.isImperative(nil) && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
+	if n.hasImperativeModule() && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
 		return true
 	}
-	// Both are in one block, in which a later task has changed more than a file.
+	// If n shares a block with pc, the start could be any later task of that block that has changed more than a file.
 	block := n.place.Outermost()
-	return block == earlier.node.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
+	return block == pc.node.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
 	})
 }
 
-// changesAfterFailure identifies a change that has followed a later failure which the resume retries. That change may have
-// reverted the call, as the start of a service reverts its stop. The result is "" if there is no such change.
-func (w *pastWork) changesAfterFailure(pc pastCall) string {
+// changesAfterFailure checks reason 3.
+func (w *pastWork) changesAfterFailure(pc pastCall) (occasion string) {
 	if !w.failed[pc.host] {
-		return ""
+		return noOccasionToAsk
 	}
 	for _, later := range w.b.nodes[pc.node.index+1:] {
 		if !w.retriesAfterFailure(later, pc.host) || !later.isUserTask() {
@@ -99,7 +124,7 @@ func (w *pastWork) changesAfterFailure(pc pastCall) string {
 			return strconv.Itoa(w.StopsBefore(position))
 		}
 	}
-	return ""
+	return noOccasionToAsk
 }
 
 // retriesAfterFailure reports whether a task runs again because it has failed, or an assertion on its result has.
@@ -110,17 +135,17 @@ func (w *pastWork) retriesAfterFailure(n *node, host string) bool {
 	return w.failedCheckUses(n, host)
 }
 
-// lastReactionTo is the position of the last change that depended on a task's result, or of the last command that has run
-// regardless of that result. It is 0 if there is neither.
+// lastReactionTo returns the journal position of the last change that may have cleaned up after task n, or 0 if there is none.
 func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
 	for _, later := range w.b.nodes[n.index+1:] {
-		t := w.progressOf(later, host)
-		if len(t.Made) == 0 || !later.causesWork() {
+		recorded := w.progressOf(later, host)
+		if hasMadeChange := len(recorded.Made) > 0 && later.causesWork(); !hasMadeChange {
 			continue
 		}
-		depends := later.task.Condition != "" && slices.Contains(w.b.usersOf(n), later)
-		if depends || (n.keepsGoing() && later.isGeneral() && !later.writesFiles()) {
-			position = max(position, t.LastChange)
+		dependsOnResult := later.task.Condition != "" && w.b.refersToResult(later, n)
+		isCommandDespiteFailure := n.keepsGoing() && later.isGeneral() && !later.writesFiles()
+		if dependsOnResult || isCommandDespiteFailure {
+			position = max(position, recorded.LastChange)
 		}
 	}
 	return position

@@ -9,12 +9,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// When a resume restores a file or an object, or runs a newly added task, finished commands after it may have to run
-// again. A service restart must be repeated, for example, but a backup must not. Unless the command uses that task's
-// result, pxrun cannot distinguish the two cases, and asks the user.
+// When a resume restores a file or an object, or runs a newly added task, finished commands after it may have to be
+// repeated. A service restart must be, for example, but a backup must not. Unless the command uses that task's result, pxrun
+// cannot distinguish the two cases, and asks the user. The question has the reason resume.MayFollow, and takes three steps:
 //
-// The planner calls recordCauseOfWork for each call (a task evaluated for one host and item). When it reaches a finished
-// command, isRepeatInDoubt looks at the causes that were recorded for the earlier tasks.
+//  1. For each call that it plans, the planner notes why the call makes changes (recordCauseOfWork).
+//  2. At a finished command, it looks at the causes before it (isRepeatInDoubt), and asks (decideOnFollowing).
+//  3. The run and later resumes follow the recorded choice (decideOnRepetition, staysFinished).
+//
+// A node is a task, and a call is a task evaluated for one host and item.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int
@@ -30,7 +33,7 @@ const (
 // recordCauseOfWork classifies the planned changes of a call, and stores the result in w.causes.
 func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
 	if !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
-		return // The call is not a cause itself.
+		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
 	_, recorded := w.taskOn(n, hp.Host)
 	key := progress.Key{Step: n.task.Path, Host: hp.Host}
@@ -52,14 +55,15 @@ func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPl
 	switch decision.Reason {
 	case resume.Finished:
 		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
-	case "": // A task for a Proxmox object is simply planned again, and is not checked when the run stops.
-		return recorded.IsDone() && n.isUserTask() && n.footprint(nil).Reads == traits.Objects
+	case simplyPlannedAgain: // Proxmox objects are not checked when the run stops, so a finished one is assumed to be intact.
+		return recorded.IsDone() && n.isUserTask() && n.footprintOfModule().Reads == traits.Objects
 	default:
 		return false
 	}
 }
 
 // isRepeatInDoubt reports whether a finished command would run again only because it stands after added or restored work.
+// fresh has the tasks that make changes in this process.
 func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
 	n := pc.node
 	if !pc.call.runs() || !isUnguardedCommand(footprintOf(pc.call.args)) { // creates or unless would decide
@@ -71,10 +75,12 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 	if w.failedCheckUses(n, pc.host) { // it is retried in any case
 		return false
 	}
+	// One certain cause settles the matter, however many doubtful ones there are.
+	const anyHost = ""
 	for _, earlier := range w.b.nodes[:n.index] {
 		cause, _ := w.causes.Load(progress.Key{Step: earlier.task.Path, Host: pc.host})
-		usesResult := fresh.has(earlier, "") && slices.Contains(w.b.usersOf(earlier), n)
-		if cause == laterWorkFollows || usesResult {
+		usesNewResult := fresh.has(earlier, anyHost) && w.b.refersToResult(n, earlier)
+		if cause == laterWorkFollows || usesNewResult {
 			return false
 		}
 		inDoubt = inDoubt || cause == laterWorkInDoubt
@@ -91,6 +97,32 @@ func (w *pastWork) decideOnFollowing(pc pastCall) resume.Decision {
 // occasionOfThisResume labels a choice with the number of stops so far. After another stop, the user is asked again.
 func (w *pastWork) occasionOfThisResume() string { return strconv.Itoa(w.StopsBefore(thisProcess)) }
 
+// decideOnRepetition keeps a command from being repeated against the user's choice, or merely because its task was renamed.
+// h has the facts about the call. If applies is false, the ordinary rules decide.
+func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
+	if isRepeatedAnyway := h.CleanedUp || w.callStartsOver(pc); isRepeatedAnyway {
+		return resume.Decision{}, false
+	}
+	if w.mayBeRenamed(pc) {
+		return w.decideOnRenamedCommand(pc, h), true
+	}
+	hasRunUnedited := !h.Edited && pc.recorded.HasMade(pc.call.item)
+	if hasRunUnedited && w.staysFinished(pc.node, pc.host, thisProcess) {
+		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
+	}
+	return resume.Decision{}, false
+}
+
+// decideOnRenamedCommand asks about a command that has run under another task name, as it would about a possible edit. The
+// choice holds until the arguments change. If the command follows a new change, it holds only for this resume.
+func (w *pastWork) decideOnRenamedCommand(pc pastCall, h resume.History) resume.Decision {
+	occasion := w.occasionOfThisResume()
+	if !h.FollowsChange {
+		occasion = w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	}
+	return w.decide(pc, resume.History{Finished: true, EditUnknown: true}, occasions{resume.EditUnknown: occasion})
+}
+
 // staysFinished reports whether the user has chosen not to repeat a command after the change at this journal position.
 func (w *pastWork) staysFinished(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
@@ -98,20 +130,4 @@ func (w *pastWork) staysFinished(n *node, host string, position int) bool {
 		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)
 		return isAboutTask && c.Action == resume.Skip && inSameResume
 	})
-}
-
-// decideOnRepetition decides on a command that has run under another name, or that somebody has chosen not to repeat.
-func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
-	switch {
-	case h.CleanedUp || w.callStartsOver(pc): // The command runs again in any case.
-	case w.mayBeRenamed(pc):
-		occasion := w.occasionOfThisResume()
-		if !h.FollowsChange { // the choice holds in later resumes
-			occasion = w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
-		}
-		return w.decide(pc, resume.History{Finished: true, EditUnknown: true}, occasions{resume.EditUnknown: occasion}), true
-	case !h.Edited && pc.recorded.HasMade(pc.call.item) && w.staysFinished(pc.node, pc.host, thisProcess):
-		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
-	}
-	return resume.Decision{}, false
 }

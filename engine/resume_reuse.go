@@ -5,164 +5,105 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zclconf/go-cty/cty"
-
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
-	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// A resume normally plans a finished task again, and finds nothing to do. That is wrong if the run itself has since changed
-// what the task reads: after "stop the service" and "start the service", a new plan of the first task would stop the service
-// again. Such a task is called superseded. It is skipped, and keeps the result that the journal (pastWork) records.
+// This file resumes the ordinary call: one that was not edited, and before which nothing has changed. Such a call keeps the
+// result that the journal records, so that later tasks see what they would have seen without the stop.
 //
-// A call is a task (node) evaluated for one host and for_each item. Its footprint says what it reads and writes.
+// A call is a task (node) evaluated for one host and item. The functions return a resumption. If its field superseded is set,
+// the call is skipped. Otherwise the call is planned again, and finds whatever is left to do.
 
-// reuseResult resumes an unedited call with its recorded result. If later tasks need outputs that were not stored, the call
-// runs again.
-func (w *pastWork) reuseResult(pc pastCall) (r resumption) {
-	n, c, host, t := pc.node, pc.call, pc.host, pc.recorded
-	if r.failure = w.failureToReplay(n, c); r.failure != nil || pc.hasNoRecord() {
-		return r
+// reuseResult resumes such a call. It first deals with the calls that have no result to reuse.
+func (w *pastWork) reuseResult(pc pastCall) resumption {
+	n := pc.node
+	if failure := w.failureToReplay(n, pc.call); failure != nil { // The call fails as before, without another try.
+		return resumption{failure: failure}
 	}
-	if hasRun := t.IsDone() && t.Ending == progress.Completed; n.once() && !hasRun && w.hasFinishedHost(n, c.host) {
-		return resumption{superseded: true, result: HostResult{Status: event.Skipped}} // a host that is not finished will run it
+	if pc.hasNoRecord() { // The run has not reached the call.
+		return resumption{}
 	}
-	if w.failedCheckUses(n, host) {
-		return w.repeatCall(pc, resume.Decide(resume.History{}, ""))
+	hasRun := pc.recorded.IsDone() && pc.recorded.Ending == progress.Completed
+	if n.once() && !hasRun && w.hasFinishedHost(n, pc.call.host) {
+		// Leave a run_once task to a host that its rolling block has yet to finish.
+		return resumption{superseded: true, result: HostResult{Status: event.Skipped}}
+	}
+	if w.failedCheckUses(n, pc.host) {
+		return w.repeatCall(pc, decisionToRetry())
 	}
 	return w.reuseOutputs(pc)
 }
 
-// reuseOutputs gives a call its recorded result, and decides what happens if the outputs of that result are lost.
+// reuseOutputs gives a call its recorded result. The outputs of that result may be lost, because they were secret or are
+// stored on another controller. The switch then takes the least intrusive way to continue.
 func (w *pastWork) reuseOutputs(pc pastCall) resumption {
-	n, c, host, t := pc.node, pc.call, pc.host, pc.recorded
-	r := w.repeatCall(pc, resume.Decision{})
-	r.ranUnchanged = t.UnchangedItems[c.item]
+	n, c := pc.node, pc.call
+	r := w.repeatCall(pc, resume.Decision{})            // This loads the recorded result.
+	r.ranUnchanged = pc.recorded.UnchangedItems[c.item] // A command has run, but changed_when was false.
+	hasActed := r.result.Changed || r.ranUnchanged
+
 	footprint := footprintOf(c.args)
-	ran := r.result.Changed || r.ranUnchanged
-	hadOutputs := r.result.Status != event.Skipped && (ran || !footprint.OutputsOfChange) // A command has outputs only if it ran.
+	hadOutputs := r.result.Status != event.Skipped && (hasActed || !footprint.OutputsOfChange) // A command has outputs only if it ran.
 	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
-	superseded, doubt := w.isSuperseded(n, host, c, t)
-	// After an edit, even finished tasks need the outputs, so that their arguments can be compared.
-	servesComparison := w.e.cfg.Edited && !n.isImperative(c.args)
+	// After an edit, even finished tasks need the outputs, so that their arguments can be compared. That is not worth
+	// repeating a command, though.
+	neededToDetectEdits := w.e.cfg.Edited && !n.isImperative(c.args)
+
+	laterWork := w.findSupersession(pc) // Would a new plan be misled by the run's own later changes?
 	switch {
 	case !outputsLost:
-		r.superseded = superseded
-		r.doubt = doubt
-		r.made = func(id string) bool { return w.isStillValid(n, host, t.Made[w.changeID(n, id, c.host, host)]) }
-	case !superseded && !ran: // Planning the call again produces the outputs, and repeats nothing.
-	case !servesComparison && t.IsDone() && !w.needsOutput(n, host):
-		w.unneeded.Store(n.task.Path, true)
+		r.superseded = laterWork.supersedes
+		r.doubt = laterWork.assumedCause
+		r.made = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
+	case !laterWork.supersedes && !hasActed:
+		// Planning the call again produces the outputs, and repeats nothing.
+	case !neededToDetectEdits && pc.recorded.IsDone() && !w.needsOutput(n, pc.host):
+		// Nothing needs the outputs, so skip the call.
+		w.continueWithoutOutput(n)
 		r.superseded = true
 	default:
-		r.decision = resume.Decide(resume.History{Finished: true, OutputLost: true}, "")
+		// Run the call again with a warning, or refuse if a different output would do harm.
+		r.decision = resume.Decide(resume.History{Finished: true, OutputLost: true}, withoutUserChoice)
 		r.problem = cmp.Or(r.problem, w.checkGuardedUsers(n, c, footprint))
-		w.noteLostOutput(n, host)
+		w.noteLostOutput(n, pc.host)
 	}
 	return r
 }
 
-// isSuperseded reports whether a task was completed, and the run's own later work may have changed what the task reads. Such
-// a task must not be planned again. If the task declares a state, and nothing proves that the later change concerns this
-// state, the change is also returned as doubt.
-func (w *pastWork) isSuperseded(n *node, host string, c *call, t progress.Task) (superseded bool, doubt *certainty.Change) {
-	waitsForItsHost := n.once() && n.block != nil && t.Ending == progress.Skipped && t.LastChange == 0
-	if waitsForItsHost || !t.IsDone() {
-		return false, nil
+// isChangeAlreadyMade reports whether the journal shows a change of the call, such as its command, that must not be repeated.
+func (w *pastWork) isChangeAlreadyMade(pc pastCall, changeID string) bool {
+	// An ID begins with the name of its host, and a run_once task may have run on another host than it would now.
+	hostNow, hostThen := pc.call.host, pc.host
+	if rest, found := strings.CutPrefix(changeID, pc.node.machineOf(hostNow)+"/"); found {
+		changeID = pc.node.machineOf(hostThen) + "/" + rest
 	}
-	footprint := footprintOf(c.args)
-	declaresState := n.declaresState(footprint)
-	hostFinished := w.hasFinishedHost(n, c.host)
-	ranOnOtherHost := host != c.host // possible with run_once
-	if ranOnOtherHost || (hostFinished && !declaresState) {
-		return true, nil
-	}
-	if !w.isStillValid(n, host, t.End) {
-		return false, nil
-	}
-	// later selects the changes that came after this call. A change is made for its Subject, and on its Host, which
-	// differs if the task is delegated.
-	later := func(change *certainty.Change) bool {
-		switch {
-		case change.Task == n.index:
-			return n.sharesWork(change, host)
-		case declaresState && w.revertsForRetry(n, change):
-			return false
-		}
-		onOtherHost := change.Subject != host && change.Host != n.actsOn(w.b, host).Name
-		byLaterHostOfBlock := hostFinished && change.Subject != host && w.b.nodes[change.Task].block == n.block
-		// A host that has failed is read again, unless it was changed itself: somebody may have fixed the cause.
-		mayBeRepaired := onOtherHost && w.failed[host]
-		return byLaterHostOfBlock || (change.Task > n.index && !mayBeRepaired)
-	}
-	return w.isSupersededBy(n, c, later)
+	return w.isStillValid(pc.node, hostThen, pc.recorded.Made[changeID])
 }
 
-// isSupersededBy is the part of isSuperseded that compares what a call reads with the changes that later selects.
-func (w *pastWork) isSupersededBy(n *node, c *call, later func(*certainty.Change) bool) (superseded bool, doubt *certainty.Change) {
-	host := c.host
-	footprint := footprintOf(c.args)
-	declaresState := n.declaresState(footprint)
-	reader := n.readerOf(n.actsOn(w.b, host).Name, footprint)
-	checksAgain := declaresState && w.restoresState(n, c, func(wanted func(*certainty.Change) bool) *certainty.Change {
-		return w.changed.Affecting(reader, func(change *certainty.Change) bool { return later(change) && wanted(change) })
-	})
-	// The run has changed facts that the task uses, so the task would now get other arguments.
-	if n.task.NeedsFacts && !checksAgain && n.changeOfFacts(host, w.changed.Affecting, later) != nil {
-		return true, nil
-	}
-	if !c.runs() {
-		return false, nil
-	}
-	// There is no doubt if the later change names its paths (Listed), or comes from the same module.
-	concernsSameState := func(change *certainty.Change) bool {
-		return later(change) && (change.Reach == traits.Listed || w.b.nodes[change.Task].spec.Name == n.spec.Name)
-	}
-	if declaresState && w.changed.Affecting(reader, concernsSameState) != nil {
-		return true, nil
-	}
-	cause := w.changed.Affecting(reader, later)
-	if !declaresState {
-		return cause != nil, nil
-	}
-	return cause != nil && !checksAgain, cause
-}
-
-// sharesWork reports whether a change of the task itself may have come after its work for a host: that of another item,
-// or of another host on the same delegate.
-func (n *node) sharesWork(change *certainty.Change, host string) bool {
-	if change.Subject == host {
-		return n.task.Items != nil
-	}
-	return n.isDelegated()
-}
-
-// failedCheckUses reports whether an assertion has failed on the result of a task, and the run has ended. Somebody may
-// have fixed the cause, so that result must not be used again.
+// failedCheckUses reports whether an assertion has failed on the result of task n, and the run has ended rather than
+// crashed. Somebody may have fixed the cause, so that result must not be used again.
 func (w *pastWork) failedCheckUses(n *node, host string) bool {
 	if n.task.Unreferenced || len(w.failed) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(w.b.usersOf(n), func(user *node) bool {
-		hosts := w.hostsOf[user.task.Path]
-		if slices.Contains(hosts, host) && !n.once() {
-			hosts = []string{host}
+	for _, consumer := range w.b.usersOf(n) {
+		if consumer.spec.Purpose != module.Check || !n.outputsUsed() {
+			continue
 		}
-		return user.spec.Purpose == module.Check && n.outputsUsed() && slices.ContainsFunc(hosts, func(h string) bool {
-			key := progress.Key{Step: user.task.Path, Host: h}
-			return w.Tasks[key].Ending == progress.Failed && !w.FailedBeforeKill(key)
-		})
-	})
-}
-
-// changeID is the ID that a change had when a run_once task ran for another host.
-func (w *pastWork) changeID(n *node, id, now, then string) string {
-	if rest, found := strings.CutPrefix(id, n.machineOf(now)+"/"); found {
-		return n.machineOf(then) + "/" + rest
+		hosts := w.hostsOf[consumer.task.Path]
+		if slices.Contains(hosts, host) && !n.once() {
+			hosts = []string{host} // Each host checks only its own result.
+		}
+		for _, h := range hosts {
+			key := progress.Key{Step: consumer.task.Path, Host: h}
+			if w.Tasks[key].Ending == progress.Failed && !w.FailedBeforeKill(key) {
+				return true
+			}
+		}
 	}
-	return id
+	return false
 }

@@ -9,102 +9,138 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// The journal cannot show what has happened on the hosts since the run stopped. The plan of a resume therefore reviews
-// each call of the user's own tasks against its host, and may turn the journal's decision into a question or a refusal.
-// resume_late.go covers the calls that the plan cannot evaluate.
+// The journal cannot show what has happened on the hosts since the run stopped. The plan of a resume therefore first decides
+// about each call (a task evaluated for one host and item) from the journal, and then reviews that decision against the host.
+// The first of these findings replaces the decision:
 //
-// A call is a task evaluated for one host and item. resumeCall looks for three things in this order: a file that somebody
-// has changed, a read-only command (read) whose original output (answer) is lost, and other finished work that is no longer
-// in effect.
+//  1. Somebody has changed or removed the file that the call has written: ask the user.
+//  2. The call is a read whose original output is lost, and the run itself has overwritten what it reads: refuse.
+//  3. The call is such a read, and its output differs for another reason: ask.
+//  4. The call is a finished command that would run again only because it follows added or restored work: ask.
+//  5. The call's finished work is no longer in effect, or its output has changed: ask.
+//
+// To ask means to return a decision with the action resume.Ask, or with the user's choice if there already is one. In Go
+// names, an "answer" is always the output of a read (a read-only task), and never that choice.
 
 // externalChange describes how finished work has changed since the run stopped.
 type externalChange struct {
+	// History has the finding as input for resume.Decide, for example AnswerChanged or WorkReverted.
 	resume.History
+	// oldValue and newValue are shown in the question.
 	oldValue, newValue string
-	// repeatsRead says that the read or check is made again after the choice. keepsOld is resume.Item.KeepsOld.
-	repeatsRead, keepsOld bool
-	// oldLost is resume.Item.OldLost.
+	// repeatsRead says that the read or check is made again after the choice.
+	repeatsRead bool
+	// keepsOld says that the choice to continue uses the old value, because the run itself may have overwritten it.
+	keepsOld bool
+	// oldLost says that the old value is not available, so both choices use the new one.
 	oldLost bool
-	// overwritten says that neither choice is safe, because the run would pass on its own value for a lost one.
+	// overwritten is finding 2.
 	overwritten bool
 }
 
-// resumeCall decides how the plan resumes a call, from both the journal and the current state of the host.
+// resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
-	w := p.b.past
-	r := w.decideResumption(n, c, s, &p.fresh)
+	w := p.b.past // nil in a new run
+	fromJournal := w.decideResumption(n, c, s, &p.fresh)
 	isTrialPlan := p.weighs // It only finds out whether a host has work.
-	if w == nil || isTrialPlan || !n.isUserTask() || c.skip != "" {
-		return r
+	isSkipped := c.skip != ""
+	if w == nil || isTrialPlan || !n.isUserTask() || isSkipped {
+		return fromJournal
 	}
-	pc := w.pastCallOf(n, c, s)
-	file := w.inspectFile(ctx, pc, r, &p.fresh)
-	if c.runs() || file != fileUnknown {
-		w.reviewed.Store(pc.work(), true) // The run need not check this call again.
-	}
-	switch {
-	case file == fileChanged, file == fileMissing && w.mayAsk(n):
-		return w.decideOnFile(pc)
-	case !c.runs():
-		return r
-	}
-	lost := w.confirmLostAnswer(ctx, pc, r)
-	switch {
-	case lost.overwritten, w.hasOverwrittenAnswer(ctx, pc, r.decision):
-		w.overwritten.Store(pc.work(), true)
-		r.problem = w.checkOverwritten(n, c)
-		return r
-	case lost.AnswerChanged:
-		return p.decideOnExternalChange(pc, r, lost)
-	case !w.mayAsk(n):
-		return r
-	}
-	return p.reviewAfterStop(ctx, pc, r)
+	return p.reviewAgainstHost(ctx, w.pastCallOf(n, c, s), fromJournal)
 }
 
-// reviewAfterStop makes the checks that the replay of a crash omits, because they assume that a person has intervened.
-func (p *planner) reviewAfterStop(ctx context.Context, pc pastCall, r resumption) resumption {
+// reviewAgainstHost looks for the findings in order. It returns r, the decision from the journal, if there is none.
+func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, r resumption) resumption {
 	w := p.b.past
-	staysFinished := r.superseded && r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	switch {
-	case r.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh):
-		if r.decision = w.decideOnFollowing(pc); r.decision.Action != resume.StartOver {
-			return w.skipCall(pc, r.decision)
+	hasArguments := pc.call.runs()          // false if the call can be evaluated only during the run
+	personMayHaveActed := w.mayAsk(pc.node) // false if the resume only replays an unedited run after a crash
+
+	file := w.inspectFile(ctx, pc, r, &p.fresh)
+	if hasArguments || file != fileUnknown {
+		w.reviewed.Store(pc.work(), true) // The run reviews the other calls when it reaches them: see resume_late.go.
+	}
+	if file == fileChanged || (file == fileMissing && personMayHaveActed) { // finding 1
+		return w.decideOnFile(pc)
+	}
+	if !hasArguments {
+		return r
+	}
+
+	lost := w.confirmLostAnswer(ctx, pc, r)
+	if lost.overwritten || w.hasOverwrittenAnswer(ctx, pc, r.decision) { // finding 2
+		w.overwritten.Store(pc.work(), true)
+		r.problem = w.checkOverwritten(pc.node, pc.call)
+		return r
+	}
+	if lost.AnswerChanged { // finding 3
+		return p.decideOnExternalChange(pc, r, lost)
+	}
+	if !personMayHaveActed {
+		return r
+	}
+
+	if r.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh) { // finding 4
+		r.decision = w.decideOnFollowing(pc)
+		if r.decision.Action == resume.StartOver {
+			return r
 		}
-	case pc.host != pc.call.host || !pc.node.isCheckable(pc.call): // This host cannot show whether the work is in effect.
-	case r.decision.Reason == resume.OutputLost:
+		return w.skipCall(pc, r.decision)
+	}
+	return p.reviewEffectOfCall(ctx, pc, r)
+}
+
+// reviewEffectOfCall looks for finding 5.
+func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, r resumption) resumption {
+	w := p.b.past
+	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
+	if ranOnOtherHost || !pc.node.isCheckable(pc.call) {
+		return r // This host cannot show whether the work is in effect.
+	}
+	if r.decision.Reason == resume.OutputLost {
 		return p.decideOnExternalChange(pc, r, w.compareLostAnswer(ctx, pc))
-	case staysFinished:
+	}
+	hasRun := r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
+	isPlannedAgain := !r.superseded // That plan would show a difference by itself.
+	if hasRun && !isPlannedAgain {
 		return p.decideOnExternalChange(pc, r, w.findExternalChange(ctx, pc, r))
 	}
 	return r
 }
 
-// decideOnExternalChange applies the rules to what the host has shown. It returns r if that causes no doubt.
+// decideOnExternalChange asks about what the host has shown. It returns r if that needs no question.
 func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found externalChange) resumption {
 	w := p.b.past
 	found.Finished = true
-	// The occasion limits how long a choice holds: until the next stop checks the call, or until the read has run again.
-	occasion := strconv.Itoa(w.CheckCount[pc.work()])
-	if found.repeatsRead {
-		occasion = currentAnswerPrefix + strconv.Itoa(pc.recorded.End)
-	}
-	decision := w.decide(pc, found.History, occasions{resume.Decide(found.History, "").Reason: occasion})
-	if decision.Reason == resume.Finished {
-		if !found.repeatsRead || w.e.cfg.OnDoubt == "" {
+	question := resume.Decide(found.History, withoutUserChoice).Reason
+	occasion := w.occasionOfExternalChange(pc, found)
+	decision := w.decide(pc, found.History, occasions{question: occasion}) // This also records the user's choice.
+	if needsNoQuestion := decision.Reason == resume.Finished; needsNoQuestion {
+		userHasChosen := w.e.cfg.OnDoubt != withoutUserChoice
+		if !found.repeatsRead || !userHasChosen {
 			return r
 		}
-		// The new answer is harmless alone, but may matter together with one that is in doubt.
+		// This read's new output is harmless alone, but may matter together with one that the user was asked about.
+		// So record that it is used too.
 		decision.Reason = resume.AnswerChanged
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
 	}
-	// Decide again, because a choice may have been recorded above.
+	// r does not reflect a choice that was recorded above, so compute it again, and add what the plan shows to the user.
 	r = w.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
 	r.decision = decision
 	r.oldValue = found.oldValue
 	r.newValue = found.newValue
 	r.oldLost = found.oldLost
 	r.keepsOld = found.keepsOld && decision.Action != resume.StartOver
-	r.doubt = nil
+	r.doubt = nil // What the host has shown replaces the journal's guess at a cause.
 	return r
+}
+
+// occasionOfExternalChange returns the label that is stored with the user's choice. The choice holds until the label changes:
+// when the read has run again, or else when the run stops again and checks the call.
+func (w *pastWork) occasionOfExternalChange(pc pastCall, found externalChange) string {
+	if found.repeatsRead {
+		return currentAnswerPrefix + strconv.Itoa(pc.recorded.End)
+	}
+	return strconv.Itoa(w.CheckCount[pc.work()])
 }

@@ -3,29 +3,29 @@ package engine
 import (
 	"encoding/json"
 
-	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // When a run fails or is cancelled, it records whether each finished call (a task on one host, for one item) is still in
 // effect, and the output (answer) of each read-only task: see resume_stop.go. A resume uses these records to distinguish the
 // run's own changes from those that a person has made since.
 
-// stateAtStop returns the state that a call had when the run stopped, or "" if the run was killed. Older versions of
-// pxrun stored the states with the outputs instead of in the journal.
+// stateAtStop returns the state that the call work of task n had when the run stopped: progress.Intact if it was still in
+// effect, progress.Altered if not, or stateUndetermined.
 func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
-	if !w.e.cfg.Past.Ended {
-		return ""
+	if wasKilled := !w.e.cfg.Past.Ended; wasKilled {
+		return stateUndetermined
 	}
 	if check, recorded := w.Checks[work]; recorded || w.e.cfg.Outputs == nil {
 		return check.State
 	}
+	// Older versions of pxrun stored the states with the outputs instead of in the journal.
 	state, _ := w.e.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
 	return string(state)
 }
 
-// answerAtStop returns the zero value if no answer was stored at the last stop.
+// answerAtStop returns the answer that a read gave when the previous process stopped. It returns the zero value if the
+// read failed then, or that process was killed.
 func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 	if w.stateAtStop(pc.node, pc.work()) != progress.Intact {
 		return storedAnswer{}
@@ -33,7 +33,9 @@ func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 	return w.loadAnswer(pc)
 }
 
-// loadAnswer returns the answer of a read's last check, even if a resume has been killed since.
+// loadAnswer returns the answer of a read's last check. Unlike answerAtStop, it does so even if a resume has been killed
+// since. Answers are stored only on the controller, with the number of their check (Stop). If the journal counts more checks,
+// another controller has made the last one, and the result is the zero value.
 func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
 	if w.e.cfg.Outputs == nil {
 		return answer
@@ -45,33 +47,10 @@ func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
 	return answer
 }
 
+// checkCount returns how many checks of a call the journal has. w is nil in a new run.
 func (w *pastWork) checkCount(work progress.Work) int {
 	if w == nil {
 		return 0
 	}
 	return w.CheckCount[work]
-}
-
-// restoresState reports whether a resume may bring a completed task to its declared state again, without reverting the run's
-// own later work. findLater searches the run's later changes that may have affected the state.
-func (w *pastWork) restoresState(n *node, c *call, findLater func(func(*certainty.Change) bool) *certainty.Change) bool {
-	if !w.e.cfg.Past.Ended { // A killed run has recorded no states.
-		return false
-	}
-	state := w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: c.host, Item: c.item})
-	mayBeCause := func(change *certainty.Change) bool {
-		return (state == progress.Altered || change.IsDirect()) && !w.isSureToRepeat(change)
-	}
-	return state == progress.Intact || findLater(mayBeCause) == nil
-}
-
-// isSureToRepeat reports whether a change is that of a command without a guard that has not succeeded for any item.
-// Its next attempt needs the state that the first one had.
-func (w *pastWork) isSureToRepeat(change *certainty.Change) bool {
-	n := w.b.nodes[change.Task]
-	if _, t := w.taskOn(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.isGeneral() {
-		return false
-	}
-	args, _ := n.argumentsOf(Scope{Host: w.b.host(change.Subject)})
-	return args != nil && footprintOf(args).Reads == traits.Nothing
 }

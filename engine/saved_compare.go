@@ -11,10 +11,11 @@ import (
 // Before a saved plan is applied, pxrun makes a new plan and compares the two. This file removes harmless differences before
 // that comparison (alignedWith), and describes real differences for the error message (changedDetails).
 
-// alignedWith returns a copy of p for comparison with a saved plan. The copy adopts the saved plan's details that may
-// differ between versions of pxrun and do not affect the approval: how undos are run and tracked, the reason given for
-// a forecast, and the absence of tasks without changes. This is needed because the saved digest covers these details,
-// and cannot be recomputed from a redacted file.
+// alignedWith returns a copy of the new plan p that agrees with the saved plan wherever versions of pxrun may differ without
+// affecting the approval. It aligns each change, and drops the tasks without changes that the saved plan lacks.
+//
+// The comparison cannot simply ignore such details. It uses the saved digest, which covers them, and which cannot be
+// recomputed from a file whose secrets are redacted.
 func (p *Plan) alignedWith(saved *Plan) *Plan {
 	aligned := p.mergedWith(saved, alignChange)
 	aligned.Tasks = slices.DeleteFunc(aligned.Tasks, func(t TaskPlan) bool {
@@ -23,18 +24,37 @@ func (p *Plan) alignedWith(saved *Plan) *Plan {
 	return aligned
 }
 
+// alignChange copies the harmless details of the saved change into c.
+func alignChange(c, saved module.Change) module.Change {
+	// If both changes are forecasts, the wording of the reason does not matter.
+	if c.Predicted != "" && saved.Predicted != "" {
+		c.Predicted = saved.Predicted
+	}
+	// The user has approved an undo's host and summary, but not the command that implements it.
+	if c.Undo != nil && saved.Undo != nil {
+		undo := *saved.Undo
+		undo.Host, undo.Summary = c.Undo.Host, c.Undo.Summary
+		c.Undo = &undo
+	}
+	// Which pending undos a change settles is only bookkeeping.
+	c.Undoes = saved.Undoes
+	return c
+}
+
 // mergedWith copies p, and merges each change with the matching change of the saved plan, or with a zero change if
 // there is none.
 func (p *Plan) mergedWith(saved *Plan, merge func(now, saved module.Change) module.Change) *Plan {
-	merged, known := *p, saved.changesByKey()
-	merged.digest, merged.Tasks = "", nil
+	savedChanges := saved.changesByKey()
+	merged := *p
+	merged.digest = "" // It must be computed again.
+	merged.Tasks = nil
 	for _, t := range p.Tasks {
 		t.Hosts = slices.Clone(t.Hosts)
 		for i := range t.Hosts {
 			h := &t.Hosts[i]
 			h.Changes = slices.Clone(h.Changes)
 			for j, c := range h.Changes {
-				h.Changes[j] = merge(c, known[changeKey{t.Step, h.Host, h.Item, c.ID}])
+				h.Changes[j] = merge(c, savedChanges[changeKey{t.Step, h.Host, h.Item, c.ID}])
 			}
 		}
 		merged.Tasks = append(merged.Tasks, t)
@@ -42,22 +62,10 @@ func (p *Plan) mergedWith(saved *Plan, merge func(now, saved module.Change) modu
 	return &merged
 }
 
-func alignChange(c, saved module.Change) module.Change {
-	if c.Predicted != "" && saved.Predicted != "" {
-		c.Predicted = saved.Predicted
-	}
-	if c.Undo != nil && saved.Undo != nil {
-		undo := *saved.Undo
-		undo.Host, undo.Summary = c.Undo.Host, c.Undo.Summary
-		c.Undo = &undo
-	}
-	c.Undoes = saved.Undoes
-	return c
-}
-
+// changesNothing reports whether a task is OK or skipped on all hosts, and its plan is not deferred to the run.
 func (t TaskPlan) changesNothing() bool {
 	return t.Deferred == "" && !slices.ContainsFunc(t.Hosts, func(h HostPlan) bool {
-		h.Changes = acts(h.Changes)
+		h.Changes = acts(h.Changes) // acts drops the entries that only ask the user something. h is a copy.
 		return h.status() != event.OK && h.status() != event.Skipped
 	})
 }
@@ -76,7 +84,8 @@ func (p *Plan) changesByKey() map[changeKey]module.Change {
 	return all
 }
 
-// changedDetails names the changes that differ in more than their summaries show. It prints no values: they may be secret.
+// changedDetails says how each change of the saved plan p differs in the new plan, since its summary may not show that.
+// It prints no values: they may be secret.
 func (p *Plan) changedDetails(now *Plan) (lines []string) {
 	saved := p.changesByKey()
 	for key, c := range now.changesByKey() {

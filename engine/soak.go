@@ -28,8 +28,9 @@ type soakMonitor struct {
 	healthy context.Context
 	trip    context.CancelCauseFunc
 
-	mu     sync.Mutex
-	users  int // the calls of start that have not been stopped
+	mu sync.Mutex
+	// One goroutine, poller, runs the checks while users > 0. users counts the calls of start that have not been stopped.
+	users  int
 	cancel context.CancelFunc
 	poller conc.WaitGroup
 }
@@ -78,7 +79,8 @@ func (m *soakMonitor) stop() {
 	}
 }
 
-// poll checks once. An error without a refusal does not end the soak: the check before the next host must succeed anyway.
+// poll checks once. The check reports an incident as a refusal. Any other error, such as a failed read, does not end the
+// soak: the check before the next host must succeed anyway.
 func (m *soakMonitor) poll(ctx context.Context) {
 	w := m.watch
 	if w == nil || m.incident() != nil || m.r.stopped() != nil {
@@ -91,7 +93,7 @@ func (m *soakMonitor) poll(ctx context.Context) {
 	}
 }
 
-// sleep waits for the time of a soak, unless the run is stopped or there is an incident.
+// sleep waits for d while the checks run. If the run is stopped or there is an incident, it returns early with that cause.
 func (m *soakMonitor) sleep(ctx context.Context, d time.Duration) error {
 	stopChecks := m.start(ctx)
 	defer stopChecks()
@@ -104,23 +106,27 @@ func (m *soakMonitor) sleep(ctx context.Context, d time.Duration) error {
 	return cause(waiting, m.r.e.cfg.Clock.Sleep(waiting, d))
 }
 
-// soakHost lets a host soak, and runs the tasks between hosts. unfinished says that a resume has to do the rest.
-func (g *rolling) soakHost(ctx context.Context, host string, trial module.Trial) (ok, unfinished bool) {
-	r := g.r
-	stopChecks := g.monitor.start(ctx) // a task between hosts may wait for the guest that has just crashed
+// soakHost runs after the work on a host, if more hosts follow. It lets the host soak, and then runs the block's tasks
+// between hosts. ok is false if one of those fails. unfinished says that it was cut short, so a resume has to do the rest.
+func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.Trial) (ok, unfinished bool) {
+	r, block := g.r, g.b
+	// Keep checking during the tasks between hosts too: one of them may wait for a guest that has just crashed.
+	stopChecks := g.monitor.start(ctx)
 	defer stopChecks()
-	if g.b.Soak > 0 {
-		g.beginSoak(ctx, host)
+	if block.Soak > 0 {
+		g.beginSoak(ctx, host) // This only records the start.
 	}
-	if !g.b.overlapsSoak(trial) {
-		g.endSoak(ctx, host)
+	if canaryTestWaitsInstead := block.overlapsSoak(canaryTest); !canaryTestWaitsInstead {
+		g.endSoak(ctx, host) // This waits until the soak is over.
 	}
-	if r.blocked() != nil || g.monitor.incident() != nil {
+	if cutShort := r.blocked() != nil || g.monitor.incident() != nil; cutShort {
 		return true, true
 	}
-	ok = r.steps(ctx, g.b.Between, []string{host})
-	if state := r.blockOf(g.b, host); len(state.Away) > 0 && len(state.Later) == 0 {
-		g.monitor.poll(ctx) // the next check comes only when the other hosts are done
+	ok = r.steps(ctx, block.Between, []string{host})
+	others := r.blockOf(block, host)
+	inProgress, notStarted := others.Away, others.Later
+	if len(inProgress) > 0 && len(notStarted) == 0 {
+		g.monitor.poll(ctx) // No host is left whose start would cause a check, so the next would come only at the block's end.
 	}
-	return ok, r.cutShort(g.b, host)
+	return ok, r.cutShort(block, host)
 }

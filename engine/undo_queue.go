@@ -9,15 +9,18 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// undoQueue runs undos in the order that its caller chooses, with one exception. While an undo waits for a locked guest,
-// which can take hours, the queue runs the undos that start other guests.
+// After a failed run, undos start the guests that the run has shut down. A guest cannot start while it is locked, for
+// example by a backup, which can take hours. The other guests should not stay down for that long.
+
+// undoQueue runs undos in the order in which its caller passes them to revert, with one exception: while an undo waits for
+// a locked guest, the queue runs the undos that start other guests early.
 type undoQueue struct {
 	engine *Engine
 	site   *inventory.Site
 	// mayContinue is false once no further command may be sent, for example after the loss of the lease.
 	mayContinue func() bool
-	// starts are the starts that may still run early, and started are those that have done so successfully.
-	starts, started []event.Pending
+	// mayRunEarly has the remaining undos that start a guest, newest first. ranEarly has those that have succeeded early.
+	mayRunEarly, ranEarly []event.Pending
 }
 
 // newUndoQueue takes the undos that the caller intends to run, oldest first.
@@ -26,8 +29,9 @@ func (e *Engine) newUndoQueue(site *inventory.Site, pending []event.Pending, may
 	for _, p := range slices.Backward(pending) {
 		guest := p.Undo.Guest
 		startsInPlace := guest != nil && guest.From == guest.To // as opposed to a migration
-		if p.Undo.Apart && startsInPlace {
-			q.starts = append(q.starts, p)
+		needsNoOtherUndo := p.Undo.Apart
+		if needsNoOtherUndo && startsInPlace {
+			q.mayRunEarly = append(q.mayRunEarly, p)
 		}
 	}
 	return q
@@ -46,7 +50,8 @@ func (u *undos) newQueue(all []pendingUndo, selected func(pendingUndo) bool) *un
 
 // isGuestLocked reports whether an undo has failed on a guest's lock. The exit statuses of a site's undos have no such meaning.
 func isGuestLocked(p event.Pending, err error) bool {
-	return p.Undo.Origin == nil && gueststart.IsLocked(err)
+	isBuiltIn := p.Undo.Origin == nil
+	return isBuiltIn && gueststart.IsLocked(err)
 }
 
 // revert runs an undo, unless the undo has already run early, and records the result.
@@ -54,10 +59,10 @@ func (q *undoQueue) revert(ctx context.Context, p event.Pending) error {
 	same := func(other event.Pending) bool {
 		return other.Run == p.Run && other.ID == p.ID && other.Undo.Host == p.Undo.Host
 	}
-	if slices.ContainsFunc(q.started, same) {
+	if slices.ContainsFunc(q.ranEarly, same) {
 		return nil
 	}
-	q.starts = slices.DeleteFunc(q.starts, same)
+	q.mayRunEarly = slices.DeleteFunc(q.mayRunEarly, same)
 	result := q.engine.attemptUndo(ctx, nil, q.site, p)
 	if isGuestLocked(p, result.err) {
 		result = q.retryWhileLocked(ctx, p, result)
@@ -65,11 +70,12 @@ func (q *undoQueue) revert(ctx context.Context, p event.Pending) error {
 	return q.engine.recordUndo(ctx, q.site, p, result)
 }
 
-// retryWhileLocked repeats an undo until its guest is unlocked, and returns the last result.
+// retryWhileLocked repeats an undo until its guest is unlocked, and returns the last result. The first attempt
+// has set up the result, so each repetition only runs the undo's command (takeBack).
 func (q *undoQueue) retryWhileLocked(ctx context.Context, p event.Pending, result undoResult) undoResult {
 	const until = "a locked guest can start"
 	e, clock := q.engine, q.engine.cfg.Clock
-	host := e.undoneOf(q.site, p).About
+	host := e.undoneOf(q.site, p).About // the host under which the user sees the undo
 	e.tell(ctx, p.Step, host, event.Waiting{For: until, Saw: result.err.Error(), Limit: gueststart.LockTimeout})
 	for isGuestLocked(p, result.err) && clock.Now().Sub(result.began) < gueststart.LockTimeout {
 		q.startOtherGuests(ctx)
@@ -82,11 +88,11 @@ func (q *undoQueue) retryWhileLocked(ctx context.Context, p event.Pending, resul
 	return result
 }
 
-// startOtherGuests tries each remaining start once. A start that fails is repeated at its usual place in the order,
-// because its guest may need the locked one.
+// startOtherGuests tries each undo in mayRunEarly once. Only those whose guests are locked too stay in that list. After
+// any other failure, the undo waits for its usual place in the order, because its guest may need the locked one.
 func (q *undoQueue) startOtherGuests(ctx context.Context) {
 	var locked []event.Pending
-	for _, p := range q.starts {
+	for _, p := range q.mayRunEarly {
 		if !q.mayContinue() {
 			return
 		}
@@ -95,9 +101,11 @@ func (q *undoQueue) startOtherGuests(ctx context.Context) {
 		switch {
 		case isGuestLocked(p, result.err):
 			locked = append(locked, p)
-		case result.err == nil && q.engine.recordUndo(ctx, q.site, p, result) == nil:
-			q.started = append(q.started, p)
+		case result.err == nil:
+			if err := q.engine.recordUndo(ctx, q.site, p, result); err == nil {
+				q.ranEarly = append(q.ranEarly, p)
+			}
 		}
 	}
-	q.starts = locked
+	q.mayRunEarly = locked
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -19,16 +17,11 @@ import (
 // undo.Origin. runSiteUndo finds that task (node) in the runbook again, evaluates its arguments, and runs the code, possibly
 // long after the original run has ended.
 
-// undoFunctionRunner is implemented by the arguments of a module whose script can register a function as its undo.
-type undoFunctionRunner interface {
-	PayUndo(ctx context.Context, t module.Target, o undo.Origin) error
-}
-
 // siteUndo runs one undo whose code is in the site, in a run that serves only this undo.
 type siteUndo struct{ r *run }
 
-// runSiteUndo runs an undo whose code is in the site's files: a script's function or an after hook. The undo's record
-// only names the task that registered it. during is the current run, or nil.
+// runSiteUndo runs the pending undo p. during is the current run, or nil. A record that comes from the nodes may be forged or
+// outdated, so it is first checked against the site.
 func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
 	if o.Host != p.Undo.Host { // only p.Undo.Host was checked against the source of the record
@@ -47,35 +40,44 @@ func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) 
 	if r.b.host(o.Host) == nil || (hosts != nil && !slices.Contains(hosts, o.Host)) {
 		return fmt.Errorf("%s is not a host of task %s", o.Host, o.Task)
 	}
-	e.links.forget(everyHost)
-	s := siteUndo{r}
-	switch {
-	case o.Kind == undo.Function:
+	e.links.forget(everyHost) // Drop the cached reads.
+	return siteUndo{r}.runCode(ctx, n, o, p.Run)
+}
+
+// runCode runs the function or hook that task n has registered in the run runID.
+func (s siteUndo) runCode(ctx context.Context, n *node, o undo.Origin, runID string) error {
+	switch o.Kind {
+	case undo.Function:
+		// Values that may be secret are stored with that run's outputs. The function gets them through the context.
 		var inputs undo.Inputs
-		if load := e.cfg.OutputsOfRun; load != nil {
-			inputs.LoadText = func(name string) string { return string(load(p.Run, undoTextPrefix+name)) }
+		if load := s.r.e.cfg.OutputsOfRun; load != nil {
+			inputs.LoadText = func(name string) string { return string(load(runID, undoTextPrefix+name)) }
 		}
 		return s.callFunction(inputs.In(ctx), n, o)
-	case o.Kind != undo.AfterHook:
+	case undo.AfterHook:
+		if isInsideTask := o.Hook != ""; isInsideTask {
+			return s.runAfterHook(ctx, n, o)
+		}
+		return s.runMatchingAfterHook(ctx, n, o.Host) // n is itself part of a rolling block's before hook.
+	default:
 		return fmt.Errorf("only a newer pxrun can run an undo of the kind %q", o.Kind)
-	case o.Hook != "": // the after hook of the task itself, not of its rolling block
-		return s.runAfterHook(ctx, n, o)
 	}
-	return s.runMatchingAfterHook(ctx, n, o.Host)
 }
 
 // newUndoRun creates a run that executes one undo. It has its own stopper, because undos also run after an interrupt.
 func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (*run, error) {
 	fresh := &state{undoLog: newUndoLog(nil), owed: map[event.Owed]bool{}}
+	// If the current run has the task, use its runbook and results.
 	if during != nil && during.b.taskOfUndo(p) != nil {
 		r := e.newRun(during.b, newStopper(), fresh)
 		r.results.byName = during.results.all()
 		return r, nil
 	}
-	if e.cfg.Declaring == nil {
+	loadRunbookOfUndo := e.cfg.Declaring
+	if loadRunbookOfUndo == nil {
 		return nil, errors.New("this run cannot read the runbook that registered the undo")
 	}
-	rb, err := e.cfg.Declaring(ctx, p)
+	rb, err := loadRunbookOfUndo(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -86,12 +88,34 @@ func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (
 	return e.newRun(b, newStopper(), fresh), nil
 }
 
-// actingHost returns the host on which the task acts for the host subject: its delegate, or else subject itself.
-func (n *node) actingHost(subject string) string {
-	if !n.whole() {
-		return n.machineOf(subject)
+// undoFunctionRunner is implemented by the arguments of a script module. PayUndo runs the function that the origin names.
+type undoFunctionRunner interface {
+	PayUndo(ctx context.Context, t module.Target, o undo.Origin) error
+}
+
+// callFunction runs a Lua function from the script of task n, or from the script of its before or after hook.
+func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) error {
+	var hook *Hook // nil for the task's own script
+	withTimeout := n.timeout
+	if o.Hook != "" {
+		hook = map[module.Hook]*Hook{module.Before: n.task.Before, module.After: n.task.After}[module.Hook(o.Hook)]
+		if hook == nil {
+			return fmt.Errorf("task %s has no %s hook any more", o.Task, o.Hook)
+		}
+		withTimeout = hook.within
 	}
-	return subject
+	act, args, err := s.evaluateOrigin(ctx, n, hook, o)
+	if err != nil {
+		return err
+	}
+	runner, ok := args.(undoFunctionRunner)
+	if !ok {
+		return fmt.Errorf("task %s no longer runs a script", o.Task)
+	}
+	ctx, cancel := withTimeout(ctx)
+	defer cancel()
+	// guard turns a panic into an error, and conceal hides the error text of a sensitive task.
+	return cause(ctx, guard(n.spec.Name, func() error { return n.conceal(runner.PayUndo(ctx, act, o)) }))
 }
 
 // evaluateOrigin evaluates the arguments of the task or hook that registered an undo, and makes the target to act on.
@@ -100,7 +124,7 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 	r := s.r
 	subject := o.Host
 	if hosts, _, _ := r.e.hostsOf(r.b, n, Scope{}); n.whole() && len(hosts) > 0 {
-		subject = hosts[0]
+		subject = hosts[0] // A cluster-wide task is evaluated for its first host.
 	}
 	r.gatherFacts(ctx, n, subject, nil)
 	var item *Item
@@ -128,127 +152,10 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 	return &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true}, args, nil
 }
 
-func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) error {
-	hook, withTimeout := (*Hook)(nil), n.timeout
-	if o.Hook != "" {
-		hook = map[module.Hook]*Hook{module.Before: n.task.Before, module.After: n.task.After}[module.Hook(o.Hook)]
-		if hook == nil {
-			return fmt.Errorf("task %s has no %s hook any more", o.Task, o.Hook)
-		}
-		withTimeout = hook.within
+// actingHost returns the host on which the task acts for the host subject: its delegate, or else subject itself.
+func (n *node) actingHost(subject string) string {
+	if !n.whole() {
+		return n.machineOf(subject)
 	}
-	act, args, err := s.evaluateOrigin(ctx, n, hook, o)
-	if err != nil {
-		return err
-	}
-	runner, ok := args.(undoFunctionRunner)
-	if !ok {
-		return fmt.Errorf("task %s no longer runs a script", o.Task)
-	}
-	ctx, cancel := withTimeout(ctx)
-	defer cancel()
-	return cause(ctx, guard(n.spec.Name, func() error { return n.conceal(runner.PayUndo(ctx, act, o)) }))
-}
-
-func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
-	after := n.task.After
-	if after == nil {
-		return fmt.Errorf("task %s has no \"after\" hook any more", o.Task)
-	}
-	act, args, err := s.evaluateOrigin(ctx, n, after, o)
-	if err != nil {
-		return err
-	}
-	act.asked = &call{host: o.Host, item: o.Item, hooks: map[*Hook]any{after: args}}
-	changes, err := n.hookChanges(ctx, act, act.asked, after, act.hosts, module.After)
-	for _, c := range changes {
-		if err == nil {
-			err = s.r.change(ctx, n, act, c)
-		}
-	}
-	return s.resolveOwnUndos(ctx, err)
-}
-
-// runMatchingAfterHook performs the hook that follows a task, once for all tasks that wait for it on the host.
-func (s siteUndo) runMatchingAfterHook(ctx context.Context, beforeTask *node, host string) error {
-	tasks := s.r.b.afterHookTasks(beforeTask)
-	if len(tasks) == 0 {
-		return fmt.Errorf("no hook follows task %s any more", beforeTask.declaredPath())
-	}
-	key := event.Owed{Step: tasks[0].task.Path, Host: host}
-	if _, ran := s.r.e.counterparts.Load(key); ran {
-		return nil
-	}
-	if err := s.performTasks(ctx, tasks, host); err != nil {
-		return s.resolveOwnUndos(ctx, err)
-	}
-	s.r.e.counterparts.Store(key, true)
-	return s.resolveOwnUndos(ctx, nil)
-}
-
-// performTask performs a task of a rolling block outside that block.
-func (s siteUndo) performTask(ctx context.Context, n *node, host string) error {
-	hosts, skip, err := s.r.prepare(n)
-	if err != nil || skip != "" || !slices.Contains(hosts, host) {
-		return err
-	}
-	o := s.r.perHost(ctx, n, host)
-	s.r.results.put(n.task, map[string]HostResult{host: o.result})
-	return o.err
-}
-
-// resolveOwnUndos resolves the undos that an after hook has registered itself.
-func (s siteUndo) resolveOwnUndos(ctx context.Context, err error) error {
-	s.r.undos.resolveUndos(ctx, func(undo.Origin, *node) workEnding { return endingOf(err == nil) })
-	return errors.Join(err, s.r.blocked())
-}
-
-// Forget takes temporary changes off the record without reverting them. Like Undo it takes the lease, and returns what
-// is still on record.
-func (e *Engine) Forget(ctx context.Context, site *inventory.Site, pending []event.Pending) ([]event.Pending, error) {
-	_, release, err := e.Hold(ctx, site, hostsConcerned(pending))
-	if err != nil {
-		return pending, err
-	}
-	defer release()
-	for i, p := range pending {
-		told := e.undoneOf(site, p)
-		told.ByChange = true
-		if err := e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, told); err != nil {
-			return pending[i:], err
-		}
-		e.tell(ctx, p.Step, told.About, event.Note{Text: "forgotten: " + p.Undo.Summary, Result: true})
-	}
-	return nil, nil
-}
-
-// performTasks runs the tasks of a hook as an undo, outside their rolling block. Rescue and always sections within the
-// hook still apply.
-func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) (firstErr error) {
-	var failures blockFailures
-	var failed *node
-	for _, n := range tasks {
-		// Judge failures on a copy of the task that has only the blocks inside the hook. The outer blocks are not running.
-		inHook := slices.DeleteFunc(slices.Clone(n.place), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, n.task.Point) })
-		hookTask := &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{place: inHook}}
-		stoppedByFailure := failed != nil && !n.cleansUpAfter(failed)
-		if failures.decide(hookTask, host) != flow.Runs || stoppedByFailure {
-			s.r.results.put(n.task, map[string]HostResult{host: {Status: event.Skipped}})
-			continue
-		}
-		err := s.performTask(ctx, n, host)
-		switch {
-		case err == nil:
-		case hookTask.handlesError(err):
-			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", hookTask.handledStatus(), err)})
-			if hookTask.handledStatus() == event.Rescued {
-				failures.add(blockFailure{n: hookTask, host: host, rescued: true})
-			}
-		default:
-			failures.add(blockFailure{n: hookTask, host: host})
-			failed = n
-			firstErr = cmp.Or(firstErr, fmt.Errorf("task %s: %w", n.task.Path, err))
-		}
-	}
-	return firstErr
+	return subject
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"errors"
 	"path"
 	"slices"
 
@@ -9,14 +8,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// A volatile read is a read-only task whose output differs every time, such as the current time. This file lets the
-// tasks that use such an output get different arguments in the run, without making the plan stale.
+// A volatile read is a read-only task that sets volatile = true, because its output differs every time, as the current time
+// does. A task that uses such an output gets other arguments in the run than in the plan, which must not make the plan stale.
+// So the planner marks that task (markVolatile), and a saved plan does not compare its values (keepComparedValues).
 //
-// While planning, markVolatile marks the tasks that use a volatile read. keepComparedValues then leaves their values out of
-// the digest of a saved plan. If a plan is stale and uses an ordinary read, volatileAdvice suggests declaring that read as
-// volatile.
+// A node is a task, and a HostPlan is its plan for one host. A deferred task is planned only in the run. Its unlisted changes
+// are those that it would make now: they are not shown, but a saved plan compares them.
 
-// markVolatile makes the changes of a task conditional if the task uses a volatile read.
+// markVolatile is called for each planned task in order. It remembers the reads, and marks the tasks that use them.
 func (p *planner) markVolatile(n *node, hp *HostPlan) {
 	if isRead(hp.footprint) {
 		p.reads.Store(n.task.Path, true)
@@ -28,47 +27,71 @@ func (p *planner) markVolatile(n *node, hp *HostPlan) {
 	if !p.hasReads.Load() {
 		return
 	}
-	for _, r := range n.task.refers(nil) {
-		_, read := p.reads.Load(r.Path)
-		_, volatile := p.volatile.Load(r.Path)
-		switch {
-		case volatile && isRead(hp.footprint): // its answer varies with its arguments
-			p.volatile.Store(n.task.Path, true)
-		case volatile && hp.Deferred != "":
-			hp.unlisted = nil
-		case !hp.mayVary() && len(hp.unlisted) == 0: // There are no changes whose values may differ.
-		case volatile:
-			hp.varies = true
-			hp.showAsReadInRun(r)
-		case read:
-			hp.stableReads = lists.AppendNew(hp.stableReads, path.Base(r.Path))
+	for _, used := range n.referencedResults() {
+		_, usesRead := p.reads.Load(used.Path)
+		_, usesVolatileRead := p.volatile.Load(used.Path)
+		if usesVolatileRead {
+			p.markUseOfVolatileRead(n, hp, used)
+		} else if usesRead && hp.hasValuesThatMayVary() {
+			// If the plan turns out stale, the error suggests declaring this read as volatile.
+			hp.stableReads = lists.AppendNew(hp.stableReads, path.Base(used.Path))
 		}
 	}
 }
 
-// markUnreviewed makes a task conditional that uses another task's result, if the plan is approved in advance. An
-// unattended run then continues with the current value, and its plan has not promised the earlier one.
-func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
-	if !p.e.cfg.Unreviewed || !hp.hasCertainValues() || !hp.mayVary() {
-		return
-	}
-	if used := n.task.refers(nil); len(used) > 0 {
-		hp.showAsReadInRun(used[0])
+func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
+	switch {
+	case isRead(hp.footprint): // A read with volatile arguments is volatile itself.
+		p.volatile.Store(n.task.Path, true)
+	case hp.Deferred != "": // A deferred task shows no changes, so none need be compared.
+		hp.unlisted = nil
+	case hp.hasValuesThatMayVary():
+		hp.varies = true
+		hp.showAsReadInRun(read)
 	}
 }
 
-// mayVary reports whether there are changes that may get other values. A dangerous change must be the one shown.
+func (h *HostPlan) hasValuesThatMayVary() bool { return h.mayVary() || len(h.unlisted) > 0 }
+
+// mayVary reports whether the listed changes may get other values. A dangerous change must be the one shown.
 func (h *HostPlan) mayVary() bool {
 	return len(h.Changes) > 0 && !slices.ContainsFunc(h.Changes, isDangerous)
 }
 
+// showAsReadInRun makes the plan conditional, so that its approval covers other values.
 func (h *HostPlan) showAsReadInRun(read Ref) {
 	if h.Condition == "" {
 		h.Condition = "with the value that task " + path.Base(read.Path) + " reads in the run"
 	}
 }
 
-// withHosts copies a plan for comparison, and edits each copied HostPlan.
+// markUnreviewed does that for the use of any result, if the plan is approved in advance. Nobody has read the planned value
+// then, so an unattended run may continue with the current one.
+func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
+	if !p.e.cfg.Unreviewed || !hp.hasCertainValues() || !hp.mayVary() {
+		return
+	}
+	if used := n.referencedResults(); len(used) > 0 {
+		hp.showAsReadInRun(used[0])
+	}
+}
+
+// keepComparedValues reduces h to the changes that the digest of a saved plan covers. Normally these are all changes, listed
+// or not. If the task uses a volatile read, its own changes keep only the fields that the read cannot alter.
+func (h *HostPlan) keepComparedValues() {
+	if !h.varies {
+		h.Changes = slices.Concat(h.Changes, h.unlisted)
+		return
+	}
+	h.Changes = lists.Map(acts(h.Changes), func(c module.Change) module.Change {
+		if isFromHook := c.Hook != ""; isFromHook {
+			return c
+		}
+		return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}
+	})
+}
+
+// withHosts copies a plan, and applies an edit such as keepComparedValues to each copied HostPlan.
 func (p *Plan) withHosts(edit func(*HostPlan)) *Plan {
 	edited := *p
 	edited.Tasks = slices.Clone(p.Tasks)
@@ -80,49 +103,4 @@ func (p *Plan) withHosts(edit func(*HostPlan)) *Plan {
 		edited.Tasks[i].Hosts = hosts
 	}
 	return &edited
-}
-
-// keepComparedValues adds the unlisted changes, and drops what a volatile read may alter. The result is part of the stored digest.
-func (h *HostPlan) keepComparedValues() {
-	if !h.varies {
-		h.Changes = slices.Concat(h.Changes, h.unlisted)
-		return
-	}
-	h.Changes = lists.Map(acts(h.Changes), func(c module.Change) module.Change {
-		if c.Hook != "" {
-			return c
-		}
-		return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}
-	})
-}
-
-// addVolatileAdvice tells the reader of a *StaleError how to declare a changing value. h may be nil.
-func (h *HostPlan) addVolatileAdvice(err error) error {
-	if stale, ok := errors.AsType[*StaleError](err); ok && h != nil {
-		stale.Differences = append(stale.Differences, h.volatileAdvice()...)
-	}
-	return err
-}
-
-func (h *HostPlan) volatileAdvice() []string {
-	return lists.Map(h.stableReads, func(name string) string {
-		return "if task " + name + " is meant to print a different value each time, set volatile = true in that task"
-	})
-}
-
-// volatileAdvice is the advice for the tasks of now that differ from the saved plan p.
-func (p *Plan) volatileAdvice(now *Plan) (advice []string) {
-	saved := p.changesByKey()
-	for _, t := range now.Tasks {
-		for _, h := range t.Hosts {
-			differs := func(c module.Change) bool {
-				was := saved[changeKey{t.Step, h.Host, h.Item, c.ID}]
-				return h.hidden[c.ID] != nil || was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After)
-			}
-			if !h.varies && slices.ContainsFunc(slices.Concat(acts(h.Changes), h.unlisted), differs) {
-				advice = lists.AppendNew(advice, h.volatileAdvice()...)
-			}
-		}
-	}
-	return advice
 }

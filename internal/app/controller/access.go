@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sourcegraph/conc/iter"
-
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc/iter"
 )
 
 // A plan also lists undeclared access: rights that exist on the hosts although no task declares them, such as a
@@ -23,38 +23,44 @@ const (
 	surveysAtOnce = 32
 )
 
-// undeclaredAccess lists the access rights that exist on the plan's hosts but that no task declares. It only checks if
-// the runbook manages access, or if the plan is for a drift check.
+// undeclaredAccess surveys the hosts that a plan has reached. If the runbook manages access, it covers all of them. Otherwise
+// only a drift check makes a survey, and only of the Proxmox VE nodes.
 func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rights.Right {
 	info := runbookInfo(s.doc, s.book.Name)
-	isManagedByPlan := func(kind rights.Surveyor) bool {
-		return slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool {
-			return slices.Contains(kind.Granting(), t.Module) && (t.Skipped == "" || s.coversWholeRunbook())
-		})
-	}
+	isManagedByPlan := func(kind rights.Surveyor) bool { return s.planGrantsAccess(plan, kind) }
 	managesAccess := slices.ContainsFunc(s.c.Modules.All(), func(m module.Module) bool {
 		kind, ok := m.NewArgs().(rights.Surveyor)
 		return ok && isManagedByPlan(kind)
 	})
-	if info.BuiltIn || s.req.Rehearsal || (!managesAccess && s.driftRunbooks == nil) {
+	isDriftCheck := s.driftRunbooks != nil
+	if info.BuiltIn || s.req.Rehearsal || (!managesAccess && !isDriftCheck) {
 		return nil
 	}
 	conns := map[string]transport.Conn{}
 	for _, host := range s.doc.Site.Hosts {
 		conn, reached := s.dialed.Load(host.Name)
 		selected := len(s.req.Limit) == 0 || slices.Contains(s.req.Limit, host.Name)
-		if reached && selected && (managesAccess || host.Node != nil) {
+		isNode := host.Node != nil
+		if reached && selected && (managesAccess || isNode) {
 			conns[host.Name], _ = conn.(transport.Conn)
 		}
 	}
 	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.driftRunbooks...), isManagedByPlan)
 }
 
-// surveyAccess asks every module that manages access for the undeclared rights, on each host or on one node per
-// cluster. A failed read also becomes an entry of the result. running names the runbooks of this command. If everything
-// returns true for a module, its survey includes the kinds of access of which the site declares none.
+// planGrantsAccess reports whether the plan has a task that grants this kind of access. A skipped task counts too, unless the
+// user has selected only a part of the runbook.
+func (s *session) planGrantsAccess(plan *engine.Plan, kind rights.Surveyor) bool {
+	return slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool {
+		return slices.Contains(kind.Granting(), t.Module) && (t.Skipped == "" || s.coversWholeRunbook())
+	})
+}
+
+// surveyAccess runs the surveys of all modules in parallel, over the connections conns. running names the runbooks of this
+// command. A survey normally ignores a kind of access that the site does not declare at all. On nodes, it lists that too
+// if listsEverything returns true for its module.
 func (s *session) surveyAccess(
-	ctx context.Context, conns map[string]transport.Conn, running []string, everything func(rights.Surveyor) bool,
+	ctx context.Context, conns map[string]transport.Conn, running []string, listsEverything func(rights.Surveyor) bool,
 ) []rights.Right {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
@@ -64,21 +70,31 @@ func (s *session) surveyAccess(
 		if !ok {
 			continue
 		}
-		perHost, asked := m.Spec().Scope == module.PerHost, map[string]bool{}
-		for _, host := range s.doc.Site.Hosts {
-			firstNode := host.Node != nil && !asked[host.Cluster]
-			if conns[host.Name] == nil || (!perHost && !firstNode) {
-				continue
-			}
-			asked[host.Cluster] = true
+		perHost := m.Spec().Scope == module.PerHost
+		for _, host := range s.hostsToSurvey(conns, perHost) {
 			questions = append(questions, accessQuestion{kind, perHost, rights.Survey{
 				Host: host, Conn: transport.ReadOnly(conns[host.Name]), Inventory: s.doc.Site,
-				Declared: s.doc.Tasks(running...), Everything: host.Node != nil && everything(kind),
+				Declared: s.doc.Tasks(running...), Everything: host.Node != nil && listsEverything(kind),
 			}})
 		}
 	}
-	ask := func(q *accessQuestion) []rights.Right { return q.ask(ctx, s.c.Secrets.Redact) }
-	return rights.List(iter.Mapper[accessQuestion, []rights.Right]{MaxGoroutines: surveysAtOnce}.Map(questions, ask)...)
+	parallel := iter.Mapper[accessQuestion, []rights.Right]{MaxGoroutines: surveysAtOnce}
+	found := parallel.Map(questions, func(q *accessQuestion) []rights.Right { return q.ask(ctx, s.c.Secrets.Redact) })
+	return rights.List(found...)
+}
+
+// hostsToSurvey returns all connected hosts for access that exists per host, such as SSH keys. For access that a cluster
+// shares, such as API tokens, it returns the first connected node of each cluster.
+func (s *session) hostsToSurvey(conns map[string]transport.Conn, perHost bool) (hosts []inventory.Host) {
+	coveredClusters := map[string]bool{}
+	for _, host := range s.doc.Site.Hosts {
+		isFirstNode := host.Node != nil && !coveredClusters[host.Cluster]
+		if conns[host.Name] != nil && (perHost || isFirstNode) {
+			coveredClusters[host.Cluster] = true
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
 }
 
 // accessQuestion is the survey of one module on one host.
@@ -88,6 +104,7 @@ type accessQuestion struct {
 	rights.Survey
 }
 
+// ask runs the survey, and adds the place to each right. A failed read also becomes an entry, so that it is not taken for "none".
 func (q accessQuestion) ask(ctx context.Context, redact func(string) string) []rights.Right {
 	found, err := q.kind.Survey(ctx, q.Survey)
 	if err != nil {

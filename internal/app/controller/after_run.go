@@ -15,18 +15,23 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// afterRun updates the cluster's board when a session closes. A successful run clears an earlier failure that blocks
-// later waves of clusters. A review then notifies the user of outdated acceptances and guest policies. Errors are only
-// warnings, because the run has ended.
+// afterRun does two independent chores for the cluster when a session closes:
+//
+//  1. A failed upgrade of a cluster blocks the later waves of clusters. A successful run clears that failure.
+//  2. A site can accept known problems, and set policies for guests. A review tells the user which of these are outdated.
+//
+// s.problems holds the run's status and what its checks have found. Errors are only warnings, because the run has ended.
 func (s *session) afterRun() {
 	hasResult := slices.Contains([]event.Status{event.OK, event.Changed, event.Refused, event.Failed, event.Deferred}, s.problems.status)
 	simulated := s.req.Rehearsal || s.c.Sandboxed
-	if !hasResult || simulated || s.urgent || s.book.Cluster == nil {
+	isEmergencyShutdown := s.urgent
+	if !hasResult || simulated || isEmergencyShutdown || s.book.Cluster == nil {
 		return
 	}
 	r := s.req
 	r.Cluster = s.book.Cluster.Name
-	s.problems.ranWholeRunbook = s.coversWholeRunbook() && s.past == nil
+	isResumed := s.past != nil
+	s.problems.ranWholeRunbook = s.coversWholeRunbook() && !isResumed
 	if err := s.clearWaveFailure(context.Background()); err != nil {
 		s.c.View.Warn("an earlier failure of this cluster may still block its wave (group of clusters): " + transport.Explain(err))
 	}
@@ -36,20 +41,6 @@ func (s *session) afterRun() {
 	if err := s.c.reviewAfter(context.Background(), s.net, s.doc, r, s.problems); err != nil {
 		s.c.View.Warn("accepted problems, overrides and guest policies were not checked: " + transport.Explain(err))
 	}
-}
-
-// needsReview is false for runs that only configure something, and for sites with nothing to review.
-func (s *session) needsReview() bool {
-	cluster := s.book.Cluster.Name
-	hasChecks := slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool {
-		return t.Module.Spec().Purpose == module.Check || t.Module.Spec().Purpose == module.Procedure
-	})
-	if len(s.doc.Notifies) > 0 && (hasChecks || len(s.problems.hidden) > 0) {
-		return true
-	}
-	acceptsPolicyProblem := slices.ContainsFunc(s.req.Accept, func(name string) bool { return strings.HasPrefix(name, guestpolicy.Check) })
-	mayUsePolicies := hasChecks || s.req.ArgumentsInFile || s.script != nil
-	return acceptsPolicyProblem || (mayUsePolicies && len(s.doc.GuestPolicies(cluster))+len(ReviewedAcceptances(s.doc, cluster)) > 0)
 }
 
 // clearWaveFailure records a successful run on the board, so that the cluster's earlier failure no longer blocks the
@@ -62,6 +53,7 @@ func (s *session) clearWaveFailure(ctx context.Context) error {
 	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() || isScheduled {
 		return nil
 	}
+	// The failure may be in the board's entry for the runbook, or in that of any schedule that runs it in a wave.
 	names := []string{s.book.Name + "." + cluster}
 	for _, sch := range s.doc.Schedules {
 		if sch.Wave != nil && sch.Cluster == cluster && sch.Runbook == s.book.Name {
@@ -76,4 +68,24 @@ func (s *session) clearWaveFailure(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// needsReview reports whether there is a reason for a review. A run that only configures something has none.
+func (s *session) needsReview() bool {
+	cluster := s.book.Cluster.Name
+	hasChecks := slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool {
+		return t.Module.Spec().Purpose == module.Check || t.Module.Spec().Purpose == module.Procedure
+	})
+	// The run may have found problems, and the site has somebody to notify.
+	overrideHasHiddenProblems := len(s.problems.hidden) > 0
+	if len(s.doc.Notifies) > 0 && (hasChecks || overrideHasHiddenProblems) {
+		return true
+	}
+	// The command has accepted a problem with a guest policy.
+	if slices.ContainsFunc(s.req.Accept, func(name string) bool { return strings.HasPrefix(name, guestpolicy.Check) }) {
+		return true
+	}
+	// The site has policies or acceptances, and the run may have used them.
+	isFromScheduleOrScript := s.req.ArgumentsInFile || s.script != nil
+	return (hasChecks || isFromScheduleOrScript) && len(s.doc.GuestPolicies(cluster))+len(ReviewedAcceptances(s.doc, cluster)) > 0
 }

@@ -10,10 +10,14 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
+// This file is the sequence of `pxrun apply`. Apply loads the site, connects and creates the run's journal. planAndApply,
+// which a resume uses too, then plans, gets the approval, records the plan and applies it. If one of these steps fails before
+// the work begins, Engine.Abandon ends the run in the journal with the reason.
+
 // Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
 func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
 	began := c.Now()
-	if r.Saved.portable() {
+	if r.Saved.portable() { // The saved plan may come from another checkout, so note which files this one reads.
 		ctx = checkout.Collect(ctx)
 	}
 	s, err := c.prepare(ctx, r)
@@ -21,10 +25,10 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 		return "", err
 	}
 	defer func() { err = closeSession(s, err) }()
-	s.markUrgent(began)
+	s.markUrgent(began) // An urgent run, such as a shutdown after a power failure, must not be delayed by anything.
 	c.warnOfOmittedFiles(r)
-	asksFirst := !s.req.AutoApprove && !r.combinedPlanApproved && !r.Script.Stepwise
-	if asksFirst && c.Prompter == nil {
+	isApproved := s.req.AutoApprove || r.combinedPlanApproved // A plan for several clusters is approved as a whole.
+	if !isApproved && !r.Script.Stepwise && c.Prompter == nil {
 		return "", Invalid("no terminal to ask for approval.\nUse --auto-approve, or apply a plan saved with: pxrun plan --out FILE")
 	}
 	if r.Saved != nil {
@@ -35,6 +39,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if err := s.connect(ctx); err != nil {
 		return "", err
 	}
+	// The next two steps concern only a rollback. It waits for the failed upgrade's lease, and takes its guest policies.
 	if err := s.awaitStrandedLease(ctx); err != nil {
 		return "", err
 	}
@@ -42,7 +47,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 		return "", err
 	}
 	if s.urgent {
-		c.ensureState()
+		c.ensureState() // Use a temporary state folder if the usual one cannot be written.
 	}
 	meta, err := s.newRunMeta()
 	if err != nil {
@@ -68,20 +73,20 @@ func (s *session) newRunMeta() (journal.Meta, error) {
 
 // planAndApply creates the plan, shows it, asks for approval and applies it.
 func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
-	defer s.noteHandover()
-	if s.req.Script.Stepwise {
+	defer s.noteHandover()     // If the run restarts this machine, the server must find the run afterwards.
+	if s.req.Script.Stepwise { // There is no overall plan. Each change is approved when the script reaches it.
 		return s.runScript(ctx, nil)
 	}
-	if err := s.rejectChangedGuests(ctx, run); err != nil {
+	if err := s.rejectChangedGuests(ctx, run); err != nil { // A resume must not act on a guest that was replaced.
 		run.DiscardAttempt()
 		return err
 	}
-	plan, err := s.planWithObligations(ctx)
+	plan, err := s.planWithObligations(ctx) // Obligations are what earlier runs have left open, such as a soak.
 	if err == nil {
 		err = doubtError(plan)
 	}
 	if len(DoubtsOf(err)) > 0 {
-		return err // the attempt is discarded, so the run does not end again
+		return err // Do not abandon the run: the resume discards this attempt, asks the user, and plans again.
 	}
 	if err != nil {
 		s.engine.Abandon(ctx, "it could not be planned")
@@ -93,12 +98,13 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	if err := s.recordApprovedPlan(ctx, run, plan); err != nil {
 		return err
 	}
-	if s.req.Starting != nil {
+	if s.req.Starting != nil { // The caller is told of the start, and can still prevent it.
 		if err := s.req.Starting(ctx, run.ID()); err != nil {
 			s.engine.Abandon(ctx, err.Error())
 			return err
 		}
 	}
+	// Take over what other runs have left unfinished.
 	s.inheritPendingUndos(ctx, run)
 	s.adoptRollback(ctx, plan)
 	if plan.Script {
@@ -109,12 +115,9 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 
 // showAndApprovePlan shows the plan and asks for approval. It abandons the run if the plan is stale or not approved.
 func (s *session) showAndApprovePlan(ctx context.Context, plan *engine.Plan) error {
-	stale := s.checkCheckout(true)
-	decidesAnew := plan.Script && s.req.approvesAnyPlan()
-	if stale == nil && s.req.Saved != nil && !decidesAnew {
-		stale = s.req.Saved.plan.Same(plan)
-	}
-	if stale == nil || plan.Blocked() != nil { // the error lists the differences, but no refusals
+	stale := s.checkSavedPlanIsCurrent(plan)
+	// The error of a stale plan lists the differences, so such a plan is shown only if it has refusals too.
+	if stale == nil || plan.Blocked() != nil {
 		if err := s.showPlanWithAdvice(plan); err != nil {
 			return err
 		}
@@ -132,6 +135,19 @@ func (s *session) showAndApprovePlan(ctx context.Context, plan *engine.Plan) err
 		return err
 	}
 	return nil
+}
+
+// checkSavedPlanIsCurrent fails if the request has a saved plan whose input files or changes differ from the new plan's.
+func (s *session) checkSavedPlanIsCurrent(plan *engine.Plan) error {
+	const afterPlanning = true
+	if err := s.checkCheckout(afterPlanning); err != nil {
+		return err
+	}
+	isScriptApprovedInAdvance := plan.Script && s.req.approvesAnyPlan()
+	if s.req.Saved == nil || isScriptApprovedInAdvance {
+		return nil
+	}
+	return s.req.Saved.plan.Same(plan)
 }
 
 // recordApprovedPlan stores the plan and the run's arguments in the journal, or abandons the run.
@@ -194,5 +210,7 @@ func (s *session) askForApproval(ctx context.Context, plan *engine.Plan) error {
 // reviewLatePlan shows a plan that is created during the run. Only an --auto-approve typed by a person approves it,
 // because a saved plan, a schedule or the web page did not show it.
 func (s *session) reviewLatePlan(plan *engine.Plan) (approved bool, err error) {
-	return s.req.approvesAnyPlan() && !s.req.unattended() && !s.signals.HandsOver.Load(), s.showPlan(plan)
+	// HandsOver marks a process that runs without a person.
+	approved = s.req.approvesAnyPlan() && !s.req.unattended() && !s.signals.HandsOver.Load()
+	return approved, s.showPlan(plan)
 }

@@ -20,7 +20,7 @@ func (c *Controller) Approve(ctx context.Context, r Request, word string, yes bo
 	return c.ApproveOnly(ctx, r, word, "", yes)
 }
 
-// ApproveOnly is Approve for the question with an ID; "" stands for any.
+// ApproveOnly is Approve, but answers only the question with the given ID; "" stands for any.
 func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question string, yes bool) (id string, q journal.Question, err error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil {
@@ -29,53 +29,90 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 	if err := store.AwaitAnnouncedQuestions(ctx); err != nil {
 		return "", q, err
 	}
+
+	// First try a run on this machine.
 	id, err = waitingRun(store, word)
 	if err == nil {
 		if err := c.rejectRealRunInLab(r, store, id); err != nil {
 			return id, q, err
 		}
-		q, err = store.AnswerOnly(id, question, yes, c.Owner)
-	}
-	_, waits := store.Waiting(id)
-	waitsElsewhere := err != nil && waits && q.Number == 0
-	if waitsElsewhere && len(r.Files) == 0 {
-		return id, q, Invalid("run %s is waiting on another controller: specify its site with -i", id)
-	}
-	if err != nil && len(r.Files) > 0 { // No local run took the answer, so try the nodes of the site.
-		r.Lab = r.Lab || isLabRun(store, id)
-		failed := c.withSession(ctx, r, func(s *session) error {
-			id, q, err = s.answerOnNodes(ctx, store, word, question, yes)
-			return nil
-		})
-		err = cmp.Or(failed, err)
-	}
-	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
-		err = cmp.Or(interruptedQuestionError(store, none.ID, c.Hint(r)), Invalid("%w", none))
-	} else if errors.Is(err, errNobodyWaits) {
-		err = cmp.Or(interruptedQuestionError(store, "", c.Hint(r)), err)
-	}
-	return id, q, err
-}
-
-// Asks returns the open question of a running run according to the local store, or "".
-func (c *Controller) Asks(id string) string {
-	store, err := c.Store()
-	if err != nil {
-		return ""
-	}
-	q, waits := store.Waiting(id)
-	if !waits {
-		return ""
-	}
-	if record, err := store.Load(id); err == nil {
-		if asked := record.History.Terms.Of(q.Block, q.Host).Attempt.Question; asked != nil {
-			return asked.Reason
+		if q, err = store.AnswerOnly(id, question, yes, c.Owner); err == nil {
+			return id, q, nil
 		}
 	}
-	return "an approval is needed before " + q.Hosts()
+
+	// No local run took the answer. Another controller's run can be reached only through the nodes of its site.
+	if hasSite := len(r.Files) > 0; !hasSite {
+		foundLocalQuestion := q.Number != 0
+		if _, waits := store.Waiting(id); waits && !foundLocalQuestion { // The store has only a copy of the run's record.
+			return id, q, Invalid("run %s is waiting on another controller: specify its site with -i", id)
+		}
+		return id, q, c.explainMissingQuestion(r, store, err)
+	}
+	r.Lab = r.Lab || isLabRun(store, id)
+	// For a lab that is not running, withSession skips the function, so the local error stands.
+	sessionErr := c.withSession(ctx, r, func(s *session) error {
+		id, q, err = s.answerOnNodes(ctx, store, word, question, yes)
+		return nil
+	})
+	return id, q, c.explainMissingQuestion(r, store, cmp.Or(sessionErr, err))
+}
+
+// waitingRun resolves a run ID that the user typed. If word is empty, it returns the only waiting run.
+func waitingRun(store *journal.Store, word string) (string, error) {
+	if word != "" {
+		id, err := store.Find(word)
+		return id, RecordError(err)
+	}
+	waiting, err := waitingRuns(store)
+	if err != nil {
+		return "", err
+	}
+	switch len(waiting) {
+	case 0:
+		return "", errNobodyWaits
+	case 1:
+		return waiting[0], nil
+	}
+	return "", Invalid("%d runs are waiting; specify one: %s\nTo see their questions: pxrun runs", len(waiting), strings.Join(waiting, ", "))
 }
 
 var errNobodyWaits = Invalid("no run is waiting for approval\nSee: pxrun runs")
+
+// answerOnNodes answers a run of another controller, which polls its run record on the nodes.
+func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
+	// Copy the records from the nodes into the local store, and look for the run again.
+	isNamedRun := func(id string) bool { return word != "" && matchPartialID(word)(id) }
+	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), isNamedRun)); err != nil {
+		return "", q, err
+	}
+	if id, err = waitingRun(store, word); err != nil {
+		return "", q, err
+	}
+	run, err := store.Info(id)
+	if err != nil {
+		return id, q, err
+	}
+	q, waits := store.Waiting(id)
+	waitsElsewhere := waits && run.Remote != nil && run.Lab == s.req.Lab
+	if !waitsElsewhere || (question != "" && question != q.ID()) {
+		return id, q, &journal.NoQuestionError{ID: id}
+	}
+	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
+}
+
+// explainMissingQuestion improves an error which says that there is nothing to answer: the run may have been interrupted since
+// it asked. Any other error, and nil, is returned unchanged.
+func (c *Controller) explainMissingQuestion(r Request, store *journal.Store, err error) error {
+	if none, ok := errors.AsType[*journal.NoQuestionError](err); ok {
+		return cmp.Or(interruptedQuestionError(store, none.ID, c.Hint(r)), Invalid("%w", none))
+	}
+	if errors.Is(err, errNobodyWaits) {
+		const newestRun = ""
+		return cmp.Or(interruptedQuestionError(store, newestRun, c.Hint(r)), err)
+	}
+	return err
+}
 
 // interruptedQuestionError returns the error for an answer to a run that was interrupted while it waited, or nil for
 // any other run. An empty id means the newest run.
@@ -98,41 +135,20 @@ func interruptedQuestionError(store *journal.Store, id, flags string) error {
 		"Answer again after the run has been resumed. To resume the run on this machine: pxrun resume %[1]s%s", id, flags)
 }
 
-// answerOnNodes answers a run of another controller, which polls its run record on the nodes.
-func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
-	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), func(id string) bool { return word != "" && matchPartialID(word)(id) })); err != nil {
-		return "", q, err
-	}
-	if id, err = waitingRun(store, word); err != nil {
-		return "", q, err
-	}
-	run, err := store.Info(id)
+// Asks returns the open question of a running run according to the local store, or "".
+func (c *Controller) Asks(id string) string {
+	store, err := c.Store()
 	if err != nil {
-		return id, q, err
+		return ""
 	}
 	q, waits := store.Waiting(id)
-	waitsElsewhere := waits && run.Remote != nil && run.Lab == s.req.Lab
-	if !waitsElsewhere || (question != "" && question != q.ID()) {
-		return id, q, &journal.NoQuestionError{ID: id}
+	if !waits {
+		return ""
 	}
-	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
-}
-
-// waitingRun resolves a run ID that the user typed. If word is empty, it returns the only waiting run.
-func waitingRun(store *journal.Store, word string) (string, error) {
-	if word != "" {
-		id, err := store.Find(word)
-		return id, RecordError(err)
+	if record, err := store.Load(id); err == nil {
+		if asked := record.History.Terms.Of(q.Block, q.Host).Attempt.Question; asked != nil {
+			return asked.Reason
+		}
 	}
-	waiting, err := waitingRuns(store)
-	if err != nil {
-		return "", err
-	}
-	switch len(waiting) {
-	case 0:
-		return "", errNobodyWaits
-	case 1:
-		return waiting[0], nil
-	}
-	return "", Invalid("%d runs are waiting; specify one: %s\nTo see their questions: pxrun runs", len(waiting), strings.Join(waiting, ", "))
+	return "an approval is needed before " + q.Hosts()
 }

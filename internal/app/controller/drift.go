@@ -15,18 +15,24 @@ import (
 )
 
 // Drift is a difference between the hosts and the site's files. `pxrun drift` finds it by planning runbooks without
-// applying them. Here Request.SecretsOf has two uses: it lists the runbooks to plan, and limits the secrets that are
-// read to those runbooks.
+// applying them: each planned change is a difference. With --undeclared, it also lists the objects that no task declares.
+//
+// One session can load a runbook for only one cluster. Drift first tries a single session (DriftOfOne). If a runbook has
+// several clusters, it checks each cluster separately and joins the reports (driftOfEachCluster).
 
 // Drift compares the hosts with a runbook or, if none is named, with all that declare a state. undeclared adds the objects
 // that no task declares. It takes no lease and writes nothing.
 func (c *Controller) Drift(ctx context.Context, r Request, undeclared bool, signals *Interrupts) (*drift.Report, error) {
 	report, err := c.DriftOfOne(ctx, r, undeclared, signals)
-	several, ok := errors.AsType[*SeveralError](err)
-	if !ok {
-		return report, err
+	if several, ok := errors.AsType[*SeveralError](err); ok {
+		return c.driftOfEachCluster(ctx, r, undeclared, several)
 	}
-	own := *c // a copy, because DriftMany sets Loads
+	return report, err
+}
+
+// driftOfEachCluster splits the request into one part for each cluster. A part that fails is reported as unknown.
+func (c *Controller) driftOfEachCluster(ctx context.Context, r Request, undeclared bool, several *SeveralError) (*drift.Report, error) {
+	own := *c // a copy, because DriftMany modifies its controller
 	parts, err := own.Parts(ctx, r, Split{Drift: true, Undeclared: undeclared, After: several})
 	if err == nil {
 		err = own.DriftMany(ctx, parts, undeclared)
@@ -34,7 +40,7 @@ func (c *Controller) Drift(ctx context.Context, r Request, undeclared bool, sign
 	if err != nil {
 		return nil, err
 	}
-	report = &drift.Report{Time: c.Now()}
+	report := &drift.Report{Time: c.Now()}
 	for _, p := range parts {
 		if p.Err != nil {
 			report.AddUnknown(drift.Place{Cluster: p.Request.Cluster}, p.Err, c.Secrets.Redact)
@@ -54,24 +60,30 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, Invalid("--undeclared needs all tasks, so it cannot be combined with --only")
 	}
 	report := &drift.Report{Time: c.Now()}
-	if r.SecretsOf, report.LeftOut, err = c.driftRunbooks(ctx, r, undeclared); err != nil {
+	toPlan, leftOut, err := c.driftRunbooks(ctx, r, undeclared)
+	if err != nil {
 		return nil, err
 	}
+	report.LeftOut = leftOut
+
+	// Load the site, check the user's selection of guests, tags and hosts, and connect.
+	r.SecretsOf = toPlan // Read only the secrets of these runbooks.
 	if len(r.Only) > 0 {
-		r.Runbook = r.SecretsOf[0] // --only selects tasks of one runbook, which driftRunbooks lists first
+		r.Runbook = toPlan[0] // --only selects tasks of one runbook, which driftRunbooks lists first
 	}
 	r.keptSecrets = &runbooks.KeptSecrets{}
-	s := &session{c: c, req: r, signals: signals, driftRunbooks: r.SecretsOf}
+	s := &session{c: c, req: r, signals: signals, driftRunbooks: toPlan}
 	if r.Runbook != "" {
-		s.driftRunbooks = []string{r.Runbook}
+		s.driftRunbooks = []string{r.Runbook} // Only the named runbook is compared, even if others are planned.
 	}
-	if s.doc, err = c.Load(ctx, r, true); err != nil {
+	const withSecrets = true
+	if s.doc, err = c.Load(ctx, r, withSecrets); err != nil {
 		return nil, err
 	}
-	if err := s.selectGuests(ctx, r.SecretsOf...); err != nil {
+	if err := s.selectGuests(ctx, toPlan...); err != nil {
 		return nil, err
 	}
-	if err := checkTagsOf(s.doc, r.SecretsOf, slices.Concat(r.Tags, r.SkipTags)); err != nil {
+	if err := checkTagsOf(s.doc, toPlan, slices.Concat(r.Tags, r.SkipTags)); err != nil {
 		return nil, err
 	}
 	if err := s.limitTo(r.Limit); err != nil {
@@ -81,16 +93,18 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.net.Close()) }()
+
+	// While they plan, the modules note their findings about guests' devices in this collector.
 	devices := &finding.Devices{OfAllGuests: undeclared}
 	ctx = finding.WithDevices(ctx, devices)
-	all, err := s.compareRunbooks(ctx, report)
+	all, err := s.compareRunbooks(ctx, toPlan, report)
 	if err != nil {
 		return nil, err
 	}
 	report.Devices = lists.Map(devices.List(), c.Secrets.Redact)
 	if undeclared {
 		s.findUndeclared(ctx, report, all)
-	} else if report.Tasks == 0 && len(report.Unknown) == 0 && !slices.ContainsFunc(all, skipsNodes) {
+	} else if report.Tasks == 0 && len(report.Unknown) == 0 && !slices.ContainsFunc(all, skipsOfflineNodes) {
 		return nil, Invalid("no task of %s declares a desired state, so nothing was compared", strings.Join(report.Runbooks, ", "))
 	}
 	if ctx.Err() != nil {
@@ -99,19 +113,18 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	return report, nil
 }
 
-func skipsNodes(p drift.Planned) bool { return p.Plan != nil && len(p.Plan.Offline) > 0 }
+func skipsOfflineNodes(p drift.Planned) bool { return p.Plan != nil && len(p.Plan.Offline) > 0 }
 
-// compareRunbooks plans the runbooks in Request.SecretsOf and adds their differences to report. It returns the site's
-// runbooks, planned or not, except those that are compared as part of another runbook.
-func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (all []drift.Planned, err error) {
+// compareRunbooks plans the runbooks named in toPlan, and adds their differences to report. Its result is for findUndeclared,
+// and also has the unplanned runbooks that may concern the cluster, since those may declare objects too.
+func (s *session) compareRunbooks(ctx context.Context, toPlan []string, report *drift.Report) (all []drift.Planned, err error) {
 	for _, info := range s.doc.Runbooks {
-		// Only findUndeclared asks for runbooks that are not planned, and only for those that may concern its cluster.
-		toPlan := slices.Contains(s.req.SecretsOf, info.Name)
-		elsewhere := s.req.splitByCluster && info.Cluster != "" && info.Cluster != s.req.Cluster
-		if elsewhere && !toPlan {
+		isPlanned := slices.Contains(toPlan, info.Name)
+		isForOtherCluster := s.req.splitByCluster && info.Cluster != "" && info.Cluster != s.req.Cluster
+		if isForOtherCluster && !isPlanned {
 			continue
 		}
-		if isPart(s.doc, info) && info.Name != s.req.Runbook {
+		if isPart(s.doc, info) && info.Name != s.req.Runbook { // Another runbook calls it, and so covers its tasks.
 			continue
 		}
 		book, _ := s.doc.Runbook(info.Name)
@@ -120,7 +133,7 @@ func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (al
 			book.Cluster, _ = s.doc.Site.Cluster(info.Cluster)
 		}
 		p := drift.Planned{Runbook: book}
-		if toPlan {
+		if isPlanned {
 			if book, err = s.req.selectTasks(book); err != nil {
 				return nil, err
 			}
@@ -137,6 +150,7 @@ func (s *session) compareRunbooks(ctx context.Context, report *drift.Report) (al
 	return all, nil
 }
 
+// planToCompare plans one runbook on an engine of its own, whose events are neither shown nor recorded.
 func (s *session) planToCompare(ctx context.Context, book *engine.Runbook) (*engine.Plan, error) {
 	s.book = book
 	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})

@@ -6,43 +6,72 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zclconf/go-cty/cty"
-
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// This file chooses the runbooks that a drift check compares with the hosts. By default these are all runbooks that
-// declare a desired state. Scripts, and procedures such as upgrades, do not declare one.
+// This file chooses the runbooks that a drift check plans:
+//
+//   - By default, all runbooks that declare a desired state. Scripts, and procedures such as upgrades, do not declare one.
+//   - If the user names a runbook, or selects its tasks with --only, just that runbook.
+//   - With --undeclared as well, that runbook and then the others of its cluster, because they declare objects too.
 
 // driftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
 func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
-	doc, problems, err := c.Read(ctx, r, false)
+	const withSecrets = false
+	doc, problems, err := c.Read(ctx, r, withSecrets)
 	if err != nil {
 		return nil, nil, err
 	}
 	if problems.HasErrors() {
 		return nil, nil, c.showProblems(problems)
 	}
-	names, cluster := []string{}, r.Cluster
+	names = []string{} // To the caller, nil would mean all runbooks.
+	cluster := r.Cluster
 	if r.Runbook != "" || len(r.Only) > 0 {
-		book, err := c.chooseRunbook(doc, r.Runbook)
+		book, err := c.namedDriftRunbook(doc, r)
 		if err != nil {
-			return nil, nil, err
-		}
-		if doc.ScriptOf(book.Name) != nil {
-			return nil, nil, Invalid("runbook %q is a script, so it declares no desired state to compare.\nTo see what it would change: pxrun plan %[1]s", book.Name)
-		}
-		if err := requireSingleCluster(doc, book.Name, r.Cluster); err != nil {
 			return nil, nil, err
 		}
 		names = append(names, book.Name)
 		if !undeclared || book.Cluster == nil {
 			return names, nil, nil
 		}
-		cluster = book.Cluster.Name // the other runbooks of the cluster declare objects too
+		cluster = book.Cluster.Name
 	}
+	others, leftOut, err := unnamedDriftRunbooks(doc, r, cluster)
+	if err != nil {
+		return nil, nil, err
+	}
+	names = append(names, others...)
+	listsUndeclared := undeclared && len(doc.Site.Clusters) > 0 // this needs no runbook
+	if len(names) == 0 && !listsUndeclared {
+		lines := slices.Concat([]string{"the files have no runbook to compare the cluster with."}, leftOut)
+		return nil, nil, Invalid("%s\nSpecify a runbook, or create one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
+	}
+	return names, leftOut, nil
+}
+
+// namedDriftRunbook returns the runbook that the user has chosen, if it can be compared.
+func (c *Controller) namedDriftRunbook(doc *runbooks.Document, r Request) (*engine.Runbook, error) {
+	book, err := c.chooseRunbook(doc, r.Runbook)
+	if err != nil {
+		return nil, err
+	}
+	if doc.ScriptOf(book.Name) != nil {
+		return nil, Invalid("runbook %q is a script, so it declares no desired state to compare.\n"+
+			"To see what it would change: pxrun plan %[1]s", book.Name)
+	}
+	return book, requireSingleCluster(doc, book.Name, r.Cluster)
+}
+
+// unnamedDriftRunbooks lists the other runbooks that declare a state, either in the whole site or for one cluster.
+//
+// doc has each runbook for only one of its clusters, info.Cluster. If another is needed, the result is a SeveralError. The
+// caller then repeats the request for each cluster, with splitByCluster set.
+func unnamedDriftRunbooks(doc *runbooks.Document, r Request, cluster string) (names, leftOut []string, err error) {
 	wholeSite := r.Runbook == "" && !r.splitByCluster
 	for _, info := range doc.Runbooks {
 		forOtherCluster := !wholeSite && !slices.Contains(clustersOfRunbook(info), cluster)
@@ -50,22 +79,16 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 			continue
 		}
 		if why := whyExcludedFromDrift(doc, info); why != "" {
-			if r.Runbook == "" { // a user who names a runbook does not miss the others
+			if r.Runbook == "" { // A user who names a runbook needs no explanation for the others.
 				leftOut = append(leftOut, fmt.Sprintf("runbook %s: %s", info.Name, why))
 			}
 			continue
 		}
-		// One load builds a runbook for only one of its clusters, info.Cluster. For more, the caller must split the request.
 		needsOtherClusters := wholeSite || info.Cluster != cluster
 		if len(info.Clusters) > 1 && needsOtherClusters {
 			return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
 		}
 		names = append(names, info.Name)
-	}
-	listsUndeclared := undeclared && len(doc.Site.Clusters) > 0 // this needs no runbook
-	if len(names) == 0 && !listsUndeclared {
-		lines := slices.Concat([]string{"the files have no runbook to compare the cluster with."}, leftOut)
-		return nil, nil, Invalid("%s\nSpecify a runbook, or create one from the cluster: pxrun import root@NODE", strings.Join(lines, "\n  "))
 	}
 	return names, leftOut, nil
 }

@@ -18,19 +18,22 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// An incident is a failure after an upgrade, such as a crashed guest. When one command upgrades several clusters, an
-// incident on the first must keep the update away from the others. ApplyMany therefore calls checkCanStart before each
-// cluster, and recordUpdated after it. Each updated cluster stores a soak.Record: its baseline, and in For the clusters
-// that still wait for the update.
+// An incident is a failure after an upgrade, such as a crashed guest. When one command upgrades the clusters A and B, an
+// incident on A must keep the update away from B. ApplyMany, which has a Part for each cluster, uses the gate like this:
+//
+//  1. After A, recordUpdated stores a soak.Record on A. It has a baseline, against which new incidents are detected, and
+//     the list of clusters that still wait for the update: For = [B].
+//  2. Before B, checkCanStart reads all clusters. B is held if A has an incident, or cannot be read.
+//  3. After B, recordUpdated removes B from A's list. The list is now empty, so A is no longer watched.
 
 // incidentGate stops an update of several clusters without waves as soon as an updated cluster has an incident. The
 // baselines are stored on the clusters, so they survive a repeated command. A nil gate lets every cluster start.
 type incidentGate struct {
 	c        *Controller
 	net      Network
-	policies map[string]checks.Policy
-	flags    string // the flags that select the site in suggested commands
-	names    []string
+	policies map[string]checks.Policy // the problems that the user accepts, by cluster
+	flags    string                   // the flags that select the site in suggested commands
+	names    []string                 // the command's clusters, in order
 	clusters map[string]soak.Cluster
 
 	mu sync.Mutex
@@ -42,7 +45,11 @@ type incidentGate struct {
 func (c *Controller) updatesOrDrainsNodes(p *Part) bool {
 	return p.shouldRun() && slices.ContainsFunc(p.Plan.Tasks, func(t engine.TaskPlan) bool {
 		m, known := c.Modules.Get(t.Module)
-		return t.Skipped == "" && known && (m.Spec().PinsPackages || t.Module == "drain")
+		if t.Skipped != "" || !known {
+			return false
+		}
+		installsUpdates := m.Spec().PinsPackages
+		return installsUpdates || t.Module == "drain"
 	})
 }
 
@@ -71,7 +78,8 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 		name := p.Request.Cluster
 		g.names = append(g.names, name)
 		g.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
-		g.clusters[name] = soak.Of(doc.Site, name, "@apply", c.Board(doc, net, name), net.Open)
+		const recordName = "@apply" // Each schedule has a separate record.
+		g.clusters[name] = soak.Of(doc.Site, name, recordName, c.Board(doc, net, name), net.Open)
 		if p.shouldRun() || p.Code() != engine.ExitDone { // a cluster whose plan failed still lacks the update
 			g.pending = append(g.pending, name)
 		}
@@ -97,7 +105,7 @@ func (g *incidentGate) checkCanStart(ctx context.Context, next string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	blockerOf := func(name string) []string { return g.describeBlocker(ctx, name, next) }
-	for _, lines := range wait.All(g.names, len(g.names), blockerOf) {
+	for _, lines := range wait.All(g.names, len(g.names), blockerOf) { // The clusters are read in parallel.
 		if len(lines) > 0 {
 			g.c.View.Warn(next + " is held: " + strings.Join(lines, "\n"))
 			return lines[0]
@@ -110,7 +118,8 @@ func (g *incidentGate) checkCanStart(ctx context.Context, next string) string {
 func (g *incidentGate) describeBlocker(ctx context.Context, name, next string) []string {
 	open, err := g.readBlockingIncidents(ctx, name, next)
 	switch {
-	case err != nil && slices.Contains(g.pending, name): // it cannot be planned, and is left out
+	case err != nil && slices.Contains(g.pending, name):
+		return nil // An unreadable cluster that lacks the update says nothing about the update.
 	case err != nil:
 		return []string{
 			"cluster " + name + " has installed the update, but cannot be read", transport.Explain(err),
@@ -137,6 +146,7 @@ func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 	}
 	const persist = true // store what is found in the cluster's record
 	policy := g.policies[name]
+	// Since finds the incidents since a record's baseline, and soak.Open drops those that the user accepts.
 	if name == next {
 		const baselineEnds = true
 		found := soak.Open(cluster.Since(ctx, record, policy, persist), policy)
@@ -146,6 +156,7 @@ func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 		record = soak.Record{Accepted: record.Accepted}
 	}
 	sinceBaseline := cluster.Since(ctx, record, policy, persist)
+	// Holding adds the incidents that the record remembers, and those that have stopped an update of the cluster halfway.
 	afterUpdate, ofStoppedUpdate, err := cluster.Holding(ctx, record, sinceBaseline, policy, persist)
 	return slices.Concat(afterUpdate, ofStoppedUpdate), err
 }
@@ -159,20 +170,23 @@ func (g *incidentGate) recordUpdated(ctx context.Context, p *Part) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	done := p.Request.Cluster
-	other := func(name string) bool { return name != done }
-	g.pending = lists.Filter(g.pending, other)
+	g.pending = lists.Filter(g.pending, func(name string) bool { return name != done })
 	if len(g.pending) > 0 {
 		if _, err := g.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: g.c.Now(), For: g.pending}); err != nil {
 			g.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
 		}
 	}
-	wait.All(g.names, len(g.names), func(name string) error { // errors are safe to ignore: an old record only blocks more
-		return g.clusters[name].Update(ctx, func(r *soak.Record) {
-			awaited := len(r.For) > 0
-			r.For = lists.Filter(r.For, other)
-			if awaited && len(r.For) == 0 {
-				r.End()
-			}
-		})
+	// Errors are safe to ignore here: an outdated list can only hold a cluster, and never lets one start.
+	wait.All(g.names, len(g.names), func(name string) error {
+		return g.clusters[name].Update(ctx, func(r *soak.Record) { removeWaitingCluster(r, done) })
 	})
+}
+
+// removeWaitingCluster takes a cluster off a record's list. If it was the last one, the watch for incidents ends.
+func removeWaitingCluster(r *soak.Record, cluster string) {
+	hadWaitingClusters := len(r.For) > 0
+	r.For = lists.Filter(r.For, func(name string) bool { return name != cluster })
+	if hadWaitingClusters && len(r.For) == 0 {
+		r.End()
+	}
 }

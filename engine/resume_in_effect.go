@@ -1,0 +1,82 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// This file reads a host to find out whether a finished call (a task on one host, for one item) is still in effect. It
+// changes nothing. A run uses it when it stops, and a resume uses it again. "In effect" means:
+//
+//   - for a declared state, such as a file: a new plan finds no difference;
+//   - for a command with a guard (creates or unless): the guard would not let it run again;
+//   - for a read-only command or an assertion: it still succeeds.
+
+// stateUndetermined is the state of a call that could not be checked.
+const stateUndetermined = ""
+
+// checkResult is what checkCall has found.
+type checkResult struct {
+	// state is progress.Intact if the call is in effect, progress.Altered if it is not, or stateUndetermined.
+	state string
+	// outputs are the present outputs of a read-only command.
+	outputs cty.Value
+	// onlyCreates says that an altered state needs no change to anything that exists.
+	onlyCreates bool
+}
+
+// checkCall determines whether the call c of task n is still in effect.
+func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) checkResult {
+	machine := n.actsOn(b, c.host)
+	if !c.runs() || ctx.Err() != nil || e.links.failed(machine.Name) {
+		return checkResult{state: stateUndetermined}
+	}
+	ctx, cancel := n.timeout(ctx)
+	defer cancel()
+	t := &target{e: e, b: b, n: n, hosts: []inventory.Host{*machine}, silent: true}
+	f := footprintOf(c.args)
+	var outputs cty.Value
+	changes, err := n.plan(ctx, t, c)
+	if err == nil && isRead(f) {
+		outputs, err = t.readOutputs(ctx, c.args)
+	}
+	if err != nil {
+		// A timeout or a lost connection proves nothing, and a file that cannot be read may still be intact.
+		isDefiniteFailure := ctx.Err() == nil && (isRefusal(err) || (statusOf(err) == event.Failed && retryable(err)))
+		if !isDefiniteFailure || n.declaresState(f) {
+			return checkResult{state: stateUndetermined}
+		}
+		return alteredCheckResult(changes)
+	}
+	stateDiffers := slices.ContainsFunc(changes, isVerifiable) // A restart, which is always planned, does not count.
+	commandWouldRun := len(changes) > 0 && !n.declaresState(f)
+	if stateDiffers || commandWouldRun {
+		return alteredCheckResult(changes)
+	}
+	return checkResult{state: progress.Intact, outputs: outputs}
+}
+
+// alteredCheckResult is the result for a call that needs these changes to be in effect again.
+func alteredCheckResult(changes []module.Change) checkResult {
+	replaces := func(change module.Change) bool { return change.Action != module.Create }
+	return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
+}
+
+// isCheckable reports whether reading the host can show that a finished call is no longer in effect.
+func (n *node) isCheckable(c *call) bool {
+	f := footprintOf(c.args)
+	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
+	return assertsFacts || f.Reads != traits.Nothing
+}
+
+// declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
+func (n *node) declaresState(f traits.Footprint) bool {
+	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
+}

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/certainty"
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+)
+
+// A run continues past a task that fails with keep_going. A resume then makes a late retry: it runs that task after the
+// tasks that follow it have finished. This file protects the files that those tasks have written. For example:
+//
+//	A  fails with keep_going
+//	B  writes app.conf, and refers to the result of A
+//	C  adds a line to app.conf
+//
+// To run B again would discard the line of C, so B stays finished (keepsFileDespiteRetry). Only if the retry gives B other
+// arguments does B run again (hasNewArguments), and then C does too (writeSameFile). A node is a task of the runbook.
+
+// isPartOfLateRetry reports whether the task with this path is such a failed task, or builds on one: A, B or C.
+func (w *pastWork) isPartOfLateRetry(path string) bool { return w.retried[path] }
+
+// keepsFileDespiteRetry reports whether task n (B) has written a file, and the task earlier (A) is part of a late retry.
+// w is nil in a new run.
+func (w *pastWork) keepsFileDespiteRetry(earlier, n *node, host string) bool {
+	if w == nil || !w.isPartOfLateRetry(earlier.task.Path) || !n.writesFiles() {
+		return false
+	}
+	_, t := w.taskOn(n, host)
+	return t.Ending == progress.Completed
+}
+
+// hasNewArguments reports whether a late retry may give other arguments to a task (B) that has written a file. pc is that
+// task on one host, with its recorded progress.
+func (w *pastWork) hasNewArguments(pc pastCall) bool {
+	n := pc.node
+	if !w.isPartOfLateRetry(n.task.Path) || !n.writesFiles() || !pc.recorded.IsDone() || !pc.call.runs() {
+		return false
+	}
+	if match := w.compareArguments(pc); match != identity.Unknown {
+		return match == identity.Different
+	}
+	// The arguments cannot be compared. Assume that they differ if they use the output of a retried task.
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
+		return w.isPartOfLateRetry(r.Path) && w.b.byPath(r.Path).outputsUsed()
+	})
+}
+
+// writeSameFile reports whether two tasks (B and C) may write the same file of a host.
+func (w *pastWork) writeSameFile(earlier, later *node, host string) bool {
+	if !earlier.writesFiles() || !later.writesFiles() {
+		return false
+	}
+	allItems := func(string) bool { return true }
+	earlierWrites := w.changesOf(earlier, host, allItems)
+	for _, write := range w.changesOf(later, host, allItems) {
+		// Two writes overlap if the first would affect somebody who reads the paths of the second.
+		reader := certainty.Reader{Host: write.Host, Reach: traits.System, Paths: write.Paths}
+		if slices.ContainsFunc(earlierWrites, func(c certainty.Change) bool { return c.Affects(reader) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// writesFiles reports whether a task declares the state of the paths that it names.
+func (n *node) writesFiles() bool {
+	return !n.performsAction() && n.footprintOfModule().Writes == traits.Listed
+}

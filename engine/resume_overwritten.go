@@ -1,0 +1,81 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// Suppose that a runbook reads a secret setting, replaces it with a temporary value, and restores it at the end. Only a
+// digest of the secret is stored. If the run stops in the middle, a resume would read the temporary value, and "restore"
+// that. Neither continuing nor starting over is correct, so this file detects the case and refuses the resume.
+//
+// A read is a read-only task, and its answer is its output. A pastCall is a task on one host, with its recorded progress.
+
+// hasOverwrittenAnswer reports whether a read would now return a value that the run itself has written. Four things must hold.
+func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decision resume.Decision) bool {
+	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
+	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile || ranOnOtherHost {
+		return false
+	}
+	// 1. The resume repeats the read in place of its first answer, whose digest is known.
+	isRepeated := w.readsAgainForFirstAnswer(pc, decision)
+	first := w.firstAnswerDigest(pc)
+	if !isRepeated || first == "" {
+		return false
+	}
+	// 2. The run has changed something after the read.
+	if !w.hasChangeAfter(pc, (*node).causesWork) && !w.mayHaveOverwritten(pc) {
+		return false
+	}
+	// 3. The read still succeeds.
+	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	if now.state != progress.Intact {
+		return false
+	}
+	// 4. Its answer differs, and has neither been changed since the run stopped, nor changes by itself.
+	present := w.b.answerDigest(pc.node, now.outputs)
+	atStop := w.answerAtStop(pc).Digest // "" if none was recorded
+	changedByPerson := atStop != "" && atStop != present
+	return present != first && !changedByPerson && w.isStableAnswer(ctx, pc, present)
+}
+
+// readsAgainForFirstAnswer reports whether the decision repeats the same read as before, so that later tasks expect its first answer.
+func (w *pastWork) readsAgainForFirstAnswer(pc pastCall, decision resume.Decision) bool {
+	switch decision.Reason {
+	case resume.OutputLost:
+		return w.needsOutput(pc.node, pc.host) || w.e.cfg.OnDoubt == resume.ChoiceStartOver
+	case resume.FollowsChange:
+		return w.isUnchangedRead(pc)
+	case resume.Failed: // The failure may be this file's refusal in an earlier resume, which a retry must not get around.
+		return pc.recorded.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
+	default:
+		return false
+	}
+}
+
+// isStableAnswer drops the host's cached reads, and reads once more. It reports false if the answer no longer has the digest
+// present, as with a command that prints a new token every time.
+func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present string) bool {
+	machine := pc.node.actsOn(w.b, pc.host).Name
+	w.e.links.forgetReads(func(host string) bool { return host == machine })
+	again := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	return again.state != progress.Intact || w.b.answerDigest(pc.node, again.outputs) == present
+}
+
+// checkOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.
+func (w *pastWork) checkOverwritten(n *node, c *call) error {
+	if _, found := w.overwritten.Load(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}); !found {
+		return nil
+	}
+	return safeguardError{&module.Refusal{
+		Host: c.host, Gate: "resume task " + n.task.Name,
+		Saw: "the task now reads a different value, which the run itself may have written. " +
+			"The first value is not available, because it may be secret or is stored on another controller",
+		Want: "the value that the task read first",
+		Fix:  "restore that value on the host, or resume on the controller that has it. If the present value is correct, start a new run",
+	}}
+}

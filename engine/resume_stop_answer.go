@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"encoding/json"
+
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/zclconf/go-cty/cty"
+	ctyjson "github.com/zclconf/go-cty/cty/json"
+)
+
+// When a run fails or is cancelled, it repeats its read-only tasks (reads), so that a resume can tell whether their outputs
+// (answers) have changed since. This file stores those answers on the controller. Of a possible secret, it stores only a digest.
+
+// storedAnswer is the answer of a read when the run stopped. An answer that may be secret has no Outputs.
+type storedAnswer struct {
+	// Stop is 1 for the first stop that has repeated the read, and so on. It shows whether another controller has a later answer.
+	Stop    int             `json:"stop"`
+	Digest  string          `json:"digest"`
+	Outputs json.RawMessage `json:"outputs,omitempty"`
+}
+
+func (a storedAnswer) outputs() cty.Value { return decodeOutputs(a.Outputs) }
+
+// storeAnswerAtStop stores the answer of task n for one host and item. It returns a checksum for the journal, which other
+// controllers can read too, or "" if the answer may be secret.
+func (r *run) storeAnswerAtStop(n *node, c *call, work progress.Work, outputs cty.Value) (checksum string) {
+	outputs = r.e.withoutSecretStderr(n, outputs)
+	answer := storedAnswer{Digest: r.b.answerDigest(n, outputs), Stop: r.b.past.checkCount(work) + 1}
+	if !r.e.mayBeSecret(r.b, n, c.args, outputs) {
+		checksum = r.e.checksumOf(n, outputs)
+		answer.Outputs, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+	}
+	data, _ := json.Marshal(answer)                                    //nolint:errchkjson // the outputs are valid JSON
+	_ = r.e.cfg.Outputs.SaveOutputs(n.storedKey("answer", work), data) // a resume can do without it
+	return checksum
+}
+
+// answerDigest returns a keyed digest, with which answers can be compared without revealing them.
+func (b *book) answerDigest(n *node, outputs cty.Value) string {
+	return b.identities.Keyed(answerText(n, outputs))
+}
+
+// answerText returns an answer as JSON, for comparison. It omits a stderr that no task uses, because progress meters vary. It
+// also omits an empty one, to match the digests of older versions, which had no stderr.
+func answerText(n *node, outputs cty.Value) string {
+	plain, _ := outputs.UnmarkDeep()
+	if others, stderr := splitStderr(plain); stderr == "" || !n.task.UsesStderr {
+		plain = others
+	}
+	data, _ := ctyjson.Marshal(plain, plain.Type()) // it fails only for unknown values
+	return string(data)
+}
+
+// storedKey names a record of the given kind, such as "answer", in the controller's store of outputs.
+func (n *node) storedKey(kind string, work progress.Work) string {
+	return kind + n.outputsKey(approvedKey{work.Step, work.Host, work.Item})
+}
