@@ -72,6 +72,45 @@ func TestAKeptFileWithNewContentSurvivesAnAddedCall(t *testing.T) {
 	assert.Equal(t, "repaired", r.conf)
 }
 
+func TestEditsAfterAKeptWriteGotNewContent(t *testing.T) {
+	const src = `step("s", function() h:write("/conf", h:run("show x").stdout)
+		if not pcall(h.run, h, "need ready") then h:run("tidy") error("failed") end end)`
+	added := `h:run("prepare") ` + src
+	edited := strings.Replace(src, ".stdout", `.stdout and "v2"`, 1)
+	for name, tc := range map[string]struct {
+		src, want  string
+		oldJournal bool
+		choice     resume.Choice
+		err        error
+	}{
+		"added call":             {src: added, want: "repaired"},
+		"edited write":           {src: edited, choice: resume.ChoiceContinue, want: "v2"},
+		"old journal asks":       {src: added, oldJournal: true, want: "repaired", err: errDoubt},
+		"old journal keeps":      {src: added, oldJournal: true, choice: resume.ChoiceContinue, want: "repaired"},
+		"old journal overwrites": {src: edited, oldJournal: true, choice: resume.ChoiceStartOver, want: "v2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecordedRun(t, "x")
+			r.choice = resume.ChoiceContinue
+			for range 2 {
+				_, err := r.process(src)
+				require.ErrorContains(t, err, "failed")
+				r.conf = "repaired"
+				r.flags["x"] = false
+			}
+			if tc.oldJournal {
+				r.journal = slices.DeleteFunc(r.journal, func(e replay.Entry) bool { return e.SkippedKey != "" })
+			}
+			r.edited = true
+			r.flags["ready"] = true
+			r.choice = tc.choice
+			_, err := r.process(tc.src)
+			require.ErrorIs(t, err, tc.err)
+			assert.Equal(t, tc.want, r.conf)
+		})
+	}
+}
+
 func TestAnEditReachesAFileThatWasKept(t *testing.T) {
 	const src = `h:write("/conf", "v1") h:run("need ready")`
 	r := newRecordedRun(t)

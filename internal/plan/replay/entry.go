@@ -100,6 +100,8 @@ type Entry struct {
 	Checksum string `json:"checksum,omitempty"`
 	// Altered says that the answer in an AtStop differs from the first one. A secret answer has no Checksum to show that.
 	Altered bool `json:"altered,omitempty"`
+	// SkippedKey, in a Kept entry, is the Key that the write had when a resume skipped it.
+	SkippedKey string `json:"skipped_key,omitempty"`
 	// Tasks are the paths of the call's tasks, without their numbers.
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.

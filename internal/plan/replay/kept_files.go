@@ -1,10 +1,12 @@
 package replay
 
+import "github.com/pxrun/pxrun/internal/plan/resume"
+
 // If somebody has changed a file that a Lua runbook wrote, the user can choose to keep that file when resuming. This file
 // follows that choice through its life:
 //  1. SetFile gives every write a key that does not depend on the content, which may differ in the resume.
 //  2. keepFile records the choice, as a Kept entry with that key.
-//  3. replayKeptFile skips the write in this and any later resume.
+//  3. replayKeptFile skips the write in this and any later resume, and records the arguments that it had.
 //  4. releaseEditedFiles ends the choice when the user edits the write.
 
 // SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
@@ -37,16 +39,70 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	c.tellDryRunOfReplay(kept)
 	c.scope.markAdvanced() // as after any replayed change, a completed step can no longer start over
 	c.scope.skipTasks(kept)
+	skipped := kept.decision(Kept, c.fileWrite.key)
+	skipped.SkippedKey = c.key
+	c.scope.addPending(pendingEntry{Entry: skipped})
 	return value, nil
 }
 
 // releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
-func (r *reviewer) releaseEditedFiles() {
+// record is the dry run that has replayed every recorded call.
+func (r *reviewer) releaseEditedFiles(record *dryRun) {
 	for _, c := range r.calls {
-		_, stillMade := r.described[c.address()]
-		if c.keepsFile && (r.hasEditedSources(c) || (r.cfg.Edited && !stillMade)) {
-			c.keepsFile = false
-			r.decideRetry(c)
+		if !c.keepsFile {
+			continue
+		}
+		if r.hasEditedSources(c) {
+			r.releaseFile(c)
+		} else if r.cfg.Edited {
+			r.reviewKeptWrite(c, record)
 		}
 	}
+}
+
+func (r *reviewer) releaseFile(c *pastCall) {
+	c.keepsFile = false
+	r.decideRetry(c)
+}
+
+// reviewKeptWrite releases a file if the edit of the script has changed the arguments of its write. If a newer result of
+// an earlier call could also explain the new arguments, the user chooses again.
+func (r *reviewer) reviewKeptWrite(c *pastCall, record *dryRun) {
+	if _, stillMade := r.described[c.address()]; stillMade {
+		return
+	}
+	if description, unedited := r.described[address{c.Scope, c.skippedKey}]; unedited {
+		r.described[c.address()] = description // the rest of the review must not regard the write as removed
+		return
+	}
+	write := record.findWriteAfterNewInput(c)
+	if write == nil {
+		r.releaseFile(c)
+		return
+	}
+	r.described[c.address()] = r.described[write.address]
+	r.derived[c.address()] = Answer{Value: NotInEffect}
+	r.putFileInDoubt(c)
+	if r.choice == resume.ChoiceStartOver {
+		r.releaseFile(c)
+	}
+}
+
+// findWriteAfterNewInput returns the visit of a kept write if the script has first used a result that is newer than the
+// write's last recorded arguments. Otherwise it returns nil.
+func (dry *dryRun) findWriteAfterNewInput(kept *pastCall) *visit {
+	hasNewInput := false
+	for _, v := range dry.visits {
+		if v.source == nil {
+			continue
+		}
+		if hasNewInput && v.source.address() == kept.address() {
+			return v
+		}
+		isInput := v.source.onlyReads() || dry.outputUsed[v.address]
+		if isInput && v.source.position > max(kept.position, kept.skippedPosition) {
+			hasNewInput = true
+		}
+	}
+	return nil
 }

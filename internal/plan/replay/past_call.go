@@ -27,6 +27,9 @@ type pastCall struct {
 	stopPosition int   // the index of atStop
 	sources      Entry // a digest of the task's source files when the run stopped
 
+	skippedKey      string // the Key with which the write of a kept file was last skipped
+	skippedPosition int    // the index of the entry that says so
+
 	// These fields are notes of the present review, and are not in the journal.
 
 	startsOver       bool // the review has arranged that the call runs again
@@ -64,6 +67,10 @@ func (p *past) applyDecision(position int, e Entry) {
 	case Kept:
 		c.keepsFile = true
 		p.keptFiles[address{e.Scope, e.Value}] = c // Value identifies the write regardless of the file's content
+		if e.SkippedKey != "" {
+			c.skippedKey = e.SkippedKey
+			c.skippedPosition = position
+		}
 	case Sources:
 		c.sources = e
 	case AtStop:

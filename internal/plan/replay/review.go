@@ -36,10 +36,10 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 
 	// 1. Replay the whole record, to describe its calls and to fetch their present results from the hosts.
 	r.selectCallsToRecheck()
-	r.executeDryRun(&dryRun{replaysAll: true}, nil)
+	record := r.executeDryRun(&dryRun{replaysAll: true}, nil)
 
 	// 2. Predict the resume, with any edits of the script in effect.
-	r.releaseEditedFiles()
+	r.releaseEditedFiles(record)
 	r.updatePrediction()
 	r.reopenEditedSteps()
 	beforeRetries := r.prediction // later predictions also differ from the record through retried calls

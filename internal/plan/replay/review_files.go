@@ -19,12 +19,17 @@ import (
 // reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
 func (r *reviewer) reviewFiles() {
 	for _, c := range lists.Filter(r.calls, r.isFileInDoubt) {
-		c.fileChanged = true
-		*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true}
+		r.putFileInDoubt(c)
 		if r.choice == resume.ChoiceContinue {
 			r.keepFile(r.described[c.address()].fileWrite.digest())
 		}
 	}
+}
+
+// putFileInDoubt makes the user's choice decide whether the call writes its file again.
+func (r *reviewer) putFileInDoubt(c *pastCall) {
+	c.fileChanged = true
+	*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true}
 }
 
 // isFileInDoubt tests the three conditions.

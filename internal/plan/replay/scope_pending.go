@@ -62,6 +62,9 @@ func (p Poll) Discard() {
 		return
 	}
 	for _, e := range s.pending[p.pendingBefore:] {
+		if e.Kind == Kept {
+			continue // a replayed write keeps its number
+		}
 		// A key is "digest#n" for the nth call with the same arguments. The next attempt must get the same n.
 		digest, _, _ := strings.Cut(e.Key, "#")
 		s.callCounts[address{e.Scope, digest}]--
