@@ -54,7 +54,7 @@ func TestOnlyAMemberIsDrained(t *testing.T) {
 
 func TestAnUpgradeInABlockNeedsTheDrainsRecord(t *testing.T) {
 	node := packages.State{Installed: map[string]string{"pve-manager": "9.1.4"}}
-	for record, want := range map[string]string{"": "", `{"run":`: "cannot read the drain record"} {
+	for record, want := range map[string]string{"": "", `{"run":`: "read:pve1:rolling.json"} {
 		target := canned.New(t, canned.Says(ledgerFile, record)).Target
 		target.Rolls = &module.Block{}
 		testkit.Refused(t, upgradeArgs{}.checkClusterGates(t.Context(), target, "upgrade", node), want)
