@@ -117,11 +117,8 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 // hasCommandAfter reports whether the run has finished a command or restart after a read. A plan cannot detect whether such
 // work was reverted.
 func (w *pastWork) hasCommandAfter(pc pastCall) bool {
-	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.isImperativeByDefault() })
+	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.hasImperativeModule() })
 }
-
-// isImperativeByDefault reports whether the task's module, with default arguments, acts whatever the host's state is.
-func (n *node) isImperativeByDefault() bool { return n.isImperative(nil) }
 
 // hasChangeAfter reports whether a task after the read has made a change on a host that depends on the read's answer. Only
 // the tasks for which counts is true are considered.

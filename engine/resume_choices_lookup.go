@@ -77,7 +77,7 @@ func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 // that command stays finished.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
 	choice, found := w.choiceOnAnswer(pastCall{node: n, host: host})
-	return found && choice.Action == resume.Skip && n.isImperativeByDefault()
+	return found && choice.Action == resume.Skip && n.hasImperativeModule()
 }
 
 // currentAnswerPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.

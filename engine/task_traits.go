@@ -16,7 +16,7 @@ func (n *node) hasImperativeModule() bool { return n.isImperative(nil) }
 func (n *node) referencedResults() []Ref { return n.task.refers(nil) }
 
 // isDeselected reports whether the user has excluded the task from the run, for example with --tags.
-func (n *node) isDeselected() bool { return n.left != "" }
+func (n *node) isDeselected() bool { return !n.isSelectedForRun() }
 
 // drainsOrReturnsHost reports whether the task only supports the work of its rolling block, by taking a host out of
 // service or returning it to service.
