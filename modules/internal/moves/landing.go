@@ -49,7 +49,7 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 			}
 			switch {
 			case last.done || last.final && failed != nil:
-				return nil
+				return nil //nolint:nilerr // the wait is over, and the failure is reported below
 			case same >= settledLooks:
 				return module.Fatal(errors.New(last.text))
 			}
