@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -83,7 +84,7 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 type lack struct {
 	checks.Diagnosis
 	coming   string
-	redirect string // the fix in a recovery, which can take another storage or bridge
+	redirect permit.Permission // the fix in a recovery, which can take another storage or bridge
 	// needs are what the path of an earlier change must bring to end it. Without any, that is anySetup.
 	needs []forecast.Need
 }
@@ -292,7 +293,10 @@ func (p *planning) require(node string, l lack) error {
 		p.forecast = cmp.Or(p.forecast, l.coming)
 		return nil
 	}
-	l.Fix = cmp.Or(l.redirect, l.Fix)
+	if !l.redirect.IsZero() {
+		l.Fix = l.redirect.String()
+		l.Advice = l.redirect
+	}
 	l.Want = "all resources that the guest needs"
 	return l.Refusal(node, p.gate)
 }

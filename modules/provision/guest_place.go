@@ -114,16 +114,21 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 // noNodeFits tells what each of several nodes lacks.
 func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.Refusal {
 	by := map[string][]string{}
-	var redirect string
+	var redirect permit.Permission
 	for i, l := range lacks {
 		by[l.Saw] = append(by[l.Saw], nodes[i])
-		redirect = cmp.Or(redirect, l.redirect)
+		if redirect.IsZero() {
+			redirect = l.redirect
+		}
 	}
 	lines := lists.Map(slices.Sorted(maps.Keys(by)), func(saw string) string { return strings.Join(by[saw], ", ") + ": " + saw })
 	if brief && len(by) == 1 {
 		lines = []string{lacks[0].Saw}
 	}
-	r := p.refuse(strings.Join(lines, "\n"), "a node that has all resources that the guest needs", cmp.Or(redirect, lacks[0].Fix))
+	r := p.refuse(strings.Join(lines, "\n"), "a node that has all resources that the guest needs", lacks[0].Fix)
+	if !redirect.IsZero() {
+		r = permit.WithFix(r, redirect)
+	}
 	r.Look = lacks[0].Look
 	permit.Offer(r, lacks[0].Override)
 	return r

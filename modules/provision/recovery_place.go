@@ -2,7 +2,6 @@ package provision
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,12 +16,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/held"
 )
 
-// redirectAdvice tells how an argument of a recovery replaces a storage or a bridge; "" outside a recovery.
-func (p *planning) redirectAdvice(argument, missing string) string {
+// redirectAdvice tells how an argument of a recovery replaces a storage or a bridge. It is empty outside a recovery.
+func (p *planning) redirectAdvice(argument, missing string) permit.Permission {
 	if p.restore == nil || !p.restore.recovery {
-		return ""
+		return permit.Permission{}
 	}
-	return fmt.Sprintf("declare it in the site, or map it to a replacement: %s = { %q = \"OTHER\" }", argument, missing)
+	return permit.Map(argument, missing, "OTHER").After("declare it in the site, or map it to a replacement: ")
 }
 
 func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (
