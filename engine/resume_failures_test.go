@@ -115,3 +115,19 @@ func TestAFailureWithASecretIsNotStored(t *testing.T) {
 		assert.Equal(t, wantStored, stored, text)
 	}
 }
+
+func TestARetryRepeatsAllLaterEditsOfItsFile(t *testing.T) {
+	s := siteOf(t, `task "exec" "try" {{ hosts = ["a"]; key = "try"; on_failure = "keep_going" }}
+		task "exec" "repair" {{ hosts = ["a"]; key = "repair"; value = task.try.status; when = task.try.status != "skipped" }}
+		task "put" "first" {{ hosts = ["a"]; key = "conf"; value = task.repair.value }}
+		task "put" "edit" {{ hosts = ["a"]; key = "conf"; value = "edited" }}
+		task "put" "final" {{ hosts = ["a"]; key = "conf"; value = "final" }}
+		task "exec" "later" {{ hosts = ["a"]; key = "later" }}`)
+	s.failOn("a", "try")
+	require.Error(t, s.start().run())
+	s.failOn("a", "")
+
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "final,,", s.values("conf"))
+	assert.Equal(t, "aaaaaa", s.writers("conf"))
+}
