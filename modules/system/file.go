@@ -249,7 +249,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	}
 	changes[0].Intent = a.intent(have, todo, want)
 	if todo.overwritesFile(have) {
-		overwrittenFile{path: a.Path, size: have.size, shared: have.shared}.addResumeCopy(t, &changes[0])
+		overwrittenFile{path: a.Path, size: have.size, shared: have.shared, hasBackup: a.Backup}.addResumeCopy(t, &changes[0])
 	}
 	if changes, err = guardPath(ctx, logins, cleared.keepKeys(t, changes), a.touches(have)); err != nil {
 		return nil, err

@@ -33,6 +33,8 @@ type overwrittenFile struct {
 	size int64
 	// shared says that other hosts may see the same file.
 	shared bool
+	// hasBackup says that the task saves its own copy.
+	hasBackup bool
 }
 
 // needsResumeCopy reports whether an earlier attempt of the run has begun a change of the file. The ID of such a change
@@ -51,9 +53,7 @@ func (f overwrittenFile) addResumeCopy(t module.Target, change *module.Change) {
 	if !f.needsResumeCopy(t) {
 		return
 	}
-	if f.size > maxResumeCopy {
-		t.Warn(t.Host().Name, "the resume overwrites "+f.path+" again, which is too large for an automatic copy. "+
-			"Manual changes to the file are lost, unless the task has backup = true")
+	if f.size > maxResumeCopy && f.hasBackup {
 		return
 	}
 	overwrite := change.Apply
@@ -72,6 +72,10 @@ func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) er
 	keeper, counts := t.(ability.CounterKeeper)
 	if counts && keeper.Counter(counter).Load() > 0 {
 		return nil
+	}
+	if f.size > maxResumeCopy {
+		return fmt.Errorf("%s is unchanged, because it may have manual changes and is too large for an automatic copy. "+
+			"Move the file away, or set backup = true", f.path)
 	}
 	r, err := run(ctx, t, transport.Command{Script: resumeCopyScript, Argv: []string{f.path}, Mutates: true})
 	if err != nil {

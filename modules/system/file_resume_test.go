@@ -68,3 +68,14 @@ func TestAResumeLeavesAFileThatItCannotSave(t *testing.T) {
 	require.Error(t, s.resumeTask(fileAt("x", `content = "new"`), "pve1//srv/x"))
 	require.Equal(t, "repaired", s.sh("cat x"))
 }
+
+func TestAResumeOverwritesALargeFileOnlyWithABackup(t *testing.T) {
+	s := withRepairedFiles(t)
+	s.sh("truncate -s 70000000 x")
+	require.Error(t, s.resumeTask(fileAt("x", `content = "new"`), "pve1//srv/x"))
+	require.Equal(t, "70000000", s.sh("stat -c %s x"))
+
+	require.NoError(t, s.resumeTask(fileAt("x", `content = "new" | backup = true`), "pve1//srv/x"))
+	require.Equal(t, "new", s.sh("cat x"))
+	require.Equal(t, "70000000", s.sh("stat -c %s x.pxrun~"))
+}
