@@ -99,12 +99,16 @@ func (s *session) guestMetatable() *lua.LTable {
 func (s *session) withFieldRefresh(method lua.LGFunction) lua.LGFunction {
 	return func(l *lua.LState) int {
 		n := method(l)
-		for name, field := range s.guests[l.Get(1)].visibleFields() {
-			v, err := s.lua(l, field)
-			s.must(l, err)
-			l.CheckTable(1).RawSetString(name, v)
-		}
+		s.refreshGuestFields(l, l.CheckTable(1))
 		return n
+	}
+}
+
+func (s *session) refreshGuestFields(l *lua.LState, guest *lua.LTable) {
+	for name, field := range s.guests[guest].visibleFields() {
+		v, err := s.lua(l, field)
+		s.must(l, err)
+		guest.RawSetString(name, v)
 	}
 }
 

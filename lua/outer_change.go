@@ -16,25 +16,36 @@ import (
 //
 // To see through aliases, the search tracks "referents": the set of tables and functions that an expression may refer to.
 // Each local variable and field has a "slot" with such a set. The search takes every branch, and an assignment only adds
-// to a slot, so it may report a modification that never happens.
+// to a slot, so it may report a modification that never happens. Code that the search cannot follow, such as a
+// metamethod of the script, counts as a modification.
 //
 // This file walks the statements. c.evaluate searches the calls in an expression, and returns its referents.
 
-// findOuterChange returns a line at which a step's function, or a function that it calls, may modify a variable or
-// table from outside the step. It returns 0 if the source shows none.
-func (s *session) findOuterChange(f *lua.LFunction) (line int) {
+// outerChange is what a step may do to the values from outside it.
+type outerChange struct {
+	// line is a line that may modify a variable or table, or 0.
+	line int
+	// guests has the guests whose methods the step may call. A method updates the fields of its guest.
+	guests map[*lua.LTable]bool
+}
+
+// findOuterChange searches a step's function, and the functions that it calls.
+func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 	c := &changeSearch{
 		s: s, file: f.Proto.SourceName, line: max(f.Proto.LineDefined, 1),
-		held: map[valueSlot]referents{}, captured: map[sourceFunction]visibleNames{},
+		held: map[valueSlot]referents{}, visited: map[any]bool{}, captured: map[sourceFunction]visibleNames{},
+		found: outerChange{guests: map[*lua.LTable]bool{}},
 	}
 	c.indexDefinitions()
-	c.indexBuiltins()
+	if s.guestMeta != nil { // The guests that the step looks up share this metatable with all others.
+		c.rejectMetamethods(s.guestMeta)
+	}
 	// In a Lua loop, a later assignment affects earlier statements. The search repeats until a pass learns nothing new.
 	for {
 		c.grown = false
 		c.visited = map[any]bool{}
 		c.call(&ast.FuncCallExpr{}, referents{f: true}, referentList{}) // as if the source said f(); leads to searchBlock
-		if c.found != 0 || !c.grown {
+		if c.found.line != 0 || !c.grown {
 			return c.found
 		}
 	}
@@ -44,7 +55,6 @@ func (s *session) findOuterChange(f *lua.LFunction) (line int) {
 type changeSearch struct {
 	s           *session
 	definitions map[definitionLine][]*ast.FunctionExpr // the source of each compiled function
-	builtins    map[any]string                         // the names of the Go functions that callBuiltin knows
 	held        map[valueSlot]referents                // what each local variable and field of the step may hold; c.hold adds to it
 	captured    map[sourceFunction]visibleNames        // the locals around each function that the step creates
 
@@ -53,10 +63,10 @@ type changeSearch struct {
 
 	file  string // the step's file
 	line  int    // the current line in that file; inside a required file, the line of the call
-	found int    // the line of the first modification, or 0
+	found outerChange
 }
 
-func (c *changeSearch) reportChange() { c.found = cmp.Or(c.found, c.line) }
+func (c *changeSearch) reportChange() { c.found.line = cmp.Or(c.found.line, c.line) }
 
 // visibleNames resolves the variables at one place in the source.
 type visibleNames struct {
@@ -76,7 +86,8 @@ func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNam
 			continue
 		}
 		if len(local.Names) == 1 && len(local.Exprs) == 1 && is[*ast.FunctionExpr](local.Exprs[0]) {
-			in = c.declare(in, local, local.Names, referentList{}) // a local function can call itself
+			// Inside `local function f`, f is the function itself. Inside `local f = function`, it is an earlier f.
+			in = c.declare(in, local, local.Names, referentList{rest: c.variable(in, local.Names[0])})
 		}
 		in = c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
 	}

@@ -23,8 +23,12 @@ import (
 func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList) referents {
 	first, others := args.at(0), args.from(1).all()
 	switch name {
-	case "table.insert", "rawset":
+	case "table.insert":
 		c.setField(first, computedSlot, others)
+		return nil
+	case "rawset":
+		c.setField(first, keysSlot, args.at(1))
+		c.setField(first, computedSlot, args.at(2))
 		return first
 	case "table.remove", "table.sort":
 		c.setField(first, computedSlot, nil) // modifies the table, but stores nothing new
@@ -33,12 +37,13 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 	case "setmetatable":
 		c.setField(first, metatableSlot, others)
 		for metatable := range others {
-			c.searchMetamethods(metatable)
+			c.rejectMetamethods(metatable)
 		}
 		c.setField(c.rawField(others, "__newindex"), computedSlot, nil) // that table receives the assignments
 		return first
 	case "getmetatable":
-		return c.rawField(first, metatableSlot)
+		c.reportChange() // The result may be a shared metatable, or any value of its field __metatable.
+		return nil
 	case "pairs", "ipairs":
 		return iteratorsOf(first)
 	case "next", "rawget", "unpack", "table.unpack":
@@ -52,14 +57,37 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 		return c.callProtected(site, name, args)
 	case "require":
 		return c.requiredValue(site)
-	case "host", "cluster": // Every call returns the same object.
-		return referents{unknownOuter{}: true}
 	case "parallel": // calls a function for each item, or the items themselves, and returns a new list of the results
 		list := referents{goResult{site}: true}
 		c.setField(list, computedSlot, c.callBack(unionOf(others, c.entries(first)), c.entries(first)))
 		return list
 	}
+	if strings.HasPrefix(name, "list.") {
+		return c.callListFunction(site, name, args)
+	}
 	return c.callGo(site, args)
+}
+
+// callListFunction describes functions such as list.filter(items, by). They return a new table, but do not copy the items.
+func (c *changeSearch) callListFunction(site ast.Expr, name string, args referentList) referents {
+	items := c.entries(args.at(0))
+	contents := c.callBack(args.at(1), items)
+	if mayNameField := !hasFunctionLiteral(site); mayNameField {
+		contents = unionOf(contents, c.field(items, computedSlot))
+	}
+	if name != "list.map" {
+		contents = unionOf(contents, items)
+	}
+	result := referents{goResult{site}: true}
+	c.setField(result, keysSlot, contents)
+	c.setField(result, computedSlot, contents)
+	return result
+}
+
+// hasFunctionLiteral reports whether a call has the form f(items, function() ... end).
+func hasFunctionLiteral(site ast.Expr) bool {
+	call, ok := site.(*ast.FuncCallExpr)
+	return ok && len(call.Args) == 2 && is[*ast.FunctionExpr](call.Args[1])
 }
 
 // callGo describes any other Go function. It may call the functions in its arguments, at any depth, and returns new tables
@@ -81,11 +109,19 @@ func (c *changeSearch) callBack(values, args referents) (results referents) {
 	for value := range values {
 		if hasLuaSource(value) {
 			results = unionOf(results, c.callLua(value, referentList{rest: args}))
-		} else if slices.Contains([]string{"table.insert", "table.remove", "table.sort", "rawset"}, c.builtins[value]) {
-			c.setField(args, computedSlot, args) // as in parallel(lists, table.sort)
+		} else if f, isGo := value.(*lua.LFunction); isGo && !onlyConverts(c.s.builtinNames[f]) {
+			c.reportChange() // An example is parallel(lists, table.sort).
+		} else if value == (unknownOuter{}) { // This may be a method, as in parallel(guests, g.start).
+			c.noteGuests(args)
 		}
 	}
 	return results
+}
+
+// onlyConverts reports whether the Go function with this name is known neither to modify nor to return an argument.
+func onlyConverts(name string) bool {
+	library, _, _ := strings.Cut(name, ".")
+	return slices.Contains([]string{"string", "text", "math", "json", "tostring", "tonumber", "type", "print", "host"}, library)
 }
 
 func iteratorsOf(tables referents) referents {
@@ -124,21 +160,22 @@ func (c *changeSearch) requiredValue(site ast.Expr) referents {
 	return nil
 }
 
-// indexBuiltins identifies functions by value, because a script may give them other names.
-func (c *changeSearch) indexBuiltins() {
-	const names = "table.insert table.remove table.sort table.unpack rawset rawget setmetatable getmetatable " +
-		"pairs ipairs next unpack select assert error pcall xpcall require host cluster parallel"
-	c.builtins = map[any]string{}
-	c.visited = map[any]bool{}
-	for name := range strings.FieldsSeq(names) {
-		values := referents{c.s.state.G.Global: true}
-		for part := range strings.SplitSeq(name, ".") {
-			values = c.field(values, part)
+// nameBuiltins fills session.builtinNames. It must run before the script, which may rename or replace the functions.
+func (s *session) nameBuiltins() {
+	s.builtinNames = map[*lua.LFunction]string{}
+	globals := s.state.G.Global
+	s.nameFunctionsIn(globals, "")
+	globals.ForEach(func(name, value lua.LValue) {
+		if library, ok := value.(*lua.LTable); ok && library != globals {
+			s.nameFunctionsIn(library, name.String()+".")
 		}
-		for value := range values {
-			if f, ok := value.(*lua.LFunction); ok && f.IsG {
-				c.builtins[f] = name
-			}
+	})
+}
+
+func (s *session) nameFunctionsIn(library *lua.LTable, prefix string) {
+	library.ForEach(func(name, value lua.LValue) {
+		if f, ok := value.(*lua.LFunction); ok {
+			s.builtinNames[f] = prefix + name.String()
 		}
-	}
+	})
 }

@@ -22,19 +22,36 @@ func (c *changeSearch) call(site ast.Expr, callees referents, args referentList)
 	}
 	results := referents{}
 	for callee := range callees {
-		iterator, iterates := callee.(tableIterator)
-		switch {
-		case iterates: // the result of pairs(t) returns the keys and values of t
-			maps.Copy(results, c.entries(referents{iterator.table: true}))
-		case hasLuaSource(callee):
-			maps.Copy(results, c.callLua(callee, args))
-		default: // a Go function, or a table that its metatable makes callable
-			maps.Copy(results, c.callBuiltin(site, c.builtins[callee], args))
-			metamethods := c.rawField(c.rawField(referents{callee: true}, metatableSlot), "__call")
-			maps.Copy(results, c.callBack(metamethods, args.all()))
-		}
+		maps.Copy(results, c.callOne(site, callee, args))
 	}
 	return results
+}
+
+func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) referents {
+	if hasLuaSource(callee) {
+		return c.callLua(callee, args)
+	}
+	switch f := callee.(type) {
+	case *lua.LFunction:
+		if name, known := c.s.builtinNames[f]; known {
+			return c.callBuiltin(site, name, args)
+		}
+		c.reportChange() // The function may be an iterator from outside the step, which has a state.
+	case tableIterator:
+		c.reportChange() // Only loopValues follows the results of pairs.
+	default: // The callee is a method of a host, a cluster or a guest.
+		c.noteGuests(args.at(0))
+	}
+	return c.callGo(site, args)
+}
+
+// noteGuests records the guests from outside the step among the possible receivers of a method.
+func (c *changeSearch) noteGuests(receivers referents) {
+	for receiver := range receivers {
+		if t, isOuter := receiver.(*lua.LTable); isOuter && c.s.guests[t].Guest != nil {
+			c.found.guests[t] = true
+		}
+	}
 }
 
 func hasLuaSource(value any) bool {

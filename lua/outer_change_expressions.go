@@ -61,16 +61,15 @@ func (c *changeSearch) evaluateList(in visibleNames, exprs ...ast.Expr) (list re
 	return list
 }
 
-// evaluateOperator returns the operands of and, or, and of arithmetic, where a metamethod such as __add may return one.
-// The operands of the other operators are only searched.
+// evaluateOperator returns the operands of `and` and `or`. The operands of the other operators are only searched.
 func (c *changeSearch) evaluateOperator(in visibleNames, expr ast.Expr) referents {
 	switch e := expr.(type) {
 	case *ast.LogicalOpExpr:
 		return c.evaluateList(in, e.Lhs, e.Rhs).all()
 	case *ast.ArithmeticOpExpr:
-		return c.evaluateList(in, e.Lhs, e.Rhs).all()
+		c.evaluateList(in, e.Lhs, e.Rhs)
 	case *ast.UnaryMinusOpExpr:
-		return c.evaluate(in, e.Expr)
+		c.evaluate(in, e.Expr)
 	case *ast.StringConcatOpExpr:
 		c.evaluateList(in, e.Lhs, e.Rhs)
 	case *ast.RelationalOpExpr:
@@ -99,10 +98,12 @@ func (c *changeSearch) variable(in visibleNames, name string) referents {
 // v its values. With any other iterator, each variable may hold any of its results.
 func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) referentList {
 	header := c.evaluateList(in, loop.Exprs...)
-	iterators, iteratorArgs := header.at(0), header.from(1)
+	iterators, state := header.at(0), header.at(1)
+	control := unionOf(header.at(2), c.held[valueSlot{loop, loop.Names[0]}]) // An iterator gets its previous result.
+	iteratorArgs := referentList{first: []referents{state, control}}
 	tables, results := referents{}, referents{}
 	for f := range iterators {
-		if iterator, fromPairs := f.(tableIterator); fromPairs {
+		if iterator, fromPairs := f.(tableIterator); fromPairs && len(loop.Exprs) == 1 {
 			tables[iterator.table] = true
 		} else {
 			maps.Copy(results, c.call(loop.Exprs[0], referents{f: true}, iteratorArgs))

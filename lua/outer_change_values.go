@@ -91,7 +91,7 @@ func (c *changeSearch) hold(slot valueSlot, values referents) {
 func (c *changeSearch) setField(tables referents, name string, values referents) {
 	for table := range tables {
 		switch table.(type) {
-		case lua.LValue, unknownOuter:
+		case lua.LValue, unknownOuter, tableIterator: // The second result of pairs(t) is t.
 			c.reportChange()
 		}
 		c.hold(valueSlot{table, name}, values)
@@ -104,7 +104,7 @@ func (c *changeSearch) setField(tables referents, name string, values referents)
 // field returns what table[name] may be, including what the tables inherit through __index.
 func (c *changeSearch) field(tables referents, name string) referents {
 	tables = unionOf(tables)
-	values := referents{}
+	values := c.addedStringFields(name)
 	for known := 0; known < len(tables); {
 		known = len(tables)
 		for table := range unionOf(tables) {
@@ -119,6 +119,18 @@ func (c *changeSearch) field(tables referents, name string) referents {
 	return values
 }
 
+// addedStringFields returns what the script has stored under a name in the table string. Every string inherits those
+// fields, and any value may be a string.
+func (c *changeSearch) addedStringFields(name string) referents {
+	library := c.s.state.GetMetaField(lua.LString(""), "__index")
+	fields := c.rawField(referents{library: true}, name)
+	maps.DeleteFunc(fields, func(field any, _ bool) bool {
+		f, _ := field.(*lua.LFunction)
+		return strings.HasPrefix(c.s.builtinNames[f], "string.")
+	})
+	return fields
+}
+
 func (c *changeSearch) rawField(tables referents, name string) referents {
 	values := referents{}
 	for table := range tables {
@@ -127,6 +139,8 @@ func (c *changeSearch) rawField(tables referents, name string) referents {
 			maps.Copy(values, c.outerField(t, name))
 		case lua.LValue, unknownOuter, sourceFunction: // userdata, or a function that serves as __index
 			values[unknownOuter{}] = true
+		case tableIterator: // The second result of pairs(t) is t.
+			c.reportChange()
 		case goResult:
 			values[t] = true
 		}
@@ -146,6 +160,7 @@ func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 	values := referents{}
 	switch name {
 	case metatableSlot:
+		c.outerValue(t) // This checks the metamethods, also those of _G.
 		return c.outerValue(t.Metatable)
 	case keysSlot:
 		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
@@ -167,7 +182,7 @@ func (c *changeSearch) outerValue(value lua.LValue) referents {
 	switch v := value.(type) {
 	case *lua.LTable:
 		if metatable, ok := v.Metatable.(*lua.LTable); ok {
-			c.searchMetamethods(metatable)
+			c.rejectMetamethods(metatable)
 		}
 		return referents{v: true}
 	case *lua.LFunction, *lua.LUserData:
@@ -176,14 +191,19 @@ func (c *changeSearch) outerValue(value lua.LValue) referents {
 	return nil
 }
 
-// searchMetamethods assumes that any use of a table calls all its metamethods, with arguments from outside.
-func (c *changeSearch) searchMetamethods(metatable any) {
+// rejectMetamethods reports a change if the script has put a function into a metatable. The search cannot tell when Lua
+// calls a metamethod, nor with which arguments.
+func (c *changeSearch) rejectMetamethods(metatable any) {
 	if c.visited[metatable] {
 		return
 	}
 	c.visited[metatable] = true
 	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
-		methods := c.rawField(referents{metatable: true}, "__"+name)
-		c.callBack(methods, referents{unknownOuter{}: true})
+		for method := range c.rawField(referents{metatable: true}, "__"+name) {
+			f, _ := method.(*lua.LFunction)
+			if hasLuaSource(method) || c.s.builtinNames[f] != "" { // pxrun's own metamethods have no name.
+				c.reportChange()
+			}
+		}
 	}
 }

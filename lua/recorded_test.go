@@ -348,7 +348,7 @@ func TestAStepThatCannotBeReplayedMustNotChangeOuterVariables(t *testing.T) {
 		clear(r.files)
 		_, err = r.process(src)
 		if refused {
-			require.ErrorContains(t, err, `the completed step "s" changes a variable outside itself in line `, body)
+			require.ErrorContains(t, err, `the completed step "s" may change a variable outside itself in line `, body)
 			assert.Empty(t, r.changes, body)
 		} else {
 			require.NoError(t, err, body)

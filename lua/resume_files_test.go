@@ -171,3 +171,30 @@ func (r *recordedRun) addStoredEntry(about replay.Kind, stored string) {
 	require.NoError(r.t, json.Unmarshal([]byte(stored), &e))
 	r.journal = append(r.journal, e)
 }
+
+func TestAKeptFileSurvivesAnEditThatHidesItsWriteFromTheDryRun(t *testing.T) {
+	const write, rest = ` h:write("/conf", "yes") `, ` h:run("need ready")`
+	for _, edited := range []string{
+		`if h:run("show x").stdout == "yes" then` + write + `end`,
+		`assert(h:run("show x").stdout == "yes")` + write,
+		`h:write("/conf", h:run("show x").stdout)`,
+	} {
+		r := newRecordedRun(t, "x")
+		r.choice = resume.ChoiceContinue
+		for range 2 {
+			_, err := r.process(write + rest)
+			require.ErrorContains(t, err, "not ready")
+			r.conf = "repaired"
+		}
+		r.edited = true
+		r.choice = ""
+		r.flags["ready"] = true
+		_, err := r.process(edited + rest)
+		if errors.Is(err, errDoubt) {
+			r.choice = resume.ChoiceContinue
+			_, err = r.process(edited + rest)
+		}
+		require.NoError(t, err, edited)
+		assert.Equal(t, "repaired", r.conf, edited)
+	}
+}

@@ -76,6 +76,8 @@ type session struct {
 	onPurpose   bool     // the error under way comes from error, assert or fail
 	guestChecks guestChecks
 	order       *itemOrder // nil outside a parallel
+	// builtinNames has the original names of the Go functions, such as "table.insert", for findOuterChange.
+	builtinNames map[*lua.LFunction]string
 
 	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
 	guests    map[lua.LValue]guestObject // by their tables
@@ -143,6 +145,9 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 	s.open()
 	if s.preview = preview.Of(ctx); s.preview != nil {
 		s.watchGlobals()
+	}
+	if s.root != nil {
+		s.nameBuiltins()
 	}
 	s.state.SetContext(s.meter)
 	return s

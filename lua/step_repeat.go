@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -45,16 +46,19 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 func (s *session) handleFailedReplay(
 	l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults,
 ) []lua.LValue {
-	if line := s.findOuterChange(f); line > 0 {
-		s.failStepResume(l, fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope)))
+	change := s.findOuterChange(f)
+	if change.line > 0 {
+		s.failStepResume(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
 	}
 	if scope.Divergence() == replay.Lost { // nothing suggests that the step has changed
+		s.restoreGuestFields(l, scope, change.guests)
 		return s.useRecordedStepResults(l, name, recorded)
 	}
 	file, line := s.currentLine(l)
 	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
 	if !scope.FollowsRetry() {
 		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
+		s.restoreGuestFields(l, scope, change.guests)
 		return s.useRecordedStepResults(l, name, recorded)
 	}
 	if reopened := scope.Reopen(); !reopened { // some work would be done twice
@@ -63,6 +67,27 @@ func (s *session) handleFailedReplay(
 	scope.Warn(differs + ", so it runs again")
 	delete(s.random, scope.Name()) // the step draws its random numbers from the start again
 	return s.runStep(l, name, f)
+}
+
+// restoreGuestFields updates guests as the method calls of a skipped step did. Otherwise g.node and g.host would still be
+// the node from before a g:migrate in that step.
+func (s *session) restoreGuestFields(l *lua.LState, step *replay.Scope, guests map[*lua.LTable]bool) {
+	if len(guests) == 0 {
+		return
+	}
+	for _, result := range step.RecordedResults() {
+		var stored storedResults
+		if json.Unmarshal([]byte(result), &stored) != nil || stored.Guest == nil {
+			continue // The result is lost, or does not come from a guest's method.
+		}
+		id := decodeGuestFields(stored.Guest)["id"]
+		for guest := range guests {
+			if s.guests[guest].Fields()["id"] == id {
+				s.must(l, s.attachGuest(guest, stored.Guest))
+				s.refreshGuestFields(l, guest)
+			}
+		}
+	}
 }
 
 // useRecordedStepResults converts the results to Lua values, after checking that nobody has replaced a guest in them.
@@ -96,7 +121,7 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 }
 
 const (
-	cannotReplay = "the run cannot be resumed: the completed step %q changes a variable outside itself in line %d, " +
+	cannotReplay = "the run cannot be resumed: the completed step %q may change a variable outside itself in line %d, " +
 		"and cannot be replayed, because %s"
 	otherValues = "a retried operation returned different values, so the step now makes different calls. Start a new run"
 )

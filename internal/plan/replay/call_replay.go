@@ -17,7 +17,7 @@ import "errors"
 const mustExecute = ""
 
 // Replay returns the results that an earlier process has recorded, or "" if the call must be executed. line returns
-// the script's position for a warning. The only possible error is ErrLost.
+// the script's position for a warning. It fails only if the result is lost.
 func (c *Call) Replay(line func() string) (string, error) {
 	s := c.scope
 	recorded := c.recordedCall()
@@ -51,11 +51,20 @@ func (c *Call) Replay(line func() string) (string, error) {
 func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
 	inCompletedStep := s.IsRerun()
 	listsGuests := recorded.Kind == Selection // the repeated work must cover the same guests
-	if inCompletedStep || listsGuests {
+	if inCompletedStep || listsGuests || s.isUnannouncedRepeat(recorded) {
 		return false
 	}
 	return recorded.mustRepeat || s.resultsOutdated
 }
+
+// isUnannouncedRepeat reports whether the plan has shown a change as skipped, and Reopen has let its step run again since.
+// Such a change stays finished. Call it with mu held.
+func (s *Scope) isUnannouncedRepeat(recorded *pastCall) bool {
+	return recorded.Kind == Change && s.redone[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
+}
+
+var errUnannouncedRepeat = errors.New("the run cannot be resumed: this script line has finished, but would have to run again, " +
+	"because its result was secret or is stored on another controller. Check the hosts, and start a new run")
 
 // ErrLost refuses a resume that needs the first answer to a read, and does not have it.
 var ErrLost = errors.New("the run cannot be resumed: the run's own changes may have altered the data that this script line has read. " +
@@ -67,6 +76,9 @@ var ErrLost = errors.New("the run cannot be resumed: the run's own changes may h
 func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
 	if s.IsRerun() {
 		return nil // the interpreter executes no call in a completed step, and abandons the rerun instead
+	}
+	if s.isUnannouncedRepeat(recorded) {
+		return errUnannouncedRepeat
 	}
 	if recorded.onlyReads() && !s.IsDryRun() && s.past.isAltered(recorded) {
 		return ErrLost
@@ -114,6 +126,11 @@ func (s *Scope) skipTasks(recorded *pastCall) {
 
 // IsRecorded reports whether an earlier process has made the call.
 func (c *Call) IsRecorded() bool { return c.recordedCall() != nil }
+
+// FinishedBefore reports whether an earlier process has finished the call. c may be nil.
+func (c *Call) FinishedBefore() bool {
+	return c != nil && c.IsRecorded() && c.recordedCall().isFinished()
+}
 
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {

@@ -1,6 +1,10 @@
 package replay
 
-import "github.com/pxrun/pxrun/internal/plan/resume"
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // If somebody has changed a file that a Lua runbook wrote, the user can choose to keep that file when resuming. This file
 // follows that choice through its life:
@@ -46,8 +50,7 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 }
 
 // releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
-// record is the dry run that has replayed every recorded call.
-func (r *reviewer) releaseEditedFiles(record *dryRun) {
+func (r *reviewer) releaseEditedFiles(dry *dryRun) {
 	for _, c := range r.calls {
 		if !c.keepsFile {
 			continue
@@ -55,7 +58,7 @@ func (r *reviewer) releaseEditedFiles(record *dryRun) {
 		if r.hasEditedSources(c) {
 			r.releaseFile(c)
 		} else if r.cfg.Edited {
-			r.reviewKeptWrite(c, record)
+			r.reviewKeptWrite(c, dry)
 		}
 	}
 }
@@ -63,11 +66,12 @@ func (r *reviewer) releaseEditedFiles(record *dryRun) {
 func (r *reviewer) releaseFile(c *pastCall) {
 	c.keepsFile = false
 	r.decideRetry(c)
+	r.updatePrediction()
 }
 
 // reviewKeptWrite releases a file if the edit of the script has changed the arguments of its write. If a newer result of
 // an earlier call could also explain the new arguments, the user chooses again.
-func (r *reviewer) reviewKeptWrite(c *pastCall, record *dryRun) {
+func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 	if _, stillMade := r.described[c.address()]; stillMade {
 		return
 	}
@@ -75,12 +79,16 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, record *dryRun) {
 		r.described[c.address()] = description // the rest of the review must not regard the write as removed
 		return
 	}
-	write := record.findWriteAfterNewInput(c)
-	if write == nil {
+	write := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.source != nil && v.source.address() == c.address() })
+	if write < 0 {
+		return // The real run may still reach the write, so the file stays kept.
+	}
+	isNewInput := func(v *visit) bool { return dry.isNewInputOf(c, v) }
+	if !slices.ContainsFunc(dry.visits[:write], isNewInput) {
 		r.releaseFile(c)
 		return
 	}
-	r.described[c.address()] = r.described[write.address]
+	r.described[c.address()] = r.described[dry.visits[write].address]
 	r.derived[c.address()] = Answer{Value: NotInEffect}
 	r.putFileInDoubt(c)
 	if r.choice == resume.ChoiceStartOver {
@@ -88,21 +96,11 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, record *dryRun) {
 	}
 }
 
-// findWriteAfterNewInput returns the visit of a kept write if the script has first used a result that is newer than the
-// write's last recorded arguments. Otherwise it returns nil.
-func (dry *dryRun) findWriteAfterNewInput(kept *pastCall) *visit {
-	hasNewInput := false
-	for _, v := range dry.visits {
-		if v.source == nil {
-			continue
-		}
-		if hasNewInput && v.source.address() == kept.address() {
-			return v
-		}
-		isInput := v.source.onlyReads() || dry.outputUsed[v.address]
-		if isInput && v.source.position > max(kept.position, kept.skippedPosition) {
-			hasNewInput = true
-		}
+// isNewInputOf reports whether an earlier call may have given a kept write other arguments than it last had.
+func (dry *dryRun) isNewInputOf(kept *pastCall, earlier *visit) bool {
+	if earlier.source == nil {
+		return true // The dry run has guessed the result, or has read it anew.
 	}
-	return nil
+	isInput := earlier.source.onlyReads() || dry.outputUsed[earlier.address]
+	return isInput && earlier.source.position > max(kept.position, kept.skippedPosition)
 }

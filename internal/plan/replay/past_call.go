@@ -35,6 +35,7 @@ type pastCall struct {
 	startsOver       bool // the review has arranged that the call runs again
 	keepsFirstAnswer bool // the answer has changed, but the first one stays if the user chooses to continue
 	fileChanged      bool // somebody has changed the file that the call wrote
+	mayRepeat        bool // the real run may make the change again, although the prediction does not
 }
 
 func (c *pastCall) address() address { return address{c.Scope, c.Key} }

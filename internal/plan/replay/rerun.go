@@ -100,3 +100,16 @@ func (s *Scope) Reopen() bool {
 	s.redone[s.name] = true
 	return true
 }
+
+// RecordedResults returns the results of the calls in a scope and in the scopes inside it, in the order of the journal.
+// A result that this controller lacks is "".
+func (s *Scope) RecordedResults() (results []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.past.order {
+		if c != nil && s.past.isInside(c.Scope, s.name) {
+			results = append(results, s.valueOf(c.Entry))
+		}
+	}
+	return results
+}

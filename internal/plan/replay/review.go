@@ -20,6 +20,8 @@ type Review struct {
 	// Refusal is an *OverwrittenError if no choice makes the resume safe.
 	Refusal error
 	entries []pendingEntry
+	// skipped has the calls that Items does not announce as running again.
+	skipped map[address]bool
 }
 
 // noChoice means that the user has not answered the questions of the resume.
@@ -42,7 +44,8 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.releaseEditedFiles(record)
 	r.updatePrediction()
 	r.reopenEditedSteps()
-	beforeRetries := r.prediction // later predictions also differ from the record through retried calls
+	r.releaseEditedFiles(r.prediction) // It reaches the writes in the reopened steps too.
+	beforeRetries := r.prediction      // later predictions also differ from the record through retried calls
 
 	// 3. Find the work that runs again because of failures, undos and edits.
 	hasNewFailure := r.past.hasUnreviewedFailure()
@@ -62,7 +65,8 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	if hasNewFailure {
 		r.addDecisions(Entry{Kind: Settled}) // later resumes do not review this failure again
 	}
-	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided}
+	r.markUnpredictedRepeats()
+	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided, skipped: r.skippedCalls()}
 }
 
 // reviewer is the state of ReviewPast.

@@ -66,6 +66,9 @@ func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
 
 // wasRemoved reports whether the edited script no longer makes a change that the run has begun.
 func (r *reviewer) wasRemoved(c *pastCall) bool {
+	if c.keepsFile {
+		return false // releaseEditedFiles has found no proof of an edit.
+	}
 	_, stillMade := r.described[c.address()]
 	failed := !c.isFinished() && r.past.isUnreviewed(c)
 	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))

@@ -1,11 +1,16 @@
 package replay
 
-import "github.com/pxrun/pxrun/internal/plan/resume"
+import (
+	"cmp"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // This file turns the review of a Lua runbook's recorded calls into the list that the plan of a resume shows: which
 // calls are skipped, are retried or start over, and which need a choice by the user. The list omits:
 //   - reads that have succeeded and whose result ("answer") is not in doubt;
-//   - calls that the script no longer makes, unless they need a choice.
+//   - calls that the script no longer makes, unless they need a choice, may run again, or write a kept file.
 
 // items returns that list, in the order of the calls.
 func (r *reviewer) items() (items []resume.Item) {
@@ -18,7 +23,8 @@ func (r *reviewer) items() (items []resume.Item) {
 		decision := r.shownDecision(c, facts)
 		asks := decision.Action == resume.Ask
 		description, stillMade := r.described[c.address()]
-		if !stillMade && !asks {
+		mayStillMatter := asks || c.mayRepeat || c.keepsFile
+		if !stillMade && !mayStillMatter {
 			continue
 		}
 		item := resume.Item{Decision: decision, Work: r.itemLabel(c), Host: description.Host}
@@ -38,6 +44,8 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 	label := "a call that the script no longer makes"
 	if description, stillMade := r.described[c.address()]; stillMade {
 		label = description.Work
+	} else if c.mayRepeat || c.keepsFile {
+		label = cmp.Or(strings.Join(c.Tasks, ", "), "an earlier change") + " (if the script reaches it)"
 	}
 	if step := r.past.stepAround(c.Scope); step != "" {
 		return step + ": " + label
@@ -61,6 +69,9 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 	}
 	if v := r.prediction.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
 		facts.OutputLost = true // the change runs again although no other fact requires that
+	}
+	if c.mayRepeat && resume.Decide(facts, r.choice).Action == resume.Skip {
+		facts.FollowsChange = true
 	}
 	return resume.Decide(facts, r.choice)
 }

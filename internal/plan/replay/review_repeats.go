@@ -1,0 +1,46 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// A command that runs again may overwrite a person's repair, so the plan of a resume must announce it. The plan comes from
+// r.prediction, a dry run that has to guess the output of commands. The real run may therefore take another branch. This
+// file finds the finished changes that would run again there.
+
+// markUnpredictedRepeats sets pastCall.mayRepeat. It applies the rules of Call.Replay to the journal alone.
+func (r *reviewer) markUnpredictedRepeats() {
+	reviewed := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decided)))
+	var outdated []string // In these scopes, a change runs again for its lost result, and the later changes follow.
+	for _, c := range r.calls {
+		if c.Kind != Change || c.keepsFile || reviewed.staysInCompletedStep(c.Scope) {
+			continue
+		}
+		if isLost := r.log.valueOf(c.Entry) == ""; isLost && !slices.Contains(outdated, c.Scope) {
+			outdated = append(outdated, c.Scope)
+		}
+		isOutdated := slices.ContainsFunc(outdated, func(scope string) bool { return r.past.restartsWith(c.Scope, scope) })
+		if r.prediction.reached[c.address()] == nil || r.prediction.replays(c) {
+			c.mayRepeat = isOutdated || reviewed.calls[c.address()].mustRepeat
+		}
+	}
+}
+
+// staysInCompletedStep reports whether a step around the scope is completed, and has not been reopened.
+func (p *past) staysInCompletedStep(scope string) bool {
+	return slices.ContainsFunc(p.stepsAround(scope), func(step string) bool {
+		_, completed := p.completedAt[step]
+		return completed && !p.reopened[step]
+	})
+}
+
+// skippedCalls returns Review.skipped.
+func (r *reviewer) skippedCalls() map[address]bool {
+	skipped := map[address]bool{}
+	for _, c := range r.calls {
+		skipped[c.address()] = r.shownDecision(c, *r.factsOf(c)).Action == resume.Skip
+	}
+	return skipped
+}
