@@ -88,3 +88,17 @@ func (t *target) HasEarlierChange(matches func(id string) bool) bool {
 		return entry.Kind == progress.Began && matches(entry.Change)
 	})
 }
+
+// RepeatsWork implements ability.Resumed. The file module uses it to save a copy of a path that it removes again.
+func (t *target) RepeatsWork(changeID string) bool {
+	past := t.e.cfg.Past
+	return past != nil && slices.ContainsFunc(past.Progress, func(entry progress.Entry) bool {
+		if entry.Step != t.n.task.Path {
+			return false
+		}
+		if entry.Kind == progress.Began { // In a loop, the recorded ID ends with "[ITEM]".
+			return entry.Change == changeID || strings.HasPrefix(entry.Change, changeID+"[")
+		}
+		return entry.Kind == progress.Completed && (entry.Host == t.Host().Name || t.n.once())
+	})
+}

@@ -173,6 +173,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if r := refuseFile(t.Host().Name, fileArgs{Path: have.path, State: a.State}); r != nil {
 		return nil, r
 	}
+	noteAbsence(t, a.Path, have)
 	if a.copiesTree() {
 		return a.planCopy(ctx, t, logins, have)
 	}
@@ -248,8 +249,11 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 		changes[0].Slots = slotOf(host, have.path, true)
 	}
 	changes[0].Intent = a.intent(have, todo, want)
+	old := overwrittenFile{path: a.Path, size: have.size, shared: have.shared, hasBackup: a.Backup}
 	if todo.overwritesFile(have) {
-		overwrittenFile{path: a.Path, size: have.size, shared: have.shared, hasBackup: a.Backup}.addResumeCopy(t, &changes[0])
+		old.addResumeCopy(t, &changes[0])
+	} else if todo.removesFile(have) {
+		old.addRemovalCopy(ctx, t, &changes[0])
 	}
 	if changes, err = guardPath(ctx, logins, cleared.keepKeys(t, changes), a.touches(have)); err != nil {
 		return nil, err

@@ -40,6 +40,10 @@ func (w fileWork) overwritesFile(have state) bool {
 	return have.kind == "file" && w.action == module.Update && (w.content || w.replace)
 }
 
+func (w fileWork) removesFile(have state) bool {
+	return have.kind == "file" && w.action == module.Delete
+}
+
 // happensOnce reports whether only the first of the hosts that share a path may do the work.
 func (w fileWork) happensOnce(a fileArgs) bool { return w.keepsCopy(a) || a.keepsExisting() }
 

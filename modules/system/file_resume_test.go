@@ -20,6 +20,8 @@ func (r resumedTarget) HasEarlierChange(matches func(string) bool) bool {
 	return slices.ContainsFunc(r.begun, matches)
 }
 
+func (r resumedTarget) RepeatsWork(changeID string) bool { return slices.Contains(r.begun, changeID) }
+
 // withRepairedFiles returns a lab host with the local file x and the shared file nas/x.
 func withRepairedFiles(t *testing.T) scratch {
 	t.Helper()
@@ -36,23 +38,29 @@ func (s scratch) resumeTask(task, begun string) error {
 	m := get(s.t, name)
 	changes, err := m.Plan(s.t.Context(), target, testkit.Args(s.t, m, s.args(args)))
 	require.NoError(s.t, err)
-	require.Len(s.t, changes, 1)
-	return changes[0].Apply(s.t.Context(), target)
+	require.NotEmpty(s.t, changes)
+	for _, change := range changes {
+		if err := change.Apply(s.t.Context(), target); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func TestAResumeSavesAFileThatItWritesAgain(t *testing.T) {
 	const content = `content = "new"`
 	for name, tt := range map[string]struct{ task, begun, saved string }{
-		"file":       {fileAt("x", content), "pve1//srv/x", "repaired"},
-		"loop":       {fileAt("x", content), "pve1//srv/x[a]", "repaired"},
-		"line":       {lineAt("x", `line = "new" | match = "rep"`), "pve1//srv/x", "repaired"},
-		"link":       {link("x", "y") + " | force = true", "pve1//srv/x", "repaired"},
-		"tree":       {fileAt("", sourceTree(t, "echo new >x")), "pve1//srv/x", "repaired"},
-		"shared":     {fileAt("nas/x", content), "pve2//srv/nas/x", "repaired"},
-		"other host": {fileAt("x", content), "pve2//srv/x", ""},
-		"other file": {fileAt("x", content), "pve1//srv/xy", ""},
-		"mode":       {fileAt("x", `mode = "0600"`), "pve1//srv/x", ""},
-		"removal":    {remove("x"), "pve1//srv/x", ""},
+		"file":          {fileAt("x", content), "pve1//srv/x", "repaired"},
+		"loop":          {fileAt("x", content), "pve1//srv/x[a]", "repaired"},
+		"line":          {lineAt("x", `line = "new" | match = "rep"`), "pve1//srv/x", "repaired"},
+		"link":          {link("x", "y") + " | force = true", "pve1//srv/x", "repaired"},
+		"tree":          {fileAt("", sourceTree(t, "echo new >x")), "pve1//srv/x", "repaired"},
+		"shared":        {fileAt("nas/x", content), "pve2//srv/nas/x", "repaired"},
+		"other host":    {fileAt("x", content), "pve2//srv/x", ""},
+		"other file":    {fileAt("x", content), "pve1//srv/xy", ""},
+		"mode":          {fileAt("x", `mode = "0600"`), "pve1//srv/x", ""},
+		"removal":       {remove("x"), "pve1//srv/x", "repaired"},
+		"first removal": {remove("x"), "pve1//srv/y", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := withRepairedFiles(t)
@@ -78,4 +86,21 @@ func TestAResumeOverwritesALargeFileOnlyWithABackup(t *testing.T) {
 	require.NoError(t, s.resumeTask(fileAt("x", `content = "new" | backup = true`), "pve1//srv/x"))
 	require.Equal(t, "new", s.sh("cat x"))
 	require.Equal(t, "70000000", s.sh("stat -c %s x.pxrun~"))
+}
+
+func TestAResumeSavesATreeThatItRemovesAgain(t *testing.T) {
+	s := withRepairedFiles(t)
+	s.sh("mkdir -p tree/sub; mv x tree/sub")
+	require.NoError(t, s.resumeTask(remove("tree")+" | recursive = true", "pve1//srv/tree"))
+	require.Equal(t, "repaired", s.sh("test ! -e tree && cat /var/backups/pxrun/resume.*/tree/sub/x"))
+}
+
+func TestAResumeDoesNotRemoveAgainWhatItCannotSave(t *testing.T) {
+	for _, obstacle := range []string{"truncate -s 70000000 x tree/x", "mkdir -p /var/backups; touch /var/backups/pxrun"} {
+		s := withRepairedFiles(t)
+		s.sh("mkdir tree; cp x tree; " + obstacle)
+		require.Error(t, s.resumeTask(remove("x"), "pve1//srv/x"))
+		require.Error(t, s.resumeTask(remove("tree")+" | recursive = true", "pve1//srv/tree"))
+		require.Equal(t, "tree/x\nx", s.sh("ls tree/x x"))
+	}
 }

@@ -68,7 +68,17 @@ func (a fileArgs) planRemoval(ctx context.Context, t module.Target, logins *logi
 		}
 		all = append(all, changes...)
 	}
+	if hasContent := len(names) > 1; hasContent {
+		overwrittenFile{path: a.Path, size: sizeOfTree(states), isTree: true}.addRemovalCopy(ctx, t, &all[0])
+	}
 	return predict(cleared.keepKeys(t, all), cleared.coming), nil
+}
+
+func sizeOfTree(states map[string]state) (size int64) {
+	for _, s := range states {
+		size += s.size
+	}
+	return size
 }
 
 // foreseeTree returns what will be below a directory after the earlier tasks, by relative name.

@@ -31,4 +31,7 @@ type Conditional interface {
 type Resumed interface {
 	// HasEarlierChange reports whether an earlier attempt has begun a change whose ID matches, in any task.
 	HasEarlierChange(matches func(id string) bool) bool
+	// RepeatsWork reports whether an earlier attempt has completed this task on this host, or has begun the task's
+	// change with this ID.
+	RepeatsWork(changeID string) bool
 }
