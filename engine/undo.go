@@ -327,7 +327,7 @@ func (e *Engine) undoOn(ctx context.Context, site *inventory.Site, p event.Pendi
 	}
 	k.mutating()
 	_, reads := k.conns()
-	res, err := reads.Run(ctx, c)
+	res, err := e.runUndoCommand(ctx, site, p, reads, c)
 	if err != nil {
 		return "", err
 	}

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -117,6 +119,42 @@ func TestAStartWaitsForABackupThatHasJustBegun(t *testing.T) {
 				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
 				require.EqualValues(t, 2, starts.Load())
 			})
+		})
+	}
+}
+
+func TestAnUndoOfAnEarlierReleaseWaitsForABackup(t *testing.T) {
+	t.Parallel()
+	function, err := os.ReadFile("testdata/start-60728455.txt")
+	require.NoError(t, err)
+	for _, script := range []string{
+		`pct status "$1" | grep -q running || pct start "$1"`,
+		string(function) + `pct status "$1" | grep -q running || start_guest pct "$1"`,
+	} {
+		start := func(id string) module.Change {
+			return module.Change{ID: "pve2/" + id, Undo: &module.Undo{
+				Host: "pve2", Apart: true, Guest: &module.Moved{Guest: "ct " + id, From: "pve2", To: "pve2"},
+				Command: transport.Command{Script: script, Argv: []string{id}, Timeout: startLimit},
+			}}
+		}
+		synctest.Test(t, func(t *testing.T) {
+			tgt := labWithContainers(t)
+			tgt.Must("pve2", "pct stop 100; pct stop 101")
+			tgt.BeginBackup("pve2", 100, "12m")
+			var meanwhile sync.WaitGroup
+			defer meanwhile.Wait()
+			meanwhile.Go(func() {
+				<-time.After(time.Minute)
+				assert.Equal(t, []string{"down"}, tgt.StartReports(100))
+				assert.NotEmpty(t, tgt.Lab.Guests().Where(101))
+			})
+			require.NoError(t, revertWithEngine(tgt, []module.Change{start("101"), start("100")}))
+			require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
+
+			tgt.Must("pve2", "pct stop 100; echo 'lock: backup' >>/etc/pve/lxc/100.conf")
+			began := time.Now()
+			require.Error(t, revertWithEngine(tgt, []module.Change{start("100")}))
+			require.Less(t, time.Since(began), time.Minute, "a stale lock is not waited for")
 		})
 	}
 }
