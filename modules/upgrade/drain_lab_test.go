@@ -148,11 +148,34 @@ func TestProxmoxVEIsAskedWhatCanMove(t *testing.T) {
 		tgt := drainLab(t, nil)
 		addGuest(t, tgt, "pve2", onSAN(100))
 		addGuest(t, tgt, "pve2", onSAN(101))
-		tgt.Fault(lab.Fault{Kind: "fail", Target: "pve2", Match: "pvesh get /nodes/pve2/qemu/101/migrate", Value: "255:a thing that is new keeps it here"})
+		tgt.Fault(lab.Fault{
+			Kind: "fail", Target: "pve2", Match: "pvesh get /nodes/pve2/qemu/101/migrate", Every: true,
+			Value: "255:a thing that is new keeps it here",
+		})
 		_, err := tgt.Plan(drainModule(), "")
 		require.ErrorContains(t, err, "vm 101 (guest101): the migration check failed: a thing that is new keeps it here")
 		require.NotContains(t, err.Error(), "vm 100")
 	})
+}
+
+func TestAFailedMigrationCheckIsRepeatedAndStopsNoGuest(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []lab.Fault{{Kind: "hang"}, {Kind: "fail", Value: "255:cluster not ready - no quorum?"}} {
+		synctest.Test(t, func(t *testing.T) {
+			tgt := drainLab(t, nil)
+			addGuest(t, tgt, "pve2", onSAN(100))
+			fault.Target, fault.Match = "pve2", "^pvesh get /nodes/pve2/qemu/100/migrate"
+			tgt.Fault(fault)
+			_, err := tgt.Plan(drainModule(), "")
+			require.NoError(t, err)
+			fault.Every = true
+			tgt.Fault(fault)
+			_, err = tgt.Plan(drainModule(), `policy = "shutdown"`)
+			require.ErrorContains(t, err, "guest:vm100")
+			_, err = tgt.Plan(drainModule(), `guests = { "100" = "shutdown" }`)
+			require.NoError(t, err)
+		})
+	}
 }
 
 // A check that hangs must not cost the others their answers.
@@ -163,7 +186,7 @@ func TestAHungPreconditionCheckRefusesOnlyItsVM(t *testing.T) {
 		for id := 100; id < 106; id++ {
 			addGuest(t, tgt, "pve2", onSAN(id))
 		}
-		tgt.Fault(lab.Fault{Kind: "hang", Target: "pve2", Match: "^pvesh get /nodes/pve2/qemu/100/migrate"})
+		tgt.Fault(lab.Fault{Kind: "hang", Target: "pve2", Match: "^pvesh get /nodes/pve2/qemu/100/migrate", Every: true})
 		_, err := tgt.Plan(drainModule(), "")
 		require.ErrorContains(t, err, "the migration preconditions of 100: timed out after 60 s")
 		require.NotContains(t, err.Error(), "vm 101")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
@@ -21,11 +23,35 @@ const (
 	// checksAtOnce bounds the questions to a node that are under way at a time.
 	checksAtOnce = 4
 	checkTimeout = time.Minute
+	// checkRetryPause is the time before a failed check is repeated.
+	checkRetryPause = 5 * time.Second
 )
 
 // ReadPreconditions asks a node about its machines, by id. The node must be the one that conn leads to: about others, Proxmox VE
 // would ask that node itself. If an answer is missing, the error says why. Answers may share their maps and slices.
+//
+// A check that fails or hangs is repeated once. Proxmox VE reports every obstacle to a migration in a successful answer,
+// so a failure says nothing about the VM (qemu-server 9, API2/Qemu.pm, migrate_vm_precondition).
 func ReadPreconditions(ctx context.Context, node string, conn transport.Conn, ids []int) (map[int]Preconditions, error) {
+	answers, err := readPreconditionsOnce(ctx, node, conn, ids)
+	failed := lists.Filter(ids, func(id int) bool {
+		p, answered := answers[id]
+		return !answered || p.isWorthRepeating()
+	})
+	if len(failed) == 0 || wait.Sleep(ctx, checkRetryPause) != nil {
+		return answers, err
+	}
+	repeated, err := readPreconditionsOnce(transport.Afresh(ctx), node, conn, failed)
+	maps.Copy(answers, repeated)
+	return answers, err
+}
+
+// isWorthRepeating reports whether the check has failed for another reason than a lock, for which the caller waits.
+func (p Preconditions) isWorthRepeating() bool {
+	return p.Refused != "" && p.NotUnderstood == nil && !lockedForm.MatchString(p.Refused)
+}
+
+func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn, ids []int) (map[int]Preconditions, error) {
 	// Equal answers are parsed once: most VMs of a node get the same, and it lists every other node twice.
 	out, parsed := map[int]Preconditions{}, map[reply]Preconditions{}
 	var failed error

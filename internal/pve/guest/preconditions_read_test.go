@@ -2,13 +2,16 @@ package guest
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
-func TestEachVMGetsItsOwnPreconditions(t *testing.T) {
+func TestEachVMGetsItsOwnPreconditions(t *testing.T) { synctest.Test(t, testOwnPreconditions) }
+
+func testOwnPreconditions(t *testing.T) {
 	conn := testkit.NewConn(t, "pve1")
 	for id, r := range map[string]testkit.Reply{
 		"100": {Stdout: `{"running":1}`},

@@ -247,8 +247,7 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 	// Memory that is short is no property of the guest: it stops only if that was said of this very guest.
 	short := slices.ContainsFunc(blocks, func(b Block) bool { return b.Gate == MemoryGate })
 	// The same holds for a guest that may well be able to move.
-	certain := func(b Block) bool { return b.Code != guest.UnknownOption && b.Code != guest.StateUnknown }
-	short = short || !slices.ContainsFunc(blocks, certain)
+	short = short || !slices.ContainsFunc(blocks, Block.isCertain)
 	switch {
 	case !short && m.blockPinned(l):
 	case l.otherwise == Shutdown && !short:
@@ -294,7 +293,7 @@ func (m *sim) byManager(all []leaving) {
 		p := &m.places[to]
 		if p.unfit != "" {
 			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would migrate the guest to " + p.name + ", and " + p.unfit,
-				Want: "a node whose state is known", Look: "ha-manager status"}})
+				Want: "a node whose state is known", Look: "ha-manager status", unreadTarget: p.isUnreadTarget()}})
 			continue
 		}
 		if why := m.goesBackTooFar(r, r.at); why != "" && m.ha.failback[r.SID()] {
@@ -341,7 +340,7 @@ var policyRemedies = map[guest.Code]string{
 	guest.StorageContent:    "add the content type to the storage, or move the volume",
 	guest.LocalPath:         "",
 	guest.StorageKind:       "move the disk first, with the module move_disk",
-	guest.MoveRefused:       "resolve the problem that Proxmox VE reports",
+	guest.MoveRefused:       "fix the cause on the guest's node and try again, or migrate or shut down the guest yourself",
 	guest.TargetLacks:       "provide a node that can run the guest, or change the guest's config",
 	guest.MappingMissing:    "add the device of another node to the mapping, if the device supports live migration",
 	guest.BridgeMissing:     "create the bridge on another node",

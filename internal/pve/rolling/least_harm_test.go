@@ -1,6 +1,7 @@
 package rolling
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -118,6 +119,21 @@ func TestAFailedCheckGetsNoPolicy(t *testing.T) {
 	w := withGuest()
 	w.s.Preconditions = map[int]guest.Preconditions{100: {Refused: "timeout"}}
 	require.Empty(t, firstPolicy(t, w.prove()))
+}
+
+func TestADefaultPolicyNeedsACertainObstacle(t *testing.T) {
+	failCheck := func(w *world) { w.s.Preconditions = map[int]guest.Preconditions{100: {Refused: "timeout"}} }
+	hideTargets := func(w *world) { w.s.Site.Nodes["b"].Memory, w.s.Site.Nodes["c"].Err = 0, errors.New("timeout") }
+	fate := func(w *world, policy Policy, fault func(*world)) Fate {
+		w.s.Policies.Default = policy
+		fault(w)
+		return Targets(w.s, "a", nil)[0].Fate
+	}
+	for _, policy := range []Policy{Shutdown, Leave} {
+		require.Equal(t, Blocked, fate(withGuest(), policy, failCheck), policy)
+		require.Equal(t, Blocked, fate(withGuest(), policy, hideTargets), policy)
+	}
+	require.Equal(t, StopsIt, fate(withGuest(device), Shutdown, failCheck))
 }
 
 func TestAnOfflineTargetIsTemporary(t *testing.T) {

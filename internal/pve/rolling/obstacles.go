@@ -32,6 +32,15 @@ func (b Block) weight() weight {
 	}
 }
 
+// isCertain reports whether an obstacle proves that the guest cannot migrate. Only then may a default policy stop the guest.
+func (b Block) isCertain() bool {
+	doubts := []guest.Code{guest.UnknownOption, guest.StateUnknown, guest.MoveRefused}
+	return !b.unreadTarget && !slices.Contains(doubts, b.Code)
+}
+
+// isUnreadTarget reports whether only a failed read keeps guests from a node.
+func (p *place) isUnreadTarget() bool { return p.readFailed && !p.out && !p.drained && !p.maintained }
+
 // sortByWeight puts the obstacle first that decides what happens to a guest.
 func sortByWeight(blocks []Block) {
 	slices.SortStableFunc(blocks, func(a, b Block) int { return cmp.Compare(b.weight(), a.weight()) })

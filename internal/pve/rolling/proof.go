@@ -209,6 +209,8 @@ type Block struct {
 	drive string
 	// temporary says that the block may end when all nodes are in service and have the same versions.
 	temporary bool
+	// unreadTarget says that a node that could not be read might take the guest.
+	unreadTarget bool
 }
 
 func (b Block) String() string {

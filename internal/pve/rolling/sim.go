@@ -48,6 +48,8 @@ type place struct {
 	capacity, free int64
 	// unfit is why no guest may come, ever; "" if one may.
 	unfit string
+	// readFailed says that the node is online, and is unfit because it could not be read.
+	readFailed bool
 	// fitAfterwards says that its maintenance is all that makes it unfit.
 	fitAfterwards bool
 	// out says that it is away right now; back that nothing more is done to it in this run; maintained that it is in maintenance.
@@ -126,8 +128,10 @@ func (m *sim) place(name string) place {
 		p.unfit = name + " was not queried"
 	case asked.Err != nil:
 		p.unfit = asked.Err.Error()
+		p.readFailed = true
 	case asked.Memory <= 0:
 		p.unfit = "the memory size of " + name + " could not be read"
+		p.readFailed = true
 	default:
 		p.capacity = asked.Memory
 		p.keep(asked.Kept + m.s.Reserve.of(asked.Memory))

@@ -34,6 +34,7 @@ func (m *sim) blocks(v *mover) []Block {
 		if to == v.r.at {
 			continue
 		}
+		first.unreadTarget = first.unreadTarget || p.isUnreadTarget()
 		why, lacks := m.lacks(v, to, &first)
 		if lacks > 0 && (short < 0 || lacks < short) {
 			short = lacks
