@@ -51,7 +51,7 @@ func (b nextBoot) Install(m journal.Meta) error { return b.with(m, b.a.Boot.Inst
 func (b nextBoot) Remove(run string) error      { return b.a.Boot.Remove(run) }
 
 func (b nextBoot) Controller() *controller.Controller {
-	later := &app{Streams: b.a.Streams, global: b.a.global, logger: b.a.logger}
+	later := &app{Streams: b.a.Streams, global: b.a.global, logger: b.a.logger, logSecrets: b.a.logSecrets}
 	later.Environ, later.InTerminal = b.environ(), false
 	c := later.controller(b.network)
 	c.Secrets = &b.a.secrets

@@ -3,7 +3,6 @@ package cli
 import (
 	"io"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/readings"
@@ -17,15 +16,16 @@ func (a *app) openLog() (io.Closer, error) {
 		a.logger = slog.New(slog.DiscardHandler)
 		return io.NopCloser(nil), nil
 	}
-	f, err := os.OpenFile(a.global.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	f, err := readings.OpenLogFile(a.global.log)
 	if err != nil {
 		return nil, invalid("--log: %w", err)
 	}
+	a.logSecrets = &f.Found
 	a.logger = slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{
 		Level: slog.LevelDebug,
 		ReplaceAttr: func(_ []string, attr slog.Attr) slog.Attr {
 			if attr.Value.Kind() == slog.KindString {
-				attr.Value = slog.StringValue(a.secrets.Redact(attr.Value.String()))
+				attr.Value = slog.StringValue(f.Found.Redact(a.secrets.Redact(attr.Value.String())))
 			}
 			return attr
 		},
@@ -35,10 +35,10 @@ func (a *app) openLog() (io.Closer, error) {
 
 // logAnswers makes a connection log what the checks read.
 func (a *app) logAnswers(host string, conn transport.Conn) transport.Conn {
-	if a.global.log == "" {
+	if a.logSecrets == nil {
 		return conn
 	}
-	return transport.Trace(host, readings.Log(a.logger, &a.secrets))(conn)
+	return transport.Trace(host, readings.Log(a.logger, &a.secrets, a.logSecrets))(conn)
 }
 
 // traceDial logs the steps of connecting, and the exchanges with connected hosts.

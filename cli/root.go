@@ -34,6 +34,7 @@ type app struct {
 	secrets    secret.Redactor
 	logger     *slog.Logger
 	logFile    io.Closer
+	logSecrets *secret.Redactor // the credentials found in answers; nil without --log
 	command    string           // as it is written: "lab up"
 	still      bool             // the report has no live part: the terminal is a prompt's
 	typed      <-chan typedLine // a read of the terminal that is under way; those who ask take turns

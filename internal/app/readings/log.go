@@ -2,6 +2,7 @@ package readings
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 
@@ -17,7 +18,10 @@ var loggedRead = lazy.Compile(`^((h|u|i|f|ha|boot|well|zfs|ceph)_\w+|ceph|osds|m
 	`df|esps|nics|old_code|workers|conf|localconf|guests|GET /nodes/[^/]+/(storage|qemu/\d+/migrate))$`)
 
 // Log returns the tracer for one connection. It writes the masked answers of health checks and upgrades to a log, whenever they change.
-func Log(log *slog.Logger, secrets *secret.Redactor) func(transport.Traced) {
+//
+// It adds the credentials in all answers to found, with which the caller masks the log. They are kept apart from the run's
+// secrets, because a wrong guess there would also mask the commands of undos.
+func Log(log *slog.Logger, secrets, found *secret.Redactor) func(transport.Traced) {
 	var last sync.Map // of Answer, by Question
 	return func(t transport.Traced) {
 		if t.Err != nil {
@@ -25,12 +29,13 @@ func Log(log *slog.Logger, secrets *secret.Redactor) func(transport.Traced) {
 		}
 		reads := split(t)
 		for _, q := range sortedQuestions(reads) {
-			routine := loggedRead.MatchString(q.Name) && !strings.Contains(q.Command, "cat /etc/pve/storage.cfg") // plugins keep credentials there
-			if reads[q].Unread == "" && !routine {
-				continue
-			}
 			stored, _ := last.Swap(q, reads[q])
 			if before, known := stored.(Answer); known && before.repeats(reads[q]) {
+				continue
+			}
+			Learn(q, secrets.Redact(strings.Join(slices.Concat(reads[q].Output, reads[q].Stderr), "\n")), found)
+			routine := loggedRead.MatchString(q.Name) && !strings.Contains(q.Command, "cat /etc/pve/storage.cfg") // plugins keep credentials there
+			if reads[q].Unread == "" && !routine {
 				continue
 			}
 			a := maskAnswer(q, reads[q], secrets)
