@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -193,15 +194,21 @@ func bucketsOf(list []ceph.Bucket) []Bucket {
 	return out
 }
 
-// activeManager asks which manager is at work; "" if that cannot be told.
-func activeManager(ctx context.Context, conn transport.Conn) string {
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mgr", "stat", "-f", "json"}, Timeout: 30 * time.Second})
-	if err != nil || r.Exit != 0 {
-		return ""
+// activeManager returns the name of Ceph's active manager, or "" if there is none.
+func activeManager(ctx context.Context, conn transport.Conn) (string, error) {
+	command := transport.Command{
+		Argv:    []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mgr", "stat", "-f", "json"},
+		Timeout: 30 * time.Second,
+	}
+	r, err := conn.Run(ctx, command)
+	if err = cmp.Or(err, r.Err(command)); err != nil {
+		return "", err
 	}
 	var stat struct {
-		Active string `json:"active_name"`
+		Active *string `json:"active_name"`
 	}
-	_ = json.Unmarshal(r.Stdout, &stat) // what makes no sense tells of no manager
-	return stat.Active
+	if json.Unmarshal(r.Stdout, &stat) != nil || stat.Active == nil {
+		return "", unread.Output("ceph mgr stat -f json", r.Out())
+	}
+	return *stat.Active, nil
 }

@@ -275,7 +275,11 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 	case !c.Answers:
 		return fmt.Errorf("Ceph is set up but is not responding, so the snapshot would be incomplete: %s (check: ceph -s)", c.Silence) //nolint:staticcheck // a name
 	default:
-		r.Ceph = cephOf(c, r.ceph, activeManager(ctx, conns[c.From]))
+		manager, err := activeManager(ctx, conns[c.From])
+		if err != nil {
+			r.note("the active Ceph manager could not be determined: %v", err)
+		}
+		r.Ceph = cephOf(c, r.ceph, manager)
 		for _, o := range r.Ceph.OSDs {
 			if o.Device == "" {
 				r.note("the disk of osd.%d could not be determined", o.ID)

@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/unread"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -68,7 +70,7 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 		}
 	}
 	if line := said.unknownLine(lines); line != "" && r.Exit == 0 {
-		return said, fmt.Errorf("%s: lease: %w", host, unread.Output("sh", line))
+		return said, unreadRefusal(host, unread.Output("sh", line), "ssh "+host+" true")
 	}
 	// If the script ended early, another run may have the cluster's lease.
 	if said.local == "" || (said.cluster == "" && verb == "take") {
@@ -76,6 +78,16 @@ func (l *Locker) verdict(host, verb string, r transport.Result) (said answer, er
 			errors.Join(r.Err(transport.Command{Argv: []string{"sh"}}), errors.New(strings.TrimSpace(string(r.Stderr)))))
 	}
 	return said, nil
+}
+
+// unreadRefusal names a lease that is not understood. Nothing can accept the problem, because another run may hold the lease.
+func unreadRefusal(host string, cause *unread.Error, checkCommand string) *module.Refusal {
+	u := forms.Unread{Error: cause, Weight: forms.Essential}
+	problem := u.Problem(host)
+	problem.Subject = "lease"
+	return &module.Refusal{
+		Host: host, Gate: "read the lease", Saw: u.Saw(), Want: forms.Want, Look: checkCommand, Fix: u.Remedy(), Problem: problem.Name(),
+	}
 }
 
 // grants are the words with which the script lets a run go on.

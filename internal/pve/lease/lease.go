@@ -198,7 +198,7 @@ func (l *Locker) conflict(host, file, left, text string) *conflict {
 	seconds, err := strconv.Atoi(left)
 	if err != nil {
 		if strings.TrimSpace(text) != "" && !json.Valid([]byte(text)) {
-			c.damage = unread.Output(file, text)
+			c.damage = unreadRefusal(host, unread.Output(file, text), c.locked.Look)
 		}
 		return c
 	}
