@@ -38,6 +38,7 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 		}
 		return servers.RunsOn(g)
 	})
+	outage = servers.WithPossibleNodeClients(outage, node, servers.RunsOn) // this covers the clients of the node's guests
 	var refusals module.Refusals
 	for _, h := range outage.Harms {
 		h.Fix = "migrate " + h.Server.String() + " to another node first"
@@ -64,8 +65,9 @@ func readServers(ctx context.Context, t module.Target, nodes []string) (infra.Se
 	if err != nil {
 		return infra.Servers{}, err
 	}
-	locations, err := gates.Locate(ctx, t, nodes)
+	locations, coverage, err := gates.Locate(ctx, t, nodes)
 	servers := infra.New(site, gates.ServerRoles(t, site, locations))
 	servers.Exports = infra.FindExports(site, locations)
+	servers.Coverage = coverage
 	return servers, err
 }

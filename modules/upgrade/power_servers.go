@@ -22,12 +22,13 @@ import (
 // readPowerViewWithServers calls readPowerView, and meanwhile asks the nodes where their servers are.
 func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
 	var locations []infra.Location
+	var coverage infra.Coverage
 	var locateErr error
 	var locating conc.WaitGroup
 	locating.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
-		locations, locateErr = gates.Locate(ctx, t, nodes)
+		locations, coverage, locateErr = gates.Locate(ctx, t, nodes)
 	})
 	v := readPowerView(ctx, t, nodes, within)
 	locating.Wait()
@@ -35,6 +36,10 @@ func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []stri
 		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+locateErr.Error())
 	}
 	v.orderServers(t, locations)
+	for _, node := range v.unreachableNodes { // such a node has its own problem
+		delete(coverage, node)
+	}
+	v.servers.Coverage = coverage
 	return v
 }
 
@@ -98,7 +103,7 @@ func (s *clusterStop) lastGuests() (last, servers []int) {
 }
 
 // serverVerdicts reports the servers that cluster_start could not start, because their dependencies are circular.
-// It also reports the guests whose disks need a manual login.
+// It also reports the guests whose disks need a manual login, or whose servers are unknown.
 func (s *clusterStop) serverVerdicts() (all []gates.Verdict) {
 	for _, g := range s.servers.Guests() {
 		if s.runs(g) && s.servers.Circular(g) {
@@ -109,6 +114,9 @@ func (s *clusterStop) serverVerdicts() (all []gates.Verdict) {
 		for _, harm := range s.servers.WithLostLogins(infra.Outage{}, node, s.servers.RunsOn).Harms {
 			all = append(all, gates.HarmVerdict(harm))
 		}
+	}
+	for _, harm := range s.servers.WithPossibleGuestClients(infra.Outage{}, s.runs).Harms {
+		all = append(all, gates.HarmVerdict(harm))
 	}
 	return all
 }

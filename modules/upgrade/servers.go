@@ -22,6 +22,7 @@ type serverLocator struct {
 	mu sync.Mutex
 
 	locations []infra.Location
+	coverage  infra.Coverage
 	complete  bool         // at least one node has answered
 	failure   error        // of the latest answer
 	unread    unreadByNode // output that was not understood
@@ -39,6 +40,7 @@ func (l *serverLocator) add(node string, found []infra.Location, err error) {
 	l.locations = append(l.locations, found...)
 	l.complete = l.complete || err == nil
 	l.failure = err
+	l.coverage[node] = gates.LocatorAnswer(l.t, err)
 	l.unread.add(node, forms.In(err))
 }
 
@@ -48,6 +50,7 @@ func (w *world) findServers(l *serverLocator) {
 	if noNodeAnswered := !l.complete && l.failure != nil; noNodeAnswered {
 		w.Unread["the neighbour tables"] = l.failure.Error()
 	}
+	w.servers.Coverage = l.coverage
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)        // what each guest provides
 	w.servers.Exports = infra.FindExports(w.Site, l.locations)           // what the nodes themselves provide
 	w.servers.ManualLogins = infra.FindManualLogins(w.Site, l.locations) // remote disks that a boot does not reconnect
@@ -58,6 +61,7 @@ func (w *world) findServers(l *serverLocator) {
 func (w *world) addRecordedServers(records ...*ledger) {
 	before := w.servers
 	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
+	w.servers.Coverage = before.Coverage
 	w.servers.Exports = before.Exports
 	w.servers.ManualLogins = before.ManualLogins
 }

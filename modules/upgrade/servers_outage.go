@@ -44,6 +44,7 @@ func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	if comesBack := !e.args.Permanent; comesBack {
 		o = e.w.servers.WithLostLogins(o, e.node, nodeAfterDrain)
 	}
+	o = e.w.servers.WithPossibleNodeClients(o, e.node, nodeAfterDrain)
 	return e.w.servers.WithNodeDown(o, e.node, nodeAfterDrain)
 }
 
@@ -56,6 +57,7 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 	}
 	w, err := readClusterWithRecords(ctx, t, node, o.Away)
 	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
+		o.Outage = outageWithoutQuorum(ctx, t, node)
 		return o, nil
 	}
 	if err != nil {
@@ -74,9 +76,42 @@ func withOutage(ctx context.Context, t module.Target, node string, o gateOptions
 // outage computes part 1, for both a drain and a reboot. fate says what happens to each server on the node. The result
 // includes a QDevice (the "arbiter") that the node's drain has already stopped.
 func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
-	o := w.servers.Without(node, fate)
+	o := outageOfGuests(w.servers, node, fate)
 	if losesQDevice := o.Arbiter != ""; !losesQDevice {
 		o.Arbiter = w.ledgers[node].StoppedArbiter()
+	}
+	return o
+}
+
+// outageOfGuests is what the known and the possible clients lose with the guests of a node.
+func outageOfGuests(servers infra.Servers, node string, fate func(guest.Guest) infra.Fate) infra.Outage {
+	isInterrupted := func(g guest.Guest) bool { return g.Node == node && fate(g) != infra.Runs }
+	return servers.WithPossibleGuestClients(servers.Without(node, fate), isInterrupted)
+}
+
+// outageWithoutQuorum finds the clients on other nodes that a reboot would harm in a cluster without quorum. Guests keep
+// running in such a cluster. The node's own guests are left to its shutdown, because pxrun cannot stop them in order.
+func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (o infra.Outage) {
+	nodes := t.Cluster().Nodes
+	locations, coverage, _ := gates.Locate(ctx, t, nodes) // coverage has the failures
+	answering := lists.Filter(nodes, func(name string) bool { return coverage[name] != infra.Silent })
+	if coverage[node] != infra.Complete {
+		delete(coverage, node)
+	}
+	for _, from := range answering {
+		site, err := gates.ReadPossiblyStaleGuests(ctx, t, from, answering)
+		if err != nil {
+			continue
+		}
+		servers := infra.New(site, gates.ServerRoles(t, site, locations))
+		servers.Coverage = coverage
+		return o.WithHarms(outageOfGuests(servers, node, func(guest.Guest) infra.Fate { return infra.Dies }).Harms...)
+	}
+	// Without the configurations, any of the node's guests may be the server that another node uses.
+	for _, client := range infra.ClientNodes(locations) {
+		if client != node {
+			o = o.WithHarms(infra.Unlocated(client, "its guests"))
+		}
 	}
 	return o
 }

@@ -74,7 +74,7 @@ func lookThrough(
 	var nodes map[string]*guest.Node
 	var told world // what Ceph told
 	settled := false
-	located := &serverLocator{t: t}
+	located := &serverLocator{t: t, coverage: infra.NewCoverage(names, away)}
 	var all conc.WaitGroup
 	all.Go(func() { w.seen = gates.ReadStates(ctx, asked, links, states) })
 	all.Go(func() {

@@ -13,7 +13,10 @@ var upgradeChecks = []Entry{
 	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, Outage: everyProblem},
 	{Name: "guest", Forms: []string{"guest:GUEST"}},
 	{
-		Name: "infrastructure", Forms: []string{"infrastructure:GUEST:REASON", "infrastructure:NODE:clients", "infrastructure:NODE:login"}, Accept: ByFullName,
+		Name: "infrastructure", Accept: ByFullName,
+		Forms: []string{
+			"infrastructure:GUEST:REASON", "infrastructure:NODE:clients", "infrastructure:NODE:login", "infrastructure:NODE:unlocated",
+		},
 		FailsLater: []string{"*"}, Outage: everyProblem,
 	},
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},

@@ -239,3 +239,11 @@ func (s Servers) WithNodeDown(o Outage, node string, runsOn func(guest.Guest) st
 	}})
 	return o
 }
+
+// ClientNodes are the nodes that use any storage server.
+func ClientNodes(locations []Location) (nodes []string) {
+	for _, l := range lists.Filter(locations, Location.isStorageServer) {
+		nodes = lists.AppendNew(nodes, l.node)
+	}
+	return nodes
+}

@@ -72,7 +72,9 @@ type Servers struct {
 	Exports
 	// ManualLogins is the result of FindManualLogins.
 	ManualLogins Exports
-	site         *guest.Site
+	// Coverage says which nodes have reported their servers.
+	Coverage Coverage
+	site     *guest.Site
 	// storages are those that fail without each server.
 	storages map[int][]config.Section
 	mounts   map[int][]Mount

@@ -2,6 +2,7 @@ package infra
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -35,6 +36,8 @@ type Harm struct {
 	Problem checks.Problem
 	// MustStay says that there is no harm if the server goes down with its node, whose boot starts it.
 	MustStay bool
+	// MayPass says that the harm comes from a failed read, which may succeed later.
+	MayPass bool
 }
 
 // Outage is what a cluster loses with some guests.
@@ -44,6 +47,16 @@ type Outage struct {
 	// Backups says that a storage for backups goes down.
 	Backups bool
 	Harms   []Harm
+}
+
+// WithHarms adds the harms whose problems the outage does not have yet.
+func (o Outage) WithHarms(harms ...Harm) Outage {
+	for _, h := range harms {
+		if !slices.ContainsFunc(o.Harms, func(known Harm) bool { return known.Problem.Name() == h.Problem.Name() }) {
+			o.Harms = append(slices.Clip(o.Harms), h)
+		}
+	}
+	return o
 }
 
 // Without is Judge for one node: fate is asked only for the guests that run there.

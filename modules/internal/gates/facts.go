@@ -100,6 +100,7 @@ const witnesses = 2
 // reader collects facts.
 type reader struct {
 	locations []infra.Location // guarded by mu
+	coverage  infra.Coverage   // guarded by mu
 	// unlocated has a harm for each node whose locations are not understood. It is guarded by mu.
 	unlocated []infra.Harm
 
@@ -119,6 +120,9 @@ func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Fact
 	r.f.spares = offline.Nodes(t)
 	names := clusterOf(t, node)
 	r.f.States = make([]pve.NodeState, len(names))
+	if o.Clients {
+		r.coverage = infra.NewCoverage(names, o.Away)
+	}
 	all := pool.New().WithMaxGoroutines(64)
 	asked := 0
 	for i, name := range names {

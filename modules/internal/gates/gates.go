@@ -201,7 +201,7 @@ func Judge(f Facts, o Options) Judgement {
 	if o.StopsQDevice {
 		j.Verdicts = append(j.Verdicts, Decide(f.Node, o.Policy, f.fencingWithoutDevice()...)...)
 	}
-	for _, h := range slices.Concat(o.Outage.Harms, f.served.Harms) {
+	for _, h := range o.Outage.WithHarms(f.served.Harms...).Harms {
 		add(HarmVerdict(h))
 	}
 	for _, v := range f.ceph(o) {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -19,8 +20,10 @@ import (
 )
 
 // Locate asks nodes where their servers are. It fails if none gives a whole answer, or if an answer is not understood.
-func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Location, error) {
+// The other results are valid even then.
+func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Location, infra.Coverage, error) {
 	found := make([][]infra.Location, len(nodes))
+	answers := slices.Repeat([]infra.Answer{infra.Silent}, len(nodes))
 	errs := wait.All(nodes, 64, func(node string) error {
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
@@ -28,14 +31,20 @@ func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Locat
 		}
 		r, err := conn.Run(ctx, infra.Probe)
 		if err == nil {
-			found[slices.Index(nodes, node)], err = infra.Parse(node, r)
+			i := slices.Index(nodes, node)
+			found[i], err = infra.Parse(node, r)
+			answers[i] = infra.AnswerOf(err)
 		}
 		return err
 	})
 	if slices.Contains(errs, nil) {
 		errs = lists.Filter(errs, func(err error) bool { return forms.In(err) != nil })
 	}
-	return slices.Concat(found...), errors.Join(errs...)
+	coverage := infra.Coverage{}
+	for i, node := range nodes {
+		coverage[node] = answers[i]
+	}
+	return slices.Concat(found...), coverage, errors.Join(errs...)
 }
 
 // ServerRoles are the roles of the guests at some locations, and those that the target's cluster declares.
@@ -57,6 +66,7 @@ func ServerRoles(t module.Target, site *guest.Site, locations []infra.Location) 
 // HarmVerdict is the closed gate of a harm.
 func HarmVerdict(h infra.Harm) Verdict {
 	v := lasting(closed(infra.Check, h.Saw, h.Want, h.Look, h.Fix).about(h.Problem))
+	v.Lasting = !h.MayPass
 	v.firm = true
 	return v
 }
@@ -79,46 +89,74 @@ func (c LocatingConn) Run(ctx context.Context, command transport.Command) (trans
 	return results[1], nil
 }
 
-// addLocations also takes an incomplete answer, since a slow DNS server must not prevent a reboot.
+// LocatorAnswer classifies a node's answer for a drain or a reboot. Outside a rollback these refuse unread output by its
+// own name, so such an answer must not cause a second problem.
+func LocatorAnswer(t module.Target, parseErr error) infra.Answer {
+	if forms.In(parseErr) != nil && !rollbacks.Tolerates(t).BrokenTools {
+		return infra.NotAsked
+	}
+	return infra.AnswerOf(parseErr)
+}
+
+// addLocations records a node's answer, even an incomplete one.
 func (r *reader) addLocations(host string, found []infra.Location, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.locations = append(r.locations, found...)
+	r.coverage[host] = LocatorAnswer(r.t, err)
 	for _, u := range forms.In(err) {
 		diagnosis := checks.Diagnosis{Saw: host + ": " + u.Saw(), Want: forms.Want, Look: u.Look(), Fix: u.Remedy()}
 		r.unlocated = append(r.unlocated, infra.Harm{Problem: u.Problem(host), Diagnosis: diagnosis})
 	}
 }
 
-// readClients finds the running guests that need a storage of the node. For a node that serves none, it reads nothing.
+// readClients finds the running guests that need, or may need, a storage of the node. It reads nothing if the answers of
+// all nodes show that the node serves none.
 func (r *reader) readClients(ctx context.Context) {
 	slices.SortFunc(r.unlocated, func(a, b infra.Harm) int { return cmp.Compare(a.Problem.Node, b.Problem.Node) })
 	r.unlocated = append(r.unlocated, r.unseenExports()...)
 	r.f.served.Harms = r.unlocated
-	if len(r.f.States) < 2 || !infra.MayExport(r.node, r.locations) {
+	unknown := lists.Filter(r.coverage.UnknownNodes(r.isSeenOnline), func(node string) bool { return node != r.node })
+	serves := len(r.f.States) > 1 && infra.MayExport(r.node, r.locations)
+	if !serves && len(unknown) == 0 {
 		return
 	}
 	site, err := r.readGuests(ctx)
-	if err != nil {
+	switch {
+	case err == nil:
+		r.f.served = r.outageOfNode(site).WithHarms(r.unlocated...)
+		r.o.AllBackups = r.o.AllBackups || r.f.served.Backups
+	case serves:
 		problem := checks.Problem{Check: "unverified", Node: r.node, Subject: infra.Check}
 		r.f.served.Harms = []infra.Harm{{Problem: problem, Diagnosis: checks.Diagnosis{
 			Saw:  "the node serves a storage, and its clients cannot be read: " + err.Error(),
 			Want: "the list of guests that use the storage", Look: "pxrun status", Fix: "plan again when /etc/pve is readable",
 		}}}
-		return
+	default:
+		for _, node := range unknown {
+			r.f.served = r.f.served.WithHarms(infra.Unlocated(node, "its guests"))
+		}
 	}
-	servers := infra.New(site, nil)
-	servers.Exports = infra.FindExports(site, r.locations)
-	r.f.served = servers.WithNodeDown(infra.Outage{}, r.node, servers.RunsOn)
-	r.f.served.Harms = append(r.f.served.Harms, r.unlocated...)
-	r.o.AllBackups = r.o.AllBackups || r.f.served.Backups
 }
 
-// unseenExports returns a harm if a rollback tolerates the node's unread addresses, although other nodes may depend on
-// a storage of the node. The rollback then continues only if the user accepts the problem.
+// isSeenOnline reports whether any node that has answered sees a node in the cluster.
+func (r *reader) isSeenOnline(node string) bool {
+	return slices.ContainsFunc(r.f.States, func(s pve.NodeState) bool { return s.Members.Online(node) })
+}
+
+// outageOfNode is what the guests of other nodes lose with the node's own exports.
+func (r *reader) outageOfNode(site *guest.Site) infra.Outage {
+	servers := infra.New(site, nil)
+	servers.Exports = infra.FindExports(site, r.locations)
+	servers.Coverage = r.coverage
+	known := servers.WithNodeDown(infra.Outage{}, r.node, servers.RunsOn)
+	return servers.WithPossibleNodeClients(known, r.node, servers.RunsOn)
+}
+
+// unseenExports returns a harm if the node's answer lacks its addresses, although other nodes may depend on a storage of
+// the node. Even a rollback then continues only if the user accepts the problem.
 func (r *reader) unseenExports() []infra.Harm {
-	tolerated := func(h infra.Harm) bool { return h.Problem.Node == r.node && rollbacks.Tolerates(r.t).BrokenTools }
-	if !slices.ContainsFunc(r.unlocated, tolerated) || !infra.MayExportUnseen(r.node, r.locations) {
+	if r.coverage[r.node] != infra.Partial || !infra.MayExportUnseen(r.node, r.locations) {
 		return nil
 	}
 	problem := forms.Problem(r.node, "ip")
@@ -142,7 +180,12 @@ func (r *reader) readGuests(ctx context.Context) (*guest.Site, error) {
 			from = s.Host
 		}
 	}
-	conn, err := r.t.Conn(ctx, from)
+	return ReadPossiblyStaleGuests(ctx, r.t, from, answering)
+}
+
+// ReadPossiblyStaleGuests reads the guests' configurations on one node, which needs no quorum, and asks nodes which guests run.
+func ReadPossiblyStaleGuests(ctx context.Context, t module.Target, from string, nodes []string) (*guest.Site, error) {
+	conn, err := t.Conn(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -153,6 +196,6 @@ func (r *reader) readGuests(ctx context.Context) (*guest.Site, error) {
 	if why := site.Missing("configs", "storages", "members"); why != "" {
 		return nil, errors.New(why)
 	}
-	site.ReadNodes(ctx, answering, r.t.Conn)
+	site.ReadNodes(ctx, nodes, t.Conn)
 	return site, nil
 }

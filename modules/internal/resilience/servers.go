@@ -27,7 +27,7 @@ func (l *Layout) findServers(ctx context.Context, t module.Target, node string, 
 	if len(site.Guests) == 0 {
 		return nil
 	}
-	locations, err := gates.Locate(ctx, t, []string{node})
+	locations, _, err := gates.Locate(ctx, t, []string{node})
 	if err != nil {
 		return err
 	}
