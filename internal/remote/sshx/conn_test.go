@@ -360,3 +360,12 @@ func TestACommandCanKeepMoreOutput(t *testing.T) {
 		require.Equal(t, transport.OutputLimit+keep, len(r.Stdout))
 	}
 }
+
+func TestACommandIsSkippedOnlyIfItsTestHolds(t *testing.T) {
+	c := connect(t, newServer(t).serve())
+	for test, exit := range map[string]int{"[ -d / ]": 0, "[ -d / ] && [ -f / ]": 3, "[ ! -e too many words ]": 3} {
+		r := run(t, c, transport.Command{Script: "exit 3", EmptyIf: test})
+		require.Equal(t, exit, r.Exit, test)
+		require.Empty(t, r.Stderr, test)
+	}
+}

@@ -250,7 +250,7 @@ func (l *link) runInShell(ctx, call context.Context, commands []transport.Comman
 			return nil, err
 		}
 		results, err := s.run(ctx, call, commands)
-		if err == nil {
+		if err == nil && !endedShell(commands, results) {
 			l.pool.back(s)
 			return results, nil
 		}

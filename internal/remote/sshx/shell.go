@@ -281,6 +281,9 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 			return results, err
 		}
 		results = append(results, r)
+		if endedShell(commands, results) {
+			break
+		}
 	}
 	s.link.wire.relax()
 	return results, nil
@@ -289,9 +292,13 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 // queueCalls writes the lines of some commands into an empty buffer, and queues their calls. For check, see shelterLines.
 func (s *shell) queueCalls(text *[]byte, commands []transport.Command) (calls []*call, check *call) {
 	markers := make([]string, len(commands))
+	firstRead := firstTrailingRead(commands)
 	for i, c := range commands {
 		markers[i] = newMarker()
 		*text = appendLine(*text, c, markers[i])
+		if i >= firstRead {
+			*text = appendExitIfKilled(*text)
+		}
 	}
 	if slices.ContainsFunc(commands, isSheltered) {
 		*text, check = s.shelterLines(*text, markers)

@@ -125,8 +125,8 @@ func mark(marker, status string) string {
 	return line + ";" + line + " >&2"
 }
 
-// definition gives a shared shell the function that ends each frame.
-const definition = `__pxrun(){ set -- "$1" "$?";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;};`
+// definition gives a shared shell the function that ends each frame. The function keeps the exit status.
+const definition = `__pxrun(){ set -- "$1" "$?";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};`
 
 // replacedWord is printed by a zsh that the login started in place of /bin/sh.
 const replacedWord = "pxrun-found-zsh"
@@ -180,6 +180,9 @@ func builtin(c transport.Command) []string {
 
 // appendLine appends one command as it is written to a shared shell.
 func appendLine(b []byte, c transport.Command, marker string) []byte {
+	if c.EmptyIf != "" {
+		b = append(b, "{ "+c.EmptyIf+";} 2>/dev/null||"...)
+	}
 	switch words := builtin(c); {
 	case words != nil:
 		b = append(appendWords(b, words), " </dev/null"...)

@@ -51,6 +51,9 @@ type Command struct {
 	Quiet bool `json:"-"`
 	// Secrets, if set, keeps a cut of the output from splitting one: in a long line, and around what a Result leaves out.
 	Secrets *secret.Redactor `json:"-"`
+	// EmptyIf is an optional shell test. If it holds, the connection may report an empty success without starting a process.
+	// The test runs in a shared shell, without Argv and Env, so it must consist of "[ … ]" commands alone.
+	EmptyIf string `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
 	// Sheltered is for a command of the user that may install packages. While it does, neither its limit nor its context kills
@@ -69,6 +72,9 @@ type Command struct {
 
 // DefaultTimeout bounds a command that names no other limit.
 const DefaultTimeout = 60 * time.Second
+
+// ExitKilled is the exit status of a command that SIGKILL has ended.
+const ExitKilled = 137
 
 // Result is how a command ended.
 type Result struct {
