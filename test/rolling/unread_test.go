@@ -1,13 +1,13 @@
 package rolling_test
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"io"
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -42,36 +42,66 @@ var embedded = map[string]string{
 	"boot_loader": "firmware ", "esps": "/dev/sda2: many clusters ", "boot_staged": "unit ", "uris": "a.deb ",
 }
 
-// recordedOutput is a connection that answers its first command with a text, and later commands with nothing.
-type recordedOutput struct {
+// recordedResult is a connection that answers its first command with a result, and later commands with no reads.
+type recordedResult struct {
 	transport.Conn
-	text io.Reader
+	next transport.Result
 }
 
-func (r recordedOutput) Run(context.Context, transport.Command) (transport.Result, error) {
-	text, err := io.ReadAll(r.text)
-	return transport.Result{Stdout: text}, err
+func (r *recordedResult) Run(context.Context, transport.Command) (transport.Result, error) {
+	result := r.next
+	r.next = frame.Join(nil)
+	return result, nil
+}
+
+// endOfCommand is the line with which a shared shell reports a command's exit status.
+var endOfCommand = regexp.MustCompile("\x01pxrun-[0-9a-f]{32} ([0-9]+)\n")
+
+// resultLog has the results of the commands of all shared shells on a host.
+type resultLog struct {
+	mu      sync.Mutex
+	results []transport.Result
+}
+
+// shellOutput splits the output of one shared shell into results.
+type shellOutput struct {
+	log     *resultLog
+	pending []byte
+}
+
+func (s *shellOutput) Write(text []byte) (int, error) {
+	end := endOfCommand.FindSubmatch(text)
+	if end == nil {
+		s.pending = append(s.pending, text...)
+		return len(text), nil
+	}
+	exit, err := strconv.Atoi(string(end[1]))
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	s.log.results = append(s.log.results, transport.Result{Stdout: s.pending, Exit: exit})
+	s.pending = nil
+	return len(text), err
 }
 
 // recordScripts returns a function that lists the answers of all read scripts on a host.
 func (w *world) recordScripts(host string) func() []frame.Answers {
-	var mu sync.Mutex
-	var outputs []*bytes.Buffer
-	w.lab.Machine(host).BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
-		if p.Name() == "sed" && strings.HasSuffix(strings.Join(p.Argv, " "), " end/q") {
-			mu.Lock()
-			defer mu.Unlock()
-			outputs = append(outputs, &bytes.Buffer{})
-			p.Stdout = io.MultiWriter(outputs[len(outputs)-1], p.Stdout)
+	var log resultLog
+	w.lab.Machine(host).BeforeExec(func(ctx context.Context, p *machine.Proc) (int, bool) {
+		if !slices.Equal(p.Argv, []string{"/bin/sh"}) {
+			return 0, false
 		}
-		return 0, false
+		shell := *p
+		shell.Argv = []string{"sh"}
+		shell.Stdout = io.MultiWriter(&shellOutput{log: &log}, p.Stdout)
+		return p.Machine.Exec(ctx, shell), true
 	})
 	return func() (scripts []frame.Answers) {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, out := range outputs {
-			unpacking := frame.Packing(host, recordedOutput{text: bytes.NewReader(out.Bytes())})
-			if answers, err := frame.Ask(w.t.Context(), unpacking, transport.Command{Script: frame.Script()}); err == nil { // a reboot cuts some
+		log.mu.Lock()
+		defer log.mu.Unlock()
+		for _, result := range log.results {
+			unpacking := frame.Packing(host, &recordedResult{next: result})
+			answers, err := frame.Ask(w.t.Context(), unpacking, transport.Command{Script: frame.Script()})
+			if err == nil { // other commands are not scripts of reads
 				scripts = append(scripts, answers)
 			}
 		}

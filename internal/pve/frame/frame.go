@@ -59,6 +59,7 @@ func Grep(options, patterns string) string {
 
 // Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. The
 // first read may be a wait. The others may be made in another order (see Packing).
+// A larger script that contains this one must end with its exit status.
 //
 // sed buffers the many small writes, each of which would be a packet. Unlike a command substitution it ends at the last marker, even if
 // a read that could not be killed holds the pipe open. What such a read prints later cannot reach the next command of the shell.
@@ -122,16 +123,18 @@ const groupHead = `N=$1; shift
 }
 `
 
+const frameTitle = "# read the state of the node\n"
+
 // frameHead starts a snapshot script: it defines c NAME SECONDS COMMAND…, which makes one read, and p SECONDS NAMES SCRIPT
 // ARGUMENT…, which makes a group of reads of pmxcfs. When that does not answer once, it is not asked again: each access would hang.
 //
 // A read has nothing to clean up. After SIGTERM timeout would leave a grandchild that catches it.
-const frameHead = `# read the state of the node
-N=$(cat /proc/sys/kernel/random/uuid 2>/dev/null)
+const frameHead = frameTitle + `N=$(cat /proc/sys/kernel/random/uuid 2>/dev/null)
 [ -n "$N" ] || N=$$-$(date +%s%N)
 LC_ALL=C; export LC_ALL
 h=
-` + singleRead + `p() {
+c() { k=$1; t=$2; shift 2; printf '@@%s %s\n' "$N" "$k"; timeout -s KILL "$t" "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
+p() {
 	t=$1 n=$2 s=$3; shift 3
 	if [ -z "$h" ]; then
 		timeout -s KILL "$t" sh -c "$s" sh "$N" "$@" </dev/null
@@ -141,9 +144,6 @@ h=
 }
 {
 printf '@@%s begin\n' "$N"
-`
-
-const singleRead = `c() { k=$1; t=$2; shift 2; printf '@@%s %s\n' "$N" "$k"; timeout -s KILL "$t" "$@" 2>&1 </dev/null; printf '\n@@%s rc %s\n' "$N" "$?"; }
 `
 
 const (

@@ -95,3 +95,6 @@ func (l listing) without(answers map[string]Answer) listing {
 	})
 	return l
 }
+
+// hasOnlyReads reports whether the script runs no command before or after its reads.
+func (l listing) hasOnlyReads() bool { return l.prelude == frameTitle && l.tail == bufferedTail }

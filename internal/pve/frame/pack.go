@@ -8,22 +8,34 @@ import (
 	"al.essio.dev/pkg/shellescape"
 )
 
-// interrupted is the name of the last answer of a packed script whose worker was killed. The later reads were not made.
-const interrupted = "-interrupted"
+// A worker that stops early reports the number of its next read as its exit status.
+const (
+	firstReadStatus = 150
+	workerReads     = 100
+	// finishedStatus is the exit status of a worker that has made all its reads.
+	finishedStatus = firstReadStatus + workerReads
+)
 
-// workerReads limits a worker, which reports the number of its next read as an exit status from 150 to 249.
-const workerReads = 100
-
-// packedHead defines c as frameHead does, and w SECONDS SCRIPT ARGUMENT…, which runs a worker until it has made all its reads.
+// packedHead defines c NAME SECONDS COMMAND…, which makes one read, and w SECONDS SCRIPT ARGUMENT…, which runs a worker
+// until it has made all its reads. With LAUNCH=exec, the worker replaces the script's own shell.
+//
+// The script ends with the status of a read or worker that was killed. The connection then discards its shell, so that
+// a surviving process cannot print into a later answer.
 const packedHead = `N=; read -r N 2>/dev/null </proc/sys/kernel/random/uuid
 [ -n "$N" ] || N=$(date +%s%N)
-LC_ALL=C; export LC_ALL
-` + singleRead + `w() {
+LC_ALL=C LAUNCH=; export LC_ALL
+c() {
+	printf '@@%s %s\n' "$N" "$1"; shift
+	timeout -s KILL "$@" 2>&1 </dev/null; e=$?
+	printf '\n@@%s rc %s\n' "$N" $e
+	[ $e != 137 ] || exit $e
+}
+w() {
 	t=$1 s=$2 e=150; shift 2
-	while [ $e -ge 150 ] && [ $e -lt 250 ]; do timeout -s KILL "$t" sh -c "$s" sh "$N" "$t" $e "$@" </dev/null; e=$?; done
-	case $e in 250) return ;; 137) e=124 ;; esac
-	printf '\n@@%s rc %s\n@@%s ` + interrupted + `\n\n@@%s rc 0\n@@%s end\n' "$N" $e "$N" "$N" "$N"
-	exit
+	while [ $e -ge 150 ] && [ $e -lt 250 ]; do
+		$LAUNCH timeout -s KILL "$t" sh -c "$s" sh "$N" "$t" $e "$@" </dev/null; e=$?
+	done
+	[ $e = 250 ] || exit $e
 }
 {
 printf '@@%s begin\n' "$N"
@@ -68,35 +80,51 @@ func (l listing) pack() string {
 		for n < min(len(reads), workerReads) && reads[n].Seconds == reads[0].Seconds {
 			n++
 		}
-		b.WriteString(l.packGroup(reads[:n]))
+		b.WriteString(l.packGroup(reads[:n], reads[n:]))
 		reads = reads[n:]
 	}
-	b.WriteString(l.tail)
+	b.WriteString(strings.Replace(l.tail, buffer, "", 1))
 	return b.String()
 }
 
-// packGroup returns the statement that makes some reads with the same time limit.
-func (l listing) packGroup(reads []listedRead) string {
+// packGroup returns the statements that make some reads with the same time limit. later are the reads of the next groups.
+func (l listing) packGroup(reads, later []listedRead) string {
+	launch := l.execIfLast(later)
 	first := reads[0]
-	if len(reads) == 1 && !first.Pmxcfs {
+	if len(reads) == 1 && !first.Pmxcfs && launch == "" {
 		return first.condition + first.line()
 	}
 	if !l.unbundled {
 		reads = bundleFiles(reads)
 	}
-	return fmt.Sprintf("%sw %d %s \"$@\"\n", commonCondition(reads), first.Seconds, shellescape.Quote(workerScript(reads)))
+	worker := fmt.Sprintf("w %d %s \"$@\"\n", first.Seconds, shellescape.Quote(workerScript(reads)))
+	if skipped, ok := allSkipped(reads); ok {
+		worker = skipped + " || " + worker
+	}
+	return launch + worker
 }
 
-// commonCondition returns the condition under which all reads are skipped, so that they need no worker.
-func commonCondition(reads []listedRead) string {
-	var tests []string
+// execIfLast returns the statement that lets the next worker replace the script's shell if no later read needs that shell.
+// Such a worker leaves its late reads to another round trip. That would repeat any commands around the reads, so a script
+// with such commands keeps its shell.
+func (l listing) execIfLast(later []listedRead) string {
+	skipped, ok := allSkipped(later)
+	if !ok || !l.hasOnlyReads() {
+		return ""
+	}
+	return "if " + skipped + "; then LAUNCH=exec; else LAUNCH=; fi\n"
+}
+
+// allSkipped returns a shell test that holds if none of the reads has to be made. ok is false if one is always made.
+func allSkipped(reads []listedRead) (test string, ok bool) {
+	tests := []string{"true"}
 	for _, r := range reads {
 		if r.condition == "" {
-			return ""
+			return "", false
 		}
 		tests = append(tests, "{ "+r.condition+"false; }")
 	}
-	return strings.Join(tests, " && ") + " || "
+	return strings.Join(tests, " && "), true
 }
 
 // sortedByLimit moves each read up to those with the same limit. The first read stays first.
@@ -127,8 +155,8 @@ func workerScript(reads []listedRead) string {
 		if r.bundled != nil {
 			inlined = inlineBundle(r.bundled)
 		}
-		fmt.Fprintf(&b, "%s%sR %d %s %d %s\n", inlined.definition, r.condition, 150+i, r.Name, tries, inlined.call)
+		fmt.Fprintf(&b, "%s%sR %d %s %d %s\n", inlined.definition, r.condition, firstReadStatus+i, r.Name, tries, inlined.call)
 	}
-	b.WriteString("exit 250\n")
+	fmt.Fprintln(&b, "exit", finishedStatus)
 	return b.String()
 }

@@ -1,10 +1,10 @@
 package frame
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -77,57 +77,98 @@ func (p packing) Batch(ctx context.Context, cs []transport.Command) ([]transport
 	return results, batchErr
 }
 
-// completeResult adds the known answers, and makes the reads that a killed worker or a bundle has left, within the command's time.
+// completeResult adds the known answers, and makes the reads that a worker or a bundle has left, within the command's time.
 func (p packing) completeResult(ctx context.Context, c transport.Command, r transport.Result, known map[string]Answer) (transport.Result, error) {
-	limit := cmp.Or(c.Timeout, transport.DefaultTimeout)
 	for {
 		if len(known) > 0 {
 			r = With(r, known)
 		}
-		var complete bool
-		if r, complete = unpack(r); complete {
-			phaseOf(ctx).keepAnswers(p.host, c, r)
-			return r, nil
-		}
-		if r.Duration >= limit {
-			return transport.Result{}, &transport.TimeoutError{Host: p.host, Command: c.String(), After: limit}
+		var state progress
+		r, state = unpack(r)
+		if state == allAnswered {
+			break
 		}
 		answers, _ := parse(r.Stdout) // a read without a complete answer is made again
-		rest := c                     // if workers achieve nothing on this host, the script runs as it is
-		if len(answers) > len(known) {
-			l, _ := parseListing(c.Script)
-			l.giveUpPmxcfs(answers)
-			l.unbundled = true
-			rest.Script = l.without(answers).pack()
+		l, _ := parseListing(c.Script)
+		l.giveUpPmxcfs(answers)
+		l.unbundled = state == filesLeft
+		var err error
+		if len(answers) == len(known) { // workers achieve nothing on this host, so the script runs as it is
+			r, err = p.runInRemainingTime(ctx, c, r)
+			return With(r, answers), err
 		}
-		rest.Timeout = limit - r.Duration
-		next, err := p.Conn.Run(ctx, rest)
-		if late, ok := errors.AsType[*transport.TimeoutError](err); ok {
-			late.After = limit
+		rest := c
+		rest.Script = l.without(answers).pack()
+		if r, err = p.runInRemainingTime(ctx, rest, r); err != nil {
+			return r, err
 		}
-		if err != nil {
-			return next, err
-		}
-		known, r.Stdout = answers, next.Stdout
-		r.Duration += next.Duration
+		known = answers
 	}
+	phaseOf(ctx).keepAnswers(p.host, c, r)
+	return r, nil
 }
 
-// unpack turns the output of a packed script into that of the original. complete is false if some reads must be made again.
-func unpack(r transport.Result) (_ transport.Result, complete bool) {
+// runInRemainingTime continues a command in the time that its earlier part has left. It keeps that part's standard error.
+func (p packing) runInRemainingTime(ctx context.Context, c transport.Command, earlier transport.Result) (transport.Result, error) {
+	limit := cmp.Or(c.Timeout, transport.DefaultTimeout)
+	if earlier.Duration >= limit {
+		return transport.Result{}, &transport.TimeoutError{Host: p.host, Command: c.String(), After: limit}
+	}
+	c.Timeout = limit - earlier.Duration
+	next, err := p.Conn.Run(ctx, c)
+	if late, ok := errors.AsType[*transport.TimeoutError](err); ok {
+		late.After = limit
+	}
+	next.Stderr = earlier.Stderr
+	next.Duration += earlier.Duration
+	return next, err
+}
+
+// progress is how far a packed script has got.
+type progress int
+
+const (
+	allAnswered progress = iota
+	// readsLeft means that a worker was killed or has stopped early.
+	readsLeft
+	// filesLeft means that files of a bundle must be read one by one. Other reads may be left too.
+	filesLeft
+)
+
+// unpack turns the output of a packed script into that of the original.
+func unpack(r transport.Result) (transport.Result, progress) {
 	marker, _, err := frameStart(r.Stdout)
 	if err != nil || r.Dropped > 0 {
-		return r, true // Split reports the error
+		return r, allAnswered // Split reports the error
 	}
-	killed := bytes.HasSuffix(r.Stdout, []byte(marker+interrupted+"\n\n"+marker+"rc 0\n"+marker+"end\n"))
-	answers, err := parse(r.Stdout)
-	if err != nil && !killed {
-		return r, true
+	answers, err := parse(slices.Concat(r.Stdout, missingEnd(marker, r.Exit)))
+	state := allAnswered
+	if err != nil {
+		if r.Exit == 0 || r.Exit == finishedStatus {
+			return r, allAnswered // Split reports the error
+		}
+		state = readsLeft
 	}
-	delete(answers, interrupted)
-	complete = unbundle(answers, strings.Trim(marker, "@ "))
+	if !unbundle(answers, strings.Trim(marker, "@ ")) {
+		state = filesLeft
+	}
 	r.Stdout = []byte(marker + "begin\n" + marker + "end\n")
-	return With(r, answers), complete && !killed
+	r.Exit = 0
+	return With(r, answers), state
+}
+
+// missingEnd returns the marker line that a packed script leaves to its exit status: the end of the script, or the end
+// of the read during which its worker died.
+func missingEnd(marker string, exit int) []byte {
+	switch exit {
+	case 0:
+		return nil
+	case finishedStatus:
+		return []byte(marker + "end\n")
+	case transport.ExitKilled:
+		exit = 124 // the usual status of a time limit
+	}
+	return fmt.Appendf(nil, "\n%src %d\n", marker, exit)
 }
 
 // giveUpPmxcfs marks the remaining reads of pmxcfs as hung if one of them has hung: each would wait for its whole limit.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,8 +26,8 @@ type simulated struct {
 func (s simulated) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
 	var out, complaints bytes.Buffer
 	began := time.Now()
-	s.machine.Shell(ctx, c.Script, machine.Proc{Argv: append([]string{"sh"}, c.Argv...), Stdout: &out, Stderr: &complaints})
-	return transport.Result{Stdout: out.Bytes(), Duration: time.Since(began)}, nil
+	exit := s.machine.Shell(ctx, c.Script, machine.Proc{Argv: append([]string{"sh"}, c.Argv...), Stdout: &out, Stderr: &complaints})
+	return transport.Result{Stdout: out.Bytes(), Exit: exit, Duration: time.Since(began)}, nil
 }
 
 func onMachine(t *testing.T, test func(*testing.T, transport.Conn)) {
@@ -120,4 +121,49 @@ func TestAWorkerRereadsAFileThatIsBeingReplaced(t *testing.T) {
 			require.Equal(t, answer("new\n", 0), got["status"])
 		})
 	}
+}
+
+func TestTheLastWorkerReplacesTheShellOfTheScript(t *testing.T) {
+	const printGrandparent = `read -r _ _ _ timeout _ </proc/self/stat; read -r _ _ _ parent _ </proc/$timeout/stat; echo $parent`
+	caller := shellRead("caller", printGrandparent)
+	caller.Seconds = 6000
+	skipped := frame.Read{Name: "skipped", Seconds: 20, Command: "echo made", EmptyIf: "true"}
+	got := askAll(t.Context(), t, frame.Packing("pve1", testkit.NewLocal(t)), caller, skipped)
+	require.Equal(t, map[string]frame.Answer{"caller": answer(fmt.Sprintln(os.Getpid()), 0), "skipped": answer("", 0)}, got)
+}
+
+// exitRecorder lists the exit statuses that the connection below Packing sees.
+type exitRecorder struct {
+	transport.Conn
+	exits []int
+}
+
+func (e *exitRecorder) Run(ctx context.Context, c transport.Command) (transport.Result, error) {
+	r, err := e.Conn.Run(ctx, c)
+	e.exits = append(e.exits, r.Exit)
+	return r, err
+}
+
+func TestTheConnectionLearnsOfEveryKilledRead(t *testing.T) {
+	hangs, neighbour := shellRead("hangs", "sleep 999"), shellRead("neighbour", "true")
+	other := frame.Read{Name: "other", Seconds: 20, Command: "echo fine"}
+	for _, reads := range [][]frame.Read{{hangs, other}, {other, hangs}, {hangs, neighbour, other}} {
+		onMachine(t, func(t *testing.T, conn transport.Conn) {
+			recorder := &exitRecorder{Conn: conn}
+			got := askAll(t.Context(), t, frame.Packing("pve1", recorder), reads...)
+			require.Len(t, got, len(reads))
+			require.True(t, got["hangs"].Hung())
+			require.Equal(t, answer("fine\n", 0), got["other"])
+			require.Equal(t, transport.ExitKilled, recorder.exits[0])
+		})
+	}
+}
+
+func TestSlowReadsDoNotRepeatTheCommandsAroundThem(t *testing.T) {
+	onMachine(t, func(t *testing.T, conn transport.Conn) {
+		script := "echo ran >>/tmp/runs\n" + frame.Script(shellRead("slow", "sleep 8"), shellRead("runs", "cat /tmp/runs"))
+		got, err := frame.Ask(t.Context(), frame.Packing("pve1", conn), transport.Command{Script: script})
+		require.NoError(t, err)
+		require.Equal(t, answer("ran\n", 0), got.Get("runs"))
+	})
 }

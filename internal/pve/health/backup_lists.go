@@ -27,7 +27,7 @@ var listsRead = frame.Read{Name: "u_lists", Seconds: readSeconds + 1, Pmxcfs: tr
 
 // withLists lists storages while a probe that has listsRead runs. ids are shell words.
 func withLists(probe transport.Command, ids string) transport.Command {
-	probe.Script = listFunctions + "list " + ids + " 2>/dev/null | {\n" + probe.Script + "} 3<&0\nexit 0\n"
+	probe.Script = listFunctions + "list " + ids + " 2>/dev/null | {\n" + probe.Script + "} 3<&0\n"
 	probe.Keep = 64 << 20
 	return probe
 }
