@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -44,9 +45,47 @@ func parseSize(text string) (int64, bool) {
 	return n * unit, true
 }
 
-// runDd copies blocks: if=, of=, bs=, count=.
+// ddOptions are the operands of dd other than its files.
+type ddOptions struct {
+	block, skip int64
+	count       int64 // negative for all of the input
+	inputFlags  []string
+	quiet       bool
+}
+
+// set stores an operand, and reports whether its value is valid.
+func (o *ddOptions) set(key, value string) bool {
+	number, isNumber := parseSize(value)
+	switch key {
+	case "bs":
+		o.block = min(number, 16<<20)
+		return number > 0
+	case "count":
+		o.count = number
+		return isNumber
+	case "skip":
+		o.skip = number
+		return isNumber
+	case "iflag":
+		o.inputFlags = strings.Split(value, ",")
+	case "status":
+		o.quiet = value == "none"
+	}
+	return true
+}
+
+// inBytes converts a number of blocks, unless the given input flag says that it counts bytes already.
+func (o *ddOptions) inBytes(number int64, flag string) int64 {
+	if slices.Contains(o.inputFlags, flag) {
+		return number
+	}
+	return number * o.block
+}
+
+// runDd copies blocks: if=, of=, bs=, count=, skip=, iflag=skip_bytes,count_bytes and status=none.
 func runDd(ctx context.Context, p *Proc) int {
-	in, out, block, count := p.Stdin, p.Stdout, int64(512), int64(-1)
+	in, out := p.Stdin, p.Stdout
+	options := ddOptions{block: 512, count: -1}
 	for _, arg := range p.Args() {
 		key, value, _ := strings.Cut(arg, "=")
 		switch key {
@@ -64,21 +103,19 @@ func runDd(ctx context.Context, p *Proc) int {
 			}
 			defer f.Close()
 			out = f
-		case "bs", "count":
-			n, ok := parseSize(value)
-			if !ok || n <= 0 && key == "bs" {
+		default:
+			if !options.set(key, value) {
 				return p.Fail(1, "invalid number: ‘%s’", value)
-			}
-			if key == "bs" {
-				block = min(n, 16<<20)
-			} else {
-				count = n
 			}
 		}
 	}
-	buf := make([]byte, block)
+	_, _ = io.CopyN(io.Discard, in, options.inBytes(options.skip, "skip_bytes")) // a shorter input leaves nothing to copy
+	if options.count >= 0 {
+		in = io.LimitReader(in, options.inBytes(options.count, "count_bytes"))
+	}
+	buf := make([]byte, options.block)
 	total := int64(0)
-	for blocks := int64(0); (count < 0 || blocks < count) && !ended(ctx); blocks++ {
+	for !ended(ctx) {
 		n, err := io.ReadFull(in, buf)
 		total += int64(n)
 		if _, werr := out.Write(buf[:n]); werr != nil && n > 0 {
@@ -90,6 +127,9 @@ func runDd(ctx context.Context, p *Proc) int {
 		if err != nil {
 			break
 		}
+	}
+	if options.quiet {
+		return 0
 	}
 	return p.quit(0, "%d bytes copied, 0.001 s", total)
 }

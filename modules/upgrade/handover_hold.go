@@ -44,6 +44,7 @@ func readHandover(ctx context.Context, t module.Target, host string) (heldBy, co
 	probe := transport.Command{
 		Script: `for f in "$@"; do run=; if [ -e "$f" ]; then run=$(cat "$f") || exit 1; fi; echo "$run"; done`,
 		Argv:   []string{pve.HandoverNote, confirmedFile}, Timeout: askTimeout,
+		EmptyIf: "[ ! -e " + pve.HandoverNote + " ] && [ ! -e " + confirmedFile + " ]",
 	}
 	r, err := conn.Run(ctx, probe)
 	if err := cmp.Or(err, r.Err(probe)); err != nil {

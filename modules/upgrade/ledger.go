@@ -40,8 +40,9 @@ func readLedgers(ctx context.Context, t module.Target, node string) (open, close
 }
 
 var ledgerProbe = transport.Command{
-	Script: `if [ -e "$1" ]; then cat "$1"; elif [ -e "$2" ]; then echo closed; cat "$2"; fi`,
-	Argv:   []string{ledgerFile, ranFile}, Timeout: 20 * time.Second,
+	Script:  `if [ -e "$1" ]; then exec cat "$1"; elif [ -e "$2" ]; then echo closed; exec cat "$2"; fi`,
+	EmptyIf: "[ ! -e " + ledgerFile + " ] && [ ! -e " + ranFile + " ]",
+	Argv:    []string{ledgerFile, ranFile}, Timeout: 20 * time.Second,
 }
 
 // parseLedgers reads the answer to ledgerProbe.

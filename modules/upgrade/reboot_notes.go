@@ -48,6 +48,7 @@ const (
 // notesProbe prints both notes, each under its own heading.
 var notesProbe = transport.Command{
 	Script: `for f in "$@"; do echo "# $f"; if [ -e "$f" ]; then cat "$f" || exit 1; fi; done`, Argv: []string{sentFile, pinsFile}, Timeout: 20 * time.Second,
+	EmptyIf: "[ ! -e " + sentFile + " ] && [ ! -e " + pinsFile + " ]",
 }
 
 // parseNotes reads what notesProbe printed. A note without a boot id is none: it was never finished.

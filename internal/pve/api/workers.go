@@ -70,7 +70,7 @@ func (c *conn) send(ctx context.Context, r *transport.Request, limit time.Durati
 }
 
 var reportsCommand = transport.Command{
-	Script:  `date +%s; timeout 5 grep -ahE -e '-storage|^[a-z]+: ' /etc/pve/.rrd /etc/pve/storage.cfg`,
+	Script:  `date +%s; exec timeout 5 grep -ahE -e '-storage|^[a-z]+: ' /etc/pve/.rrd /etc/pve/storage.cfg`,
 	Timeout: 15 * time.Second,
 }
 

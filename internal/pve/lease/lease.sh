@@ -149,8 +149,22 @@ local_lease() {
 	answer busy
 }
 
+# renewed: this run holds the cluster's lease, and has renewed it so recently that it needs no write
+renewed() { [ "$does.$state" = take.mine ] && [ "$left" -gt $((ttl * 5 / 6)) ] && [ "$g" = "$number" ]; }
+
+# renewed_meanwhile: another node of this run has renewed the lease since the clock was read
+renewed_meanwhile() {
+	[ "$verb" = keep ] || return 1
+	judge
+	renewed || return 1
+	clock
+	judge
+	renewed
+}
+
+# enter_cluster: take the guard; 1 if it stays busy, 2 if pmxcfs is not writable, 3 if the guard is no longer needed
 enter_cluster() {
-	mkdir "$pve/priv/lock" 2>/dev/null # no -p: pmxcfs may be unmounted just now
+	[ -d "$pve/priv/lock" ] || mkdir "$pve/priv/lock" 2>/dev/null # no -p: pmxcfs may be unmounted just now
 	guard=$pve/priv/lock/pxrun n=0 missing=0
 	while [ $n -lt 200 ]; do
 		mkdir "$guard" 2>/dev/null && return 0
@@ -163,6 +177,7 @@ enter_cluster() {
 			[ $missing -ge 5 ] && return 2
 		fi
 		n=$((n + 1)); sleep 0.1
+		if renewed_meanwhile; then return 3; fi
 	done
 	return 1
 }
@@ -176,12 +191,13 @@ cluster_lease() {
 	drop.*) answer ok; return;;
 	take.held|take.empty|look.held|look.empty) held; return;;
 	look.*) answer ok; return;;
-	take.mine) if [ "$left" -gt $((ttl * 5 / 6)) ] && [ "$g" = "$number" ]; then answer ok; return; fi;;
+	take.mine) if renewed; then answer ok; return; fi;;
 	esac
 	enter_cluster
 	case $? in
 	1) answer busy; return;;
 	2) answer away; return;;
+	3) answer ok; return;;
 	esac
 	clock
 	judge

@@ -163,11 +163,14 @@ func startFile(dir string, c transport.Command, exportLocale string, wrap func(l
 	return b.String()
 }
 
+// unitGroups is the folder with the control groups of systemd's services.
+const unitGroups = "/sys/fs/cgroup/system.slice"
+
 // isRunning is shell: it succeeds while the job of unit $2 in folder $1 is at work. A unit has a control group as long as
 // one of its processes lives; looking for that takes the node no process, and systemctl knows where there is none.
 const isRunning = `running() {
 	if [ -e "$1/plain" ]; then kill -0 "$(cat "$1/pid" 2>/dev/null)" 2>/dev/null; return; fi
-	[ -d "/sys/fs/cgroup/system.slice/$2.service" ] && return 0
+	[ -d "` + unitGroups + `/$2.service" ] && return 0
 	case $(systemctl is-active "$2" 2>/dev/null) in active|activating|deactivating|reloading) return 0 ;; esac
 	return 1
 }
@@ -245,7 +248,7 @@ func (j *job) sleep(ctx context.Context, d time.Duration) error {
 func (j *job) clear(ctx context.Context, c transport.Conn) error {
 	cmd := transport.Command{
 		Script: `# clear away the job's files
-read -r hash run nonce <"$1/job" && [ "$nonce" = "$2" ] || exit 0; rm -rf "$1"`,
+read -r hash run nonce <"$1/job" && [ "$nonce" = "$2" ] || exit 0; exec rm -rf "$1"`,
 		Argv: []string{j.dir, j.nonce}, Mutates: true,
 	}
 	res, err := c.Run(context.WithoutCancel(ctx), cmd)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -24,23 +25,33 @@ if [ "$nonce" != "$3" ]; then echo "replaced -"; exit 0; fi
 if [ -s "$1/rc" ]; then state=done; read -r rc <"$1/rc"
 elif running "$1" "$2"; then state=running; fi
 echo "$state $rc"
-[ -s "$1/out" ] || [ -s "$1/err" ] || exit 0
-set -- "$@" $(stat -c %s "$1/out" "$1/err")
-[ "$7" -lt "$4" ] || tail -c "+$4" "$1/out" | head -c "$6"
-[ "$8" -lt "$5" ] || tail -c "+$5" "$1/err" | head -c "$6" >&2
-exit 0
+range="iflag=skip_bytes,count_bytes bs=16384 count=$6 status=none"
+[ ! -s "$1/err" ] || dd if="$1/err" skip="$5" $range >&2 || exit
+[ ! -s "$1/out" ] || exec dd if="$1/out" skip="$4" $range
 `
 
 // look is one look at a job.
 type look struct {
-	state    string // running, done, gone, replaced
+	state    string // running, done, gone, replaced; empty if the poll was skipped
 	exit     int
 	out, err []byte
 }
 
-func (j *job) look(ctx context.Context, c transport.Conn, out, err *stream) (look, error) {
-	cmd := transport.Command{Script: lookScript, Argv: []string{
-		j.dir, j.unit, j.nonce, strconv.FormatInt(out.seen+1, 10), strconv.FormatInt(err.seen+1, 10), strconv.Itoa(chunk),
+// nothingToFetch returns a shell test that holds while a poll can be skipped, which costs the node no process.
+// sinceFetch is how long ago the job's output was last fetched.
+func (j *job) nothingToFetch(ctx context.Context, sinceFetch time.Duration) string {
+	dir := shellescape.Quote(j.dir)
+	running := fmt.Sprintf("[ -d %s/%s.service ] && [ -e %[3]s/job ] && [ ! -s %[3]s/rc ]", unitGroups, j.unit, dir)
+	if isUnhurried(ctx) && sinceFetch < unhurriedOutputPause {
+		return running
+	}
+	return running + fmt.Sprintf(" && [ ! -s %[1]s/out ] && [ ! -s %[1]s/err ]", dir)
+}
+
+// look polls the job once. If the shell test skipIf holds on the node, the result may be empty.
+func (j *job) look(ctx context.Context, c transport.Conn, out, err *stream, skipIf string) (look, error) {
+	cmd := transport.Command{Script: lookScript, EmptyIf: skipIf, Argv: []string{
+		j.dir, j.unit, j.nonce, strconv.FormatInt(out.seen, 10), strconv.FormatInt(err.seen, 10), strconv.Itoa(chunk),
 	}}
 	res, failed := c.Run(ctx, cmd)
 	if failed != nil {
@@ -67,8 +78,12 @@ func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.
 	result := func() transport.Result { return transport.Captured(&out.kept, &err.kept, j.Command.Secrets, 0) }
 	pause, waited, silent, gone := firstPause, time.Duration(0), time.Duration(0), 0
 	var last error
+	var fetchedAfter time.Duration
 	for {
-		l, failed := j.look(limited, c, out, err)
+		l, failed := j.look(limited, c, out, err, j.nothingToFetch(ctx, waited-fetchedAfter))
+		if l.state != "" {
+			fetchedAfter = waited
+		}
 		if failed != nil {
 			if limited.Err() == nil {
 				last = failed
@@ -110,7 +125,12 @@ func (j *job) follow(ctx, limited context.Context, c transport.Conn) (transport.
 
 type unhurriedKey struct{}
 
-// Unhurried makes jobs under the returned context be polled less often. Each poll starts programs on the host.
+// unhurriedOutputPause is how long the output of a running, unhurried job may stay on the node.
+const unhurriedOutputPause = 2 * time.Second
+
+func isUnhurried(ctx context.Context) bool { return ctx.Value(unhurriedKey{}) != nil }
+
+// Unhurried makes jobs under the returned context be polled less often. Fetching their output starts a program on the host.
 func Unhurried(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unhurriedKey{}, true)
 }
@@ -118,7 +138,7 @@ func Unhurried(ctx context.Context) context.Context {
 // leastPause is the shortest pause between two polls of an unhurried job, and 0 for any other.
 func leastPause(ctx context.Context, waited time.Duration) time.Duration {
 	const share, most = 4, time.Second
-	if ctx.Value(unhurriedKey{}) == nil {
+	if !isUnhurried(ctx) {
 		return 0
 	}
 	return min(waited/share, most)

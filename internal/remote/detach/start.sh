@@ -1,5 +1,5 @@
 umask 077
-mkdir -p "${1%/*}" || exit 1
+[ -d "${1%/*}" ] || mkdir -p "${1%/*}" || exit 1
 if [ -d "$1" ]; then
 	hash= run= nonce= rc=
 	[ -r "$1/job" ] && read -r hash run nonce <"$1/job"
@@ -16,8 +16,9 @@ if [ -d "$1" ]; then
 	rm -rf "$1"
 fi
 t=$(mktemp -d "$1.XXXXXX") || exit 1
-cat >"$t/stdin" && printf '%s' "$6" >"$t/start" && : >"$t/out" && : >"$t/err" && printf '%s' "$8" >"$t/name" && echo "$3 $4 $5" >"$t/job" || { rm -rf "$t"; exit 1; }
-if [ "$(wc -c <"$t/stdin")" -ne "$7" ]; then
+{ [ "$7" = 0 ] || cat; } >"$t/stdin" &&
+	printf '%s' "$6" >"$t/start" && : >"$t/out" && : >"$t/err" && printf '%s' "$8" >"$t/name" && echo "$3 $4 $5" >"$t/job" || { rm -rf "$t"; exit 1; }
+if [ "$7" != 0 ] && [ "$(wc -c <"$t/stdin")" -ne "$7" ]; then
 	rm -rf "$t"
 	echo "the standard input of the job arrived incomplete" >&2
 	exit 1
