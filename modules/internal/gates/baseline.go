@@ -29,8 +29,9 @@ type Baseline struct {
 
 // BaselineScript prints what ParseBaseline reads.
 var BaselineScript = frame.Unbuffered(slices.Concat(
-	WellReads(),
-	[]frame.Read{clearedRead},
+	systemReads(),
+	health.LocalReads(),
+	[]frame.Read{inactiveStoragesRead(), clearedRead},
 	slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name != "links" }),
 	[]frame.Read{{Name: "osds", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do if [ -d "$d" ]; then exec ceph osd dump -f json 2>/dev/null; fi; done'`}},
 )...)
