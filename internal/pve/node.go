@@ -94,7 +94,16 @@ func (s NodeState) GoingDown() (run string, since time.Duration, yes bool) {
 
 // ReadNode reads a node. It returns a state in every case; Err in it is set when nothing could be read.
 func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) NodeState {
-	answers, err := AskSettled(ctx, conn, ProbeNode(o))
+	return readNodeWith(ctx, host, conn, ProbeNode(o))
+}
+
+// ReadMembership is ReadNode with only the MembershipReads.
+func ReadMembership(ctx context.Context, host string, conn transport.Conn, q CorosyncQuery) NodeState {
+	return readNodeWith(ctx, host, conn, transport.Command{Script: frame.Script(MembershipReads(q)...), Timeout: probeTimeout})
+}
+
+func readNodeWith(ctx context.Context, host string, conn transport.Conn, probe transport.Command) NodeState {
+	answers, err := AskSettled(ctx, conn, probe)
 	if err != nil {
 		return NodeState{Host: host, Err: fmt.Errorf("cannot read the state of %s: %w", host, err)}
 	}

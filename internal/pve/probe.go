@@ -1,7 +1,6 @@
 package pve
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -15,8 +14,6 @@ type Options struct {
 	Brief bool
 	// Keys reads, beside what Brief does, the keys that open root's account.
 	Keys bool
-	// Links reads, beside what Brief does, the links of corosync.
-	Links bool
 }
 
 // read is one line of a snapshot script: a name, a time limit and the command.
@@ -91,17 +88,22 @@ func script(want func(read) bool) string { return frame.Script(framed(want)...) 
 // NodeReads are the reads of a whole node state, whose answers NodeOf understands, for scripts that read more.
 func NodeReads() []frame.Read { return framed(func(read) bool { return true }) }
 
+// CorosyncQuery says what corosync itself is asked. Each of its tools costs a node as much time as ten small programs.
+type CorosyncQuery struct{ Votes, Links bool }
+
 // MembershipReads are the reads by which the nodes of a cluster are compared. Checks repeat them often.
-func MembershipReads() []frame.Read {
-	names := []string{"pmxcfs", "members", "conf", "localconf", "quorum", "links"}
-	return polled(func(r read) bool { return slices.Contains(names, r.name) })
+func MembershipReads(q CorosyncQuery) []frame.Read {
+	wanted := map[string]bool{"pmxcfs": true, "members": true, "conf": true, "localconf": true, "quorum": q.Votes, "links": q.Links}
+	return polled(func(r read) bool { return wanted[r.name] })
 }
 
-// polled is like framed. It always reads the node's identity, but without the number of processors.
+// IdentityRead reads a node's name, kernel, boot and clock. Unlike in NodeReads, it omits the number of processors.
+var IdentityRead = frame.Read{Name: "id", Seconds: readSeconds, Command: `sh -c '` + identityScript + `'`}
+
+// polled is like framed, and always has IdentityRead.
 func polled(want func(read) bool) []frame.Read {
-	identity := frame.Read{Name: "id", Seconds: readSeconds, Command: `sh -c '` + identityScript + `'`}
-	others := framed(func(r read) bool { return r.name != identity.Name && want(r) })
-	return append([]frame.Read{identity}, others...)
+	others := framed(func(r read) bool { return r.name != IdentityRead.Name && want(r) })
+	return append([]frame.Read{IdentityRead}, others...)
 }
 
 func framed(want func(read) bool) []frame.Read {
@@ -117,7 +119,6 @@ func framed(want func(read) bool) []frame.Read {
 
 var (
 	fullScript  = script(func(read) bool { return true })
-	linksScript = frame.Script(polled(func(r read) bool { return r.brief || r.name == "links" })...)
 	briefScript = frame.Script(polled(func(r read) bool { return r.brief })...)
 	keysScript  = script(func(r read) bool { return r.brief || r.name == "keys" })
 	factsScript = script(func(r read) bool { return r.facts })
@@ -134,8 +135,6 @@ func ProbeNode(o Options) transport.Command {
 	switch {
 	case o.Keys:
 		text = keysScript
-	case o.Links:
-		text = linksScript
 	case o.Brief:
 		text = briefScript
 	}

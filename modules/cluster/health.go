@@ -152,18 +152,19 @@ func judgeHealth(ctx context.Context, t module.Target) (health.Report, error) {
 
 // look reads and judges. While a run performs the task, findings have their time to go away; a plan waits for nothing.
 func (a healthArgs) look(ctx context.Context, t module.Target) error {
+	if t.Cluster() == nil {
+		return errNoCluster
+	}
 	var refusals module.Refusals
-	var warnings []pve.Finding
+	var closing, warnings []pve.Finding
 	var last health.Report
 	policy := a.policy(t)
+	poll := &healthPoll{t: t}
 	check := func(ctx context.Context) error {
-		r, err := judgeHealth(ctx, t)
-		if err != nil {
-			return module.Fatal(err)
+		if !poll.pollFindings(ctx, closing) {
+			last = poll.readAll(ctx)
+			closing, warnings = a.gate(last, policy)
 		}
-		var closing []pve.Finding
-		last = r
-		closing, warnings = a.gate(r, policy)
 		if refusals = lists.Map(closing, refusalOfFinding); len(refusals) > 0 {
 			return refusals
 		}

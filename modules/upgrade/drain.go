@@ -184,6 +184,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if b != nil {
 		away, later = b.Out(), b.Later
 	}
+	if w := args.readBeforeInPlace(ctx, t, node, away); w != nil && !w.isInHAMaintenance(node) {
+		return emptying{node: node, args: args, w: w}.planWithoutDrain(ctx, t)
+	}
 	w, err := readClusterAfterStarts(ctx, t, node, away)
 	if err != nil {
 		changes, err = drainWithoutClusterState(ctx, t, args, err)

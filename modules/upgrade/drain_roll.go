@@ -24,7 +24,7 @@ const drainRetry = 30 * time.Second
 
 // roll proves the whole run on one snapshot, or says which node is next.
 func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (module.Course, error) {
-	w, err := readClusterWithRecords(ctx, t, "", slices.Concat(r.Away, r.Failed))
+	w, err := readClusterForCourse(ctx, t, r)
 	if err != nil {
 		return courseWithoutClusterState(ctx, t, r, err)
 	}

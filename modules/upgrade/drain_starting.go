@@ -36,14 +36,7 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 		if err != nil || !module.Performing(t) { // a plan does not wait
 			return w, err
 		}
-		down := lists.Filter(w.Guests, func(g guest.Guest) bool {
-			runs, known := w.Runs(g)
-			return g.Node == node && !g.Template && known && !runs
-		})
-		if len(down) == 0 {
-			return w, nil
-		}
-		starting, err := startedWithin(ctx, t, node, down, startsWithin)
+		starting, err := w.readStartingGuests(ctx, t, node)
 		if err != nil || len(starting) == 0 {
 			return w, err
 		}
@@ -57,6 +50,18 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 			pending = isStillStarting(ctx, t, node, starting[0])
 		}
 	}
+}
+
+// readStartingGuests returns the guests of a node that have no process, but are about to start.
+func (w *world) readStartingGuests(ctx context.Context, t module.Target, node string) ([]guest.Guest, error) {
+	down := lists.Filter(w.Guests, func(g guest.Guest) bool {
+		runs, known := w.Runs(g)
+		return g.Node == node && !g.Template && known && !runs
+	})
+	if len(down) == 0 {
+		return nil, nil
+	}
+	return startedWithin(ctx, t, node, down, startsWithin)
 }
 
 // isStillStarting asks only the node whether a guest is about to start and has no process yet. A failed read counts as

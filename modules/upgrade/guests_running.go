@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -119,6 +120,7 @@ type baseline struct {
 
 // comparison is what runs now against what ran before.
 type comparison struct {
+	actor     string // the node that has listed the guests
 	guests    []guest.Guest
 	ran       baseline
 	histories map[int]*guestHistory
@@ -136,10 +138,11 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 	if len(c.ran.Guests) == 0 && !changed && (len(c.histories) == 0 || !module.Performing(t)) {
 		return c, nil
 	}
-	w, err := look(ctx, t, "", nil)
+	w, err := readCensus(ctx, t)
 	if err != nil {
 		return c, err
 	}
+	c.actor = w.actor
 	c.guests, c.histories = w.Guests, guestHistories(t)
 	c.ran.include(c.guests, c.histories)
 	for _, d := range findDeadGuests(ctx, t, c.ran.ledger, w.Site) {
@@ -173,7 +176,13 @@ func (a guestsRunningArgs) compareAfterHA(ctx context.Context, t module.Target) 
 	if err != nil || !module.Performing(t) || c.awaitsHA() == nil {
 		return c, err
 	}
+	partialPolls := 0
 	look := func(ctx context.Context) error {
+		if partialPolls < maxPartialPolls && c.pollHAGuests(ctx, t) {
+			partialPolls++
+			return c.awaitsHA()
+		}
+		partialPolls = 0
 		now, err := a.compare(ctx, t)
 		if err != nil {
 			return err
@@ -183,13 +192,31 @@ func (a guestsRunningArgs) compareAfterHA(ctx context.Context, t module.Target) 
 	}
 	// One that stays down is among the lost ones.
 	_ = t.WaitFor(ctx, module.Condition{Name: "the HA guests are running", Timeout: a.Start, Every: 5 * time.Second, Check: look})
+	if partialPolls > 0 && ctx.Err() == nil { // the time is over, and other guests may have stopped meanwhile
+		return a.compare(ctx, t)
+	}
 	return c, ctx.Err()
+}
+
+// pollHAGuests reads only the guests that the HA manager has yet to start, and reports whether it still has to start all.
+func (c comparison) pollHAGuests(ctx context.Context, t module.Target) (stillDown bool) {
+	var awaited ledger
+	for _, l := range c.lost {
+		if l.awaitsHAStart() {
+			awaited.Guests = append(awaited.Guests, ledgerGuest{SID: l.guest.SID()})
+		}
+	}
+	site, err := readGuestsOf(ctx, t, c.actor, awaited)
+	if err != nil {
+		return false
+	}
+	return len(lists.Filter(deadGuests(awaited, site), deadGuest.awaitsHAStart)) == len(awaited.Guests)
 }
 
 // awaitsHA names a guest that the HA manager has yet to start.
 func (c comparison) awaitsHA() error {
 	for _, l := range c.lost {
-		if l.stopped && l.helped {
+		if l.awaitsHAStart() {
 			return errors.New(l.saw)
 		}
 	}

@@ -133,19 +133,24 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 
 // examine makes all checks of a node once. bad are those that are not fulfilled and not ignored.
 func examine(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) (all, bad []gates.Verdict) {
-	all = judgeHealth(t, host, args, readHealthFacts(ctx, t, host, args))
+	all = judgeHealth(t, host, args, readHealthFacts(ctx, t, newHealthPoller(t, host, args)))
 	return all, lists.Filter(all, gates.Verdict.Stops)
 }
 
-// readHealthFacts reads the node and its cluster, and records the votes.
-func readHealthFacts(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) gates.Facts {
+// newHealthPoller returns the reader of the facts that judgeHealth needs.
+func newHealthPoller(t module.Target, host string, args nodeHealthyArgs) gates.Poller {
 	reads := append(gates.WellReads(), sentRead, baselineRead, health.StorageConfigRead)
 	if args.UpgradedTo != nil {
 		reads = append(reads, upgradedReads...)
 	}
-	f := gates.Read(ctx, t, host, gates.ReadOptions{Away: t.Block().Out(), Extra: reads, NoStop: true, NoGuests: true})
+	return gates.NewPoller(t, host, gates.ReadOptions{Away: t.Block().Out(), Extra: reads, NoStop: true, NoGuests: true})
+}
+
+// readHealthFacts reads the node and its cluster, and records the votes.
+func readHealthFacts(ctx context.Context, t module.Target, poller gates.Poller) gates.Facts {
+	f := poller.ReadAll(ctx)
 	if votes := f.VotesNow(); votes != nil {
-		t.Record(host, *votes)
+		t.Record(f.Node, *votes)
 	}
 	return f
 }

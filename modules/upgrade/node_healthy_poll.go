@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -9,25 +10,33 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// maxStatusPolls is the number of consecutive polls that may read only Ceph's status.
-const maxStatusPolls = 14
+// maxPartialPolls is the number of consecutive polls that may read only what a wait is waiting for.
+const maxPartialPolls = 14
 
-// healthPoll repeats a node's health checks. Ceph's recovery can take hours, so while nothing else fails, most polls
-// read only its status. Such a poll can prolong a wait, but only a full reading can let the checks pass.
+// healthPoll repeats a node's health checks. Most polls read only what the failing checks depend on: during Ceph's
+// recovery, only its status. Such a poll can prolong a wait, but only a full reading can let the checks pass.
 type healthPoll struct {
-	readAll    func(context.Context) gates.Facts
-	readStatus func(context.Context) (*ceph.Status, error)
-	judge      func(gates.Facts) []gates.Verdict
-	isAwaited  func(gates.Verdict) bool
+	readAll     func(context.Context) gates.Facts
+	readAwaited func(context.Context, []gates.Verdict) (gates.Facts, bool)
+	readStatus  func(context.Context) (*ceph.Status, error)
+	judge       func(gates.Facts) []gates.Verdict
+	isAwaited   func(gates.Verdict) bool
 
-	facts       gates.Facts
-	verdicts    []gates.Verdict
-	statusPolls int // the number of polls since the last full reading
+	facts        gates.Facts
+	verdicts     []gates.Verdict
+	partialPolls int // the number of polls since the last full reading
 }
 
 func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts func(gates.Verdict) bool) *healthPoll {
+	var poller gates.Poller
 	return &healthPoll{
-		readAll:    func(ctx context.Context) gates.Facts { return readHealthFacts(ctx, t, host, args) },
+		readAll: func(ctx context.Context) gates.Facts {
+			poller = newHealthPoller(t, host, args) // the nodes that are out of service may have changed
+			return readHealthFacts(ctx, t, poller)
+		},
+		readAwaited: func(ctx context.Context, failing []gates.Verdict) (gates.Facts, bool) {
+			return poller.ReadAwaited(ctx, failing)
+		},
 		readStatus: func(ctx context.Context) (*ceph.Status, error) { return gates.ReadCephStatus(ctx, t, host) },
 		judge:      func(f gates.Facts) []gates.Verdict { return judgeHealth(t, host, args, f) },
 		isAwaited:  counts,
@@ -36,19 +45,40 @@ func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts fu
 
 // refresh polls once, and updates the verdicts.
 func (p *healthPoll) refresh(ctx context.Context) {
-	if p.awaitsOnlyRecovery() && p.statusPolls < maxStatusPolls {
-		p.statusPolls++
-		if status, err := p.readStatus(ctx); err == nil { // the full reading explains a failure
-			p.facts.Ceph.Status = status
-			p.verdicts = p.judge(p.facts)
-			if p.awaitsOnlyRecovery() {
-				return
-			}
-		}
+	if p.partialPolls < maxPartialPolls && p.pollFailing(ctx) {
+		p.partialPolls++
+		return
 	}
-	p.statusPolls = 0
+	p.partialPolls = 0
 	p.facts = p.readAll(ctx)
 	p.verdicts = p.judge(p.facts)
+}
+
+// pollFailing reports whether some checks have failed, and all of them still do.
+func (p *healthPoll) pollFailing(ctx context.Context) (stillFailing bool) {
+	failing := p.failing()
+	if len(failing) == 0 {
+		return false
+	}
+	if p.awaitsOnlyRecovery() {
+		return p.pollRecovery(ctx)
+	}
+	if facts, read := p.readAwaited(ctx, failing); read {
+		p.facts.Ceph = cmp.Or(facts.Ceph, p.facts.Ceph) // the wait follows Ceph's progress
+		p.verdicts, stillFailing = gates.UpdateAwaited(p.verdicts, failing, p.judge(facts))
+	}
+	return stillFailing
+}
+
+// pollRecovery reads Ceph's status, and reports whether Ceph is still recovering.
+func (p *healthPoll) pollRecovery(ctx context.Context) bool {
+	status, err := p.readStatus(ctx)
+	if err != nil { // the full reading explains the failure
+		return false
+	}
+	p.facts.Ceph.Status = status
+	p.verdicts = p.judge(p.facts)
+	return p.awaitsOnlyRecovery()
 }
 
 // failing returns the failed checks that the caller is waiting for.

@@ -93,8 +93,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	case l == nil:
 		return nil, nil
 	}
-	away := b.Out()
-	w, err := look(ctx, t, node, away)
+	w, err := readBeforeReturn(ctx, t, node, l)
 	if err != nil {
 		return nil, err
 	}

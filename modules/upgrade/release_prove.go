@@ -33,6 +33,9 @@ func (d deadGuest) startable() bool {
 	return d.stopped && !d.guest.ByHA() && (d.guest.Lock == "" || d.inBackup)
 }
 
+// awaitsHAStart reports whether the guest is down, and the HA manager may still start it.
+func (d deadGuest) awaitsHAStart() bool { return d.stopped && d.helped }
+
 // findDeadGuests is deadGuests with inBackup set, for which it reads the running tasks of the nodes.
 func findDeadGuests(ctx context.Context, t module.Target, l ledger, site *guest.Site) []deadGuest {
 	dead := deadGuests(l, site)
@@ -89,18 +92,10 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 	}
 	var dead []deadGuest
 	look := func(ctx context.Context) error {
-		site, err := moves.Read(ctx, t, f.w.actor)
+		site, err := readGuestsOf(ctx, t, f.w.actor, f.l)
 		if err != nil {
 			return err
 		}
-		var nodes []string
-		for _, g := range site.Guests {
-			if slices.ContainsFunc(f.l.Guests, func(d ledgerGuest) bool { return d.SID == g.SID() }) && !slices.Contains(nodes, g.Node) {
-				nodes = append(nodes, g.Node)
-			}
-		}
-		moves.AskNodes(ctx, t, site, nodes)
-		(&world{Site: site}).askIdleMachines(ctx, t)
 		dead = slices.DeleteFunc(findDeadGuests(ctx, t, f.l, site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
 		if len(dead) == 0 {
 			return nil

@@ -76,7 +76,7 @@ func lookThrough(
 	settled := false
 	located := &serverLocator{t: t, coverage: infra.NewCoverage(names, away)}
 	var all conc.WaitGroup
-	all.Go(func() { w.seen = gates.ReadStates(ctx, asked, links, states) })
+	all.Go(func() { w.seen = gates.ReadStates(ctx, asked, pve.CorosyncQuery{Votes: true, Links: links}, states) })
 	all.Go(func() {
 		all := guest.Site{Nodes: map[string]*guest.Node{}}
 		all.ReadNodes(ctx, asked, located.connect)

@@ -55,13 +55,19 @@ const (
 // that one's on, and the answers come in order without a file. An answer is one line; its status stands beside its name.
 var clusterProbe = transport.Command{Timeout: clusterTimeout, Script: frame.Script(
 	frame.Read{Name: "conf", Seconds: readSeconds, Command: "cat /etc/pve/ceph.conf", Pmxcfs: true},
-	frame.Read{Name: "keyring", Seconds: readSeconds, Command: "ls /etc/pve/priv/ceph.client.admin.keyring", Pmxcfs: true},
+	frame.Read{Name: "keyring", Seconds: readSeconds, Command: ifPresent("ls", "/etc/pve/priv/ceph.client.admin.keyring"), Pmxcfs: true},
 	frame.Read{Name: "storages", Seconds: readSeconds, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
-	frame.Read{Name: "firewall", Seconds: readSeconds, Command: "grep -isE '^ *enable: *[1-9]' /etc/pve/firewall/cluster.fw", Pmxcfs: true},
+	frame.Read{Name: "firewall", Seconds: readSeconds, Command: ifPresent(`grep -isE "^ *enable: *[1-9]"`, "/etc/pve/firewall/cluster.fw"), Pmxcfs: true},
 	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c '` + IfAble + askStore + askAtOnce + `
 : | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls |
 	store; echo; echo "#end"'`},
 )}
+
+// ifPresent returns a command that runs a program on a file of pmxcfs. If the file is absent, it fails without output
+// and starts no process.
+func ifPresent(program, file string) string {
+	return `sh -c '` + frame.Present + `present ` + file + ` && ` + program + ` ` + file + `'`
+}
 
 // ProbeCluster is the command that ReadCluster runs: the same text each time.
 func ProbeCluster() transport.Command { return clusterProbe }

@@ -24,11 +24,14 @@ func clusterForms() []form {
 		"state?=wait_for_agent_lock|active|maintenance|lost_agent_lock")
 	return []form{
 		{reads: "quorum+id", program: "corosync-quorumtool -s", weight: Essential, shape: quorum, exit: 2, hides: membership},
-		{reads: "links+quorum links+well_failed", program: "corosync-cfgtool -n", shape: links},
+		{reads: "links+pmxcfs links+well_failed", program: "corosync-cfgtool -n", shape: links},
 		{reads: "stats+id", program: "corosync-cmapctl -m stats", weight: Minor, shape: rows(`^stats\.knet\.node\d+\.link\d\.\w+ .*= \d+`)},
 		{reads: "conf+pmxcfs", program: "/etc/pve/corosync.conf", weight: Essential, shape: some(`^\s*\w+\s*\{`), hides: membership},
 		{reads: "localconf+id", program: "/etc/corosync/corosync.conf", weight: Essential, shape: some(`^\s*\w+\s*\{`), hides: membership},
-		{reads: "pmxcfs+members", program: "stat /etc/pve/local", weight: Essential, shape: rows(`^(nodes/|\d+$)`), hides: membership + "read:pmxcfs"},
+		{
+			reads: "pmxcfs+members", program: "stat /etc/pve/local", weight: Essential, shape: rows(`^(nodes/|\d+$)`),
+			hides: membership + "read:pmxcfs " + ofHA,
+		},
 		{reads: "ha_quorate", program: "stat /etc/pve/local", weight: Essential, shape: value(`^\d+$`), hides: ofHA},
 		{
 			reads: "members+pmxcfs members+configs", program: "/etc/pve/.members", weight: Essential, hides: membership,

@@ -64,7 +64,7 @@ func TestOneChangeMakesOutputUnread(t *testing.T) {
 }
 
 func TestParsersGetNoWarnings(t *testing.T) {
-	for read, text := range map[string]string{"addr": `[{"ifname":"lo"}]`, "held": "a\n", "clock": "5\n", "h_failed": ""} {
+	for read, text := range map[string]string{"addr": `[{"ifname":"lo"}]`, "held": "a\n", "ha_time": "5\n", "h_failed": ""} {
 		clean, found := anyScript.Judge(read, 0, []byte("W: old option\n"+text))
 		assert.Empty(t, found)
 		assert.Equal(t, text, string(clean))

@@ -40,7 +40,7 @@ func nodeScriptForms() []form {
 		{reads: "h_btrfs", program: "/sys/fs/btrfs", shape: keywords("btrfs"), hides: "btrfs:unread raid:unread"},
 		{reads: "h_mons", program: "/etc/pve/ceph.conf", weight: Minor, shape: rows(`^\[mon\.`)},
 		{reads: "conf+keyring", program: "/etc/pve/ceph.conf", weight: Essential, shape: some(`^\s*[\[;]|=`), hides: ofCeph},
-		{reads: "ceph_conf+clock", program: "stat /etc/pve/ceph.conf", weight: Essential, shape: value(`^(yes|no)$`), hides: ofCeph},
+		{reads: "ceph_conf+workers", program: "stat /etc/pve/ceph.conf", weight: Essential, shape: value(`^(yes|no)$`), hides: ofCeph},
 		{reads: "ceph_dirs", program: "ls /var/lib/ceph", weight: Essential, shape: rows(`^(osd|mon)/`), hides: ofCeph},
 		{reads: "ceph_notes", program: "ceph config-key dump", weight: Essential, shape: all(keywords("daemons"), sections("daemons", "#", some(`^\{`)))},
 		{reads: "u_proxy_cert", program: "/etc/pve/local/pveproxy-ssl.pem", weight: Minor, shape: some(`BEGIN CERTIFICATE`), hides: "certificate:unread"},

@@ -2,7 +2,7 @@ package forms
 
 const (
 	activeState = `^ActiveState=(active|inactive|failed|activating|deactivating|reloading|refreshing|maintenance)$`
-	journal     = "h_journal i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
+	journal     = "h_journal i_events i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
 )
 
 // systemForms are those of the kernel, systemd and Debian's tools.
@@ -13,8 +13,11 @@ func systemForms() []form {
 	bond := all(some(`^Bonding Mode: `), some(`^MII Status: `), where(`^MII Status: `, `: (up|down|going down|going back|unknown)$`),
 		where(`^\w+ Interface: `, `^Slave `))
 	return []form{
-		{reads: "id+pmxcfs", program: "date +%s.%N", weight: Essential, shape: prefixed("time ", some(`^\d+`)), partial: true, exit: 1, hides: "updates:"},
-		{reads: "clock+id ha_time i_now", program: "date +%s", weight: Essential, shape: value(`^\d+$`), hides: "ha:"},
+		{
+			reads: "id+pmxcfs", program: "date +%s.%N", weight: Essential, shape: prefixed("time ", some(`^\d+`)),
+			partial: true, exit: 1, hides: "updates: ha:",
+		},
+		{reads: "ha_time i_now", program: "date +%s", weight: Essential, shape: value(`^\d+$`), hides: "ha:"},
 		{reads: "h_storage_time", program: "stat -c %Y /etc/pve/storage.cfg", weight: Minor, shape: value(`^\d+$`)},
 		{reads: "fqdn+id", program: "hostname -f", weight: Minor, shape: value(`^\S+$`)},
 		{reads: "resolve+id", program: "getent ahosts $(hostname)", shape: some(`^[[:xdigit:]]*[.:]\S+\s| STREAM\b`), hides: "hostname:"},

@@ -18,7 +18,10 @@ import (
 // awaitDaemonsScript waits until the workers from before a reload have stopped accepting requests, and until pvestatd
 // has reported since its last start or reload. A daemon ends its old workers five seconds after it has loaded the new
 // code (libpve-common-perl 9, Daemon.pm). The script prints the node's name and the time of pvestatd's start or reload.
-const awaitDaemonsScript = `changed() { date -d "$(TZ=UTC systemctl show -p StateChangeTimestamp --value "$1")" +%s 2>/dev/null || echo 0; }
+const awaitDaemonsScript = `read_change_time() {
+	at=$(TZ=UTC systemctl show -p StateChangeTimestamp --value "$1")
+	at=$(date -d "$at" +%s 2>/dev/null) || at=0
+}
 recent() {
 	age=$(($(date +%s) - at))
 	[ "$age" -ge 0 ] && [ "$age" -lt 15 ]
@@ -27,12 +30,12 @@ reported() {
 	awk -F: -v row="^pve2*-node[^/]*/$node:" -v at="$at" '$0 ~ row && $4 + 0 >= at + 0 { n++ } END { exit !n }' /etc/pve/.rrd 2>/dev/null
 }
 for daemon in pveproxy pvedaemon; do
-	at=$(changed "$daemon")
+	read_change_time "$daemon"
 	while recent && pgrep -O $((age + 2)) -fx "$daemon worker" >/dev/null; do sleep 1; done
 done
 read -r node </proc/sys/kernel/hostname
 node=${node%%.*}
-at=$(changed pvestatd)
+read_change_time pvestatd
 while recent && ! reported; do sleep 1; done
 echo "$node $at"`
 

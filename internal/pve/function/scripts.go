@@ -14,15 +14,18 @@ const alteredMarker = "\n//pxrun-altered "
 
 // alteredScripts prints the scripts of the web interface that differ from their packages. Many sites patch them with
 // an apt hook, and the patch may not fit the next version. The function Web reports a missing file.
-const alteredScripts = `show() {
-	sum=$(md5sum "$2" 2>/dev/null) || return 0
-	grep -qsF "${sum%% *}" "/var/lib/dpkg/info/$1.md5sums" && return
-	printf '%s%s\n' '` + alteredMarker + `' "$2"
-	cat "$2"
-}
-show proxmox-widget-toolkit /usr/share/javascript/proxmox-widget-toolkit/proxmoxlib.js
-show pve-manager /usr/share/pve-manager/js/pvemanagerlib.js
-show libjs-extjs /usr/share/javascript/extjs/ext-all.js`
+const alteredScripts = `info=/var/lib/dpkg/info
+packaged=$(grep -hsE '/(proxmoxlib|pvemanagerlib|ext-all)[.]js$' \
+	$info/proxmox-widget-toolkit.md5sums $info/pve-manager.md5sums $info/libjs-extjs.md5sums)
+set -- $(md5sum /usr/share/javascript/proxmox-widget-toolkit/proxmoxlib.js /usr/share/pve-manager/js/pvemanagerlib.js \
+	/usr/share/javascript/extjs/ext-all.js 2>/dev/null)
+while [ $# -ge 2 ]; do
+	case $packaged in
+	*"$1 "*) ;;
+	*) printf '%s%s\n' '` + alteredMarker + `' "$2"; cat "$2" ;;
+	esac
+	shift 2
+done`
 
 // checkSyntax judges the output of alteredScripts.
 func checkSyntax(output string) Result {

@@ -33,7 +33,7 @@ echo "arch: $arch"`
 
 const pageBytes = 4096
 
-var nodeProbe = nodeProbeWith(RunningScript + " && echo end")
+var nodeProbe = nodeProbeWith(listRunning)
 
 func nodeProbeWith(running string) transport.Command {
 	first := frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(running)}

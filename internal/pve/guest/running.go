@@ -44,7 +44,7 @@ const RunningScript = `
 	[ -n "$complete" ]`
 
 // listRunning ends with a line of its own, so that output that was cut off is not taken for an empty node.
-const listRunning = RunningFunc + "running_guests && echo end"
+const listRunning = RunningScript + " && echo end"
 
 // listRunningOf is listRunning for some guests, so that its cost does not grow with the others.
 func listRunningOf(guests []Guest) string {

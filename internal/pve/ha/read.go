@@ -18,8 +18,30 @@ const (
 	probeTimeout = 40 * time.Second
 )
 
-const lrmCommand = `sh -c '` + frame.Reappears + `for d in /etc/pve/nodes/*/; do echo "#$d"; f=$d/lrm_status; ` +
-	`for try in 1 2 3; do cat "$f" 2>/dev/null && break; reappears "$f" || break; done; echo; done'`
+// lrmScript prints the status of each node's agent below the name of the node's folder. One grep reads all files. If
+// that fails, as when pmxcfs is replacing a file, each file is read on its own.
+const lrmScript = frame.Present + `set --
+for d in /etc/pve/nodes/*/; do if present "${d}lrm_status"; then set -- "$@" "${d}lrm_status"; fi; done
+lines=$(grep -aHs "" /dev/null "$@") || lines=
+case $lines in
+/etc/pve/nodes/*)
+	while IFS= read -r line; do
+		[ "${line%%lrm_status:*}" = "$folder" ] || { folder=${line%%lrm_status:*}; echo "#$folder"; }
+		printf "%s\n" "${line#*lrm_status:}"
+	done <<EOF
+$lines
+EOF
+	;;
+*)
+	for f in "$@"; do
+		echo "#${f%lrm_status}"
+		for try in 1 2 3; do cat "$f" 2>/dev/null && break; reappears "$f" || break; done
+		echo
+	done
+	;;
+esac`
+
+const lrmCommand = `sh -c '` + lrmScript + `'`
 
 // reads are named apart from those of a node's own state, so that one script can hold both.
 var reads = []frame.Read{
@@ -37,6 +59,11 @@ var reads = []frame.Read{
 
 // Reads are the reads whose answers Of understands, for scripts that read more.
 func Reads() []frame.Read { return slices.Clone(reads) }
+
+// ReadsBesideNode is like Reads, for a script that has pve.MembershipReads. Of then takes the time and the quorum from those.
+func ReadsBesideNode() []frame.Read {
+	return slices.DeleteFunc(Reads(), func(r frame.Read) bool { return r.Name == "ha_time" || r.Name == "ha_quorate" })
+}
 
 var probe = transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)}
 
@@ -74,10 +101,14 @@ func Of(node string, answers frame.Answers) *State {
 		}
 		return found
 	}
-	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(text("time"))), 10, 64); err == nil {
-		s.Now = time.Unix(seconds, 0)
+	if answers.Has("pmxcfs") && !answers.Has("ha_quorate") {
+		s.adoptTimeAndQuorum(answers)
+	} else {
+		if seconds, err := strconv.ParseInt(strings.TrimSpace(string(text("time"))), 10, 64); err == nil {
+			s.Now = time.Unix(seconds, 0)
+		}
+		s.Quorate = strings.TrimSpace(string(text("quorate"))) == "755"
 	}
-	s.Quorate = strings.TrimSpace(string(text("quorate"))) == "755"
 	s.Resources, s.Groups, s.Rules = ParseResources(text("resources")), ParseGroups(text("groups")), ParseRules(text("rules"))
 	if t := text("manager"); len(strings.TrimSpace(string(t))) > 0 {
 		if s.Manager, err = ParseManager(t); err != nil {
@@ -98,6 +129,19 @@ func Of(node string, answers frame.Answers) *State {
 		}
 	}
 	return s
+}
+
+// adoptTimeAndQuorum takes what ReadsBesideNode omits from the node's own state.
+func (s *State) adoptTimeAndQuorum(answers frame.Answers) {
+	own := pve.NodeOf(s.From, frame.Of(map[string]frame.Answer{"id": answers.Get("id"), "pmxcfs": answers.Get("pmxcfs")}))
+	s.Now = own.Time.Truncate(time.Second)
+	s.Quorate = own.Writable
+	if s.Now.IsZero() {
+		s.Unread["time"] = "the node has not reported its time"
+	}
+	if _, why := answers.Get("pmxcfs").Found(); why != "" {
+		s.Unread["quorate"] = why
+	}
 }
 
 func (s *State) lrms(text string) {

@@ -39,7 +39,7 @@ func read(name, command string) frame.Read {
 // nodeReads are what a node alone can tell, beyond its state.
 var nodeReads = []frame.Read{
 	script("h_load", `read -r up </proc/uptime && read -r load </proc/loadavg && printf "%s\n" "$up" "$load"`),
-	read("h_started", `grep -m 1 starttime /etc/pve/.version`),
+	read("h_started", `cat /etc/pve/.version`),
 	SpaceRead,
 	journalRead,
 	read("h_failed", FailedUnitsCommand),
@@ -62,7 +62,7 @@ var sharedReads = []frame.Read{
 	guestsRead,
 	updateRead,
 	read("h_lease", `sh -c '`+frame.ReadIfPresent+`' sh /etc/pve/priv/pxrun-lease.json`),
-	read("h_mons", `grep "^\[mon\." /etc/pve/ceph.conf`),
+	script("h_mons", frame.Present+`present /etc/pve/ceph.conf && grep "^\[mon\." /etc/pve/ceph.conf`),
 }
 
 var (
@@ -83,7 +83,7 @@ func readsWith(shared bool, more []frame.Read) []frame.Read {
 	more = slices.Concat(LocalReads(), []frame.Read{cephRead(shared)}, more)
 	reads := slices.Concat(ownReads(), nodeReads, more)
 	if shared {
-		reads = slices.Concat(pve.NodeReads(), nodeReads, ha.Reads(), sharedReads, more)
+		reads = slices.Concat(pve.NodeReads(), nodeReads, ha.ReadsBesideNode(), sharedReads, more)
 	}
 	return reads
 }

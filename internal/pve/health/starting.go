@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -14,7 +15,8 @@ func (s Snapshot) justStarted() map[string]bool {
 	young := map[string]bool{}
 	for _, n := range s.Nodes {
 		var started int64
-		if _, err := fmt.Sscanf(string(n.answers.Get("h_started").Text), `"starttime": %d`, &started); err == nil {
+		_, value, _ := strings.Cut(string(n.answers.Text("h_started")), `"starttime":`)
+		if _, err := fmt.Sscanf(value, "%d", &started); err == nil {
 			young[n.Hostname] = n.Time.Sub(time.Unix(started, 0)).Abs() < firstReport
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // backupJobsScript prints the default storage, and some lines from the logs of the backup tasks since a time. The
 // logs can be long, so it reads only the last ten, and all from the first failure on.
 func backupJobsScript(from int64) string {
-	return `grep -s '^storage:' /etc/vzdump.conf
-grep -aqsF :vzdump: /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active || exit 0
+	return `grep -aqsF :vzdump: /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active || exit 0
+grep -s '^storage:' /etc/vzdump.conf
 ` + tasksScript(from) + ` | grep -aF :vzdump: | awk '
 	{ split($1, upid, ":"); file[NR] = substr(upid[5], 8) "/" $1 }
 	!failed && NF > 2 && $NF != "OK" && $0 !~ / WARNINGS/ { failed = NR }

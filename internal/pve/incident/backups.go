@@ -16,7 +16,7 @@ func backupsScript(successes bool) string {
 	if successes {
 		patterns += ` -e 'INFO: Finished Backup of VM'`
 	}
-	return `date +%z; set -- /var/log/vzdump/*.log; [ ! -e "$1" ] || grep -ahs ` + patterns + ` "$@"; exit 0`
+	return `set -- /var/log/vzdump/*.log; [ -e "$1" ] || exit 0; date +%z; grep -ahs ` + patterns + ` "$@"; exit 0`
 }
 
 const jobErrors = "job errors"

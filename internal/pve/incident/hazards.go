@@ -69,14 +69,21 @@ func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host str
 // readFaults reads only what the rules for logged faults need. Unlike Look, it waits for no storage and no guest agent.
 // A log that cannot be read shows no fault; the next full reading reports that log.
 func readFaults(ctx context.Context, conn transport.Conn, host string, since Baseline) (node, error) {
-	unused := []string{"i_agents", "i_backups", "i_backup_jobs", "i_replication", "i_running"}
-	needed := lists.Filter(reads(since.Nodes[host], since.Faults == nil), func(r frame.Read) bool { return !slices.Contains(unused, r.Name) })
-	needed = append(needed, shell("i_boot_id", "cat /proc/sys/kernel/random/boot_id"), shell("i_now", "date +%s"))
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(needed...), Timeout: 2 * time.Minute})
+	answers, err := askTraces(ctx, conn, faultReads(host, since, combined))
+	if err == nil && isFlooded(answers) {
+		answers, err = askTraces(ctx, conn, faultReads(host, since, separate))
+	}
 	if err != nil {
 		return node{}, err
 	}
 	text := func(name string) string { return strings.TrimSpace(string(answers.Text(name))) }
 	seconds, _ := strconv.ParseInt(text("i_now"), 10, 64) // the journal's entries have their own times
 	return nodeOf(pve.NodeState{Host: host, BootID: text("i_boot_id"), Time: time.Unix(seconds, 0)}, answers), nil
+}
+
+func faultReads(host string, since Baseline, mode journalMode) []frame.Read {
+	unused := []string{"i_agents", "i_backups", "i_backup_jobs", "i_replication", "i_running"}
+	all := reads(since.Nodes[host], since.Faults == nil, mode)
+	needed := lists.Filter(all, func(r frame.Read) bool { return !slices.Contains(unused, r.Name) })
+	return append(needed, shell("i_boot_id", "cat /proc/sys/kernel/random/boot_id"), shell("i_now", "date +%s"))
 }

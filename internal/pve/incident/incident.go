@@ -95,6 +95,22 @@ func (i Incident) String() string {
 // MayPass reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
 func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused && !i.lasting }
 
+// DependsOn reports whether a host's read can show that an incident which may pass has ended.
+func (i Incident) DependsOn(host, read string) bool {
+	isTrace := strings.HasPrefix(read, "i_")
+	isFunctionTest := strings.HasPrefix(read, "f_")
+	switch {
+	case read == "id", read == "i_uptime": // together, they give the time of the boot
+		return host == i.Node || i.Kind == Storage
+	case i.Function != "":
+		return host == i.Node && (isFunctionTest || read == "units")
+	case i.Kind == Agent:
+		return host == i.Node && slices.Contains([]string{"i_agents", "i_running", "i_tasks"}, read)
+	default: // a finding of the health report, which all nodes contribute to
+		return !isTrace && !isFunctionTest
+	}
+}
+
 // Problem is the incident as the catalogue names it.
 func (i Incident) Problem() checks.Problem {
 	p := checks.Parse(i.Name, i.Node)

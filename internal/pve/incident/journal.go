@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
@@ -31,6 +29,7 @@ type entry struct {
 	ID        string `json:"MESSAGE_ID"`
 	Text      string `json:"MESSAGE"`
 	Transport string `json:"_TRANSPORT"`
+	Program   string `json:"SYSLOG_IDENTIFIER"`
 	Unit      string `json:"UNIT"`
 	Result    string `json:"UNIT_RESULT"`
 
@@ -42,51 +41,19 @@ func (e entry) at() time.Time { return time.UnixMicro(e.Micros) }
 // sinceBoot measures durations, which a clock that is set would distort.
 func (e entry) sinceBoot() time.Duration { return time.Duration(e.Uptime) * time.Microsecond }
 
-// selection is a part of the journal. Each has its own limit of lines, so that a flood of one kind hides no other.
-type selection struct{ name, matches, pattern string }
-
-const fromKernel = "_TRANSPORT=kernel"
-
-var selections = sync.OnceValue(func() []selection {
-	return []selection{
-		{"i_boots", "MESSAGE_ID=" + journalStarted + " MESSAGE_ID=" + shutdownBegins, ""},
-		{"i_units", "MESSAGE_ID=" + unitFailed, `^(` + daemons + `|pve-container|[0-9]+)[@.]`},
-		{"i_containers", "MESSAGE_ID=" + unitStarted + " MESSAGE_ID=" + unitEnded, `pve-container@`},
-		{"i_ends", "SYSLOG_IDENTIFIER=qmeventd + " + fromKernel, vmEnded + "|" + vmQuit + "|" + tapLeft},
-		{"i_kernel", fromKernel, oops + "|" + segfault + "|" + memberFailed},
-		{"i_nics", fromKernel, nicHangs},
-		{"i_iommu", fromKernel, anyOf(iommuMessages, anyDisk)},
-		{"i_hardware", fromKernel, anyOf(hardwareMessages, anyDisk)},
-		{"i_controllers", fromKernel, anyOf(deviceMessages, anyDisk) + "|" + hostAdded + "|" + diskAdded},
-		{"i_requests", fromKernel, anyOf(slices.Concat(requestMessages, poolMessages), otherDisks)},
-		{"i_noise", fromKernel, anyOf(slices.Concat(requestMessages, correctedMessages), virtualDisks) + "|" + oopsPlace},
-	}
-})
-
-// journalReads read from a time, which is a shell word.
-func journalReads(from string) []frame.Read {
-	return lists.Map(selections(), func(s selection) frame.Read {
-		script := "exec journalctl -q --no-pager -r -n 2000 --since @" + from +
-			" -o json --output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,UNIT,UNIT_RESULT "
-		if s.pattern != "" {
-			script += "-g " + shellescape.Quote(s.pattern) + " "
-		}
-		return shell(s.name, script+s.matches)
-	})
-}
-
 // bootErrorsRead reads the first device errors of a boot, however long ago it was. Without an ID it reads the present
 // boot, and only its first day: that bounds the search, and allows for a clock that was set after the boot.
 func bootErrorsRead(id string) frame.Read {
-	which := `0 --until @$(($(date +%s) - $(cut -d . -f 1 /proc/uptime) + 86400))`
+	prelude := "read -r uptime _ </proc/uptime\nday_end=$(($(date +%s) - ${uptime%.*} + 86400))\n"
+	which := `0 --until "@$day_end"`
 	if id != "" {
-		which = shellescape.Quote(id)
+		prelude, which = "", shellescape.Quote(id)
 	}
 	first := func(tables ...[]message) string {
 		return "journalctl -q --no-pager -b " + which + " -o json --output-fields=MESSAGE,_TRANSPORT -g " +
 			shellescape.Quote(anyOf(slices.Concat(tables...), otherDisks)) + " " + fromKernel + " | head -n 2000\n"
 	}
-	return shell("i_boot_errors", first(deviceMessages, requestMessages, poolMessages)+first(iommuMessages, hardwareMessages))
+	return shell("i_boot_errors", prelude+first(deviceMessages, requestMessages, poolMessages)+first(iommuMessages, hardwareMessages))
 }
 
 func parseEntries(text []byte) (all []entry) {
@@ -101,7 +68,7 @@ func parseEntries(text []byte) (all []entry) {
 
 // readJournal puts the selections together, oldest first.
 func (n *node) readJournal(answers frame.Answers) {
-	for _, s := range selections() {
+	for _, s := range modeOf(answers).queries() {
 		a := answers.Get(s.name)
 		if a.RC != 0 && !noMatch(a) {
 			n.cannotRead("the journal", a)
@@ -109,6 +76,9 @@ func (n *node) readJournal(answers frame.Answers) {
 		}
 		entries := parseEntries(a.Text)
 		slices.Reverse(entries)
+		if s.name == combinedRead {
+			entries = selectEvents(entries)
+		}
 		n.journal = append(n.journal, entries...)
 	}
 	slices.SortStableFunc(n.journal, func(a, b entry) int { return a.at().Compare(b.at()) })

@@ -17,11 +17,16 @@ type installation struct {
 	name, version string
 }
 
-// packagesScript prints the node's time zone, and dpkg's installations from a time on, which is a shell word.
-func packagesScript(from string) string {
+// packagesScript prints the node's time zone, and dpkg's installations from a day on, which is shell text.
+func packagesScript(firstDay string) string {
 	return `date +%z
 set --; for f in /var/log/dpkg.log.1 /var/log/dpkg.log; do [ ! -r $f ] || set -- "$@" $f; done
-awk -v from="$(date -d @` + from + ` +%F)" '$1 >= from && ($3 == "install" || $3 == "upgrade")' /dev/null "$@"`
+awk -v from="` + firstDay + `" '$1 >= from && ($3 == "install" || $3 == "upgrade")' /dev/null "$@"`
+}
+
+// earliestLocalDay is the date of a time in the westernmost time zone. dpkg's log uses the node's zone.
+func earliestLocalDay(at time.Time) string {
+	return at.UTC().Add(-12 * time.Hour).Format(time.DateOnly)
 }
 
 func parseInstallations(text string) []installation {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -71,18 +72,36 @@ func Read(ctx context.Context, hosts []string, connect health.Connector, w pve.W
 // lookWith also tries some functions of each host.
 func lookWith(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Baseline, try func(host string) []string) Reading {
 	snapshot := health.ReadForIncidents(ctx, hosts, connect, func(host string) []frame.Read {
-		return append(reads(since.Nodes[host], since.Faults == nil), function.Reads(try(host)...)...)
+		return append(reads(since.Nodes[host], since.Faults == nil, combined), function.Reads(try(host)...)...)
 	})
 	r := Reading{Report: health.Judge(snapshot, w)}
-	for _, n := range snapshot.Nodes {
-		one := nodeOf(n.NodeState, n.Answers())
+	r.nodes = wait.All(snapshot.Nodes, 64, func(n health.Node) node {
+		state, traces := n.NodeState, n.Answers()
+		if isFlooded(traces) {
+			traces, state.Err = rereadTraces(ctx, connect, n.Host, since)
+		}
+		one := nodeOf(state, traces)
 		one.units = n.Units
 		if one.silent == "" {
 			one.addResults(since.Nodes[n.Host], try(n.Host), n.Answers())
 		}
-		r.nodes = append(r.nodes, one)
-	}
+		return one
+	})
 	return r
+}
+
+// rereadTraces reads a flooded journal with separate searches. It also reads the other traces again, because a task
+// that is newer than the first reading may explain an entry.
+func rereadTraces(ctx context.Context, connect health.Connector, host string, since Baseline) (frame.Answers, error) {
+	conn, err := connect(ctx, host)
+	if err != nil {
+		return frame.Answers{}, err
+	}
+	return askTraces(ctx, conn, reads(since.Nodes[host], since.Faults == nil, separate))
+}
+
+func askTraces(ctx context.Context, conn transport.Conn, reads []frame.Read) (frame.Answers, error) {
+	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute})
 }
 
 // pingAgents asks all agents at once. qm would start Perl for each; socat comes with qemu-server. QEMU drops the
@@ -96,19 +115,23 @@ const pingAgents = `for s in /run/qemu-server/[1-9]*.qga; do
 done
 wait`
 
+// agentsScript starts the shell that the jobs of pingAgents need only if a VM has an agent.
+var agentsScript = `for s in /run/qemu-server/[1-9]*.qga; do [ ! -e "$s" ] || exec sh -c ` + shellescape.Quote(pingAgents) + `; done`
+
 // reads are those of one node. With oldFaults they include the history from which Mark.Faults is made.
-func reads(since NodeBaseline, oldFaults bool) []frame.Read {
+func reads(since NodeBaseline, oldFaults bool, mode journalMode) []frame.Read {
 	mark := since.At
 	// A new mark reads all tasks, since a weekly backup may have failed days ago.
 	early, tasksFrom := fmt.Sprintf("$(($(date +%%s) - %.0f))", lookBack.Seconds()), int64(0)
-	from := early
+	from, firstDay := early, "$(date -d @"+early+" +%F)"
 	if !mark.IsZero() {
 		tasksFrom = mark.Add(-lookBack).Unix()
 		early, from = fmt.Sprint(tasksFrom), fmt.Sprint(mark.Add(-endsWithin).Unix())
+		firstDay = earliestLocalDay(mark.Add(-lookBack))
 	}
-	journal := journalReads(from)
+	journal := mode.reads(from)
 	if oldFaults {
-		journal = append(journalReads(early), bootErrorsRead(since.Boot))
+		journal = append(mode.reads(early), bootErrorsRead(since.Boot))
 	}
 	if !mark.IsZero() {
 		journal = append(journal, shell("i_backup_jobs", backupJobsScript(tasksFrom)))
@@ -116,10 +139,10 @@ func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 	return append(journal,
 		shell("i_devices", devicesScript),
 		shell("i_tasks", tasksScript(tasksFrom)),
-		shell("i_packages", packagesScript(early)),
+		shell("i_packages", packagesScript(firstDay)),
 		shell("i_wayback", waysBackScript),
 		shell("i_running", guest.RunningScript),
-		shell("i_agents", pingAgents),
+		shell("i_agents", agentsScript),
 		shell("i_backups", backupsScript(oldFaults)),
 		shell("i_replication", replicationScript),
 		shell("i_uptime", `read -r seconds </proc/uptime && echo "$seconds"`),

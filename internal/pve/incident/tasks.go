@@ -15,7 +15,8 @@ type task struct{ tasklog.Task }
 // tasksScript prints the tasks of guests that began at a time or later. The x makes awk compare texts.
 func tasksScript(from int64) string {
 	return fmt.Sprintf(`cd /var/log/pve/tasks 2>/dev/null || exit 0
-cat index.1 index active 2>/dev/null | awk -F: '$6 ~ /^(qm|vz)/ && ("x" $5) >= "x%08X"'`, from)
+set --; for f in index.1 index active; do [ ! -r $f ] || set -- "$@" $f; done
+awk -F: '$6 ~ /^(qm|vz)/ && ("x" $5) >= "x%08X"' /dev/null "$@"`, from)
 }
 
 func parseTasks(text string) []task {

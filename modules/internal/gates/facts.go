@@ -3,7 +3,6 @@ package gates
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -67,6 +66,11 @@ type ReadOptions struct {
 	AllBackups bool
 	// Clients looks for guests on other nodes that need a storage which the node serves.
 	Clients bool
+
+	// noVotes and noLinks are set if no selected gate needs these answers of corosync.
+	noVotes, noLinks bool
+	// poll is set by a Poller.
+	poll *frame.Poll
 }
 
 const (
@@ -75,19 +79,15 @@ const (
 )
 
 // membership are the reads by which the nodes are compared.
-var membership = pve.MembershipReads()
+var membership = pve.MembershipReads(pve.CorosyncQuery{Votes: true, Links: true})
 
 var (
 	cephRead = frame.Read{Name: "ceph_conf", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c '` + frame.Present +
-		`if present /etc/pve/ceph.conf; then echo yes; else stat /etc/pve/local >/dev/null && echo no; fi'`}
+		`if present /etc/pve/ceph.conf; then echo yes; elif [ -L /etc/pve/local ]; then echo no; else stat /etc/pve/local >/dev/null && echo no; fi'`}
 	ownReads = []frame.Read{
 		{Name: "version", Seconds: readSeconds, Command: `sh -c 'if [ -e /usr/bin/pveversion ]; then echo pve; fi'`},
 		{Name: "ceph_dirs", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-* /var/lib/ceph/mon/ceph-*; do if [ -d "$d" ]; then echo "${d#/var/lib/ceph/}"; fi; done'`},
 	}
-	clockRead  = frame.Read{Name: "clock", Seconds: readSeconds, Command: "date +%s"}
-	otherProbe = probe(membership, []frame.Read{clockRead}, taskReads)
-	// tellingProbe asks also for what all nodes have alike.
-	tellingProbe = probe(membership, []frame.Read{clockRead, cephRead}, taskReads, ha.Reads())
 )
 
 func probe(reads ...[]frame.Read) transport.Command {
@@ -125,13 +125,14 @@ func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Fact
 	}
 	all := pool.New().WithMaxGoroutines(64)
 	asked := 0
+	otherProbe := r.probe()
 	for i, name := range names {
 		command := otherProbe
 		switch {
 		case name == node:
-			command = probe(membership, []frame.Read{clockRead, cephRead}, taskReads, ownReads, o.Extra)
+			command = r.probe([]frame.Read{cephRead}, ownReads, o.Extra)
 		case asked < witnesses && !slices.Contains(o.Away, name):
-			command = tellingProbe
+			command = r.witnessProbe()
 			asked++
 		}
 		all.Go(func() { r.f.States[i] = r.ask(ctx, name, command) })
@@ -148,6 +149,19 @@ func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Fact
 		r.askCeph(ctx)
 	}
 	return r.f
+}
+
+// probe returns the command with the reads that every node answers, and some more.
+func (r *reader) probe(more ...[]frame.Read) transport.Command {
+	// Without a third node to ask, only corosync's votes tell whether the peer is down.
+	mayLackWitness := len(r.f.States) <= 2 || len(r.f.spares) > 0
+	q := pve.CorosyncQuery{Votes: !r.o.noVotes || mayLackWitness, Links: !r.o.noLinks}
+	return probe(pve.MembershipReads(q), taskReads, slices.Concat(more...))
+}
+
+// witnessProbe also asks for what all nodes have alike.
+func (r *reader) witnessProbe() transport.Command {
+	return r.probe([]frame.Read{cephRead}, ha.ReadsBesideNode())
 }
 
 // clusterOf are the nodes of the cluster that a node is in, by the inventory.
@@ -176,6 +190,9 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 	}
 	if r.o.Clients {
 		conn = LocatingConn{Conn: conn, Node: host, Found: r.addLocations}
+	}
+	if r.o.poll != nil {
+		conn = r.o.poll.Wrap(host, conn)
 	}
 	asked := time.Since(r.began)
 	answers, err := frame.Ask(ctx, conn, command)
@@ -220,9 +237,8 @@ func (r *reader) own() {
 func (r *reader) clocks() {
 	r.f.Clocks = map[string]time.Time{}
 	for _, s := range r.f.States {
-		text := r.said[s.Host].Text("clock")
-		if seconds, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-			r.f.Clocks[nameOf(s)] = time.Unix(seconds, 0)
+		if !s.Time.IsZero() {
+			r.f.Clocks[nameOf(s)] = s.Time.Truncate(time.Second)
 		}
 	}
 }
@@ -231,7 +247,7 @@ func (r *reader) clocks() {
 func (r *reader) elsewhere(ctx context.Context) {
 	if r.f.besideSpare() {
 		own := r.said[r.node]
-		if r.ask(ctx, r.node, tellingProbe).Err == nil {
+		if r.ask(ctx, r.node, r.witnessProbe()).Err == nil {
 			r.f.HA = ha.Of(r.node, r.said[r.node])
 		}
 		r.said[r.node] = own
@@ -242,11 +258,11 @@ func (r *reader) elsewhere(ctx context.Context) {
 			if s.Host == r.node || s.Err != nil || !s.Writable || slices.Contains(r.o.Away, s.Host) {
 				continue
 			}
-			if !r.said[s.Host].Has("ha_time") {
+			if !r.said[s.Host].Has("ha_manager") {
 				if pass == 0 {
 					continue
 				}
-				r.f.States[i] = r.ask(ctx, s.Host, tellingProbe)
+				r.f.States[i] = r.ask(ctx, s.Host, r.witnessProbe())
 			}
 			if answers := r.said[s.Host]; r.f.States[i].Err == nil {
 				r.f.HA = ha.Of(s.Host, answers)
@@ -256,10 +272,10 @@ func (r *reader) elsewhere(ctx context.Context) {
 	}
 }
 
-// ReadStates reads the brief state of each node in one round trip, and times the answers. With links, the facts and the
+// ReadStates reads the membership of each node in one round trip, and times the answers. With links, the facts and the
 // state of HA are enough for Preview.
 func ReadStates(
-	ctx context.Context, hosts []string, links bool, connect func(context.Context, string) (transport.Conn, error),
+	ctx context.Context, hosts []string, q pve.CorosyncQuery, connect func(context.Context, string) (transport.Conn, error),
 ) Facts {
 	f := Facts{Spans: map[string]Span{}, Clocks: map[string]time.Time{}}
 	var mu sync.Mutex
@@ -270,7 +286,7 @@ func ReadStates(
 			return pve.NodeState{Host: host, Err: err}
 		}
 		asked := time.Since(began)
-		s := pve.ReadNode(ctx, host, conn, pve.Options{Brief: true, Links: links})
+		s := pve.ReadMembership(ctx, host, conn, q)
 		mu.Lock()
 		defer mu.Unlock()
 		if !s.Time.IsZero() {

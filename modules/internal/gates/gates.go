@@ -112,7 +112,7 @@ type Judgement struct {
 func Check(ctx context.Context, t module.Target, node string, o Options) (refused module.Refusals, waited bool, err error) {
 	var j Judgement
 	looks := 0
-	poll := gatePoll{t: t, node: node, options: o}
+	poll := gatePoll{Poller: NewPoller(t, node, o.readOptions()), gates: o}
 	look := func(ctx context.Context) error {
 		now := poll.refresh(ctx)
 		if ctx.Err() != nil {
@@ -164,14 +164,20 @@ func Look(ctx context.Context, t module.Target, node string, o Options) Judgemen
 }
 
 func (o Options) readOptions() ReadOptions {
-	return ReadOptions{Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown}
+	losesVote := o.selects(Quorum) && !o.StaysUp
+	return ReadOptions{
+		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown,
+		noVotes: !losesVote && !o.StopsQDevice, noLinks: !o.selects(Links),
+	}
 }
+
+func (o Options) selects(gate string) bool { return o.Only == nil || slices.Contains(o.Only, gate) }
 
 // Judge decides on what was read.
 func Judge(f Facts, o Options) Judgement {
 	j := Judgement{Node: f.Node}
 	add := func(v Verdict) {
-		unasked := o.Only != nil && !slices.Contains(o.Only, v.Gate)
+		unasked := !o.selects(v.Gate)
 		if unasked || (o.StaysUp && v.Gate == CephStop) {
 			return
 		}

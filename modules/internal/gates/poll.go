@@ -9,34 +9,47 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
-// maxTaskPolls is the number of consecutive polls that may read only the running tasks.
-const maxTaskPolls = 14
+// maxPartialPolls is the number of consecutive polls that may read only what the closed gates depend on.
+const maxPartialPolls = 14
 
-// gatePoll repeats the gates of a node. A backup or a migration can take hours, so while nothing else closes a gate,
-// most polls only ask whether these tasks still run. Such a poll can prolong a wait, but only a full reading can open
-// the gates.
+// gatePoll repeats the gates of a node. A backup or Ceph's recovery can take hours, so most polls only ask whether the
+// closed gates are still closed. Such a poll can prolong a wait, but only a full reading can open the gates.
 type gatePoll struct {
-	t       module.Target
-	node    string
-	options Options
+	Poller
+	gates Options
 
 	judgement Judgement
 	// awaited has the tasks of the last full reading by node. It is empty unless they close the only closed gate.
-	awaited   map[string][]Worker
-	taskPolls int
+	awaited      map[string][]Worker
+	partialPolls int
 }
 
-// refresh polls once, and returns the judgement of the last full reading.
+// refresh polls once, and returns the latest judgement.
 func (p *gatePoll) refresh(ctx context.Context) Judgement {
-	if p.taskPolls < maxTaskPolls && p.awaitedTasksRun(ctx) {
-		p.taskPolls++
+	if p.partialPolls < maxPartialPolls && p.pollClosedGates(ctx) {
+		p.partialPolls++
 		return p.judgement
 	}
-	facts := Read(ctx, p.t, p.node, p.options.readOptions())
-	p.judgement = Judge(facts, p.options)
+	facts := p.ReadAll(ctx)
+	p.judgement = Judge(facts, p.gates)
 	p.awaited = awaitedTasks(facts, p.judgement)
-	p.taskPolls = 0
+	p.partialPolls = 0
 	return p.judgement
+}
+
+// pollClosedGates reports whether some gates were closed, and all of them still are.
+func (p *gatePoll) pollClosedGates(ctx context.Context) (stillClosed bool) {
+	stopping := lists.Filter(p.judgement.Verdicts, Verdict.Stops)
+	if len(stopping) == 0 {
+		return false
+	}
+	if len(p.awaited) > 0 {
+		return p.awaitedTasksRun(ctx)
+	}
+	if facts, read := p.ReadAwaited(ctx, stopping); read {
+		p.judgement.Verdicts, stillClosed = UpdateAwaited(p.judgement.Verdicts, stopping, Judge(facts, p.gates).Verdicts)
+	}
+	return stillClosed
 }
 
 // awaitedTasks returns the running tasks by node, or nil unless they are the only obstacle.
@@ -55,7 +68,7 @@ func awaitedTasks(f Facts, j Judgement) map[string][]Worker {
 	return byNode
 }
 
-// awaitedTasksRun reports whether tasks are awaited, and all of them are known to be still running.
+// awaitedTasksRun reports whether all awaited tasks are known to be still running.
 func (p *gatePoll) awaitedTasksRun(ctx context.Context) bool {
 	for node, awaited := range p.awaited {
 		running := readRunningTasks(ctx, p.t, node)
@@ -63,7 +76,7 @@ func (p *gatePoll) awaitedTasksRun(ctx context.Context) bool {
 			return false
 		}
 	}
-	return len(p.awaited) > 0
+	return true
 }
 
 // readRunningTasks omits the tasks that it cannot read. That causes a full reading, which reports the failure.

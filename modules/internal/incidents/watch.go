@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -42,6 +43,9 @@ type Watch struct {
 	stored, outdated bool
 	reading          incident.Reading
 	doubts           []incident.Incident
+	// reads remembers the answers of reading, for the partialPolls that have followed it.
+	reads        frame.Poll
+	partialPolls int
 	// scope selects the functions to try. begun has the hosts that BeforeChange has seen, and unfinished is such a
 	// host during a further call.
 	scope      incident.Scope
@@ -220,8 +224,15 @@ func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 }
 
 func (w *Watch) read(ctx context.Context, t module.Target, since incident.Baseline) {
+	w.partialPolls = 0
+	w.reads.BeginFull()
+	w.reading = w.readNodes(ctx, t, since)
+}
+
+func (w *Watch) readNodes(ctx context.Context, t module.Target, since incident.Baseline) incident.Reading {
 	nodes, connect := w.readable(ctx, t)
-	w.reading = incident.ReadAndTest(ctx, nodes, connect, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
+	connect = w.reads.WrapAll(connect)
+	return incident.ReadAndTest(ctx, nodes, connect, pve.WantedCluster(t.Cluster(), t.Site()), since, w.trial(t))
 }
 
 func (w *Watch) look(ctx context.Context, t module.Target) error {
@@ -314,6 +325,9 @@ func (w *Watch) settle(ctx context.Context, t module.Target) error {
 			return err
 		}
 		w.waited += lookEvery
+		if w.waited < limit && w.pollDoubts(ctx, t) { // only a full reading turns a doubt into an incident
+			continue
+		}
 		if len(w.elsewhere) > 0 {
 			w.lookElsewhere(ctx, t)
 		}
