@@ -51,8 +51,8 @@ func distUpgrade(options []string) string {
 func loggedScript(title, command, onSuccess string) string {
 	return `# ` + title + `
 log=` + logDir + `/upgrade-$(date -u +%Y%m%dT%H%M%SZ).log
-{ mkdir -p ` + logDir + ` && : >"$log"; } 2>/dev/null || log=/dev/null
-mkdir -p /run/pxrun && rc=$(mktemp /run/pxrun/rc.XXXXXX) || exit 1
+{ { [ -d ` + logDir + ` ] || mkdir -p ` + logDir + `; } && : >"$log"; } 2>/dev/null || log=/dev/null
+{ [ -d /run/pxrun ] || mkdir -p /run/pxrun; } && rc=$(mktemp /run/pxrun/rc.XXXXXX) || exit 1
 began=$(date +%s)
 {
 	` + command + ` </dev/null
@@ -62,7 +62,8 @@ began=$(date +%s)
 read -r code <"$rc"
 rm -f "$rc"
 if [ "$code" = 0 ]; then ` + onSuccess + `; fi
-ls -t ` + logDir + `/upgrade-*.log 2>/dev/null | tail -n +21 | while read -r f; do rm -f "$f"; done
+set -- ` + logDir + `/upgrade-*.log
+[ $# -le 20 ] || ls -t "$@" 2>/dev/null | tail -n +21 | while read -r f; do rm -f "$f"; done
 echo "pxrun: took $(($(date +%s) - began)) seconds, output kept in $log"
 exit "${code:-1}"
 `

@@ -93,8 +93,8 @@ func kernelReads() []frame.Read {
 	}
 	return append(NextBootReads(), []frame.Read{
 		{Name: "boot_kernel", Seconds: 10, Command: `sh -c 'uname -r; read -r id </proc/sys/kernel/random/boot_id && echo "$id"'`},
-		{Name: "boot_since", Seconds: 10, Command: `sh -c 'grep ^btime /proc/stat; ` + frame.Glob(strings.Join(info, " ")) +
-			`[ $# = 0 ] || stat -c "%Y %n" "$@" 2>/dev/null; true'`},
+		{Name: "boot_since", Seconds: 10, Command: `sh -c '` + frame.Glob(strings.Join(info, " ")) +
+			`[ $# != 0 ] || exit 0; grep ^btime /proc/stat; stat -c "%Y %n" "$@" 2>/dev/null; true'`},
 		{Name: "boot_maps", Seconds: 10, Command: `sh -c '` + staleLibraries + `' sh ` + strings.Join(staleDaemons, " ")},
 		{Name: "boot_flag", Seconds: 10,
 			Command: `sh -c 'if [ -e /var/run/reboot-required ]; then echo required; cat /var/run/reboot-required.pkgs 2>/dev/null; fi; true'`},

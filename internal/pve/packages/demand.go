@@ -1,9 +1,11 @@
 package packages
 
 import (
+	_ "embed"
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -42,14 +44,13 @@ func (e Exposure) standalone() bool {
 	return pmxcfs && !corosync && !e.HA
 }
 
-// exposureRead looks libraries up with and without /usr, which dpkg's lists of Debian 12 often lack.
-var exposureRead = frame.Read{Name: "exposure", Seconds: 10, Command: `sh -c '` + frame.Present + `for n in ` +
-	strings.Join(staleDaemons, " ") + `; do for p in $(pidof $n); do
-l=$(sed -n -e "s|^.* \(/usr/.*\.so[^ ]*\)$|\1|p" -e "s|^/usr||p" /proc/$p/maps)
-echo "$n" $([ -z "$l" ] || grep -slxF -e "$l" /var/lib/dpkg/info/*lib*.list)
-done; done
-if present /etc/pve/local/host.fw && grep -qiE "^ *nftables: *1" /etc/pve/local/host.fw; then echo nftables; fi
-present /etc/pve/ha/resources.cfg && grep -qsE "^(vm|ct):" /etc/pve/ha/resources.cfg || [ ! -e /etc/pve/local ] || echo no-ha'`}
+//go:embed exposure.sh
+var exposureScript string
+
+var exposureRead = frame.Read{
+	Name: "exposure", Seconds: 10,
+	Command: "sh -c " + shellescape.Quote(frame.Present+"\n"+exposureScript) + " sh " + strings.Join(staleDaemons, " "),
+}
 
 func parseExposure(a frame.Answer) Exposure {
 	e := Exposure{Loaded: map[string][]string{}, HA: true, nftables: a.RC != 0}

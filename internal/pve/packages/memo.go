@@ -140,6 +140,8 @@ type memoized struct {
 
 func isProbe(c transport.Command) bool { return c.Script == probeScript() }
 
+func mutates(c transport.Command) bool { return c.Mutates }
+
 // Run runs one command.
 func (c memoized) Run(ctx context.Context, cmd transport.Command) (transport.Result, error) {
 	if !isProbe(cmd) {
@@ -157,18 +159,18 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	m, planning := ctx.Value(memoKey{}).(*Memo)
 	at := slices.IndexFunc(cs, isProbe)
 	if !planning && at >= 0 {
-		return c.batchInRun(cs, at, func(cs []transport.Command) ([]transport.Result, error) {
+		return c.batchInRun(ctx, cs, at, func(cs []transport.Command) ([]transport.Result, error) {
 			return c.Conn.Batch(ctx, cs)
 		})
 	}
-	if at < 0 || slices.ContainsFunc(cs, func(c transport.Command) bool { return c.Mutates }) {
+	if at < 0 || slices.ContainsFunc(cs, mutates) {
 		return c.Conn.Batch(ctx, cs)
 	}
 	if m.Refresher != nil {
 		if err := m.Refresher.refreshOnce(ctx, c.host, c.Conn); err != nil {
 			return nil, err
 		}
-		return c.batchInRun(cs, at, func(cs []transport.Command) ([]transport.Result, error) {
+		return c.batchInRun(ctx, cs, at, func(cs []transport.Command) ([]transport.Result, error) {
 			return c.batchShared(ctx, m, cs)
 		})
 	}
@@ -211,17 +213,28 @@ func (c memoized) batchShared(ctx context.Context, m *Memo, cs []transport.Comma
 	return results, err
 }
 
-// batchInRun spares the probe at an index what the host has answered to the last one.
+// batchInRun sends a batch whose command at an index is Probe, and reuses answers of the last probe (see recent.go).
 func (c memoized) batchInRun(
-	cs []transport.Command, at int, send func([]transport.Command) ([]transport.Result, error),
+	ctx context.Context, cs []transport.Command, at int, send func([]transport.Command) ([]transport.Result, error),
 ) ([]transport.Result, error) {
-	last := cmp.Or(c.last.Load(), &recent{})
-	cs = slices.Clone(cs)
-	cs[at] = last.guard(cs[at])
-	results, err := send(cs)
-	if len(results) > at {
-		results[at], last = last.complete(results[at])
-		c.last.Store(last)
+	if slices.ContainsFunc(cs[at:], mutates) { // the later steps of the probe would come after that change
+		return send(cs)
 	}
-	return results, err
+	probe := stepwiseProbe{conn: c.Conn, last: cmp.Or(c.last.Load(), &recent{})}
+	cs = slices.Clone(cs)
+	cs[at].Script = probe.last.firstStep()
+	results, batchErr := send(cs)
+	if len(results) <= at {
+		return results, batchErr
+	}
+	first, err := frame.Split(results[at])
+	if err != nil { // Read reports it
+		return results, batchErr
+	}
+	if err := probe.completeAnswers(ctx, first); err != nil {
+		return results[:at], cmp.Or(batchErr, err)
+	}
+	results[at].Stdout = frame.Join(probe.answers).Stdout
+	c.last.Store(probe.reusable(results[at]))
+	return results, batchErr
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -29,6 +31,8 @@ func parseInputs(r transport.Result) (digest string, downloaded []string) {
 
 // solutionReads are the reads whose answers depend only on what inputs.sh digests.
 func solutionReads() []frame.Read { return Select("policy", "origins", "simulation", "held") }
+
+func aptReads() []frame.Read { return append(solutionReads(), Select("uris")...) }
 
 // solution is what apt answers to solutionReads, with all archives that the upgrade installs.
 type solution struct {
@@ -79,13 +83,14 @@ func solve(ctx context.Context, conn transport.Conn, inputs string) (solution, e
 		s.Texts[name] = string(a.Text)
 	}
 	s.Archives = ParseURIs(s.Texts["simulation"])
-	s.Texts["simulation"] = asSimulation(s.Texts["simulation"])
+	s.Texts["simulation"] = asSimulation(s.Texts["simulation"], nil)
 	_, err = ParseSimulation(s.Texts["simulation"])
 	return s, err
 }
 
-// asSimulation adds to the output of listing the lines that a simulation would have, without the origins.
-func asSimulation(text string) string {
+// asSimulation adds to the output of listing the lines that a simulation would have. Their origins are taken from
+// the indexes.
+func asSimulation(text string, indexes []pve.Index) string {
 	out, heading, installed := []byte(text), "", map[string]string{}
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
@@ -97,7 +102,8 @@ func asSimulation(text string) string {
 			if !foreign {
 				from = installed[name]
 			}
-			out = fmt.Appendf(out, "Inst %s [%s] (%s [%s])\n", name, from, version, arch)
+			origin := originOf(strings.Trim(f[0], "'"), indexes)
+			out = fmt.Appendf(out, "Inst %s [%s] (%s %s [%s])\n", name, from, version, origin, arch)
 		case len(f) < 2 || !strings.HasPrefix(line, " "):
 			heading = line
 		case strings.Contains(heading, "will be REMOVED"): // NAME (VERSION)
@@ -109,4 +115,20 @@ func asSimulation(text string) string {
 		}
 	}
 	return string(out)
+}
+
+// originOf names the publisher and the repository of an archive. It returns "" unless the address identifies both.
+func originOf(address string, indexes []pve.Index) string {
+	address = pve.CanonicalURI(address)
+	candidates := lists.Filter(indexes, func(x pve.Index) bool { return strings.HasPrefix(address, x.URI+"/") })
+	if len(candidates) == 0 {
+		return ""
+	}
+	// One repository may be in a folder of another.
+	nearest := slices.MaxFunc(candidates, func(a, b pve.Index) int { return len(a.URI) - len(b.URI) })
+	ambiguous := slices.ContainsFunc(candidates, func(x pve.Index) bool { return x.URI == nearest.URI && x.Origin != nearest.Origin })
+	if ambiguous || strings.Contains(nearest.Origin, ")") { // a parenthesis would end the simulation's line
+		return ""
+	}
+	return strings.TrimSpace(nearest.Origin + " " + nearest.URI)
 }

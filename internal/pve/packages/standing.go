@@ -14,7 +14,7 @@ import (
 
 // selectionsRead lists the held packages and pve-manager, in lines "SELECTION NAME VERSION".
 var selectionsRead = frame.Read{
-	Name: "selections", Seconds: 30,
+	Name: "selections", Seconds: querySeconds,
 	Command: `sh -c 'dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" | grep -E "^hold |^install pve-manager "; true'`,
 }
 
@@ -24,7 +24,7 @@ func standingReads() []frame.Read {
 
 // StandingProbe reads what can refuse every upgrade of a node. It does not start apt.
 func StandingProbe() transport.Command {
-	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 2 * time.Minute}
+	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 3 * time.Minute}
 }
 
 // ReadStanding reads the output of StandingProbe. The state serves only StandingObjections and Unsubscribed.

@@ -108,16 +108,33 @@ const listAge = `l=0; [ ! -e ` + listsDir + ` ] || l=; ` +
 
 // busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.
 // It also prints the lines that describe no process, so that a new format is noticed.
-const busyCommand = `sh -c 'ps -e -o pid,comm,args | ` +
-	`grep -E "^ *[0-9]+ (apt|apt-get|dpkg|aptitude|unattended-upgr|unattended-upgrade) |^ *[^ 0-9]" | ` +
-	`while read -r pid rest; do case $pid,$rest in PID,* | *NoLocking*) continue ;; esac; ` +
-	`grep -qsE "^NSpid:.[0-9]+[^0-9]+[0-9]" "/proc/$pid/status" || printf "%s\n" "$pid $rest"; done; true'`
+const busyCommand = `sh -c 'processes=$(ps -C apt,apt-get,dpkg,aptitude,unattended-upgr,unattended-upgrade -o pid,comm,args)
+while read -r pid rest; do
+	case $pid,$rest in , | PID,* | *NoLocking*) continue ;; esac
+	grep -qsE "^NSpid:.[0-9]+[^0-9]+[0-9]" "/proc/$pid/status" || printf "%s\n" "$pid $rest"
+done <<EOF
+$processes
+EOF
+true'`
+
+// spaceCommand prints "at PATH" and df's line for each path. Unless one df has exactly a heading and a line for each
+// path, the paths are asked one by one.
+const spaceCommand = `sh -c 'if table=$(df -PB1 "$@" 2>/dev/null) &&
+	{ read -r heading && read -r root && read -r boot && read -r cache && ! read -r more; } <<EOF
+$table
+EOF
+then printf "%s\n" "$heading" "at $1" "$root" "at $2" "$boot" "at $3" "$cache"
+else for p in "$@"; do echo "at $p"; df -PB1 "$p"; done
+fi' sh / /boot ` + archives
 
 // Simulate makes the arguments of an apt-get that takes no lock and writes nothing. Even a simulation writes the
 // planner's log, unless that has no name.
 func Simulate(args ...string) []string {
 	return append([]string{"-s", "-q", "-o", "Debug::NoLocking=1", "-o", "Dir::Log::Planner="}, args...)
 }
+
+// querySeconds is the time limit of the queries of dpkg and apt. Reads with the same limit share a shell.
+const querySeconds = 60
 
 // Reads are the reads that Parse needs. They change nothing and take no lock.
 func Reads() []frame.Read {
@@ -126,9 +143,9 @@ func Reads() []frame.Read {
 		{Name: "os", Seconds: 10, Command: `cat /etc/os-release`},
 		{Name: "files", Seconds: 10, Command: `sh -c 'for f in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do ` +
 			`[ ! -f "$f" ] || set -- "$@" "$f"; done; grep -H "" /dev/null "$@"; true'`},
-		{Name: "installed", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`},
-		{Name: "built_from", Seconds: 20, Command: `dpkg-query -W -f '${Package} ${source:Package} ${source:Version}\n'`},
-		{Name: "policy", Seconds: 60, Command: `apt-cache policy ` + names},
+		{Name: "installed", Seconds: querySeconds, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`},
+		{Name: "built_from", Seconds: querySeconds, Command: `dpkg-query -W -f '${Package} ${source:Package} ${source:Version}\n'`},
+		{Name: "policy", Seconds: querySeconds, Command: `apt-cache policy ` + names},
 		pve.OriginsRead,
 		espRead,
 		kernelSizeRead,
@@ -140,13 +157,13 @@ func Reads() []frame.Read {
 		{Name: "age", Seconds: 10, Command: `sh -c '` + listAge + `'`},
 		{Name: "simulation", Seconds: 240, Command: "apt-get " + strings.Join(Simulate(), " ") + " dist-upgrade"},
 		{Name: "uris", Seconds: 120, Command: `apt-get -y -qq -o Debug::NoLocking=1 --print-uris dist-upgrade`},
-		{Name: "audit", Seconds: 30, Command: `dpkg --audit`},
+		{Name: "audit", Seconds: querySeconds, Command: `dpkg --audit`},
 		{Name: "interrupted", Seconds: 10, Command: `sh -c 'for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo yes; break; fi; done'`},
-		{Name: "held", Seconds: 20, Command: `apt-mark showhold`},
-		{Name: "df", Seconds: 10, Command: `sh -c 'for p in / /boot ` + archives + `; do echo "at $p"; df -PB1 "$p"; done'`},
+		{Name: "held", Seconds: querySeconds, Command: `apt-mark showhold`},
+		{Name: "df", Seconds: 10, Command: spaceCommand},
 		{Name: "busy", Seconds: 10, Command: busyCommand},
 		{Name: "unattended", Seconds: 10, Command: `sh -c 'apt-config dump APT::Periodic::Unattended-Upgrade; dpkg-query -W -f "\${db:Status-Status}\n" unattended-upgrades 2>/dev/null; true'`},
-		{Name: "offered", Seconds: 30, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
+		{Name: "offered", Seconds: querySeconds, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
 		{Name: "nics", Seconds: 10, Command: nicsRead},
 		{Name: "summary", Seconds: 10, Command: "cat " + SummaryFile},
 		{Name: "stock", Seconds: 10, Command: "cat " + StockFile},

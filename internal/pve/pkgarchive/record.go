@@ -140,7 +140,9 @@ func Probe() transport.Command {
 
 // FullProbe also reads apt's marks, ZFS and Secure Boot, as Secure's command and Plan need them.
 func FullProbe() transport.Command {
-	marks := frame.Read{Name: "auto", Seconds: 60, Command: "apt-mark showauto"}
+	// The marks do not depend on the package lists, and apt is ten times as fast without them.
+	const withoutLists = " -o Dir::State::Lists=/nonexistent -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache="
+	marks := frame.Read{Name: "auto", Seconds: 30, Command: "apt-mark showauto" + withoutLists}
 	all := slices.Concat(reads(), zfsReads, []frame.Read{marks, secureBootRead})
 	return transport.Command{Script: frame.Script(all...), Timeout: 5 * time.Minute}
 }

@@ -15,6 +15,27 @@ leaves() {
 		END { for (i = 1; i <= n; i++) if (!(path[i] in parent)) { print path[i]; print at[i] } }' "$work/list"
 }
 
+# copy_folders makes empty copies of some folders. Most need no other owner or mode than mkdir gives them.
+copy_folders() {
+	stat -c '%u:%g:%a %n' "$root/DEBIAN" "$@" >"$work/folders"
+	read -r usual _ <"$work/folders"
+	for path in "$@"; do
+		shift
+		set -- "$@" "$root$path"
+	done
+	mkdir -p "$@"
+	while IFS= read -r line; do
+		[ "${line%% *}" != "$usual" ] || continue
+		copy_folder "${line#* }" "$root${line#* }"
+	done <"$work/folders"
+}
+
+copy_folder() {
+	[ -d "$2" ] || mkdir -p "$2"
+	chown --reference="$1" "$2"
+	chmod --reference="$1" "$2"
+}
+
 copy_files() {
 	dpkg-query -L "$name" >"$work/list"
 	leaves >"$work/leaves"
@@ -22,9 +43,7 @@ copy_files() {
 		if [ ! -L "$at" ] && [ ! -e "$at" ]; then
 			continue
 		elif [ ! -L "$at" ] && [ -d "$at" ]; then
-			mkdir -p "$root$path"
-			chown --reference="$at" "$root$path"
-			chmod --reference="$at" "$root$path"
+			if [ "$at" = "$path" ]; then set -- "$@" "$path"; else copy_folder "$at" "$root$path"; fi
 		elif [ "$at" != "$path" ]; then
 			mkdir -p "$root${path%/*}"
 			cp -a "$at" "$root$path"
@@ -32,6 +51,7 @@ copy_files() {
 			printf '%s\n' "${path#/}"
 		fi
 	done <"$work/leaves" >"$work/plain"
+	[ $# = 0 ] || copy_folders "$@"
 	xargs -r -d '\n' cp -a --parents -t "$root" -- <"$work/plain"
 }
 
@@ -85,11 +105,14 @@ repack() {
 	mv "$work/sum" "$dir/$file.sum"
 }
 
-rm -rf "$work"
+[ ! -e "$work" ] || rm -rf "$work"
 while read -r name version file size; do
-	if ! sha256sum --status -c "$dir/$file.sum" 2>/dev/null; then
+	if [ ! -e "$dir/$file.sum" ] || ! sha256sum --status -c "$dir/$file.sum" 2>/dev/null; then
 		rm -f "$dir/$file" "$dir/$file.sum"
-		free=$(df -PB1 "$dir" | awk 'NR == 2 { print $4 }')
+		space=$(df -PB1 "$dir")
+		{ read -r _; read -r _ _ _ free _; } <<EOF
+$space
+EOF
 		# For a moment there are a copy of the files, dpkg-deb's temporary file, and the archive.
 		if [ $((${free:-0} - 3 * size)) -lt "$reserve" ] || [ "$size" -gt "$budget" ]; then
 			echo "failed $name not enough space"

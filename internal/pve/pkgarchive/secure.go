@@ -237,7 +237,7 @@ func (k Securing) Prepare() transport.Command {
 	if !k.continued {
 		script += End + "\n"
 	}
-	script += `rm -rf -- "$@"` + "\n"
+	script += `[ $# = 0 ] || rm -rf -- "$@"` + "\n"
 	for _, dir := range k.bared {
 		script += "rm -rf " + dir + "/*.sum " + dir + "/*.deb " + dir + "/work\n"
 	}
@@ -248,7 +248,7 @@ func (k Securing) Prepare() transport.Command {
 	c.Script += `mkdir -p ` + k.record.Path() + `
 chmod 700 ` + Dir + `
 cd ` + k.record.Path() + `
-rm -f begun
+[ ! -e begun ] || rm -f begun
 cat >input
 sed -n 1p input >record.json
 sed 1,2d input >wanted

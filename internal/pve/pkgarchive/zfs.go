@@ -13,9 +13,9 @@ import (
 
 // Without the module no pool is imported, and zpool fails.
 var zfsReads = []frame.Read{
-	{Name: "zfs_pools", Seconds: 20, Command: `sh -c 'command -v zpool >/dev/null || exit 0
+	{Name: "zfs_pools", Seconds: 30, Command: `sh -c 'command -v zpool >/dev/null || exit 0
 zpool get -H -o name,property,value all || [ ! -d /sys/module/zfs ]'`},
-	{Name: "zfs_module", Seconds: 5, Command: "ls /sys/module/zfs/features.pool"},
+	{Name: "zfs_module", Seconds: 10, Command: "ls /sys/module/zfs/features.pool"},
 	{Name: "zfs_tools", Seconds: 10, Command: "zpool upgrade -v"},
 }
 

@@ -189,14 +189,18 @@ func (k Stock) resolve(ctx context.Context, t module.Target, host string, s pack
 	if err != nil {
 		return s, fmt.Errorf("cannot save the run's package lists: %w\n  no package is left half installed; check: df -h %s", err, path.Dir(packages.StockDir))
 	}
-	sim, err := k.simulate(ctx, t, host)
 	trimmed := strings.Contains(string(put.Stdout), "trimmed")
+	command := k.rememberedSimulation()
+	if trimmed { // with these short lists, apt costs less than checking its inputs
+		command = k.simulation()
+	}
+	sim, err := runSimulation(ctx, t, host, command)
 	if trimmed && (err != nil || !k.confirms(s, sim)) {
 		restore := transport.Command{Script: restoreLists(packages.StockDir), Mutates: true}
 		if _, err := members.Exec(ctx, t, host, restore); err != nil {
 			return s, fmt.Errorf("cannot restore the run's package lists: %w", err)
 		}
-		sim, err = k.simulate(ctx, t, host)
+		sim, err = runSimulation(ctx, t, host, k.rememberedSimulation())
 	}
 	if err != nil {
 		return s, err
@@ -212,8 +216,7 @@ func (k Stock) resolve(ctx context.Context, t module.Target, host string, s pack
 	return next, nil
 }
 
-func (k Stock) simulate(ctx context.Context, t module.Target, host string) (packages.Simulation, error) {
-	c := k.simulation()
+func runSimulation(ctx context.Context, t module.Target, host string, c transport.Command) (packages.Simulation, error) {
 	r, err := members.Exec(ctx, t, host, c)
 	if err != nil {
 		return packages.Simulation{}, fmt.Errorf("cannot simulate the upgrade to the planned versions: %w", cmp.Or(Error(r, c), err))
@@ -228,10 +231,12 @@ func (k Stock) putPins(pins packages.Pins, s packages.State) transport.Command {
 	if !s.Stocked() {
 		script += DropStock + `
 mkdir -p ` + packages.StockDir + `/lists/partial ` + packages.StockDir + `/archives/partial
+set --
 for f in ` + shellescape.Quote(cmp.Or(k.Lists, listsDir)) + `/*_*; do
 	case $f in *_i18n_Translation-*) continue ;; esac
-	if [ -f "$f" ]; then cp -p "$f" ` + packages.StockDir + `/lists/; fi
+	if [ -f "$f" ]; then set -- "$@" "$f"; fi
 done
+[ $# = 0 ] || cp -p "$@" ` + packages.StockDir + `/lists/
 `
 		if k.trimmable(s) {
 			script += "set -- " + shellescape.QuoteCommand(newPackages(s)) + "\n"
@@ -250,9 +255,13 @@ func (k Stock) query(args ...string) transport.Command {
 	return c
 }
 
-// simulation reuses apt's last answer if no input has changed. Options may name inputs that the digest does not cover.
 func (k Stock) simulation() transport.Command {
-	c := k.query("-s", "-q", "-o", "Dir::Log::Planner=", "dist-upgrade")
+	return k.query("-s", "-q", "-o", "Dir::Log::Planner=", "dist-upgrade")
+}
+
+// rememberedSimulation reuses apt's last answer if no input has changed. Options may name inputs that the digest does not cover.
+func (k Stock) rememberedSimulation() transport.Command {
+	c := k.simulation()
 	if len(k.Options) == 0 {
 		c.Script, c.Argv = packages.Remembered(packages.StockDir, shellescape.QuoteCommand(c.Argv)), nil
 	}
