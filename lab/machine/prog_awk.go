@@ -2,7 +2,6 @@ package machine
 
 import (
 	"context"
-	"io"
 	"regexp"
 	"strings"
 
@@ -36,7 +35,6 @@ func runAwk(ctx context.Context, p *Proc) int {
 	if o.FieldSeparator == "t" {
 		o.FieldSeparator = "\t"
 	}
-	var inputs []io.Reader
 	status := 0
 	for _, path := range rest {
 		if name, _, ok := strings.Cut(path, "="); ok && !strings.Contains(name, "/") {
@@ -49,12 +47,11 @@ func runAwk(ctx context.Context, p *Proc) int {
 			continue
 		}
 		defer done()
-		o.Filename = path
-		inputs = append(inputs, in)
+		o.Files = append(o.Files, awk.File{Name: path, Content: in})
 	}
 	switch {
-	case len(inputs) > 0:
-		o.Input = io.MultiReader(inputs...)
+	case len(o.Files) > 0:
+		o.Input = strings.NewReader("")
 	case status != 0:
 		return status
 	default:

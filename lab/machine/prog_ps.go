@@ -64,7 +64,9 @@ func runPs(_ context.Context, p *Proc) int {
 		rows = append(rows, title)
 	}
 	found := false
-	named := func(one Process) bool { return command == "" || slices.Contains(splitList(command), lastName(one.Argv[0])) }
+	named := func(one Process) bool {
+		return command == "" || slices.Contains(splitList(command), lastName(one.Argv[0]))
+	}
 	for _, one := range p.Machine.ProcessesWith(named) {
 		if pids != nil && !slices.Contains(pids, one.PID) || pids == nil && !all && one.UID != p.UID {
 			continue

@@ -67,12 +67,13 @@ inputs() {
 }
 # A plan passes the digest of the inputs with which the last plan found nothing wrong.
 digest=
-if [ -n "${PXRUN_SETTLED:-}" ] && plain; then digest=$(inputs 2>&1 | sha256sum | cut -c1-64); fi
+if [ -n "${PXRUN_SETTLED:-}" ] && plain; then digest=$(inputs 2>&1 | sha256sum); fi
+digest=${digest%% *}
 # Each ifquery starts Python. If the first finds nothing wrong with plain files, the second would say nothing new.
 if [ -n "$digest" ] && [ "$digest" = "$PXRUN_SETTLED" ]; then
 	echo "settled $digest"
 elif ! checked=$(ifquery -c -a 2>/dev/null) || ! feed "$checked" select_passed ||
-	! plain || [ -n "$(loses "$passed")" ]; then
+	{ [ -z "$digest" ] && ! plain; } || [ -n "$(loses "$passed")" ]; then
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"
 	differs "$checked"

@@ -141,12 +141,19 @@ func (s State) proveCeph() (f findings) {
 
 // PendingReads are the reads of Pending. What costs time is read only if its files have changed since the boot.
 func PendingReads() []frame.Read {
-	const ifEdited = editedFunc + "edited " + interfaceFiles + " /etc/systemd/network /etc/systemd/network/* " +
-		"/usr/local/lib/systemd/network /usr/local/lib/systemd/network/* /var/lib/dpkg/info/udev.list || exit 0\n"
 	return []frame.Read{
 		script("boot_staged", stagedScript), sharedRead,
-		script("boot_network", ifEdited+networkScript), script("boot_cards", ifEdited+cardsScript),
+		ifNetworkEdited("boot_network", networkScript), ifNetworkEdited("boot_cards", cardsScript),
 	}
+}
+
+// ifNetworkEdited is a read that prints nothing unless the network's files have changed since the boot.
+func ifNetworkEdited(name, text string) frame.Read {
+	const condition = editedFunc + "edited " + interfaceFiles + " /etc/systemd/network /etc/systemd/network/* " +
+		"/usr/local/lib/systemd/network /usr/local/lib/systemd/network/* /var/lib/dpkg/info/udev.list || exit 0\n"
+	r := script(name, condition+text)
+	r.SameAs = script(name, text).Command
+	return r
 }
 
 // Pending finds what stands against a restart, but for boot loader, drivers and hooks: those are too slow to poll.

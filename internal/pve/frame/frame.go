@@ -31,6 +31,8 @@ type Read struct {
 	// EmptyIf is an optional shell test. If it holds, the answer is empty and no process is started. The test has no time
 	// limit, so it may only look for files on the root file system. Reads of pmxcfs ignore it.
 	EmptyIf string
+	// SameAs is optional. It is another command that gives the same answer, unless this read prints nothing. Once uses it.
+	SameAs string
 }
 
 // File reads a file of /etc/pve.

@@ -113,6 +113,19 @@ func TestAPhaseAsksOnceUnlessItAsksAgain(t *testing.T) {
 	})
 }
 
+func TestAConditionalReadAnswersForAnotherUnlessItIsEmpty(t *testing.T) {
+	onMachine(t, func(t *testing.T, conn transport.Conn) {
+		always := shellRead("network", "echo asked")
+		for script, want := range map[string]string{"echo shared": "shared\n", "true": "asked\n", "echo no; exit 1": "asked\n"} {
+			conditional := shellRead("network", script)
+			conditional.SameAs = always.Command
+			ctx, node := frame.Once(t.Context(), []frame.Read{conditional}), frame.Packing("pve1", conn)
+			askAll(ctx, t, node, conditional)
+			require.Equal(t, answer(want, 0), askAll(ctx, t, node, always)["network"], script)
+		}
+	})
+}
+
 func TestAWorkerRereadsAFileThatIsBeingReplaced(t *testing.T) {
 	for _, command := range []string{"cat /tmp/status", "sh -c 'grep new /tmp/status'"} {
 		onMachine(t, func(t *testing.T, conn transport.Conn) {

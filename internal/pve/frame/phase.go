@@ -9,7 +9,7 @@ import (
 
 // phase has the answers of a short piece of work that changes nothing. A nil phase shares no answer.
 type phase struct {
-	shared map[string]bool // by command
+	shared map[string]Read // by command
 
 	mu      sync.Mutex
 	answers map[question]Answer // by command
@@ -23,9 +23,9 @@ type phaseKey struct{}
 // Once returns a context in which a Packing connection makes each of some reads once, even if several scripts have it.
 // Use it only for work that changes nothing. A script that is sent again, as by a wait, gets new answers.
 func Once(ctx context.Context, reads []Read) context.Context {
-	p := &phase{shared: map[string]bool{}, answers: map[question]Answer{}, asked: map[question]bool{}}
+	p := &phase{shared: map[string]Read{}, answers: map[question]Answer{}, asked: map[question]bool{}}
 	for _, r := range reads {
-		p.shared[r.Command] = true
+		p.shared[r.Command] = r
 	}
 	return context.WithValue(ctx, phaseKey{}, p)
 }
@@ -68,8 +68,14 @@ func (p *phase) keepAnswers(host string, c transport.Command, result transport.R
 	defer p.mu.Unlock()
 	p.asked[question{host, c.Script}] = true
 	for _, r := range l.reads {
-		if a, ok := answers[r.Name]; ok && p.shared[r.Command] {
-			p.answers[question{host, r.Command}] = a
+		a, answered := answers[r.Name]
+		shared, isShared := p.shared[r.Command]
+		if !answered || !isShared {
+			continue
+		}
+		p.answers[question{host, r.Command}] = a
+		if shared.SameAs != "" && a.RC == 0 && len(a.Text) > 0 {
+			p.answers[question{host, shared.SameAs}] = a
 		}
 	}
 }

@@ -55,16 +55,17 @@ var inputsOfRead = map[string][]fileGroup{
 // host could not provide one.
 type fingerprint map[fileGroup]string
 
+const headingPrefix = "/proc/0/"
+
 var (
-	groupHeading = lazy.Compile(`/proc/0/([a-z]+)`)
-	fileStatus   = lazy.Compile(`(?m)^(\d+) \d+ \d+\.\d{9} (.+)$`)
+	groupName  = lazy.Compile(`^[a-z]+`)
+	fileStatus = lazy.Compile(`(?m)^(\d+) \d+ \d+\.\d{9} (.+)$`)
 )
 
 func parseFingerprint(text string) fingerprint {
 	f := fingerprint{}
-	bodies := groupHeading.Split(text, -1)
-	for i, heading := range groupHeading.FindAllStringSubmatch(text, -1) {
-		f[fileGroup(heading[1])] = bodies[i+1]
+	for _, part := range strings.Split(text, headingPrefix)[1:] {
+		f[fileGroup(groupName.FindString(part))] = part
 	}
 	if _, complete := f[endOfGroups]; !complete || !fileStatus.MatchString(f[dpkgDatabase]) {
 		return nil

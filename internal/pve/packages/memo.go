@@ -234,7 +234,9 @@ func (c memoized) batchInRun(
 	if err := probe.completeAnswers(ctx, first); err != nil {
 		return results[:at], cmp.Or(batchErr, err)
 	}
-	results[at].Stdout = frame.Join(probe.answers).Stdout
+	added := maps.Clone(probe.answers)
+	maps.DeleteFunc(added, func(name string, _ frame.Answer) bool { return first.Has(name) })
+	results[at] = frame.With(results[at], added)
 	c.last.Store(probe.reusable(results[at]))
 	return results, batchErr
 }

@@ -58,6 +58,8 @@ func newAptRoot(t *testing.T) aptRoot {
 		}
 		h.Program(t, name, fmt.Sprintf(`echo "$*" >>%[1]s/calls; APT_CONFIG=%[1]s/apt.conf exec %[2]s "$@"`, h.dir, program))
 	}
+	h.Program(t, "dpkg-query", fmt.Sprintf(`exec /usr/bin/dpkg-query --admindir=%s/var/lib/dpkg "$@"`, h.dir))
+	h.Program(t, "dpkg", `[ "$1" = --audit ] || exec /usr/bin/dpkg "$@"`)
 	h.Program(t, "find", `[ "$1" = /etc ] || exec /usr/bin/find "$@"`) // the probe would search this machine's /etc
 	return h
 }

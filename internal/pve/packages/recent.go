@@ -52,7 +52,6 @@ type stepwiseProbe struct {
 func (p *stepwiseProbe) completeAnswers(ctx context.Context, first frame.Answers) error {
 	p.files = parseFingerprint(string(first.Get(fingerprintRead.Name).Text))
 	p.answers = maps.Collect(first.All())
-	delete(p.answers, fingerprintRead.Name)
 	for name, answer := range p.last.answers {
 		if p.files.matches(p.last.files, inputsOfRead[name]...) {
 			p.answers[name] = answer

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/stretchr/testify/require"
@@ -17,12 +18,21 @@ func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 		why, file, text string
 		solverRuns      int
 	}{
-		{"the first probe", "unrelated", "", 1},
+		{"the first probe", "included", "", 1},
 		{"a download", "var/cache/apt/archives/one_1%3a2.0_all.deb", "1234", 0},
 		{"a newer list", listOfRoot, offer("one", "1:3.0~rc1+b1") + offer("two", "2.0"), 1},
-		{"nothing to do", statusOfRoot, have("two", "2.0", "install"), 1},
-		{"broken dependencies", statusOfRoot, stanza("one", "1.0", "Status: install ok installed\nDepends: absent\n"), 1},
-		{"a failure is not kept", "unrelated", "", 1},
+		{"a list of the same size", listOfRoot, offer("one", "1:3.0~rc1+b1") + offer("two", "3.0"), 1},
+		{"a part of the upgrade", statusOfRoot, have("one", "1:3.0~rc1+b1", "install") + have("two", "1.0", "install"), 1},
+		{"the whole upgrade", statusOfRoot, have("one", "1:3.0~rc1+b1", "install") + have("two", "3.0", "install"), 0},
+		{"a hold", statusOfRoot, have("one", "1.0", "hold") + have("two", "1.0", "install"), 1},
+		{"all but the held package", statusOfRoot, have("one", "1.0", "hold") + have("two", "3.0", "install"), 1},
+		{"an included file", "etc/apt/apt.conf.d/more", "#include \"" + h.dir + "/included\";\n", 1},
+		{"an included option", "included", "APT::Ignore-Hold \"1\"; APT::Get::allow-change-held-packages \"1\";\n", 1},
+		{"an unclear origin needs a simulation", "var/lib/apt/lists/repo.invalid_dists_stable_Release", "Origin: a (b)\nLabel: a\n", 2},
+		{"a simulation is kept", "unrelated", "", 0},
+		{"a pin", "etc/apt/preferences.d/one", "Package: one\nPin: version 1:*\nPin-Priority: -1\n", 1},
+		{"broken dependencies", statusOfRoot, stanza("one", "1.0", "Status: install ok installed\nDepends: absent\n"), 2},
+		{"a failure is not kept", "unrelated", "", 2},
 	} {
 		h.write(change.file, change.text)
 		r, err := conn.Run(t.Context(), Probe())
@@ -32,6 +42,49 @@ func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 		require.NoError(t, err)
 		h.solverRuns()
 		require.Equal(t, outlook(t, alone), outlook(t, r), change.why)
+	}
+}
+
+func TestARunRepeatsAReadThatHasFailed(t *testing.T) {
+	t.Parallel()
+	h := newAptRoot(t)
+	conn := Memoize("pve1", h)
+	for _, step := range []struct{ program, want string }{
+		{"exit 100", ""},
+		{"echo '~ a new format ~'", ""},
+		{"echo one", "one\n"},
+		{"echo two", "one\n"}, // no file has changed, so the program is not asked
+	} {
+		h.Program(t, "apt-mark", step.program)
+		answers, err := frame.Ask(t.Context(), conn, Probe())
+		require.NoError(t, err)
+		require.Equal(t, step.want, string(answers.Text("held")), step.program)
+	}
+
+	h.Program(t, "stat", "exit 1")
+	for _, held := range []string{"three", "four"} {
+		h.Program(t, "apt-mark", "echo "+held)
+		answers, err := frame.Ask(t.Context(), conn, Probe())
+		require.NoError(t, err)
+		require.Equal(t, held+"\n", string(answers.Text("held")), "without a fingerprint, nothing is reused")
+		require.Contains(t, string(answers.Text("simulation")), "Inst two")
+	}
+}
+
+func TestOriginOfAnArchive(t *testing.T) {
+	indexes := []pve.Index{
+		{URI: "http://m/debian", Origin: "Debian"},
+		{URI: "http://m/debian/pve", Origin: "Proxmox"},
+		{URI: "http://m/both", Origin: "Debian"},
+		{URI: "http://m/both", Origin: "Proxmox"},
+	}
+	for address, want := range map[string]string{
+		"http://user:word@m/debian/pool/a.deb": "Debian http://m/debian",
+		"http://m/debian/pve/dists/a.deb":      "Proxmox http://m/debian/pve",
+		"http://m/debian-security/pool/a.deb":  "",
+		"http://m/both/pool/a.deb":             "",
+	} {
+		require.Equal(t, want, originOf(address, indexes), address)
 	}
 }
 

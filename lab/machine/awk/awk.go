@@ -1,6 +1,6 @@
 // Package awk is a small awk for the programs of a simulated machine: patterns and actions, fields, associative arrays,
-// the usual functions, printf, getline from the main input, user functions. It knows no files, commands or redirections:
-// its input is one stream, its output another.
+// the usual functions, printf, getline from the main input, user functions. It knows no commands or redirections,
+// and reads only the files that its caller has opened.
 package awk
 
 import (
@@ -62,10 +62,18 @@ type Options struct {
 	FieldSeparator string   // -F
 	Filename       string
 	Env            map[string]string
+	// Files are read after Input.
+	Files []File
 	// Canceled is asked now and then; true ends the run.
 	Canceled func() bool
 	// Regexp compiles an extended regular expression.
 	Regexp func(string) (*regexp.Regexp, error)
+}
+
+// File is an open input file.
+type File struct {
+	Name    string
+	Content io.Reader
 }
 
 // value is a string, a number, or what looks like a number and compares as one.

@@ -178,11 +178,26 @@ func (in *interp) read() (string, bool) {
 		}
 	}
 	if err != nil && line == "" {
+		if in.openNextFile() {
+			return in.read()
+		}
 		return "", false
 	}
 	in.set("NR", num(in.get("NR").num()+1))
 	in.set("FNR", num(in.get("FNR").num()+1))
 	return line, true
+}
+
+func (in *interp) openNextFile() bool {
+	if len(in.opt.Files) == 0 {
+		return false
+	}
+	file := in.opt.Files[0]
+	in.opt.Files = in.opt.Files[1:]
+	in.in.Reset(file.Content)
+	in.set("FILENAME", str(file.Name))
+	in.set("FNR", num(0))
+	return true
 }
 
 // paragraph reads up to an empty line.
