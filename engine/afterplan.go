@@ -15,8 +15,8 @@ type lateChecks struct {
 }
 
 type lateCheck struct {
-	t     *target
-	check func(context.Context) error
+	target *target
+	check  func(context.Context) error
 }
 
 // AfterPlan registers a check that runs when all tasks are planned. If the check fails, the task's plan fails.
@@ -43,7 +43,7 @@ func (p *planner) runLateChecks(ctx context.Context) {
 		}
 	}
 	for _, late := range p.late.all {
-		h, n := plans[late.t.key], late.t.n
+		h, n := plans[late.target.key], late.target.n
 		if h == nil || len(h.Changes) == 0 || ctx.Err() != nil {
 			continue
 		}

@@ -146,7 +146,7 @@ func (e *Engine) newState() *state {
 func (e *Engine) newRun(b *book, stop *stopper, s *state) *run {
 	r := &run{e: e, b: b, stopper: stop, state: s, records: make([]*record, len(b.nodes))}
 	r.undos = undos{undoLog: s.undoLog, r: r, hooked: map[event.Owed]bool{}}
-	r.rollback.r, r.recovery.r = r, r
+	r.rollback.run, r.recovery.run = r, r
 	for i, n := range b.nodes {
 		r.records[i] = &record{n: n, outcomes: map[string]*outcome{}}
 	}

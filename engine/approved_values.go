@@ -9,7 +9,7 @@ import (
 )
 
 // rejectChangedValues returns a StaleError if the approved plan showed a task as certain, but its arguments, script or
-// file content have changed since. It applies only to general-purpose modules (see isGeneral). The error omits the
+// file content have changed since. It applies only to general-purpose modules (see usesGeneralModule). The error omits the
 // values of arguments, because they may be secret.
 func (n *node) rejectChangedValues(hp *HostPlan, args any, changes []module.Change) error {
 	if hp == nil || len(changes) == 0 || !hp.hasCertainValues() {

@@ -53,11 +53,11 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		return refusal
 	}
 	act.identity = r.recordPerformedCall(o, look, c, item)
-	if f := look.resumed.failure; f != nil {
+	if f := look.resumed.replayedFailure; f != nil {
 		o.result.Outputs = f.outputs()
 		return f
 	}
-	if look.resumed.superseded {
+	if look.resumed.skipped {
 		o.result = look.resumed.result
 		if o.result.Status != event.Skipped {
 			o.status = event.OK // this process changes nothing
@@ -66,7 +66,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		return nil
 	}
 	if err != nil || c.skip != "" {
-		return cmp.Or(err, look.resumed.problem)
+		return cmp.Or(err, look.resumed.refusal)
 	}
 	act.asked = c
 	hp := r.approval(n, subject, c.item)
@@ -148,7 +148,7 @@ func isUntouched(err error) bool { return errors.As(err, new(*module.UntouchedEr
 // readsOtherHosts reports whether a task may see the changes of other hosts. What was fetched for it along with the last
 // change of its own host may be older than those.
 func (r *run) readsOtherHosts(hp *HostPlan) bool {
-	return hp != nil && hp.Condition != "" && len(r.b.hosts) > 1 && hp.reader.SeesOtherHosts()
+	return hp != nil && hp.Condition != "" && len(r.b.hosts) > 1 && hp.whatItReads.SeesOtherHosts()
 }
 
 func (r *run) gatherFacts(ctx context.Context, n *node, subject string, item *Item) {
@@ -193,7 +193,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 			return err
 		}
 	}
-	if err := r.undos.registerAfterHook(ctx, act, c); err != nil {
+	if err := r.undos.requireAfterHook(ctx, act, c); err != nil {
 		return err
 	}
 	before := r.undos.baseline(c.Host)
@@ -243,7 +243,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)
 	if err == nil && c.Hook == module.After {
-		return r.undos.recordAfterHook(ctx, act, c.Host)
+		return r.undos.completeAfterHook(ctx, act, c.Host)
 	}
 	if _, reverted := errors.AsType[*module.RevertedError](err); reverted {
 		return errors.Join(err, r.undos.dropReverted(context.WithoutCancel(ctx), []module.Change{c}))
@@ -335,11 +335,11 @@ func (r *run) result(ctx context.Context, n *node, look *target, args any, chang
 	}
 	o.status = worse(o.status, status)
 	o.result = HostResult{Status: o.status, Changed: o.status == event.Changed, Outputs: outputs}
-	if look.changedBefore() {
+	if look.countsAsChangedEarlier() {
 		o.result.Status = event.Changed
 		o.result.Changed = true
 	}
-	if !footprintOf(args).OutputsOfChange {
+	if !footprintOf(args).IsCommand {
 		r.saveOutputs(ctx, n, look.key, args, outputs)
 		r.recordChecksum(n, args, o)
 	}

@@ -41,13 +41,14 @@ func (s *Parallel) sectionOf(step int) flow.Section {
 
 // nesting is the position of a task in the tree of steps. It is embedded in node.
 //
-// In "block A { rolling { block B { task } } }", enclosing is [A, B] and place is [B]. A failure that leaves B goes to the
+// In "block A { rolling { block B { task } } }", enclosingBlocks is [A, B] and handlingBlocks is [B].
+// A failure that leaves B goes to the
 // rolling block, which handles failures itself, so A cannot rescue it. The same holds for a built-in runbook.
 type nesting struct {
-	// enclosing lists all blocks around the task, outermost first, each with the section that contains the task.
-	enclosing flow.Place
-	// place is enclosing without the blocks outside the task's rolling block or built-in runbook.
-	place flow.Place
+	// enclosingBlocks lists all blocks around the task, outermost first, each with the section that contains the task.
+	enclosingBlocks flow.Place
+	// handlingBlocks is enclosingBlocks without the blocks outside the task's rolling block or built-in runbook.
+	handlingBlocks flow.Place
 	// branches has the index of the task's branch in each Parallel around it that has no Block.
 	branches map[*Parallel]int
 }
@@ -79,18 +80,18 @@ func (b *book) flattenParallel(s *Parallel, rolling *Rolling) {
 
 // addEnclosingBlock records a block around the task. rolling is the rolling block around that block, or nil.
 func (n *node) addEnclosingBlock(outer flow.Frame, rolling *Rolling) {
-	n.enclosing = slices.Insert(n.enclosing, 0, outer)
+	n.enclosingBlocks = slices.Insert(n.enclosingBlocks, 0, outer)
 	inNestedRolling := n.block != rolling // n.block is the task's own rolling block.
 	inBuiltInRunbook := rolling == nil && n.task.Procedure != ""
 	if !inNestedRolling && !inBuiltInRunbook {
-		n.place = slices.Insert(n.place, 0, outer)
+		n.handlingBlocks = slices.Insert(n.handlingBlocks, 0, outer)
 	}
 }
 
 // markRescuingBlocks marks the blocks that have at least one rescue task which is not excluded by tags.
 func (b *book) markRescuingBlocks() {
 	for _, n := range b.nodes {
-		for _, frame := range n.place {
+		for _, frame := range n.handlingBlocks {
 			if frame.Section == flow.Rescue && n.isSelectedForRun() {
 				frame.Block.Rescues = true
 			}
@@ -102,7 +103,7 @@ func (b *book) markRescuingBlocks() {
 func (n *node) isSelectedForRun() bool { return n.left == "" }
 
 // isInBlock reports whether a failure of the task goes to a block with a rescue or always section.
-func (n *node) isInBlock() bool { return len(n.place) > 0 }
+func (n *node) isInBlock() bool { return len(n.handlingBlocks) > 0 }
 
 func (n *node) isInRollingBlock() bool { return n.block != nil }
 
@@ -118,7 +119,7 @@ func (n *node) comesAfter(earlier *node) bool {
 
 // cleansUpAfter reports whether a task is in the rescue or always section of a block around an earlier task.
 func (n *node) cleansUpAfter(earlier *node) bool {
-	_, follows := n.enclosing.After(earlier.enclosing)
+	_, follows := n.enclosingBlocks.After(earlier.enclosingBlocks)
 	return follows
 }
 

@@ -14,7 +14,7 @@ import (
 
 // blockFailure is a failure of a task in a block.
 type blockFailure struct {
-	n       *node
+	node    *node
 	host    string
 	status  event.Status
 	rescued bool
@@ -28,7 +28,7 @@ type blockFailures struct {
 
 // add records a failure, unless its task is outside all blocks.
 func (l *blockFailures) add(f blockFailure) {
-	block := f.n.place.Outermost()
+	block := f.node.handlingBlocks.Outermost()
 	if block == nil {
 		return
 	}
@@ -48,7 +48,7 @@ func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
 
 // decide says whether a task runs on a host, is bypassed after a failure, or is a rescue task with nothing to rescue.
 func (l *blockFailures) decide(n *node, host string) flow.Verdict {
-	return flow.Decide(n.place, l.failuresBefore(n, host))
+	return flow.Decide(n.handlingBlocks, l.failuresBefore(n, host))
 }
 
 // failuresBefore lists the earlier failures that determine whether task n runs on a host. For a cluster-wide task, a
@@ -57,15 +57,15 @@ func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failu
 	if !n.isInBlock() {
 		return nil
 	}
-	for _, f := range l.failuresIn(n.place.Outermost()) {
+	for _, f := range l.failuresIn(n.handlingBlocks.Outermost()) {
 		isClusterWide := n.whole()
 		concerns := f.host == host || (isClusterWide && n.includes(f.host))
-		if !concerns || !n.comesAfter(f.n) {
+		if !concerns || !n.comesAfter(f.node) {
 			continue
 		}
-		one := flow.Failure{Place: f.n.place}
+		one := flow.Failure{Place: f.node.handlingBlocks}
 		if f.rescued {
-			one.Rescuer = f.n.place.Rescuer()
+			one.Rescuer = f.node.handlingBlocks.Rescuer()
 		}
 		found = append(found, one)
 	}

@@ -15,7 +15,7 @@ func (n *node) handledStatus() event.Status {
 	switch {
 	case n.task.OnFailure == Ignore:
 		return event.Ignored
-	case n.place.Rescuer() != nil:
+	case n.handlingBlocks.Rescuer() != nil:
 		return event.Rescued
 	}
 	return ""

@@ -27,9 +27,9 @@ func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	switch {
 	case p.failures.certain.decide(n, host) == flow.Bypassed:
 		hp.Skipped = "an earlier task of its block fails"
-	case !flow.IsNeeded(n.place, p.failures.possible.failuresBefore(n, host)):
+	case !flow.IsNeeded(n.handlingBlocks, p.failures.possible.failuresBefore(n, host)):
 		hp.Skipped = "no task fails, so \"rescue\" tasks are not needed"
-		hp.Condition = rescueCondition(n.place.RescueOf())
+		hp.Condition = rescueCondition(n.handlingBlocks.RescueOf())
 		hp.isUnneededRescue = true
 	default:
 		return nil
@@ -48,7 +48,7 @@ func rescueCondition(block *flow.Block) string { return "if block " + block.Name
 // withRescueCondition marks the condition of a rescue task as unknown, because only the run shows whether the block
 // fails. Other calls are returned unchanged.
 func (p *planner) withRescueCondition(n *node, c *call) *call {
-	block := n.place.RescueOf()
+	block := n.handlingBlocks.RescueOf()
 	isRescueTask := block != nil
 	isSkippedAnyway := c.skip != ""
 	if !isRescueTask || isSkippedAnyway {
@@ -69,7 +69,7 @@ func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
 		return
 	}
 	for _, failure := range p.failures.possible.failuresBefore(n, hp.Host) {
-		if failure.Bypasses(n.place) {
+		if failure.Bypasses(n.handlingBlocks) {
 			hp.markUnlessBlockFails(cmp.Or(failure.Rescuer, failure.Place.Outermost()))
 			return
 		}

@@ -46,7 +46,7 @@ func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
 	if err == nil || !n.isInBlockOrIgnored() {
 		return false
 	}
-	return n.handlesError(err) || (statusOf(err) != event.Unreachable && p.b.past.isInsideBlock(n, host))
+	return n.handlesError(err) || (statusOf(err) != event.Unreachable && p.b.past.hasBlockChangedHost(n, host))
 }
 
 // deferFailure turns a failed plan into one that leaves the task to the run.
@@ -87,6 +87,6 @@ func (p *planner) mayPassInRun(n *node, hp *HostPlan) bool {
 	if hp.guessed { // The task's condition, hosts, items or arguments are not known yet.
 		return true
 	}
-	earlierChange := p.changed.Affecting(hp.reader, p.comesBefore(n, hp.Host))
+	earlierChange := p.changed.Affecting(hp.whatItReads, p.comesBefore(n, hp.Host))
 	return earlierChange != nil
 }

@@ -60,7 +60,7 @@ func (p *planner) predictBlockFailure(n *node, h HostPlan) failurePrediction {
 }
 
 func (p *planner) addPredictedFailure(n *node, host string, predicted failurePrediction) {
-	f := blockFailure{n: n, host: host, rescued: predicted.rescued}
+	f := blockFailure{node: n, host: host, rescued: predicted.rescued}
 	if predicted.certain {
 		p.failures.certain.add(f)
 	}
@@ -82,7 +82,7 @@ func (p *planner) noteUnknownHosts(n *node) {
 // the host still runs n. A failed host that is reachable finishes the block in which it has failed.
 func (p *planner) droppedByTask(n *node, host string) string {
 	step := p.dropped[host]
-	if step != "" && n.isInBlock() && n.sharesBlockWith(p.b.byPath(step)) && !p.unreachable(host) {
+	if step != "" && n.isInBlock() && n.mustFinishBlockAfter(p.b.byPath(step)) && !p.unreachable(host) {
 		return ""
 	}
 	return step

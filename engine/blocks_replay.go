@@ -27,9 +27,9 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 	if !n.isInBlockOrIgnored() {
 		return resumption{}, false
 	}
-	host, recorded := w.taskOn(n, c.host)
+	host, recorded := w.hostAndProgressOf(n, c.host)
 	failedOn, hasFailed := w.hostWithFailureToReplay(n, host)
-	followsNewChange := fresh.requiresRerun(w.b, n, host, s) || !w.isStillValid(n, host, recorded.End)
+	followsNewChange := fresh.requiresRerun(w.book, n, host, s) || !w.isStillValid(n, host, recorded.End)
 
 	retriesIgnoredFailure := n.task.OnFailure == Ignore && followsNewChange
 	if hasFailed && !retriesIgnoredFailure {
@@ -51,7 +51,7 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 
 // resumeWithRecordedResult is the decision that a task keeps its result, and is not planned again.
 func resumeWithRecordedResult(result HostResult) resumption {
-	return resumption{superseded: true, result: result}
+	return resumption{skipped: true, result: result}
 }
 
 // hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.
@@ -79,7 +79,7 @@ func (w *pastWork) shouldReplayInBlock(n *node, host string) bool {
 
 // checkOfResultEndedRun reports whether the run has ended with the failure of a check, such as an assertion, that uses n's result.
 func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
-	for _, user := range w.b.usersOf(n) {
+	for _, user := range w.book.usersOf(n) {
 		key := progress.Key{Step: user.task.Path, Host: host}
 		hasFailed := w.Tasks[key].Ending == progress.Failed && !w.Tasks[key].Handled
 		if user.spec.Purpose == module.Check && hasFailed && !w.FailedBeforeKill(key) {
@@ -91,7 +91,7 @@ func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
 
 // mayBeReverted reports whether a rescue or always section has begun to change a host after a task.
 func (w *pastWork) mayBeReverted(n *node, host string) bool {
-	return slices.ContainsFunc(w.blocks[n.place.Outermost()], func(m *node) bool {
+	return slices.ContainsFunc(w.blocks[n.handlingBlocks.Outermost()], func(m *node) bool {
 		return m.cleansUpAfter(n) && w.progressOf(m, host).LastChange > w.progressOf(n, host).LastChange
 	})
 }
@@ -101,9 +101,9 @@ func (w *pastWork) progressOf(n *node, host string) progress.Task {
 	return w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
 }
 
-// isInsideBlock reports whether a task of n's block has changed the host before the resume. w is nil if the run is not resumed.
-func (w *pastWork) isInsideBlock(n *node, host string) bool {
-	return w != nil && slices.ContainsFunc(w.blocks[n.place.Outermost()], func(m *node) bool { return w.hasChanged(m, host) })
+// hasBlockChangedHost reports whether a task of n's block has changed the host before the resume. w is nil if the run is not resumed.
+func (w *pastWork) hasBlockChangedHost(n *node, host string) bool {
+	return w != nil && slices.ContainsFunc(w.blocks[n.handlingBlocks.Outermost()], func(m *node) bool { return w.hasChanged(m, host) })
 }
 
 // handledFailure is the error with which a task was ignored or rescued before the resume, or "".

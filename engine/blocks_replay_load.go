@@ -26,7 +26,7 @@ func (w *pastWork) replayFailure(n *node, c *call, host string) (resumption, boo
 		failure = &replayedError{Status: event.Failed, Text: recorded.Failure}
 	}
 	failure.unhandled = !recorded.Handled // Handled means ignored or rescued.
-	return resumption{failure: failure}, true
+	return resumption{replayedFailure: failure}, true
 }
 
 // isItemWithoutFailure reports whether a call that has no stored failure is a for_each item that did not fail.
@@ -43,12 +43,12 @@ func (w *pastWork) isItemWithoutFailure(n *node, c *call, recorded progress.Task
 // needsOutputOfFailure reports whether a task that runs after a failure may use the output of the failed task. That concerns
 // only general-purpose modules, such as commands.
 func (w *pastWork) needsOutputOfFailure(n *node, host string) bool {
-	if !n.isGeneral() || !n.outputsUsed() {
+	if !n.usesGeneralModule() || !n.outputsUsed() {
 		return false
 	}
-	failure := flow.Failure{Place: n.place, Rescuer: n.place.Rescuer()} // place lists the blocks around a task
-	for _, user := range w.b.usersOf(n) {
-		runsAfterFailure := n.task.OnFailure == Ignore || !failure.Bypasses(user.place)
+	failure := flow.Failure{Place: n.handlingBlocks, Rescuer: n.handlingBlocks.Rescuer()} // place lists the blocks around a task
+	for _, user := range w.book.usersOf(n) {
+		runsAfterFailure := n.task.OnFailure == Ignore || !failure.Bypasses(user.handlingBlocks)
 		if user.includes(host) && runsAfterFailure {
 			return true
 		}
@@ -56,12 +56,12 @@ func (w *pastWork) needsOutputOfFailure(n *node, host string) bool {
 	return false
 }
 
-// loadFailure gives what saveFailure has stored, or nil.
+// loadFailure gives what updateStoredFailure has stored, or nil.
 func (w *pastWork) loadFailure(n *node, host, item string) *replayedError {
-	if w.e.cfg.Outputs == nil {
+	if w.engine.cfg.Outputs == nil {
 		return nil
 	}
-	data, _ := w.e.cfg.Outputs.LoadOutputs(n.failureKey(host, item))
+	data, _ := w.engine.cfg.Outputs.LoadOutputs(n.failureKey(host, item))
 	var f replayedError
 	_ = json.Unmarshal(data, &f) // a missing or torn record has no status
 	if !isFailure(f.Status) {

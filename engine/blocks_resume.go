@@ -25,7 +25,7 @@ import (
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
 	all := map[*flow.Block][]*node{}
 	for _, n := range b.nodes {
-		if block := n.place.Outermost(); block != nil && n.isSelectedForRun() {
+		if block := n.handlingBlocks.Outermost(); block != nil && n.isSelectedForRun() {
 			all[block] = append(all[block], n)
 		}
 	}
@@ -72,7 +72,7 @@ func (w *pastWork) noteRetryBegan(entry progress.Entry) {
 	if w.awaitsRetry[progress.Key{Step: entry.Step, Host: entry.Host}] == 0 {
 		return
 	}
-	for _, n := range w.blocks[w.b.byPath(entry.Step).place.Outermost()] {
+	for _, n := range w.blocks[w.book.byPath(entry.Step).handlingBlocks.Outermost()] {
 		delete(w.awaitsRetry, progress.Key{Step: n.task.Path, Host: entry.Host})
 	}
 }
@@ -87,8 +87,8 @@ type blockRetry struct {
 func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 	retries := map[progress.Key]bool{}
 	for block, tasks := range w.blocks {
-		endedAtProcedure := w.b.blockContainsProcedure(block) && !w.hasRunBeyond(index, tasks[len(tasks)-1])
-		for _, host := range w.b.rb.Site.Hosts {
+		endedAtProcedure := w.book.blockContainsProcedure(block) && !w.hasRunBeyond(index, tasks[len(tasks)-1])
+		for _, host := range w.book.rb.Site.Hosts {
 			retry := w.retryOnHost(index, tasks, host.Name, endedAtProcedure)
 			for _, n := range retry.tasks {
 				retries[progress.Key{Step: n.task.Path, Host: host.Name}] = retry.reverted
@@ -125,13 +125,13 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 	}
 
 	// Rule 3. place[0] is the task's position in the outermost block.
-	if !endedAtProcedure && tasks[failedAt].place[0].Section == flow.Always {
+	if !endedAtProcedure && tasks[failedAt].handlingBlocks[0].Section == flow.Always {
 		return blockRetry{tasks: tasks[failedAt:]}
 	}
 
 	// Rule 4. Around a procedure, any task may be the one that cleans up.
 	for i, n := range tasks {
-		isRescueTask := n.place.RescueOf() != nil
+		isRescueTask := n.handlingBlocks.RescueOf() != nil
 		mayRevert := endedAtProcedure || isRescueTask || n.cleansUpAfter(tasks[failedAt])
 		if mayRevert && len(records[i].Made) > 0 {
 			return blockRetry{tasks: tasks, reverted: true}
@@ -142,19 +142,21 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 
 // isKnownHost reports whether a task is for the host, as far as that is known without the results of other tasks.
 func (w *pastWork) isKnownHost(n *node, host string) bool {
-	hosts, _, _ := w.e.hostsOf(w.b, n, Scope{})
+	hosts, _, _ := w.engine.hostsOf(w.book, n, Scope{})
 	return slices.Contains(hosts, host)
 }
 
 // blockContainsProcedure relies on node.enclosing listing all blocks around a task, and node.place only those within its procedure.
 func (b *book) blockContainsProcedure(block *flow.Block) bool {
-	return slices.ContainsFunc(b.nodes, func(n *node) bool { return n.enclosing.Outermost() == block && n.place.Outermost() != block })
+	return slices.ContainsFunc(b.nodes, func(n *node) bool {
+		return n.enclosingBlocks.Outermost() == block && n.handlingBlocks.Outermost() != block
+	})
 }
 
 // hasRunBeyond reports whether the journal has an entry for any task after last.
 func (w *pastWork) hasRunBeyond(index progress.Index, last *node) bool {
 	for key := range index.Tasks {
-		if n := w.b.byPath(key.Step); n != nil && n.index > last.index {
+		if n := w.book.byPath(key.Step); n != nil && n.index > last.index {
 			return true
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // run it. There are two kinds of failure:
 //
 //  1. A task fails on a host. Its step still reports success, and the failure is collected in run.failures. Unless it is
-//     rescued, it takes effect at the end of the outermost block (leaveBlock), or before a procedure (beginStepInBlock).
+//     rescued, it takes effect at the end of the outermost block (leaveBlock), or before a procedure (admitStepInBlock).
 //  2. A step itself fails, as a procedure does. Then only the always section still runs.
 //
 // A procedure is a rolling block or a built-in runbook. If the block is itself within a rolling block, rollingHosts lists the
@@ -34,7 +34,7 @@ func (r *run) performBlock(ctx context.Context, s *Parallel, rollingHosts []stri
 		}
 		inAlways := s.sectionOf(i) == flow.Always
 		if !stepFailed || (inAlways && !alwaysFailed) {
-			succeeded := r.beginStepInBlock(step, rollingHosts) && r.step(ctx, step, rollingHosts)
+			succeeded := r.admitStepInBlock(step, rollingHosts) && r.step(ctx, step, rollingHosts)
 			if !succeeded {
 				stepFailed = true
 				alwaysFailed = inAlways
@@ -48,8 +48,8 @@ func (r *run) performBlock(ctx context.Context, s *Parallel, rollingHosts []stri
 	return r.leaveBlock(s, rollingHosts) && !stepFailed
 }
 
-// beginStepInBlock fails the run if the step would start a procedure after an unrescued failure.
-func (r *run) beginStepInBlock(step Step, rollingHosts []string) bool {
+// admitStepInBlock fails the run if the step would start a procedure after an unrescued failure.
+func (r *run) admitStepInBlock(step Step, rollingHosts []string) bool {
 	if rollingHosts != nil { // The procedure has already started.
 		return true
 	}
@@ -58,8 +58,8 @@ func (r *run) beginStepInBlock(step Step, rollingHosts []string) bool {
 	}
 	for _, n := range r.b.nodesOf(step) {
 		// enclosing lists all blocks around the task, and place only those within its procedure.
-		outermost := n.enclosing.Outermost()
-		inProcedure := outermost != n.place.Outermost()
+		outermost := n.enclosingBlocks.Outermost()
+		inProcedure := outermost != n.handlingBlocks.Outermost()
 		if n.isSelectedForRun() && inProcedure {
 			return r.failRunIfAny(lists.Filter(r.failures.failuresIn(outermost), blockFailure.preventsProcedure))
 		}
@@ -68,10 +68,14 @@ func (r *run) beginStepInBlock(step Step, rollingHosts []string) bool {
 }
 
 // preventsProcedure is false with on_failure Continue, which removes the failed host from the run.
-func (f blockFailure) preventsProcedure() bool { return !f.rescued && f.n.task.OnFailure != Continue }
+func (f blockFailure) preventsProcedure() bool {
+	return !f.rescued && f.node.task.OnFailure != Continue
+}
 
 // endsRun is also false with KeepGoing, with which the run continues on all hosts.
-func (f blockFailure) endsRun() bool { return f.preventsProcedure() && f.n.task.OnFailure != KeepGoing }
+func (f blockFailure) endsRun() bool {
+	return f.preventsProcedure() && f.node.task.OnFailure != KeepGoing
+}
 
 // leaveBlock acts on the failures that a block has not rescued. Failures are listed only under the outermost block.
 func (r *run) leaveBlock(s *Parallel, rollingHosts []string) bool {
@@ -81,7 +85,7 @@ func (r *run) leaveBlock(s *Parallel, rollingHosts []string) bool {
 	}
 	// In a rolling block, a failure ends only the work on its host.
 	for _, f := range failures {
-		handledByLaterTask := f.n.repaired
+		handledByLaterTask := f.node.repaired
 		if !f.rescued && !handledByLaterTask && slices.Contains(rollingHosts, f.host) {
 			return false
 		}
@@ -94,12 +98,12 @@ func (r *run) failRunIfAny(failures []blockFailure) (continues bool) {
 	if len(failures) == 0 {
 		return true
 	}
-	first := failures[0].n
+	first := failures[0].node
 	var hosts []string
 	status := event.Unreachable
 	for _, f := range failures {
 		status = worse(status, f.status)
-		if f.n == first {
+		if f.node == first {
 			hosts = append(hosts, f.host)
 		}
 	}

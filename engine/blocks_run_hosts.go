@@ -38,7 +38,7 @@ func (r *run) recordBlockFailures(n *node, byHost map[string]*outcome) {
 		isUnhandled := o.handled == ""
 		continuesAfterPartial := isUnhandled && !n.isInRollingBlock() && isPartial(cause.err)
 		if o.handled != event.Ignored && !continuesAfterPartial {
-			r.failures.add(blockFailure{n: n, host: host, status: cause.status, rescued: o.handled == event.Rescued})
+			r.failures.add(blockFailure{node: n, host: host, status: cause.status, rescued: o.handled == event.Rescued})
 		}
 	}
 }
@@ -60,22 +60,22 @@ func (r *run) staysForBlock(n *node, host, failedIn string) bool {
 		return false
 	}
 	failed := r.b.byPath(failedIn)
-	if failed == nil || !n.sharesBlockWith(failed) {
+	if failed == nil || !n.mustFinishBlockAfter(failed) {
 		return false
 	}
 	o := r.records[failed.index].outcomeOf(host)
 	return o != nil && o.status != event.Unreachable
 }
 
-// sharesBlockWith reports whether a host that has failed in an earlier task still has to finish n's outermost block.
-func (n *node) sharesBlockWith(earlier *node) bool {
-	block := n.place.Outermost()
-	containsEarlier := slices.ContainsFunc(earlier.enclosing, func(f flow.Frame) bool { return f.Block == block })
+// mustFinishBlockAfter reports whether a host that has failed in an earlier task still has to finish n's outermost block.
+func (n *node) mustFinishBlockAfter(earlier *node) bool {
+	block := n.handlingBlocks.Outermost()
+	containsEarlier := slices.ContainsFunc(earlier.enclosingBlocks, func(f flow.Frame) bool { return f.Block == block })
 	if !containsEarlier { // The block is finished only if it runs at the same time, in another parallel branch.
 		return block != nil && !n.comesAfter(earlier)
 	}
 	// After a failure in a rolling block or built-in runbook within the block, only the cleanup remains.
-	blockReceivesFailure := earlier.place.Outermost() == block
+	blockReceivesFailure := earlier.handlingBlocks.Outermost() == block
 	return blockReceivesFailure || n.cleansUpAfter(earlier)
 }
 
@@ -95,7 +95,7 @@ func (r *run) skipInBlock(n *node, host string) *outcome {
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}, bypassed: verdict == flow.Bypassed}
 	// If the host has left the run, the summary lists its planned changes as not done.
 	_, hasLeftRun := r.droppedAt(host)
-	isRescueTask := n.place.RescueOf() != nil
+	isRescueTask := n.handlingBlocks.RescueOf() != nil
 	if hasLeftRun && o.bypassed && !isRescueTask {
 		items, _ := n.fixedItems()
 		for _, item := range items {

@@ -38,9 +38,9 @@ func (r *run) isFullyHandled(n *node, o *outcome, host string) bool {
 
 // hasRescued reports whether a host has completed the rescue section for a failure of n.
 func (r *run) hasRescued(n *node, host string) bool {
-	section := flow.Frame{Block: n.place.Rescuer(), Section: flow.Rescue}
+	section := flow.Frame{Block: n.handlingBlocks.Rescuer(), Section: flow.Rescue}
 	for _, later := range r.records[n.index+1:] { // Each task has one record.
-		inSection := slices.Contains(later.n.place, section)
+		inSection := slices.Contains(later.n.handlingBlocks, section)
 		hadToRun := inSection && later.n.isSelectedForRun() && !later.skipped && later.n.includes(host)
 		if !hadToRun {
 			continue

@@ -51,7 +51,7 @@ func (p *planner) reportClaimConflicts(ctx context.Context, n *node, h *HostPlan
 	for _, conflict := range conflicts {
 		was, now := conflict.earlier, conflict.later
 		fix := p.b.conflictFix(was, now) // "" for a deliberate override
-		if fix != "" && !p.wasConditional(was.by.n, n) {
+		if fix != "" && !p.wasConditional(was.owner.node, n) {
 			refused = append(refused, shared.refusalFor(was, now, fix))
 		} else if h.Error == "" {
 			p.allowOverride(ctx, h, was, now)
@@ -68,7 +68,7 @@ func (p *planner) reportClaimConflicts(ctx context.Context, n *node, h *HostPlan
 type conflictRefusals map[hostObject]*module.Refusal
 
 func (all conflictRefusals) refusalFor(was, now ownedClaim, fix string) *module.Refusal {
-	object := hostObject{now.by.host, now.ID}
+	object := hostObject{now.owner.host, now.ID}
 	if all[object] == nil {
 		all[object] = &module.Refusal{Gate: now.Name, Saw: describeConflict(was, now), Want: "one value", Fix: fix}
 	}
@@ -88,10 +88,10 @@ func (p *planner) wasConditional(first, second *node) bool {
 
 // allowOverride warns that the task planned in h overrides the claim of an earlier task.
 func (p *planner) allowOverride(ctx context.Context, h *HostPlan, was, now ownedClaim) {
-	p.warn(ctx, now.by, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.by))
-	earlierTaskWillChange := p.owners.changing[was.by] && !p.e.cfg.Compare // A drift comparison changes nothing.
+	p.warn(ctx, now.owner, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.owner))
+	earlierTaskWillChange := p.owners.changing[was.owner] && !p.e.cfg.Compare // A drift comparison changes nothing.
 	if earlierTaskWillChange {
-		h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.by.n.task.Name))
+		h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.owner.node.task.Name))
 	}
 }
 
@@ -110,7 +110,7 @@ func (h *HostPlan) markAsForecast(why string) {
 
 // warn emits a warning once for a task and host. A plan that only looks for work (p.weighs) emits none.
 func (p *planner) warn(ctx context.Context, by claimOwner, text string) {
-	if !p.weighs && !by.n.warned(by.host+"\n"+text) {
-		p.e.tell(ctx, by.n.task.Path, by.host, event.Warning{Text: text})
+	if !p.weighs && !by.node.warned(by.host+"\n"+text) {
+		p.e.tell(ctx, by.node.task.Path, by.host, event.Warning{Text: text})
 	}
 }

@@ -15,7 +15,7 @@ func (b *book) conflictFix(was, now ownedClaim) string {
 	if was.Fix != "" { // The module allows no override of this claim.
 		return was.Fix
 	}
-	if fix := b.fixForUnorderedClaims(was.by, now.by); fix != "" {
+	if fix := b.fixForUnorderedClaims(was.owner, now.owner); fix != "" {
 		return fix
 	}
 	if b.isDeliberateOverride(was, now) {
@@ -29,13 +29,13 @@ func (b *book) conflictFix(was, now ownedClaim) string {
 // fixForUnorderedClaims returns the advice for claims that cannot be a sequence, because they come from one task or from
 // parallel tasks. For other claims it returns "".
 func (b *book) fixForUnorderedClaims(first, second claimOwner) string {
-	sameTask := first.n == second.n
+	sameTask := first.node == second.node
 	switch {
 	case sameTask && first.host != second.host:
 		return "the hosts share this setting: use the same value for all hosts, or set run_once = true"
 	case sameTask:
 		return "give each for_each item its own object, or declare the whole object in one task without for_each"
-	case runInParallel(b.rb.Steps, first.n.task, second.n.task):
+	case runInParallel(b.rb.Steps, first.node.task, second.node.task):
 		return "the tasks run at the same time: set the value in only one task"
 	}
 	return ""
@@ -44,7 +44,7 @@ func (b *book) fixForUnorderedClaims(first, second claimOwner) string {
 // isDeliberateOverride reports whether two tasks look like a sequence: they use the same module, or an action between them,
 // such as a command, may need the first value.
 func (b *book) isDeliberateOverride(was, now ownedClaim) bool {
-	first, second := was.by.n, now.by.n
+	first, second := was.owner.node, now.owner.node
 	sameModule := first.spec.Name == second.spec.Name
 	if sameModule && !now.Sole { // Sole marks an object that two tasks of one module cannot manage in sequence.
 		return true
@@ -66,10 +66,10 @@ func (n *node) followsOnlyOthers(other *node) bool {
 // describeConflict formats two contradicting claims, with the source positions of their tasks.
 func describeConflict(was, now ownedClaim) string {
 	describe := func(o ownedClaim) string {
-		if was.by.n == now.by.n && was.by.host != now.by.host {
-			return fmt.Sprintf("task %s requires %s for %s", o.by, o.Claim, o.by.host)
+		if was.owner.node == now.owner.node && was.owner.host != now.owner.host {
+			return fmt.Sprintf("task %s requires %s for %s", o.owner, o.Claim, o.owner.host)
 		}
-		return fmt.Sprintf("task %s requires %s", o.by, o.Claim)
+		return fmt.Sprintf("task %s requires %s", o.owner, o.Claim)
 	}
 	return describe(was) + "\n" + describe(now)
 }

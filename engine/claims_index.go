@@ -14,23 +14,23 @@ import (
 
 // claimOwner identifies the task, host and for_each item that made a claim.
 type claimOwner struct {
-	n          *node
+	node       *node
 	host, item string
 }
 
 func (o claimOwner) String() string {
-	name := o.n.task.Path
+	name := o.node.task.Path
 	if o.item != "" {
 		name += "[" + o.item + "]"
 	}
-	if at := o.n.task.Range; at.Filename != "" {
+	if at := o.node.task.Range; at.Filename != "" {
 		name += fmt.Sprintf(" (%s:%d)", at.Filename, at.Start.Line)
 	}
 	return name
 }
 
 type ownedClaim struct {
-	by claimOwner
+	owner claimOwner
 	claim.Claim
 }
 
@@ -50,10 +50,10 @@ type claimIndex struct {
 func (o *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts []claimConflict) {
 	slices.SortFunc(sheet.Claims, claim.Compare)
 	for _, c := range sheet.Claims {
-		c.Hidden = c.Hidden || owner.n.task.Sensitive
+		c.Hidden = c.Hidden || owner.node.task.Sensitive
 		now := ownedClaim{owner, c}
 		for _, was := range o.addClaim(now) {
-			isListed := func(other claimConflict) bool { return other.earlier.by == was.by && other.earlier.ID == c.ID }
+			isListed := func(other claimConflict) bool { return other.earlier.owner == was.owner && other.earlier.ID == c.ID }
 			if !slices.ContainsFunc(conflicts, isListed) {
 				conflicts = append(conflicts, claimConflict{earlier: was, later: now})
 			}
@@ -70,7 +70,7 @@ func (o *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts 
 func (o *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
 	kept := o.claims[now.ID][:0]
 	for _, was := range o.claims[now.ID] {
-		competes := now.by.competesWith(was.by)
+		competes := now.owner.competesWith(was.owner)
 		switch {
 		case competes && now.Contradicts(was.Claim):
 			contradicted = append(contradicted, was)
@@ -87,8 +87,8 @@ func (o *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
 // competesWith reports whether the claims of o are compared with those of another owner. Each host of a rolling block may
 // set its own value, because the block works on one host after the other.
 func (o claimOwner) competesWith(other claimOwner) bool {
-	otherHostOfBlock := o.n.block != nil && other.n.block == o.n.block && other.host != o.host
-	return other != o && other.n.index <= o.n.index && !otherHostOfBlock
+	otherHostOfBlock := o.node.block != nil && other.node.block == o.node.block && other.host != o.host
+	return other != o && other.node.index <= o.node.index && !otherHostOfBlock
 }
 
 // warnOfDuplicateKeys warns about each object that would get the same natural key as another object.
@@ -98,7 +98,7 @@ func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
 	for _, duplicate := range claim.FindDuplicates(index.naturals, removed) {
 		original := duplicate.Original.Name + ", which already exists"
 		if claims := index.claims[duplicate.Original.ID]; len(claims) > 0 {
-			original = duplicate.Original.Name + " of task " + claims[0].by.String()
+			original = duplicate.Original.Name + " of task " + claims[0].owner.String()
 		}
 		p.warn(ctx, index.naturalOwners[duplicate.At], fmt.Sprintf("%s gets the same %s as %s",
 			index.naturals[duplicate.At].Name, strings.Join(duplicate.Shared, " and "), original))

@@ -24,15 +24,15 @@ func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certain
 	}
 	if c.runs() {
 		hp.footprint = n.footprint(c.args)
-		hp.reader = n.readerOf(s.on[0].Name, hp.footprint)
+		hp.whatItReads = n.readerOf(s.machines[0].Name, hp.footprint)
 	}
 	earlier := p.comesBefore(n, s.name)
-	evidence.Cause = p.changed.Affecting(hp.reader, earlier)
+	evidence.Cause = p.changed.Affecting(hp.whatItReads, earlier)
 	if evidence.Cause == nil && n.task.NeedsFacts {
 		evidence.Cause = n.changeOfFacts(s.name, p.changed.Affecting, earlier)
 	}
 	// makeConditional needs to know what the task deletes. Only general-purpose modules declare that in their footprint.
-	if evidence.Cause != nil && c.args != nil && !n.isGeneral() {
+	if evidence.Cause != nil && c.args != nil && !n.usesGeneralModule() {
 		hp.footprint.Deletion = n.deletionOf(n.task.Module.Args().Encode(c.args))
 	}
 	return evidence
@@ -93,7 +93,7 @@ func (p *planner) isProbablyAffected(n *node, hp *HostPlan, cause *certainty.Cha
 // followsOnlyFiles reports whether all earlier changes that may affect a task only write files.
 func (p *planner) followsOnlyFiles(n *node, hp *HostPlan) bool {
 	earlier := p.comesBefore(n, hp.Host)
-	return p.changed.Affecting(hp.reader, func(c *certainty.Change) bool {
+	return p.changed.Affecting(hp.whatItReads, func(c *certainty.Change) bool {
 		writesFiles := c.Reach == traits.Listed && len(c.Paths) > 0
 		return earlier(c) && !writesFiles
 	}) == nil

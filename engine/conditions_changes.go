@@ -18,14 +18,14 @@ func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item 
 		p.fresh.add(n, s.name) // A resume may have to repeat completed tasks after this one.
 	}
 	// The plans of older versions mark no conditions. s.on lists the machines on which the task acts.
-	if !p.plan.Conditional || len(s.on) == 0 {
+	if !p.plan.Conditional || len(s.machines) == 0 {
 		return
 	}
 	skippedForNow := hp.Skipped != "" && hp.Condition != ""
 	if hp.Deferred != "" || skippedForNow { // Derive the footprint from the arguments that are known.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(s.name), item, p.results.view()))
 		hp.footprint = n.footprint(args)
-		hp.reader = n.readerOf(s.on[0].Name, hp.footprint)
+		hp.whatItReads = n.readerOf(s.machines[0].Name, hp.footprint)
 	}
 	p.addChanges(n, hp)
 }
@@ -33,9 +33,9 @@ func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item 
 // addChanges adds the planned changes of hp to p.changed. If the changes are not certain, everything that the task's
 // footprint can write counts as changed.
 func (p *planner) addChanges(n *node, hp *HostPlan) {
-	wholeFootprint := p.b.changeOf(n, hp.Host, hp.reader.Host, hp.footprint)
+	wholeFootprint := p.b.changeOf(n, hp.Host, hp.whatItReads.Host, hp.footprint)
 	// A conditional task may do more than planned if its module is a general-purpose one, or if its inputs were guessed.
-	mayDoMore := hp.Condition != "" && (n.isGeneral() || hp.guessed)
+	mayDoMore := hp.Condition != "" && (n.usesGeneralModule() || hp.guessed)
 	if hp.Deferred != "" || mayDoMore {
 		p.changed.Add(wholeFootprint)
 	}

@@ -25,7 +25,7 @@ func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 			continue
 		}
 		others := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
-		if p.changed.Affecting(h.reader, others) != nil {
+		if p.changed.Affecting(h.whatItReads, others) != nil {
 			h.Condition, h.Code = unlessDoneElsewhere, reasons.SharedPath
 			h.result = nil
 		}
@@ -34,7 +34,7 @@ func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 
 // concurrentBlock is the state of markConcurrent for one parallel or rolling block.
 type concurrentBlock struct {
-	p *planner
+	planner *planner
 	// mayPrecede reports whether a change may happen before task n runs on a host.
 	mayPrecede func(c *certainty.Change, n *node, host string) bool
 	hasTask    map[int]bool                 // by the index of a task
@@ -47,7 +47,7 @@ func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.
 	if !p.plan.Conditional { // The plans of older versions mark no conditions.
 		return
 	}
-	block := concurrentBlock{p: p, mayPrecede: mayPrecede, hasTask: map[int]bool{}, causes: map[string]*certainty.Change{}}
+	block := concurrentBlock{planner: p, mayPrecede: mayPrecede, hasTask: map[int]bool{}, causes: map[string]*certainty.Change{}}
 	nodes := make([]*node, len(tasks))
 	for i, tp := range tasks {
 		nodes[i] = p.b.byPath(tp.Step)
@@ -71,7 +71,7 @@ func (b concurrentBlock) markAffectedPlans(n *node, plans []HostPlan) (markedAny
 			continue
 		}
 		if cause := b.findCause(n, h); cause != nil {
-			b.p.makeConditionalLate(n, h, cause)
+			b.planner.makeConditionalLate(n, h, cause)
 			b.causes[n.task.Path] = cause
 			markedAny = true
 		}
@@ -83,15 +83,15 @@ func (b concurrentBlock) mayBecomeConditional(n *node, h *HostPlan) bool {
 	isCertain := h.Condition == "" && h.Deferred == "" && h.Error == ""
 	doneBeforeResume := h.Code == reasons.DoneBefore
 	onlySupportsOtherTasks := n.spec.Serves // such as a drain
-	blockSkipsHost := b.p.idle[h.Host] != nil
+	blockSkipsHost := b.planner.idle[h.Host] != nil
 	return isCertain && !doneBeforeResume && !onlySupportsOtherTasks && !blockSkipsHost
 }
 
 // findCause looks for a change that affects the task's own reads, the facts of other hosts that it uses, or a result that it uses.
 func (b concurrentBlock) findCause(n *node, h *HostPlan) *certainty.Change {
 	mayComeFirst := func(c *certainty.Change) bool { return b.hasTask[c.Task] && b.mayPrecede(c, n, h.Host) }
-	ofFacts := n.changeOfOtherFacts(h.Host, b.p.changed.Affecting, mayComeFirst)
-	ofReads := b.p.changed.Affecting(h.reader, mayComeFirst)
+	ofFacts := n.changeOfOtherFacts(h.Host, b.planner.changed.Affecting, mayComeFirst)
+	ofReads := b.planner.changed.Affecting(h.whatItReads, mayComeFirst)
 	return cmp.Or(ofReads, ofFacts, n.inheritedCause(b.causes))
 }
 
@@ -113,7 +113,7 @@ func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Cha
 	if h.Skipped != "" { // The task may run after all, so find out what it would read and write.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))
 		h.footprint = n.footprint(args)
-		h.reader = n.readerOf(n.actsOn(p.b, h.Host).Name, h.footprint)
+		h.whatItReads = n.readerOf(n.actsOn(p.b, h.Host).Name, h.footprint)
 	}
 	p.makeConditional(n, h, cause)
 	p.addChanges(n, h)

@@ -16,7 +16,7 @@ import (
 // mayBeFixed reports whether an earlier change may remove the reason why a task cannot be planned. That applies only to
 // general-purpose modules, such as those for commands and files. The modules for Proxmox VE's objects decide it themselves.
 func (p *planner) mayBeFixed(n *node, hp *HostPlan, cause *certainty.Change, err error) bool {
-	if cause == nil || !n.isGeneral() || errors.As(err, new(*PanicError)) {
+	if cause == nil || !n.usesGeneralModule() || errors.As(err, new(*PanicError)) {
 		return false
 	}
 	if n.spec.Purpose == module.Check { // an assertion about facts, or a wait
@@ -24,7 +24,7 @@ func (p *planner) mayBeFixed(n *node, hp *HostPlan, cause *certainty.Change, err
 	}
 	// A direct change runs the site's own code, or names a path. A refusal is the module's own decision, and stands.
 	isPlainFailure := statusOf(err) == event.Failed
-	return cause.IsDirect() && cause.Affects(hp.reader) && isPlainFailure
+	return cause.IsDirect() && cause.Affects(hp.whatItReads) && isPlainFailure
 }
 
 func (p *planner) describeCurrentFailure(cause *certainty.Change, err error) string {

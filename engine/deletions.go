@@ -18,7 +18,7 @@ import (
 
 // announceDeletion returns the placeholder change for a deletion whose object only the run can find.
 func announceDeletion(hp *HostPlan) []module.Change {
-	host := cmp.Or(hp.reader.Host, hp.Host) // The first is the machine that the task acts on, which may be a delegate.
+	host := cmp.Or(hp.whatItReads.Host, hp.Host) // The first is the machine that the task acts on, which may be a delegate.
 	return []module.Change{{
 		ID: host + "/delete", Host: host, Summary: hp.footprint.Deletion, Action: module.Delete,
 		Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
@@ -40,7 +40,7 @@ func (n *node) deletionOf(arguments cty.Value) string {
 		return ""
 	}
 	extent := ""
-	if text("recursive") == "true" && n.isGeneral() {
+	if text("recursive") == "true" && n.usesGeneralModule() {
 		extent = ", and everything in it"
 	}
 	name := cmp.Or(text("path"), text("id"), text("name"))
@@ -77,7 +77,7 @@ func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan
 	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.describeUsedTasks()}
 	args, _ := n.argumentsOf(scope)
 	hp.footprint = n.footprint(args)
-	hp.reader = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
+	hp.whatItReads = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
 	if hp.footprint.Deletion = n.deletionOf(n.task.Values(scope)); hp.footprint.Deletion == "" {
 		return deferred
 	}

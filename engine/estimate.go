@@ -39,7 +39,7 @@ func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
 	if rest.estimate() == 0 {
 		return 0
 	}
-	return rest.estimate() + r.estimateOutsideBlock(n)
+	return rest.estimate() + r.estimateOutsideOwnBlock(n)
 }
 
 // estimateFromTask is the time for a task and all later work. It is 0 for a task of a rolling block.
@@ -47,12 +47,12 @@ func (r *run) estimateFromTask(n *node) time.Duration {
 	if n.block != nil {
 		return 0
 	}
-	return r.estimateOutsideBlock(n)
+	return r.estimateOutsideOwnBlock(n)
 }
 
-// estimateOutsideBlock adds up the plan from a task on, without that task's own rolling block. Most tasks have no estimate,
+// estimateOutsideOwnBlock adds up the plan from a task on, without that task's own rolling block. Most tasks have no estimate,
 // so the sum is 0 unless the run has a block with one.
-func (r *run) estimateOutsideBlock(from *node) (sum time.Duration) {
+func (r *run) estimateOutsideOwnBlock(from *node) (sum time.Duration) {
 	blocks := map[string]time.Duration{}
 	for _, b := range r.courses { // the approved plans of the rolling blocks
 		if b.estimate() > 0 {

@@ -41,7 +41,7 @@ func newFindings() *findings {
 
 // taskFindings holds the findings from one plan of a task, and the inputs needed to plan the task again.
 type taskFindings struct {
-	n         *node
+	node      *node
 	evaluated *call
 	hosts     []inventory.Host
 	changes   int64 // the value of findings.changes when the task was planned
@@ -128,9 +128,9 @@ func (r *run) recheckFindings(ctx context.Context) {
 	defer cancel()
 	for _, key := range all.keys() {
 		if s := all.last[key]; s.changes < all.changes.Load() && ctx.Err() == nil {
-			readOnly := &target{e: r.e, b: r.b, n: s.n, hosts: s.hosts, run: r, key: key}
-			r.warm(ctx, s.n, s.evaluated, s.hosts)      // Prefetch the task's reads.
-			_, _ = s.n.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.
+			readOnly := &target{e: r.e, b: r.b, n: s.node, hosts: s.hosts, run: r, key: key}
+			r.warm(ctx, s.node, s.evaluated, s.hosts)      // Prefetch the task's reads.
+			_, _ = s.node.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (r *run) recheckFindings(ctx context.Context) {
 // keys returns the keys of all.last in the order of the runbook.
 func (all *findings) keys() []approvedKey {
 	return slices.SortedFunc(maps.Keys(all.last), func(a, b approvedKey) int {
-		return cmp.Or(all.last[a].n.index-all.last[b].n.index, cmp.Compare(a.host, b.host), cmp.Compare(a.item, b.item))
+		return cmp.Or(all.last[a].node.index-all.last[b].node.index, cmp.Compare(a.host, b.host), cmp.Compare(a.item, b.item))
 	})
 }
 

@@ -44,7 +44,9 @@ type pendingFollowUps struct {
 // completion records that the follow-up task with the path by has handled a token's changes for one host and item.
 type completion struct{ token, by, host, item string }
 
-func completionOf(n followup.Note) completion { return completion{n.Token, n.By, n.Host, n.Item} }
+func completionKeyOf(n followup.Note) completion {
+	return completion{n.Token, n.FollowUp, n.Host, n.Item}
+}
 
 // linkFollowUps finds the follow-ups among the tasks (nodes) of a runbook, and prepares their expressions for step 3.
 func (b *book) linkFollowUps() {

@@ -24,16 +24,16 @@ func (d *dueFollowUps) assumedScope(n *node) Scope {
 	s := Scope{Results: map[string]TaskResult{}}
 	changes := d.changesFor(n, onAllHosts)
 	for _, change := range changes {
-		source := d.b.byPath(change.Step)
+		source := d.book.byPath(change.Step)
 		testsForFailure := slices.Contains(n.task.Handles, change.Step) // Success must not be assumed then.
 		if _, has := s.Results[source.task.Name]; has || testsForFailure {
 			continue
 		}
-		if result, known := d.b.unchangedResult(source); known {
+		if result, known := d.book.unchangedResult(source); known {
 			s.Results[source.task.Name] = result
 		}
 	}
-	return d.b.withChanges(s, changes)
+	return d.book.withChanges(s, changes)
 }
 
 // unchangedResult is a successful result with unknown outputs. There is none if results decide the task's items.
@@ -58,12 +58,12 @@ func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
 	return taskResult(hosts), true
 }
 
-// resultsOfChanged narrows the assumed results for one host. If a noted change concerns the host, only the tasks with such a
+// narrowResultsToHost narrows the assumed results for one host. If a noted change concerns the host, only the tasks with such a
 // change keep their results. The others become unknown, because they may still change the host in this run.
-func (d *dueFollowUps) resultsOfChanged(all map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
+func (d *dueFollowUps) narrowResultsToHost(all map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
 	kept := map[string]TaskResult{}
 	for _, change := range changes {
-		name := d.b.byPath(change.Step).task.Name
+		name := d.book.byPath(change.Step).task.Name
 		if result, has := all[name]; has && hostsOverlap(change.Host, host) {
 			kept[name] = result
 		}
@@ -94,7 +94,7 @@ func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
 
 // scopeOn returns the scope with the host of a follow-up.
 func (d *dueFollowUps) scopeOn(f followUpOn, s Scope) Scope {
-	s.Host = d.b.host(f.host)
-	s.AllHosts = f.n.hostKey(f.host) == onAllHosts
+	s.Host = d.book.host(f.host)
+	s.AllHosts = f.node.hostKey(f.host) == onAllHosts
 	return s
 }

@@ -34,8 +34,8 @@ func (b *book) renumberCalls(notes []followup.Note) []followup.Note {
 	return lists.Map(notes, func(note followup.Note) followup.Note {
 		if move := moves[note.Token]; move != nil { // These three fields hold the paths of tasks.
 			note.Step = move.Replace(note.Step)
-			note.By = move.Replace(note.By)
-			note.Finished = move.Replace(note.Finished)
+			note.FollowUp = move.Replace(note.FollowUp)
+			note.FinishedTask = move.Replace(note.FinishedTask)
 		}
 		return note
 	})

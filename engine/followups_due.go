@@ -24,18 +24,18 @@ const onAllHosts = ""
 // dueFollowUps lists the follow-up tasks that are due. It depends only on the runbook and on the notes of other processes,
 // so the plan and the run reach the same decisions.
 type dueFollowUps struct {
-	b           *book
+	book        *book
 	changes     []followup.Note
 	completions map[followUpOn][]followup.Note
-	// hosts are those on which each follow-up may run.
-	hosts map[*node][]string
+	// hostsByTask are those on which each follow-up may run.
+	hostsByTask map[*node][]string
 	// pending follow-ups have work left. Repeated ones run, even if they are complete, because a pending one needs them.
 	pending, repeated map[followUpOn]bool
 }
 
 // followUpOn is a follow-up task on one host, or onAllHosts.
 type followUpOn struct {
-	n    *node
+	node *node
 	host string
 }
 
@@ -52,11 +52,11 @@ func (b *book) dueFollowUps() *dueFollowUps {
 
 func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollowUps {
 	d := &dueFollowUps{
-		b: b, changes: changes, completions: map[followUpOn][]followup.Note{}, hosts: map[*node][]string{},
+		book: b, changes: changes, completions: map[followUpOn][]followup.Note{}, hostsByTask: map[*node][]string{},
 		pending: map[followUpOn]bool{}, repeated: map[followUpOn]bool{},
 	}
 	for _, note := range completions {
-		followUpPath := cmp.Or(note.Finished, note.By) // The field depends on the kind of completion.
+		followUpPath := cmp.Or(note.FinishedTask, note.FollowUp) // The field depends on the kind of completion.
 		key := followUpOn{b.byPath(followUpPath), note.Host}
 		d.completions[key] = append(d.completions[key], note)
 	}
@@ -72,7 +72,7 @@ func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollow
 
 // isDue reports whether a follow-up is pending or repeated on a host.
 func (d *dueFollowUps) isDue(n *node, host string) bool {
-	return slices.ContainsFunc(d.hosts[n], func(own string) bool {
+	return slices.ContainsFunc(d.hostsByTask[n], func(own string) bool {
 		return hostsOverlap(own, host) && (d.pending[followUpOn{n, own}] || d.repeated[followUpOn{n, own}])
 	})
 }
@@ -85,8 +85,8 @@ func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 		if !slices.Contains(n.task.Follows, change.Step) {
 			return false
 		}
-		source := d.b.byPath(change.Step)
-		return source != nil && n.seesChange(source, change, host)
+		source := d.book.byPath(change.Step)
+		return source != nil && n.isConcernedByChange(source, change, host)
 	})
 }
 
@@ -95,7 +95,7 @@ func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 func (d *dueFollowUps) visibleChanges(n *node, host string) []followup.Note {
 	isDueHere := func(follower *node) bool { return d.isDue(follower, n.followUpHost(host)) }
 	return lists.Filter(d.changesFor(n, host), func(change followup.Note) bool {
-		return slices.ContainsFunc(d.b.followUps.followers[change.Step], isDueHere)
+		return slices.ContainsFunc(d.book.followUps.followers[change.Step], isDueHere)
 	})
 }
 
@@ -116,7 +116,7 @@ func (d *dueFollowUps) changesToFollowUp(n *node, host string, item *Item) []fol
 func (d *dueFollowUps) changesForHostSelection(n *node) []followup.Note {
 	all := d.changesFor(n, onAllHosts)
 	unfinished := lists.Filter(all, func(change followup.Note) bool { return d.isDue(n, change.Host) })
-	for _, host := range d.hosts[n] {
+	for _, host := range d.hostsByTask[n] {
 		hasOwn := slices.ContainsFunc(unfinished, func(change followup.Note) bool { return change.Host == host })
 		if !hasOwn && d.isDue(n, host) {
 			return all

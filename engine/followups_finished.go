@@ -74,7 +74,7 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 // followUpSawChanges is point 2. A failure of the source or --limit can hide a change from the follow-up's condition.
 func (r *run) followUpSawChanges(n, source *node, changes []followup.Note, host string) bool {
 	for _, change := range changes {
-		if concernsHost := n.seesChange(source, change, host); !concernsHost {
+		if concernsHost := n.isConcernedByChange(source, change, host); !concernsHost {
 			continue
 		}
 		sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)

@@ -19,9 +19,9 @@ func (n *node) runsForAllHosts() bool { return !n.isInRollingBlock() && (n.whole
 
 func hostsOverlap(a, b string) bool { return a == onAllHosts || b == onAllHosts || a == b }
 
-// seesChange reports whether a change of the task source triggers follow-up n on a host. If both tasks are in the same
+// isConcernedByChange reports whether a change of the task source triggers follow-up n on a host. If both tasks are in the same
 // rolling block, only a change on that host counts.
-func (n *node) seesChange(source *node, change followup.Note, host string) bool {
+func (n *node) isConcernedByChange(source *node, change followup.Note, host string) bool {
 	sameRollingBlock := n.isInRollingBlock() && source.block == n.block
 	return !sameRollingBlock || hostsOverlap(change.Host, host)
 }

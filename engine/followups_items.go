@@ -24,7 +24,7 @@ func (b *book) renumberItems(notes []followup.Note) (current, removed []followup
 			current = append(current, note)
 			continue
 		}
-		task := b.byPath(cmp.Or(note.By, note.Step)) // the follow-up of a completion, or else the task that made the change
+		task := b.byPath(cmp.Or(note.FollowUp, note.Step)) // the follow-up of a completion, or else the task that made the change
 		if items, known := b.declaredItems(task, note.Host); known {
 			key := currentKey(note, items)
 			if key == noItemKey && isChangeNote(note) {

@@ -77,7 +77,7 @@ func (b *book) needsEarlierRead(n, other *node) bool {
 // onlyReads reports whether a follow-up is a check, a read, or a command that never counts as a change.
 func (b *book) onlyReads(n *node) bool {
 	var args any
-	if known := b.followUps.declared[n].KnownArgs; known != nil && n.isGeneral() {
+	if known := b.followUps.declared[n].KnownArgs; known != nil && n.usesGeneralModule() {
 		args = known(Scope{})
 	}
 	footprint := footprintOf(args)

@@ -29,7 +29,7 @@ func (b *book) checkLoopItem(n *node, s Scope) diag.List {
 		if n.task.LoopItem != nil && b.hasOtherItem(b.byPath(change.Step), change, s) {
 			return diag.Error("Follow-up of another item", fmt.Sprintf("Task %q is pending since run %s, but the items of its loop have changed. "+
 				"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed "+
-				"or ~/.local/state/pxrun/owed on %s.", n.task.Name, change.Run, change.Token, change.At), n.task.Range)
+				"or ~/.local/state/pxrun/owed on %s.", n.task.Name, change.Run, change.Token, change.Machine), n.task.Range)
 		}
 	}
 	return nil
@@ -38,6 +38,6 @@ func (b *book) checkLoopItem(n *node, s Scope) diag.List {
 // hasNewLoopItem reports whether a follow-up is in a loop, and no earlier run has completed it for its present item.
 func (b *book) hasNewLoopItem(n *node, s Scope) bool {
 	notes := b.dueFollowUps().completions[followUpOn{n, n.hostKey(s.Host.Name)}]
-	completes := func(note followup.Note) bool { return note.Finished == "" && !b.hasOtherItem(n, note, s) }
+	completes := func(note followup.Note) bool { return note.FinishedTask == "" && !b.hasOtherItem(n, note, s) }
 	return n.task.LoopItem != nil && !slices.ContainsFunc(notes, completes)
 }

@@ -61,7 +61,7 @@ func (r *run) addChangeNote(n *node, c *call, changedHost string, itemValue cty.
 	token := cmp.Or(followUps.tokens[path], rand.Text())
 	followUps.tokens[path] = token
 	note := followup.Note{
-		Token: token, Step: path, Run: r.e.cfg.RunID, Host: n.hostKey(c.host), Item: c.item, At: changedHost, Limit: r.e.cfg.Limit,
+		Token: token, Step: path, Run: r.e.cfg.RunID, Host: n.hostKey(c.host), Item: c.item, Machine: changedHost, Limit: r.e.cfg.Limit,
 	}
 	// With these fields, a later run can recognize the task and item even if their lists were reordered.
 	note.Digest = itemDigest(token, itemValue)
@@ -93,7 +93,7 @@ func (f *pendingFollowUps) withdrawOwnNote(n *node, c *call, changedHost string)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	i := slices.IndexFunc(f.own, func(change followup.Note) bool {
-		return change.Step == n.task.Path && change.Host == n.hostKey(c.host) && change.Item == c.item && change.At == changedHost
+		return change.Step == n.task.Path && change.Host == n.hostKey(c.host) && change.Item == c.item && change.Machine == changedHost
 	})
 	if i < 0 {
 		return followup.Note{}, false
@@ -127,7 +127,7 @@ func (r *run) addCompletionNotes(n *node, c *call) (completions []followup.Note)
 	defer followUps.mu.Unlock()
 	for _, change := range followUps.allChanges() {
 		note := change.Completion(n.task.Path, n.hostKey(c.host), c.item)
-		key := completionOf(note)
+		key := completionKeyOf(note)
 		if !slices.Contains(n.followedPaths(), change.Step) || followUps.completedNow[key] {
 			continue
 		}

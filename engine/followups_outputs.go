@@ -51,7 +51,7 @@ func (b *book) loadEarlierOutput(change followup.Note, s Scope) cty.Value {
 	if hasForEach || !source.outputsUsed() {
 		return cty.NilVal
 	}
-	if !source.footprint(nil).OutputsOfChange { // Unlike a command, the task has outputs even without a change.
+	if !source.footprint(nil).IsCommand { // Unlike a command, the task has outputs even without a change.
 		return cty.NilVal
 	}
 	stored, found := b.followUps.loadStoredOutputs(source, change)

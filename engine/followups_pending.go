@@ -20,26 +20,26 @@ import (
 
 // isItemCompletion distinguishes the two kinds of completion note. One says that a follow-up has run for one item. The other
 // says that it had finished on a host when a run ended, possibly by being skipped.
-func isItemCompletion(note followup.Note) bool { return note.Finished == "" }
+func isItemCompletion(note followup.Note) bool { return note.FinishedTask == "" }
 
 // markPendingHosts records the hosts on which a follow-up may run, and on which of them it is pending.
 func (d *dueFollowUps) markPendingHosts(n *node) {
 	assumed := d.assumedScope(n) // No task has run yet, so the results are assumed from the notes.
-	d.hosts[n] = lists.Filter(d.b.possibleHosts(n, assumed), func(host string) bool { return len(d.changesFor(n, host)) > 0 })
+	d.hostsByTask[n] = lists.Filter(d.book.possibleHosts(n, assumed), func(host string) bool { return len(d.changesFor(n, host)) > 0 })
 	if n.runsForAllHosts() {
-		d.hosts[n] = []string{onAllHosts}
+		d.hostsByTask[n] = []string{onAllHosts}
 	}
-	for _, host := range d.hosts[n] {
-		if n.isSelectedForRun() && (host == onAllHosts || d.b.followUps.limitAllows(host)) {
+	for _, host := range d.hostsByTask[n] {
+		if n.isSelectedForRun() && (host == onAllHosts || d.book.followUps.limitAllows(host)) {
 			d.markIfPending(followUpOn{n, host}, assumed)
 		}
 	}
 }
 
 func (d *dueFollowUps) markIfPending(f followUpOn, assumed Scope) {
-	changes := d.changesFor(f.n, f.host)
+	changes := d.changesFor(f.node, f.host)
 	for _, change := range changes {
-		if f.n.isBuiltInAfter(d.b.byPath(change.Step)) { // rule 1
+		if f.node.isBuiltInAfter(d.book.byPath(change.Step)) { // rule 1
 			d.pending[f] = true
 			d.repeated[f] = true // Its completed items run too.
 			return
@@ -49,11 +49,11 @@ func (d *dueFollowUps) markIfPending(f followUpOn, assumed Scope) {
 	if !notesOutdated && d.hasFinished(f, changes) && !d.usesPending(f) { // rule 2
 		return
 	}
-	if d.rescuesFollowUp(f.n) { // rule 3
+	if d.rescuesFollowUp(f.node) { // rule 3
 		return
 	}
 	s := d.scopeOn(f, assumed)
-	s.Results = d.resultsOfChanged(s.Results, changes, f.host)
+	s.Results = d.narrowResultsToHost(s.Results, changes, f.host)
 	if d.mayHaveItemToRun(f, s, notesOutdated) { // rule 4
 		d.pending[f] = true
 	}
@@ -73,7 +73,7 @@ func (d *dueFollowUps) hasFinished(f followUpOn, changes []followup.Note) bool {
 // usesPending reports whether a follow-up uses the result of a pending one, whose failure may be why it was skipped.
 func (d *dueFollowUps) usesPending(f followUpOn) bool {
 	for other := range d.pending {
-		if hostsOverlap(f.host, other.host) && slices.Contains(d.b.usersOf(other.n), f.n) {
+		if hostsOverlap(f.host, other.host) && slices.Contains(d.book.usersOf(other.node), f.node) {
 			return true
 		}
 	}
@@ -82,20 +82,20 @@ func (d *dueFollowUps) usesPending(f followUpOn) bool {
 
 // rescuesFollowUp reports whether n is a rescue task that cleans up after a task with a change to follow up.
 func (d *dueFollowUps) rescuesFollowUp(n *node) bool {
-	isRescueTask := n.place.RescueOf() != nil
-	return isRescueTask && slices.ContainsFunc(d.b.nodes[:n.index], func(earlier *node) bool {
-		return len(d.hosts[earlier]) > 0 && n.cleansUpAfter(earlier)
+	isRescueTask := n.handlingBlocks.RescueOf() != nil
+	return isRescueTask && slices.ContainsFunc(d.book.nodes[:n.index], func(earlier *node) bool {
+		return len(d.hostsByTask[earlier]) > 0 && n.cleansUpAfter(earlier)
 	})
 }
 
 func (d *dueFollowUps) mayHaveItemToRun(f followUpOn, s Scope, notesOutdated bool) bool {
-	items, known := d.b.evaluateDeclaredItems(f.n, s) // A task without for_each has one nil item.
+	items, known := d.book.evaluateDeclaredItems(f.node, s) // A task without for_each has one nil item.
 	if !known {
 		return true
 	}
 	for _, item := range items {
 		s.Item = item
-		holds, unknown, problems := d.b.followUps.declared[f.n].evaluateWhen(s)
+		holds, unknown, problems := d.book.followUps.declared[f.node].evaluateWhen(s)
 		mayHold := holds || unknown != nil || problems.HasErrors()
 		if mayHold && (notesOutdated || len(d.notCompleted(f, item)) > 0) {
 			return true
@@ -107,26 +107,26 @@ func (d *dueFollowUps) mayHaveItemToRun(f followUpOn, s Scope, notesOutdated boo
 // notCompleted lists the changes for which an item of a follow-up has no completion.
 func (d *dueFollowUps) notCompleted(f followUpOn, item *Item) []followup.Note {
 	completedTokens := map[string]bool{}
-	for _, note := range d.completions[followUpOn{f.n, f.n.hostKey(f.host)}] {
+	for _, note := range d.completions[followUpOn{f.node, f.node.hostKey(f.host)}] {
 		if isItemCompletion(note) && coversItem(note, item) {
 			completedTokens[note.Token] = true
 		}
 	}
-	return lists.Filter(d.changesFor(f.n, f.host), func(change followup.Note) bool { return !completedTokens[change.Token] })
+	return lists.Filter(d.changesFor(f.node, f.host), func(change followup.Note) bool { return !completedTokens[change.Token] })
 }
 
 // hasBlockRerunSince reports whether an earlier task of a follow-up's block, other than a read, has run again since the
 // follow-up last ended. The notes of a later process have a higher Sequence.
 func (d *dueFollowUps) hasBlockRerunSince(f followUpOn) bool {
 	last := 0
-	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.n, onAllHosts}]) {
+	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.node, onAllHosts}]) {
 		last = max(last, note.Sequence)
 	}
 	isLater := func(note followup.Note) bool { return isItemCompletion(note) && note.Sequence > last }
-	for _, earlier := range d.b.nodes[:f.n.index] {
-		for _, host := range d.hosts[earlier] {
+	for _, earlier := range d.book.nodes[:f.node.index] {
+		for _, host := range d.hostsByTask[earlier] {
 			ranAgain := hostsOverlap(host, f.host) && slices.ContainsFunc(d.completions[followUpOn{earlier, host}], isLater)
-			if ranAgain && f.n.runsTogetherWith(earlier) && !d.b.onlyReads(earlier) {
+			if ranAgain && f.node.runsTogetherWith(earlier) && !d.book.onlyReads(earlier) {
 				return true
 			}
 		}

@@ -19,7 +19,7 @@ import (
 // gone cause a warning.
 
 // isChangeNote distinguishes the note of a change from a completion, in which By names the follow-up.
-func isChangeNote(note followup.Note) bool { return note.By == "" }
+func isChangeNote(note followup.Note) bool { return note.FollowUp == "" }
 
 // followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.
 func (b *book) followUpProbes() []command {
@@ -75,14 +75,14 @@ func (e *Engine) warnOfRenamedSources(ctx context.Context, b *book, k *link, not
 
 // addNote stores a note that was read from a host. The caller holds f.mu.
 func (f *pendingFollowUps) addNote(note followup.Note) {
-	isOfThisProcess := note.Token == f.tokens[note.Step] || f.completedNow[completionOf(note)]
+	isOfThisProcess := note.Token == f.tokens[note.Step] || f.completedNow[completionKeyOf(note)]
 	if isOfThisProcess { // a host is read again after a checkpoint
 		return
 	}
 	if isChangeNote(note) {
 		f.earlier = append(f.earlier, note)
 	} else {
-		f.completed[completionOf(note)] = true
+		f.completed[completionKeyOf(note)] = true
 		f.completions = append(f.completions, note)
 		f.sequence = max(f.sequence, note.Sequence)
 	}
@@ -92,6 +92,6 @@ func (f *pendingFollowUps) addNote(note followup.Note) {
 // isAfterHookPending reports whether another process has changed a host, and has not run the task's after hook there.
 func (t *target) isAfterHookPending(c *call, host string) bool {
 	return slices.ContainsFunc(t.b.pendingChanges(t.n, c.host, c.item), func(change followup.Note) bool {
-		return change.Step == t.n.task.Path && change.At == host
+		return change.Step == t.n.task.Path && change.Machine == host
 	})
 }

@@ -36,12 +36,12 @@ func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, extent repeatExten
 		return
 	}
 	visited[f] = extent
-	for other := range d.hosts { // d.hosts has the hosts on which each follow-up may run.
-		onlySharesBlock := f.n.runsTogetherWith(other) && !d.b.usesOutputOf(f.n, other)
-		if (extent == repeatWithoutBlock && onlySharesBlock) || !d.b.needsFollowUp(f.n, other) {
+	for other := range d.hostsByTask { // d.hosts has the hosts on which each follow-up may run.
+		onlySharesBlock := f.node.runsTogetherWith(other) && !d.book.usesOutputOf(f.node, other)
+		if (extent == repeatWithoutBlock && onlySharesBlock) || !d.book.needsFollowUp(f.node, other) {
 			continue
 		}
-		otherExtent := d.extentOfRepeat(f.n, other)
+		otherExtent := d.extentOfRepeat(f.node, other)
 		for _, host := range d.hostsOfRepeat(f, other) {
 			needed := followUpOn{other, host}
 			d.repeated[needed] = true
@@ -52,9 +52,9 @@ func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, extent repeatExten
 
 // hostsOfRepeat applies rule 1 to a task that f needs.
 func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string) {
-	sharesHost := slices.ContainsFunc(d.hosts[needed], func(host string) bool { return slices.Contains(d.hosts[f.n], host) })
-	everywhere := !sharesHost || (d.b.usesOutputOf(f.n, needed) && d.usesOtherHosts(f, needed))
-	for _, host := range d.hosts[needed] {
+	sharesHost := slices.ContainsFunc(d.hostsByTask[needed], func(host string) bool { return slices.Contains(d.hostsByTask[f.node], host) })
+	everywhere := !sharesHost || (d.book.usesOutputOf(f.node, needed) && d.usesOtherHosts(f, needed))
+	for _, host := range d.hostsByTask[needed] {
 		if everywhere || host == f.host {
 			hosts = append(hosts, host)
 		}
@@ -64,8 +64,8 @@ func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string
 
 // extentOfRepeat applies rule 2 to a task that n needs.
 func (d *dueFollowUps) extentOfRepeat(n, needed *node) repeatExtent {
-	usedOutsideBlock := d.b.usesOutputOf(n, needed) && !n.runsTogetherWith(needed)
-	if d.b.onlyReads(needed) && !usedOutsideBlock {
+	usedOutsideBlock := d.book.usesOutputOf(n, needed) && !n.runsTogetherWith(needed)
+	if d.book.onlyReads(needed) && !usedOutsideBlock {
 		return repeatWithoutBlock
 	}
 	return repeatWithBlock
@@ -74,7 +74,7 @@ func (d *dueFollowUps) extentOfRepeat(n, needed *node) repeatExtent {
 // usesOtherHosts finds out by experiment whether f uses an earlier task's outputs from other hosts. If so, its expressions are
 // valid with a made-up result for all hosts, and invalid once the other hosts are skipped.
 func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
-	result, known := d.b.unchangedResult(earlier)
+	result, known := d.book.unchangedResult(earlier)
 	if !known || !d.isValidWithResult(f, earlier, result) {
 		return false
 	}
@@ -87,7 +87,7 @@ func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
 }
 
 func (d *dueFollowUps) isValidWithResult(f followUpOn, earlier *node, result TaskResult) bool {
-	task := d.b.followUps.declared[f.n]
+	task := d.book.followUps.declared[f.node]
 	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
 	_, _, conditionProblems := task.evaluateWhen(s)
 	_, _, argumentProblems := task.Args(s)

@@ -11,9 +11,9 @@ import (
 // resumes use footprints to find out whether one task may affect another. This file gets the footprint of a task, and
 // converts it to the types that package certainty compares.
 
-// isGeneral reports whether the task uses a general-purpose module, such as those for commands and files, rather than
+// usesGeneralModule reports whether the task uses a general-purpose module, such as those for commands and files, rather than
 // a module for Proxmox VE objects. The arguments of such a module declare its footprint.
-func (n *node) isGeneral() bool {
+func (n *node) usesGeneralModule() bool {
 	n.general.once.Do(func() { _, n.general.is = n.task.Module.NewArgs().(traits.Footprinter) })
 	return n.general.is
 }
@@ -23,11 +23,11 @@ func (n *node) footprint(args any) traits.Footprint {
 	if f, declared := n.task.Module.(traits.Footprinter); declared {
 		return f.Footprint()
 	}
-	if n.isGeneral() && args == nil {
+	if n.usesGeneralModule() && args == nil {
 		args = n.task.Module.NewArgs()
 	}
 	switch {
-	case n.isGeneral():
+	case n.usesGeneralModule():
 		return footprintOf(args)
 	case n.spec.Purpose == module.Check:
 		return traits.Footprint{} // checks of the cluster make their own forecasts

@@ -14,10 +14,10 @@ import (
 )
 
 // Hooks often come in pairs: one silences the monitoring before a drain, and another enables it afterwards. A run that fails
-// between the two must not forget the second. So registerAfterHook records the after hook as a pending undo, which is dropped
+// between the two must not forget the second. So requireAfterHook records the after hook as a pending undo, which is dropped
 // when that hook has run. There are two kinds of pairs:
 //
-//  1. A single task has a before and an after script. recordAfterHook drops the undo.
+//  1. A single task has a before and an after script. completeAfterHook drops the undo.
 //  2. A rolling block has two HookPoints, each with a list of tasks. recordHookTask drops the undo after the last task.
 //
 // The Origin of an undo says where it came from. Origin.Hook is module.Before for the first kind, and "" for the second.
@@ -47,9 +47,9 @@ func (b *book) afterHookTasks(n *node) []*node {
 	return lists.Filter(b.nodes, func(m *node) bool { return m.task.Point == n.matchingAfterHook() })
 }
 
-// registerAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
+// requireAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
 // act.asked is the evaluated task that makes the change. Without one, there is no hook to record.
-func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Change) error {
+func (u *undos) requireAfterHook(ctx context.Context, act *target, c module.Change) error {
 	n := act.n
 	if act.asked == nil {
 		return nil
@@ -73,8 +73,8 @@ func (u *undos) registerAfterHook(ctx context.Context, act *target, c module.Cha
 	return u.registerScriptUndo(ctx, n, hook)
 }
 
-// recordAfterHook notes that a task's after hook has run on a host. It drops the undos of the before hook, of any run.
-func (u *undos) recordAfterHook(ctx context.Context, act *target, host string) error {
+// completeAfterHook notes that a task's after hook has run on a host. It drops the undos of the before hook, of any run.
+func (u *undos) completeAfterHook(ctx context.Context, act *target, host string) error {
 	if act.asked == nil {
 		return nil
 	}
@@ -134,15 +134,15 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 // hasLeftHook reports whether a failure keeps a host from completing the hook that task n belongs to. Every failure does that
 // unless it is rescued. A rescued one does if the host skips n on its way to a rescue section outside the hook.
 func (r *run) hasLeftHook(n *node, host string) bool {
-	for _, f := range r.failures.failuresIn(n.place.Outermost()) {
+	for _, f := range r.failures.failuresIn(n.handlingBlocks.Outermost()) {
 		if f.host != host {
 			continue
 		}
 		if !f.rescued {
 			return true
 		}
-		rescuingBlock := f.n.place.Rescuer()
-		skipsTask := flow.Failure{Place: f.n.place, Rescuer: rescuingBlock}.Bypasses(n.place)
+		rescuingBlock := f.node.handlingBlocks.Rescuer()
+		skipsTask := flow.Failure{Place: f.node.handlingBlocks, Rescuer: rescuingBlock}.Bypasses(n.handlingBlocks)
 		if skipsTask && r.b.reachesBeyond(rescuingBlock, n.task.Point) {
 			return true
 		}
@@ -153,6 +153,6 @@ func (r *run) hasLeftHook(n *node, host string) bool {
 // reachesBeyond reports whether a block has tasks outside a hook.
 func (b *book) reachesBeyond(block *flow.Block, hook *HookPoint) bool {
 	return slices.ContainsFunc(b.nodes, func(n *node) bool {
-		return n.task.Point != hook && slices.ContainsFunc(n.place, func(f flow.Frame) bool { return f.Block == block })
+		return n.task.Point != hook && slices.ContainsFunc(n.handlingBlocks, func(f flow.Frame) bool { return f.Block == block })
 	})
 }

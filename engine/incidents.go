@@ -16,7 +16,7 @@ import (
 // that drains and orders the block's hosts (its module.Roller). Refusals refer to the arguments of that task.
 type blockWatch struct {
 	watch.Watch
-	n     *node
+	node  *node
 	hosts []string
 	// changing has the hosts whose work has begun.
 	changing sync.Map
@@ -40,19 +40,19 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 	if w == nil {
 		return nil
 	}
-	return &blockWatch{Watch: w, n: n, hosts: hosts}
+	return &blockWatch{Watch: w, node: n, hosts: hosts}
 }
 
 // runCheck calls a method of the watch on behalf of the Roller's task, and converts a panic to an error.
 func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.Target) error) error {
-	t.n, t.hosts = w.n, t.b.inventory(w.hosts)
-	return cause(ctx, w.n.rewriteAdvice(guard(w.n.spec.Name, func() error { return check(t) })))
+	t.n, t.hosts = w.node, t.b.inventory(w.hosts)
+	return cause(ctx, w.node.rewriteAdvice(guard(w.node.spec.Name, func() error { return check(t) })))
 }
 
 // watchTarget returns the target on which the watch runs for one host. The target may write, so that the watch can
 // store its record.
 func (r *run) watchTarget(w *blockWatch, host string) *target {
-	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.n.block, host)}
+	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.node.block, host)}
 }
 
 // checkIncidentsBeforeWork checks for incidents before the first change after a host's drain, and before any package
@@ -68,7 +68,7 @@ func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string
 		return nil
 	}
 	_, begun := w.changing.Load(host)
-	drain := w.n
+	drain := w.node
 	isFirstAfterDrain := !begun && n.index > drain.index
 	installsPackages := n.spec.PinsPackages
 	if !isFirstAfterDrain && !installsPackages {

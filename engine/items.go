@@ -20,7 +20,7 @@ func (r *run) performItems(ctx context.Context, n *node, subject string, on []in
 	}
 	joined := r.joinItems(n, subject, items, parts)
 	if n.task.Items != nil && n.isInBlockOrIgnored() { // it tells a resume that the records of the items are complete
-		r.saveFailure(n, subject, nil, joined)
+		r.updateStoredFailure(n, subject, nil, joined)
 	}
 	return joined
 }
@@ -44,7 +44,7 @@ func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, on 
 	if o.err != nil {
 		o.result.Status = statusOf(o.err)
 	}
-	r.saveFailure(n, subject, item, o)
+	r.updateStoredFailure(n, subject, item, o)
 	return o
 }
 

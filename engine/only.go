@@ -23,11 +23,11 @@ type Ref struct {
 // selection is the part of a runbook that --only selects. It has its own copy of the task list, which is never
 // planned.
 type selection struct {
-	b     *book
-	asked []Ref           // what the user has named
-	named []string        // the same as short names, for display
-	has   map[Ref]bool    // everything that is selected: what the user has named, and its dependencies
-	tasks map[string]bool // the paths of the tasks that are selected, wholly or with some items
+	fullBook     *book
+	requested    []Ref           // what the user has named
+	displayNames []string        // the same as short names, for display
+	has          map[Ref]bool    // everything that is selected: what the user has named, and its dependencies
+	tasks        map[string]bool // the paths of the tasks that are selected, wholly or with some items
 }
 
 // Only returns the runbook with all tasks left out but those that the selectors name, and what those need (ADR 87).
@@ -36,8 +36,8 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 	if len(selectors) == 0 {
 		return rb, nil
 	}
-	s := &selection{b: &book{rb: rb, byTask: map[*Task]*node{}}, has: map[Ref]bool{}, tasks: map[string]bool{}}
-	s.b.flatten(rb.Steps, nil)
+	s := &selection{fullBook: &book{rb: rb, byTask: map[*Task]*node{}}, has: map[Ref]bool{}, tasks: map[string]bool{}}
+	s.fullBook.flatten(rb.Steps, nil)
 	for _, text := range selectors {
 		if err := s.addSelector(text); err != nil {
 			return nil, fmt.Errorf("--only %s: %w", text, err)
@@ -57,14 +57,14 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 
 // rejectPartOfBuiltIn fails if some, but not all, tasks of a built-in runbook are selected.
 func (s *selection) rejectPartOfBuiltIn() error {
-	for _, n := range s.b.nodes {
+	for _, n := range s.fullBook.nodes {
 		builtIn := n.task.Procedure // The path of the task's built-in runbook, if it is in one.
 		isMissing := builtIn != "" && !s.tasks[n.task.Path]
 		if !isMissing || !s.anySelected(func(o *node) bool { return o.task.Procedure == builtIn }) {
 			continue
 		}
 		advice := "run the runbook without --only"
-		if builtIn != s.b.rb.Name {
+		if builtIn != s.fullBook.rb.Name {
 			advice = "select the whole runbook: --only " + s.selectorOf(Ref{Path: builtIn})
 		}
 		return fmt.Errorf("--only cannot select part of a built-in runbook, because its tasks are only safe together.\nInstead, %s", advice)
@@ -74,9 +74,9 @@ func (s *selection) rejectPartOfBuiltIn() error {
 
 // Selectors are the names that Only takes for the tasks of a runbook, and for the items that are known before a run.
 func (rb *Runbook) Selectors() (names []string) {
-	s := &selection{b: &book{rb: rb, byTask: map[*Task]*node{}}}
-	s.b.flatten(rb.Steps, nil)
-	for _, n := range s.b.nodes {
+	s := &selection{fullBook: &book{rb: rb, byTask: map[*Task]*node{}}}
+	s.fullBook.flatten(rb.Steps, nil)
+	for _, n := range s.fullBook.nodes {
 		names = append(names, s.selectorOf(Ref{Path: n.task.Path}))
 		items, _ := s.items(n)
 		for _, item := range items {
@@ -91,7 +91,7 @@ func (s *selection) selectorOf(r Ref) string {
 	if r.Key != "" && !strings.HasSuffix(r.Path, "["+r.Key+"]") {
 		r.Path += "[" + r.Key + "]"
 	}
-	return strings.TrimPrefix(r.Path, s.b.rb.Name+"/")
+	return strings.TrimPrefix(r.Path, s.fullBook.rb.Name+"/")
 }
 
 // onlyFlag returns the shell-quoted --only flag that selects a reference.
@@ -103,7 +103,7 @@ func (s *selection) onlyFlag(r Ref) string {
 // task (ItemsOf), that task is either a single step "web", or one step for each item: "web[a]", "web[b]".
 func (s *selection) items(n *node) (items []Item, known bool) {
 	if n.task.ItemsOf != "" { // The for_each iterates over another task's items, so only the keys are known.
-		for _, o := range s.b.nodes {
+		for _, o := range s.fullBook.nodes {
 			if o.task.Path != n.task.ItemsOf && !strings.HasPrefix(o.task.Path, n.task.ItemsOf+"[") {
 				continue
 			}
@@ -143,5 +143,5 @@ func (s *selection) covers(r Ref) bool { return s.has[r] || s.has[Ref{Path: r.Pa
 
 // anySelected reports whether a selected task meets a condition.
 func (s *selection) anySelected(is func(*node) bool) bool {
-	return slices.ContainsFunc(s.b.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
+	return slices.ContainsFunc(s.fullBook.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
 }

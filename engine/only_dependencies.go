@@ -19,7 +19,7 @@ import (
 
 // addDependencies applies the rules once to every task. It iterates backwards, because tasks refer only to earlier tasks.
 func (s *selection) addDependencies() {
-	for _, n := range slices.Backward(s.b.nodes) {
+	for _, n := range slices.Backward(s.fullBook.nodes) {
 		if s.isRequiredSafeguard(n) {
 			s.add(Ref{Path: n.task.Path})
 		}
@@ -54,7 +54,7 @@ func (t *Task) refers(item *Item) []Ref {
 
 // isRequiredSafeguard reports whether a selected task must not run without n, by rules 2 to 4.
 func (s *selection) isRequiredSafeguard(n *node) bool {
-	if isInBlock := len(n.place) > 0; isInBlock && s.anySelected(n.cleansUpAfter) {
+	if isInBlock := len(n.handlingBlocks) > 0; isInBlock && s.anySelected(n.cleansUpAfter) {
 		return true
 	}
 	if rollingBlock := n.block; rollingBlock != nil {
@@ -69,11 +69,11 @@ func (n *node) isSafetyGate() bool { return traits.Of(n.task.Module).Guards }
 // gateProtectsSelection reports whether a selected task relies on a gate (rule 4).
 func (s *selection) gateProtectsSelection(gate *node) bool {
 	runbookPrefix := path.Dir(gate.task.Path) + "/"
-	runbookHasWork := slices.ContainsFunc(s.b.nodes, func(n *node) bool {
+	runbookHasWork := slices.ContainsFunc(s.fullBook.nodes, func(n *node) bool {
 		return strings.HasPrefix(n.task.Path, runbookPrefix) && !n.isSafetyGate()
 	})
 	return s.anySelected(func(n *node) bool {
 		isCovered := !runbookHasWork || strings.HasPrefix(n.task.Path, runbookPrefix)
-		return n.index > gate.index && isCovered && !runInParallel(s.b.rb.Steps, gate.task, n.task)
+		return n.index > gate.index && isCovered && !runInParallel(s.fullBook.rb.Steps, gate.task, n.task)
 	})
 }

@@ -45,13 +45,13 @@ func unselectedTaskHint(t depends.Task, problem string, unselected []unplannedTa
 	return ""
 }
 
-// unselectedBefore describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.
-func (p *planner) unselectedBefore(n *node) (all []unplannedTask) {
+// unselectedUpTo describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.
+func (p *planner) unselectedUpTo(n *node) (all []unplannedTask) {
 	s := p.b.rb.only
 	if s == nil {
 		return nil
 	}
-	for _, o := range s.b.nodes[:n.index+1] {
+	for _, o := range s.fullBook.nodes[:n.index+1] {
 		for part, item := range s.parts(o) {
 			if isTaskItself := o.index == n.index && item == nil; s.covers(part) || isTaskItself {
 				continue

@@ -32,7 +32,7 @@ func (b *book) applySelection(n *node) {
 func (b *book) evaluateSelectedItems(s *selection, t *Task, scope Scope) ([]Item, *Unknown, diag.List) {
 	all, unknown, problems := t.Items(scope)
 	if unknown == nil && !problems.HasErrors() {
-		for _, r := range s.asked {
+		for _, r := range s.requested {
 			if r.Path == t.Path && !slices.ContainsFunc(all, hasKey(r.Key)) && !b.otherHostMayHave(t, scope, r.Key) {
 				problems = diag.Error("Unknown item", fmt.Sprintf("%s: %v", s.onlyFlag(r), unknownItemError(r.Key, all)), t.Range)
 				break

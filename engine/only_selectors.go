@@ -40,14 +40,14 @@ func (s *selection) addSelector(text string) error {
 		if items, known := s.items(n); key != "" && known && !slices.ContainsFunc(items, hasKey(key)) {
 			return unknownItemError(key, items)
 		}
-		s.asked = append(s.asked, r)
+		s.requested = append(s.requested, r)
 		s.add(r)
 	}
 	name := parts[1]
 	if len(nodes) == 1 {
 		name = s.selectorOf(Ref{nodes[0].task.Path, key})
 	}
-	s.named = lists.AppendNew(s.named, name)
+	s.displayNames = lists.AppendNew(s.displayNames, name)
 	return nil
 }
 
@@ -56,7 +56,7 @@ func (s *selection) addSelector(text string) error {
 // selects the tasks inside that item, such as all[a]/web.
 func (s *selection) selectItemSteps(text string) (found bool) {
 	given := strings.NewReplacer(`["`, "[", `"]`, "]", "['", "[", "']", "]").Replace(strings.TrimPrefix(text, "task."))
-	for _, n := range s.b.nodes {
+	for _, n := range s.fullBook.nodes {
 		r := Ref{Path: n.task.Path}
 		rest, ok := strings.CutPrefix(s.selectorOf(r), given)
 		if !ok || !strings.Contains(r.Path, "[") {
@@ -65,12 +65,12 @@ func (s *selection) selectItemSteps(text string) (found bool) {
 		isInsideItem := strings.HasPrefix(rest, "/") && strings.Contains(given, "[")
 		if rest == "" || rest[0] == '[' || isInsideItem {
 			found = true
-			s.asked = append(s.asked, r)
+			s.requested = append(s.requested, r)
 			s.add(r)
 		}
 	}
-	if found && !slices.Contains(s.named, given) {
-		s.named = append(s.named, given)
+	if found && !slices.Contains(s.displayNames, given) {
+		s.displayNames = append(s.displayNames, given)
 	}
 	return found
 }
@@ -78,17 +78,17 @@ func (s *selection) selectItemSteps(text string) (found bool) {
 // find returns the tasks that a name stands for. It tries the path of a task, then the name of a block or called runbook,
 // and finally the end of a task's path, which must be unique.
 func (s *selection) find(given string) ([]*node, error) {
-	root := s.b.rb.Name + "/"
+	root := s.fullBook.rb.Name + "/"
 	name := strings.Trim(strings.ReplaceAll(strings.TrimPrefix(given, "task."), ".", "/"), "/")
 	for _, full := range []string{root + name, name} {
-		if n := s.b.byPath(full); n != nil {
+		if n := s.fullBook.byPath(full); n != nil {
 			return []*node{n}, nil
 		}
 		isInside := func(n *node) bool {
 			inRollingBlock := n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
 			return inRollingBlock || slices.Contains(n.task.Blocks, full) || strings.HasPrefix(n.task.Path, full+"/")
 		}
-		if nodes := lists.Filter(s.b.nodes, isInside); len(nodes) > 0 {
+		if nodes := lists.Filter(s.fullBook.nodes, isInside); len(nodes) > 0 {
 			return nodes, nil
 		}
 	}
@@ -100,14 +100,14 @@ func (s *selection) findByEndOfPath(name string) ([]*node, error) {
 	names := func(nodes []*node) []string {
 		return lists.Map(nodes, func(n *node) string { return s.selectorOf(Ref{Path: n.task.Path}) })
 	}
-	inner := lists.Filter(s.b.nodes, func(n *node) bool {
+	inner := lists.Filter(s.fullBook.nodes, func(n *node) bool {
 		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
 	})
 	switch {
 	case len(inner) > 1:
 		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(inner), ", "))
 	case len(inner) == 0:
-		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.b.rb.Name, suggestNames(name, names(s.b.nodes)))
+		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.fullBook.rb.Name, suggestNames(name, names(s.fullBook.nodes)))
 	}
 	return inner, nil
 }

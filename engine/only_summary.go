@@ -23,7 +23,7 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 	if selected == nil {
 		return nil
 	}
-	summary := &event.Partial{Only: selected.named}
+	summary := &event.Partial{Only: selected.displayNames}
 	changes := map[Ref]bool{}
 	for _, r := range changed {
 		changes[r], changes[Ref{Path: r.Path}] = true, true
@@ -35,7 +35,7 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 		}
 		whole := Ref{Path: n.task.Path}
 		if selected.has[whole] {
-			if !isExcluded && !slices.Contains(selected.asked, whole) {
+			if !isExcluded && !slices.Contains(selected.requested, whole) {
 				summary.Added = append(summary.Added, selected.selectorOf(whole))
 			}
 			continue
@@ -43,10 +43,10 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 		if isFollowUp := len(n.task.Follows) > 0; isExcluded && !isFollowUp {
 			continue
 		}
-		withAllItems := selected.b.nodes[n.index] // n itself has only the selected items.
+		withAllItems := selected.fullBook.nodes[n.index] // n itself has only the selected items.
 		for part, item := range selected.parts(withAllItems) {
 			switch {
-			case slices.Contains(selected.asked, part): // It is already in summary.Only.
+			case slices.Contains(selected.requested, part): // It is already in summary.Only.
 			case selected.has[part]:
 				summary.Added = append(summary.Added, selected.selectorOf(part))
 			case b.hasChangeToFollowUp(n, item, changes):

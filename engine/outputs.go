@@ -39,7 +39,7 @@ func (n *node) outputsUsed() bool {
 // readOutputs gives the outputs of a task that is done; cty.NilVal if it has none, because its command did not run.
 func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 	beforeResume := t.resumed.result.Outputs
-	if comeFromCommand := footprintOf(args).OutputsOfChange; comeFromCommand {
+	if comeFromCommand := footprintOf(args).IsCommand; comeFromCommand {
 		if hasJustRun := t.output != nil && t.output.value != nil; hasJustRun {
 			return t.n.encode(t.output.value), nil
 		}
@@ -53,7 +53,7 @@ func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 	}
 	value := t.n.encode(outputs)
 	// A resume may read a value that a later task of the same run has written. The task then keeps the value that it first read.
-	digestOfOwnValue := t.resumed.ownAnswer
+	digestOfOwnValue := t.resumed.ownAnswerDigest
 	if digestOfOwnValue != "" && digestOfOwnValue == t.b.answerDigest(t.n, value) {
 		return beforeResume, nil
 	}

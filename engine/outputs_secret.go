@@ -30,7 +30,7 @@ func (e *Engine) mayBeSecret(b *book, n *node, args any, outputs cty.Value) bool
 	}
 	// The output of a change is in the host's log anyway. The output of a read counts as secret if a later task may use it
 	// as one.
-	return !footprintOf(args).OutputsOfChange && slices.ContainsFunc(b.usersOf(n), b.takesSecrets)
+	return !footprintOf(args).IsCommand && slices.ContainsFunc(b.usersOf(n), b.takesSecrets)
 }
 
 func (e *Engine) looksSecret(text string) bool {
@@ -41,7 +41,7 @@ func (e *Engine) looksSecret(text string) bool {
 // takesSecrets reports whether a task may use another task's result as a secret. A sensitive task may, and so may any Proxmox
 // module. A general-purpose module may only if it configures the system, and its arguments use results.
 func (b *book) takesSecrets(n *node) bool {
-	if n.task.Sensitive || !n.isGeneral() {
+	if n.task.Sensitive || !n.usesGeneralModule() {
 		return true
 	}
 	return n.footprint(nil).Writes == traits.System && b.argumentsUseResults(n)

@@ -36,7 +36,7 @@ func (r *run) saveCommandOutput(ctx context.Context, act *target) {
 // is a secret or may become one.
 func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args any, outputs cty.Value) {
 	store := r.e.cfg.Outputs
-	if store == nil || !n.isGeneral() || r.b.scripted || !n.outputsUsed() {
+	if store == nil || !n.usesGeneralModule() || r.b.scripted || !n.outputsUsed() {
 		return
 	}
 	outputs = r.e.withoutSecretStderr(n, outputs)

@@ -182,7 +182,7 @@ func (r *run) outBefore(n *node, host string) *outcome {
 		return nil
 	}
 	o := &outcome{status: hp.status(), err: safeguardError{errors.New(hp.Error)}, result: HostResult{Status: hp.status(), Failed: true, Error: hp.Error}}
-	r.saveFailure(n, host, nil, o)
+	r.updateStoredFailure(n, host, nil, o)
 	return o
 }
 
@@ -277,7 +277,7 @@ func (r *run) conclude(ctx context.Context, n *node, ended map[string]*outcome, 
 	if !inBlock {
 		r.stepDone(ctx, rec)
 	}
-	if whole == nil && (len(failed) == 0 || len(n.place) > 0) { // a block applies on_failure at its end
+	if whole == nil && (len(failed) == 0 || len(n.handlingBlocks) > 0) { // a block applies on_failure at its end
 		return true
 	}
 	if inBlock {

@@ -61,7 +61,7 @@ func (p *planner) handleModulePlanError(ctx context.Context, n *node, c *call, e
 	hp.Changes = nil
 	if certainty.Decide(evidence) == certainty.Conditional && p.mayBeFixed(n, hp, evidence.Cause, err) {
 		p.makeConditional(n, hp, evidence.Cause)
-		p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+": "+p.describeCurrentFailure(evidence.Cause, err))
+		p.warn(ctx, claimOwner{node: n}, "task "+n.task.Name+": "+p.describeCurrentFailure(evidence.Cause, err))
 		return
 	}
 	hp.args = c.args // collapseDependentErrors needs them.

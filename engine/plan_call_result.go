@@ -66,7 +66,7 @@ func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *Ho
 	switch {
 	case err != nil:
 		p.handleOutputsError(ctx, t, hp, err)
-	case t.changedBefore(): // before the resume
+	case t.countsAsChangedEarlier(): // before the resume
 		hp.result = &HostResult{Status: event.Changed, Changed: true, Outputs: outputs}
 	default:
 		hp.result = &HostResult{Status: event.OK, Outputs: outputs}

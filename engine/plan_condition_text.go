@@ -11,7 +11,7 @@ import (
 
 // conditionText is the task's condition as a plan shows it.
 func (n *node) conditionText() string {
-	block := n.place.RescueOf()
+	block := n.handlingBlocks.RescueOf()
 	switch {
 	case block == nil:
 		return n.ownConditionText()

@@ -30,7 +30,7 @@ type unplannedTask struct {
 // one mistake produces one message.
 func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 	tasks := map[int]depends.Task{} // by index in hosts
-	unselected := sync.OnceValue(func() []unplannedTask { return p.unselectedBefore(n) })
+	unselected := sync.OnceValue(func() []unplannedTask { return p.unselectedUpTo(n) })
 	for i := range hosts {
 		h := &hosts[i]
 		if hasFailed := h.args != nil; !hasFailed {

@@ -17,9 +17,9 @@ import (
 // subject is a host for which a task is planned.
 type subject struct {
 	name string
-	// on are the machines that the task acts on, and planned the changes of the earlier tasks and items.
-	on      []inventory.Host
-	planned []module.Planned
+	// machines are the machines that the task acts on. earlierChanges are those of the earlier tasks and items.
+	machines       []inventory.Host
+	earlierChanges []module.Planned
 	// assumption is the condition that the plan shows if the task's hosts or items are only guessed. Otherwise it is "".
 	assumption string
 	// likelyItems are the items by their keys, if all planned changes are made. It is nil until one is needed.
@@ -38,7 +38,7 @@ func (p *planner) planHost(ctx context.Context, n *node, s *subject) []HostPlan 
 	}
 	items, unknown, problems := p.itemsOf(ctx, n, s.name)
 	// An invalid for_each is left to the run if the runbook handles the failure, or if the task is in a rescue section.
-	if problems.HasErrors() && (n.handledStatus() != "" || n.place.RescueOf() != nil) {
+	if problems.HasErrors() && (n.handledStatus() != "" || n.handlingBlocks.RescueOf() != nil) {
 		unknown = &Unknown{Reason: "for_each cannot be evaluated yet: " + oneLineReason(nil, problems.Error())}
 		problems = nil
 	}
@@ -85,7 +85,7 @@ func (p *planner) planEachItem(ctx context.Context, n *node, s *subject, items [
 		p.markUnreviewed(n, &hp)
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
-			s.planned = p.appendItemChanges(s.planned, n, hp)
+			s.earlierChanges = p.appendItemChanges(s.earlierChanges, n, hp)
 		}
 	}
 	return plans
@@ -139,7 +139,7 @@ func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan)
 	}
 	for _, delegate := range n.task.DelegatesOf(changing...) {
 		if len(changing) > 0 && !p.e.limitAllows(delegate) {
-			p.warn(ctx, claimOwner{n: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
+			p.warn(ctx, claimOwner{node: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
 		}
 	}
 }

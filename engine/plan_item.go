@@ -23,7 +23,7 @@ import (
 // planItem plans a task for one subject and item.
 func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item) (hp HostPlan) {
 	hp = HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key}
-	if len(s.on) == 0 {
+	if len(s.machines) == 0 {
 		hp.Error = "none of the task's hosts can be reached"
 		hp.Unreachable = true
 		return hp
@@ -39,9 +39,9 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 		return hp
 	}
 	if n.needsHost() {
-		if _, err := t.link(ctx, s.on[0].Name); err != nil {
+		if _, err := t.link(ctx, s.machines[0].Name); err != nil {
 			// An unreachable guest is no error if an earlier task may still bring it up.
-			if hp.Deferred = p.reasonToAwaitGuest(s.on[0], s.planned, err); hp.Deferred == "" {
+			if hp.Deferred = p.reasonToAwaitGuest(s.machines[0], s.earlierChanges, err); hp.Deferred == "" {
 				setFailure(&hp, err)
 			}
 			return hp
@@ -53,18 +53,18 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 
 	t.resumed = p.resumeCall(ctx, n, c, scope) // This is the zero value in a new run.
 	defer p.recordResumeDecision(n, t.resumed, &hp)
-	if t.resumed.superseded { // The work was done before the resume, and is not repeated.
+	if t.resumed.skipped { // The work was done before the resume, and is not repeated.
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		hp.result = &t.resumed.result
 		p.warnOfDifference(ctx, t, c)
 		return hp
 	}
-	if t.resumed.failure != nil { // The call failed before the resume, and is not retried.
-		setPastFailure(&hp, t.resumed.failure)
+	if t.resumed.replayedFailure != nil { // The call failed before the resume, and is not retried.
+		setPastFailure(&hp, t.resumed.replayedFailure)
 		return hp
 	}
-	if t.resumed.problem != nil { // The call cannot be resumed safely.
-		setFailure(&hp, t.resumed.problem)
+	if t.resumed.refusal != nil { // The call cannot be resumed safely.
+		setFailure(&hp, t.resumed.refusal)
 		return hp
 	}
 	return p.planEvaluated(ctx, t, s, scope, p.withRescueCondition(n, c), hp)
@@ -92,7 +92,7 @@ func (p *planner) planEvaluated(ctx context.Context, t *target, s *subject, scop
 	default:
 		p.planCall(ctx, t, c, evidence, &hp)
 		p.markVolatile(n, &hp)
-		if p.plan.Conditional && n.isGeneral() && len(hp.Changes) > 0 {
+		if p.plan.Conditional && n.usesGeneralModule() && len(hp.Changes) > 0 {
 			hp.plannedArgs = c.args
 		}
 	}
@@ -116,7 +116,7 @@ func (p *planner) failInvalidCall(n *node, host string, item *Item, c *call, hp 
 // newTarget returns the read-only target that the task's module gets for planning.
 func (p *planner) newTarget(n *node, s *subject, item string) *target {
 	t := &target{
-		e: p.e, b: p.b, n: n, hosts: s.on, planned: s.planned, gates: &gateLog{}, beside: p.beside, deferred: p.deferred,
+		e: p.e, b: p.b, n: n, hosts: s.machines, planned: s.earlierChanges, gates: &gateLog{}, beside: p.beside, deferred: p.deferred,
 		key: approvedKey{n.task.Path, s.name, item}, late: &p.late, sheet: &claim.Sheet{}, results: p.results.view(),
 	}
 	if n.block != nil {
@@ -127,7 +127,7 @@ func (p *planner) newTarget(n *node, s *subject, item string) *target {
 
 // warnOfDifference says that a task which was done before the resume would change something now, and is left alone.
 func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
-	laterChange := t.resumed.doubt // A change of this run that may have altered the task's state.
+	laterChange := t.resumed.assumedCause // A change of this run that may have altered the task's state.
 	if onlyLooksForWork := p.weighs; laterChange == nil || onlyLooksForWork {
 		return
 	}

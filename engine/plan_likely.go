@@ -46,7 +46,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	likely := p.likelyScope(n, s, scope.Item)
 	if !assumed.known() {
 		deferred.Deferred = cmp.Or(assumed.unknown, deferred.Deferred)
-		if n.place.RescueOf() != nil && assumed.unknown != "" { // In a rescue section, also say why the task may not run at all.
+		if n.handlingBlocks.RescueOf() != nil && assumed.unknown != "" { // In a rescue section, also say why the task may not run at all.
 			deferred.Deferred = c.unknown + ", and " + assumed.unknown
 		}
 		guess.Condition = cmp.Or(guess.Condition, n.assumption())

@@ -48,7 +48,7 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, scope, likely Scope
 	if guess.argumentsUnknown && isPoorGuess {
 		if !conditionLooksFalse && p.isDoubtfulOnlyAfterFiles(n) { // Keep the changes, unseen, for the comparison with a saved plan.
 			deferred.keepHiddenValues(n, guess.Changes)
-			deferred.unlisted = n.shown(guess.Changes, p.e.cfg.Secrets)
+			deferred.hiddenChanges = n.shown(guess.Changes, p.e.cfg.Secrets)
 		}
 		return p.withDeletion(n, scope, deferred)
 	}
@@ -88,15 +88,15 @@ func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
 // willFail reports whether the planning error of a task that is expected to run must block the plan, because no
 // earlier change can fix the error.
 func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
-	declaresState := n.isGeneral() && n.spec.Purpose == module.State
+	declaresState := n.usesGeneralModule() && n.spec.Purpose == module.State
 	if !declaresState || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false
 	}
-	if n.place.RescueOf() != nil { // A rescue section may never run.
+	if n.handlingBlocks.RescueOf() != nil { // A rescue section may never run.
 		return false
 	}
 	// Widen what the task reads to the whole system, and look for any earlier change that affects it.
-	reader := hp.reader
+	reader := hp.whatItReads
 	reader.Reach = traits.System
 	return n.task.OnFailure == Stop && p.changed.Affecting(reader, p.comesBefore(n, s.name)) == nil
 }

@@ -9,9 +9,9 @@ import (
 // prediction is embedded in HostPlan, the plan of one task for one host and item. It records how reliable that plan is, and
 // which result later tasks can expect. Only the planner and the approval use it.
 type prediction struct {
-	// footprint says what the task reads and writes. reader is the reading part, in the form that package certainty compares.
-	footprint traits.Footprint
-	reader    certainty.Reader
+	// footprint says what the task reads and writes. whatItReads is the reading part, in the form that package certainty compares.
+	footprint   traits.Footprint
+	whatItReads certainty.Reader
 	// result holds the certain parts of the task's result, and is nil if there are none. found is the result that a
 	// conditional task would have in the host's current state.
 	result, found *HostResult
@@ -22,11 +22,11 @@ type prediction struct {
 	plannedArgs any
 	// varies says that the changes use a volatile read, so that a saved plan does not compare their values.
 	varies bool
-	// unlisted are the changes that a deferred task would make with the current outputs of earlier reads. They are not
+	// hiddenChanges are the changes that a deferred task would make with the current outputs of earlier reads. They are not
 	// shown, and are used only to compare with a saved plan.
-	unlisted []module.Change
-	// stableReads are the names of the reads that the task uses, and that could be declared as volatile.
-	stableReads []string
+	hiddenChanges []module.Change
+	// possiblyVolatileReads are the names of the reads that the task uses, and that could be declared as volatile.
+	possiblyVolatileReads []string
 	// itemsUnknown marks the plan that stands for all items of a host.
 	itemsUnknown bool
 	// replaysFailure says that the error is that of an earlier process of the run.

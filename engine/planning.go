@@ -270,7 +270,7 @@ func (tp *TaskPlan) sumUpItems() {
 // hosts plans a task for its hosts. assumption is set if the hosts are only those that the task is likely to have.
 func (p *planner) hosts(ctx context.Context, n *node, hosts []string, planned []module.Planned, assumption string) []HostPlan {
 	plan := func(host string, on []string) []HostPlan {
-		s := &subject{name: host, on: p.targetHosts(n, on), planned: slices.Clip(planned), assumption: assumption}
+		s := &subject{name: host, machines: p.targetHosts(n, on), earlierChanges: slices.Clip(planned), assumption: assumption}
 		return p.planHost(ctx, n, s)
 	}
 	switch {

@@ -15,7 +15,7 @@ import (
 // recovery builds the final report of a run that rebuilds a lost cluster. The report lists the state of each guest,
 // the skipped work, and the commands with which to continue.
 type recovery struct {
-	r      *run
+	run    *run
 	report *salvage.Report // nil if the run is not a recovery, or was stopped
 }
 
@@ -32,7 +32,7 @@ func (b *book) recoveryReporters() []*node {
 
 // readReport stores the report of the first task that produces one.
 func (c *recovery) readReport(ctx context.Context) {
-	r := c.r
+	r := c.run
 	closers := r.b.recoveryReporters()
 	if len(closers) == 0 || r.goOn(ctx) != nil { // This is no recovery, or it was stopped.
 		return

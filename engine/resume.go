@@ -23,20 +23,20 @@ import (
 
 // pastWork describes what the earlier processes of a resumed run have done. It is nil if the run is not resumed.
 type pastWork struct {
-	e *Engine
-	b *book
+	engine *Engine
+	book   *book
 
 	// What the journal says. readPastWork fills these fields.
 
 	progress.Index
-	// changed holds what the earlier processes may have changed.
-	changed certainty.Changes
-	// failed is the set of hosts on which a task has failed without being ignored or rescued.
-	failed map[string]bool
+	// possibleChanges holds what the earlier processes may have changed.
+	possibleChanges certainty.Changes
+	// failedHosts is the set of hosts on which a task has failed without being ignored or rescued.
+	failedHosts map[string]bool
 	// hostsOf lists the hosts for which each step has an entry.
 	hostsOf map[string][]string
-	// retried has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results or files.
-	retried map[string]bool
+	// lateRetries has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results or files.
+	lateRetries map[string]bool
 	// blocks has the tasks of each outermost block.
 	blocks map[*flow.Block][]*node
 	// cleanedUp has the finished tasks of failed blocks whose rescue or always section has run, and may have reverted them.
@@ -44,27 +44,27 @@ type pastWork struct {
 	// awaitsRetry has all tasks of those blocks, until the block starts again. The value identifies the failure: it is the number
 	// of times that the run had stopped by then.
 	awaitsRetry map[progress.Key]int
-	// edited says that the runbook was edited before this resume, or before an earlier one.
-	edited bool
+	// runbookEdited says that the runbook was edited before this resume, or before an earlier one.
+	runbookEdited bool
 
 	// What this resume finds out while it plans its hosts concurrently.
 
-	// lost has the paths of the tasks that run again for lack of their outputs.
-	lost sync.Map
+	// regeneratedOutputs has the paths of the tasks that run again for lack of their outputs.
+	regeneratedOutputs sync.Map
 	// overwritten has the progress.Work of each read whose lost answer the run has replaced.
 	overwritten sync.Map
 	// reviewed has the progress.Work of each call that the plan has compared with its host. The run checks the others.
 	reviewed sync.Map
-	// unneeded has the paths of the tasks whose outputs are lost, and are used only by completed tasks.
-	unneeded sync.Map
+	// unneededOutputs has the paths of the tasks whose outputs are lost, and are used only by completed tasks.
+	unneededOutputs sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
 	rolledBack sync.Map
 	// reopened has each blockHost on which finished work starts over.
 	reopened sync.Map
 	// causes has the causeOfWork of the planned tasks, by progress.Key.
 	causes sync.Map
-	// first caches the value of originalResults.
-	first struct {
+	// originalResultsCache caches the value of originalResults.
+	originalResultsCache struct {
 		once    sync.Once
 		results results
 	}
@@ -81,7 +81,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		return nil
 	}
 	w := &pastWork{
-		e: e, b: b, blocks: b.tasksByBlock(), failed: map[string]bool{}, hostsOf: map[string][]string{},
+		engine: e, book: b, blocks: b.tasksByBlock(), failedHosts: map[string]bool{}, hostsOf: map[string][]string{},
 		cleanedUp: map[progress.Key]bool{}, awaitsRetry: map[progress.Key]int{},
 		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
 	}
@@ -89,25 +89,25 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	for key, t := range w.Tasks {
 		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
 		if t.Ending == progress.Failed && !t.Handled {
-			w.failed[key.Host] = true
+			w.failedHosts[key.Host] = true
 		}
 	}
-	w.edited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.hasEditedSources)
-	w.answerLateDoubts()
+	w.runbookEdited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.anyCallHasEditedSource)
+	w.applyChoiceToLateDoubts()
 	w.indexRetriesAndChanges()
 	return w
 }
 
 // indexRetriesAndChanges fills w.retried and w.changed in the order of the tasks, and sorts w.hostsOf.
 func (w *pastWork) indexRetriesAndChanges() {
-	w.retried = map[string]bool{}
-	for _, n := range w.b.nodes {
-		w.retried[n.task.Path] = len(w.failed) > 0 && w.isRetried(n)
+	w.lateRetries = map[string]bool{}
+	for _, n := range w.book.nodes {
+		w.lateRetries[n.task.Path] = len(w.failedHosts) > 0 && w.isRetried(n)
 		slices.Sort(w.hostsOf[n.task.Path])
 		for _, host := range w.hostsOf[n.task.Path] {
 			begun := w.progressOf(n, host).BegunItems
 			for _, change := range w.changesOf(n, host, func(item string) bool { return begun[item] }) {
-				w.changed.Add(change)
+				w.possibleChanges.Add(change)
 			}
 		}
 	}
@@ -123,12 +123,12 @@ func (w *pastWork) isRetried(n *node) bool {
 		}
 	}
 	// It uses the result of a retried task.
-	if slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.retried[r.Path] }) {
+	if slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.lateRetries[r.Path] }) {
 		return true
 	}
 	// It writes the same file as a retried task.
-	for _, earlier := range w.b.nodes[:n.index] {
-		if w.retried[earlier.task.Path] && slices.ContainsFunc(hosts, func(host string) bool { return w.writeSameFile(earlier, n, host) }) {
+	for _, earlier := range w.book.nodes[:n.index] {
+		if w.lateRetries[earlier.task.Path] && slices.ContainsFunc(hosts, func(host string) bool { return w.writeSameFile(earlier, n, host) }) {
 			return true
 		}
 	}
@@ -137,10 +137,10 @@ func (w *pastWork) isRetried(n *node) bool {
 
 // changesOf lists what the items of a task may change for a host. Arguments that depend on results count as unknown.
 func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool) (changes []certainty.Change) {
-	if w.b.host(host) == nil {
+	if w.book.host(host) == nil {
 		return nil
 	}
-	items, fixed := n.inventoryItems(w.b.host(host))
+	items, fixed := n.inventoryItems(w.book.host(host))
 	if !fixed {
 		items = []*Item{nil}
 	}
@@ -149,10 +149,10 @@ func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool
 			continue
 		}
 		var args any
-		if n.isGeneral() {
-			args, _ = n.argumentsOf(Scope{Host: w.b.host(host), Item: item})
+		if n.usesGeneralModule() {
+			args, _ = n.argumentsOf(Scope{Host: w.book.host(host), Item: item})
 		}
-		changes = append(changes, w.b.changeOf(n, host, n.actsOn(w.b, host).Name, n.footprint(args)))
+		changes = append(changes, w.book.changeOf(n, host, n.actsOn(w.book, host).Name, n.footprint(args)))
 	}
 	return changes
 }

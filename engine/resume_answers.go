@@ -31,14 +31,14 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty
 	}
 	atStop := w.answerAtStop(pc)
 	isKnownAtStop := failedAtStop || atStop.Digest != "" // A killed run has recorded nothing.
-	present := w.b.answerDigest(pc.node, now.outputs)
+	present := w.book.answerDigest(pc.node, now.outputs)
 
 	// Rule 1: unchanged.
 	if present == atStop.Digest || w.differsInDetailOnly(ctx, pc, original, atStop.outputs(), now.outputs) {
 		return found
 	}
 	// Rule 2: reverted.
-	if original != cty.NilVal && present == w.b.answerDigest(pc.node, original) {
+	if original != cty.NilVal && present == w.book.answerDigest(pc.node, original) {
 		found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
 		found.oldValue, found.newValue = excerpts(w.showAnswer(pc, atStop.outputs()), w.showAnswer(pc, now.outputs))
 		return found
@@ -71,7 +71,7 @@ func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original
 	hasOriginal := original != cty.NilVal
 	keepsOriginal := hasOriginal && !isKnownAtStop && w.mayBeSavedValue(ctx, pc, present)
 	// An earlier choice to continue (Skip) takes precedence over the choice of this resume (OnDoubt).
-	startsOver := matters && w.e.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceOn(pc).Action != resume.Skip
+	startsOver := matters && w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceAboutCall(pc).Action != resume.Skip
 
 	found := externalChange{keepsOld: keepsOriginal, repeatsRead: !keepsOriginal || startsOver, oldLost: !hasOriginal}
 	found.AnswerChanged = matters
@@ -87,8 +87,8 @@ func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty
 
 func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer cty.Value) bool {
 	results := w.resultsWithAnswer(pc, answer)
-	for _, dependent := range w.b.usersOf(pc.node) {
-		hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: results})
+	for _, dependent := range w.book.usersOf(pc.node) {
+		hosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: results})
 		if !dependent.isAssertion() {
 			continue
 		}
@@ -106,24 +106,24 @@ func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer
 // mayHaveOverwritten reports whether a later change of the run, on the same machine or on the whole cluster, may have altered
 // the answer of a read.
 func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
-	machine := pc.node.actsOn(w.b, pc.host).Name
+	machine := pc.node.actsOn(w.book, pc.host).Name
 	isLaterOnMachine := func(change *certainty.Change) bool {
-		return change.Task > pc.node.index && (change.Host == machine || w.b.nodes[change.Task].whole())
+		return change.Task > pc.node.index && (change.Host == machine || w.book.nodes[change.Task].whole())
 	}
 	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
-	return w.changed.Affecting(whatItReads, isLaterOnMachine) != nil
+	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
 }
 
 // hasCommandAfter reports whether the run has finished a command or restart after a read. A plan cannot detect whether such
 // work was reverted.
 func (w *pastWork) hasCommandAfter(pc pastCall) bool {
-	return w.hasChangeAfter(pc, func(later *node) bool { return later.isGeneral() && later.hasImperativeModule() })
+	return w.hasChangeAfter(pc, func(later *node) bool { return later.usesGeneralModule() && later.hasImperativeModule() })
 }
 
 // hasChangeAfter reports whether a task after the read has made a change on a host that depends on the read's answer. Only
 // the tasks for which counts is true are considered.
 func (w *pastWork) hasChangeAfter(read pastCall, counts func(*node) bool) bool {
-	for _, later := range w.b.nodes[read.node.index+1:] {
+	for _, later := range w.book.nodes[read.node.index+1:] {
 		if !counts(later) {
 			continue
 		}

@@ -23,7 +23,7 @@ import (
 func (w *pastWork) altersWork(ctx context.Context, read pastCall, newAnswer cty.Value) bool {
 	before := w.originalResults()
 	after := w.resultsWithAnswer(read, newAnswer)
-	for _, dependent := range w.b.usersOf(read.node) {
+	for _, dependent := range w.book.usersOf(read.node) {
 		isSelected := dependent.left == "" // by --tags and --only
 		if isSelected && w.altersDependent(ctx, read, dependent, before, after) {
 			return true
@@ -33,8 +33,8 @@ func (w *pastWork) altersWork(ctx context.Context, read pastCall, newAnswer cty.
 }
 
 func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent *node, before, after map[string]TaskResult) bool {
-	oldHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: before})
-	newHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: after})
+	oldHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: before})
+	newHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: after})
 	if areUnknown := newHosts == nil; areUnknown || !slices.Equal(newHosts, oldHosts) {
 		return true
 	}
@@ -62,7 +62,7 @@ func (pc pastCall) answersFor(host string) bool {
 // altersCall applies the three rules to the two evaluations of one call. usesThisAnswer is false if the call's host has its
 // own answer to the read.
 func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
-	isFinished := now.node.isGeneral() && now.recorded.IsDone() // The task of a Proxmox module is planned again anyway.
+	isFinished := now.node.usesGeneralModule() && now.recorded.IsDone() // The task of a Proxmox module is planned again anyway.
 	if !now.call.known() {
 		// The call cannot be evaluated. Assume the worst if the new answer is the cause, or if the call has yet to use it.
 		return old.call.known() || (usesThisAnswer && !isFinished)
@@ -84,7 +84,7 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 	}
 	switch {
 	case now.node.isImperative(old.call.args): // A command may run again only if the runbook was edited.
-		return w.edited
+		return w.runbookEdited
 	case isRead(footprintOf(old.call.args)): // Another read would now read something else.
 		return true
 	default: // A declared state, such as a file, is left alone while it is still in effect.
@@ -94,7 +94,7 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 
 // presentStateOf checks a call on its host. progress.Intact means that it passes, or that its work is in effect.
 func (w *pastWork) presentStateOf(ctx context.Context, pc pastCall) string {
-	return w.e.checkCall(ctx, w.b, pc.node, pc.call).state
+	return w.engine.checkCall(ctx, w.book, pc.node, pc.call).state
 }
 
 // resultsWithAnswer adds a read's answer to w.newAnswers, and returns the original results with all new answers of its host.
@@ -111,7 +111,7 @@ func (w *pastWork) resultsWithAnswer(pc pastCall, outputs cty.Value) map[string]
 func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty.Value) map[string]TaskResult {
 	changed := results{byName: w.originalResults()}
 	for work := range answers {
-		read := w.b.byPath(work.Step)
+		read := w.book.byPath(work.Step)
 		if work.Host != host && !read.once() {
 			continue
 		}

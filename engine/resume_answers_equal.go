@@ -29,7 +29,7 @@ func (w *pastWork) haveSameEffect(ctx context.Context, read pastCall, one, other
 		withOne:    w.resultsWithAnswers(read.host, map[progress.Work]cty.Value{read.work(): one}),
 		withOther:  w.resultsWithAnswers(read.host, map[progress.Work]cty.Value{read.work(): other}),
 	}
-	for _, dependent := range w.b.usersOf(read.node) {
+	for _, dependent := range w.book.usersOf(read.node) {
 		if !pair.agreesOnTask(ctx, dependent) {
 			return false
 		}
@@ -48,8 +48,8 @@ type answerPair struct {
 
 func (p answerPair) agreesOnTask(ctx context.Context, dependent *node) bool {
 	w := p.past
-	hosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: p.withOne})
-	otherHosts, _, _ := w.e.selectHosts(w.b, dependent, Scope{Results: p.withOther})
+	hosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: p.withOne})
+	otherHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: p.withOther})
 	if areUnknown := hosts == nil; areUnknown {
 		isExcluded := dependent.left != "" // by --tags or --only
 		return p.isVolatile || isExcluded
@@ -91,7 +91,7 @@ func (w *pastWork) isSameCall(a, b *call) bool {
 		return false
 	}
 	sameText := valueDigest(a.args) == valueDigest(b.args) && valueDigest(hookDigests(a)) == valueDigest(hookDigests(b))
-	return sameText && w.b.identities.Compare(w.b.identities.Of(a.args, false), b.args) == identity.Same
+	return sameText && w.book.identities.Compare(w.book.identities.Of(a.args, false), b.args) == identity.Same
 }
 
 func hookDigests(c *call) (digests []string) {
@@ -103,5 +103,5 @@ func hookDigests(c *call) (digests []string) {
 }
 
 func (n *node) isAssertion() bool {
-	return n.isGeneral() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing
+	return n.usesGeneralModule() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing
 }

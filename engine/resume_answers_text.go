@@ -19,7 +19,7 @@ const maxShownLength = 200
 
 // showAnswer returns the outputs of a read as text, unless they may be secret.
 func (w *pastWork) showAnswer(pc pastCall, outputs cty.Value) string {
-	if w.e.mayBeSecret(w.b, pc.node, pc.call.args, outputs) {
+	if w.engine.mayBeSecret(w.book, pc.node, pc.call.args, outputs) {
 		return secret.Masked
 	}
 	if outputs == cty.NilVal {

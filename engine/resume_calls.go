@@ -24,7 +24,7 @@ type pastCall struct {
 
 // pastCallOf adds the progress in the journal to a call that was evaluated in the scope s.
 func (w *pastWork) pastCallOf(n *node, c *call, s Scope) pastCall {
-	host, t := w.taskOn(n, c.host)
+	host, t := w.hostAndProgressOf(n, c.host)
 	return pastCall{n, c, s, host, t}
 }
 
@@ -49,17 +49,17 @@ func (c *call) runs() bool { return c.known() && c.skip == "" }
 // isImperative reports whether a task acts whatever the state is, as a command or a restart does.
 func (n *node) isImperative(args any) bool {
 	f := n.footprint(args)
-	return n.causesWork() && f.Writes != traits.Nothing && !n.declaresState(f)
+	return n.affectsLaterTasks() && f.Writes != traits.Nothing && !n.declaresState(f)
 }
 
 // callsOf evaluates all items of a task for a host. A for_each that cannot be evaluated gives one unknown call.
 func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) (calls []pastCall) {
-	items, unknown, problems := w.e.itemsOf(w.b, n, host, results)
+	items, unknown, problems := w.engine.itemsOf(w.book, n, host, results)
 	if unknown != nil || problems.HasErrors() {
 		return []pastCall{w.pastCallOf(n, &call{host: host, unknown: "for_each is not known"}, Scope{})}
 	}
 	for _, item := range items {
-		scope := w.e.scope(w.b, n, w.b.host(host), item, results)
+		scope := w.engine.scope(w.book, n, w.book.host(host), item, results)
 		calls = append(calls, w.pastCallOf(n, n.evaluate(scope, n.task.When), scope))
 	}
 	return calls
@@ -67,28 +67,28 @@ func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) 
 
 // originalResults returns the results that the tasks had when the run stopped.
 func (w *pastWork) originalResults() map[string]TaskResult {
-	w.first.once.Do(func() {
-		for _, n := range w.b.nodes {
-			if n.task.Unreferenced || !n.isGeneral() {
+	w.originalResultsCache.once.Do(func() {
+		for _, n := range w.book.nodes {
+			if n.task.Unreferenced || !n.usesGeneralModule() {
 				continue
 			}
 			hosts := map[string]HostResult{}
-			for _, host := range w.b.hosts {
+			for _, host := range w.book.hosts {
 				if n.includes(host) {
-					hosts[host] = w.resultWith(n, host, w.first.results.view(), nil)
+					hosts[host] = w.resultWith(n, host, w.originalResultsCache.results.view(), nil)
 				}
 			}
-			w.first.results.put(n.task, hosts)
+			w.originalResultsCache.results.put(n.task, hosts)
 		}
 	})
-	return w.first.results.view()
+	return w.originalResultsCache.results.view()
 }
 
 // resultWith rebuilds the result of a finished task on a host. results are those of the earlier tasks, which its for_each may
 // use. An item that has an entry in outputs gets that value instead of its stored one.
 func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
-	subject, t := w.taskOn(n, host)
-	items, unknown, problems := w.e.itemsOf(w.b, n, host, results)
+	subject, t := w.hostAndProgressOf(n, host)
+	items, unknown, problems := w.engine.itemsOf(w.book, n, host, results)
 	if !t.IsDone() || unknown != nil || problems.HasErrors() {
 		return n.unknownResult()
 	}

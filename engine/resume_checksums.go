@@ -23,20 +23,20 @@ import (
 //
 // Throughout, pc is the read for one host and item, and pc.recorded is what the journal says about it.
 
-// confirmLostAnswer tries to recover a lost answer by reading again. The zero result means that the resume can continue.
+// recoverLostAnswer tries to recover a lost answer by reading again. The zero result means that the resume can continue.
 // r is the decision that the journal alone has led to.
-func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
+func (w *pastWork) recoverLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
 	// Step 1.
 	if !w.needsLostAnswer(pc, r) {
 		return found
 	}
-	machine := pc.node.actsOn(w.b, pc.call.host).Name
+	machine := pc.node.actsOn(w.book, pc.call.host).Name
 	if !w.laterChangeAffectsRead(pc, machine) {
 		return found
 	}
 	// Step 2. The plan reports an unreachable machine by itself.
-	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	if w.isFirstAnswer(pc, now.outputs) || w.e.links.failed(machine) {
+	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
+	if w.isOriginalAnswer(pc, now.outputs) || w.engine.links.failed(machine) {
 		return found
 	}
 	// Step 3. The question shows both values. With either choice, the read runs again.
@@ -44,7 +44,7 @@ func (w *pastWork) confirmLostAnswer(ctx context.Context, pc pastCall, r resumpt
 	found.AnswerChanged = true
 	if hasSucceeded := now.state == progress.Intact; hasSucceeded {
 		found.newValue = w.showAnswer(pc, now.outputs)
-		found.overwritten = w.wouldPassOnOwnValue(ctx, pc, now.outputs) // Step 4.
+		found.overwritten = w.wouldWriteTemporaryValue(ctx, pc, now.outputs) // Step 4.
 	}
 	return found
 }
@@ -56,7 +56,7 @@ func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
 	if !isRead(footprint) || isStored || !w.expectsOriginalAnswer(pc, r.decision.Reason) {
 		return false
 	}
-	isJudgedByDigest := w.firstAnswerDigest(pc) != "" && !footprint.Volatile // hasOverwrittenAnswer does that.
+	isJudgedByDigest := w.originalAnswerDigest(pc) != "" && !footprint.Volatile // hasOverwrittenSecret does that.
 	return !isJudgedByDigest
 }
 
@@ -76,46 +76,46 @@ func (w *pastWork) expectsOriginalAnswer(pc pastCall, reason resume.Reason) bool
 // repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
 // for example by a new session token.
 func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
-	isEdited := w.edited && w.compareArguments(pc) == identity.Different
-	return !isEdited && !w.failedCheckUses(pc.node, pc.host)
+	isEdited := w.runbookEdited && w.compareArguments(pc) == identity.Different
+	return !isEdited && !w.hasFailedAssertionOn(pc.node, pc.host)
 }
 
 // laterChangeAffectsRead reports whether the run may have changed what the read looks at, in a later task.
 func (w *pastWork) laterChangeAffectsRead(pc pastCall, machine string) bool {
 	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
 	isLater := func(change *certainty.Change) bool { return change.Task > pc.node.index }
-	return w.changed.Affecting(whatItReads, isLater) != nil
+	return w.possibleChanges.Affecting(whatItReads, isLater) != nil
 }
 
-// isFirstAnswer reports whether the controller's digest or the journal's checksum confirms the present answer of a read.
-func (w *pastWork) isFirstAnswer(pc pastCall, present cty.Value) bool {
+// isOriginalAnswer reports whether the controller's digest or the journal's checksum confirms the present answer of a read.
+func (w *pastWork) isOriginalAnswer(pc pastCall, present cty.Value) bool {
 	if present == cty.NilVal {
 		return false
 	}
-	return w.b.answerDigest(pc.node, present) == w.firstAnswerDigest(pc) ||
-		w.e.checksumOf(pc.node, present) == pc.recorded.Checksums[pc.call.item]
+	return w.book.answerDigest(pc.node, present) == w.originalAnswerDigest(pc) ||
+		w.engine.checksumOf(pc.node, present) == pc.recorded.Checksums[pc.call.item]
 }
 
-// firstAnswerDigest returns the digest of a read's original answer, or "". An answer that may be secret has no checksum in the
+// originalAnswerDigest returns the digest of a read's original answer, or "". An answer that may be secret has no checksum in the
 // journal. Its controller keeps this keyed digest instead.
-func (w *pastWork) firstAnswerDigest(pc pastCall) string {
-	return w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
+func (w *pastWork) originalAnswerDigest(pc pastCall) string {
+	return w.engine.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
 }
 
-// wouldPassOnOwnValue reports whether the resume must refuse, because it would write the run's temporary value in place of the
+// wouldWriteTemporaryValue reports whether the resume must refuse, because it would write the run's temporary value in place of the
 // original one.
-func (w *pastWork) wouldPassOnOwnValue(ctx context.Context, pc pastCall, present cty.Value) bool {
+func (w *pastWork) wouldWriteTemporaryValue(ctx context.Context, pc pastCall, present cty.Value) bool {
 	read := pc.node
 	if !w.checksumsPointToOwnChange(pc, present) {
 		return false
 	}
-	isInBlock := len(read.place) > 0
+	isInBlock := len(read.handlingBlocks) > 0
 	if read.task.OnFailure != Stop || isInBlock { // The runbook could continue past a refusal, so a question is safer.
 		return false
 	}
-	isWritten := slices.ContainsFunc(w.b.usersOf(read), w.b.writesUsedResult)
+	isWritten := slices.ContainsFunc(w.book.usersOf(read), w.book.writesUsedResult)
 	// An answer that differs every time, such as a new token, is not a saved value.
-	return isWritten && w.isStableAnswer(ctx, pc, w.b.answerDigest(read, present))
+	return isWritten && w.isStableAnswer(ctx, pc, w.book.answerDigest(read, present))
 }
 
 // checksumsPointToOwnChange reports whether the run's own work is the only known explanation for a different answer.
@@ -127,7 +127,7 @@ func (w *pastWork) checksumsPointToOwnChange(pc pastCall, present cty.Value) boo
 		return false // A read of something like the time, or one with other arguments, is expected to differ.
 	}
 	atStop := w.Checks[pc.work()].Checksum
-	changedSinceStop := atStop != "" && atStop != w.e.checksumOf(pc.node, present)
+	changedSinceStop := atStop != "" && atStop != w.engine.checksumOf(pc.node, present)
 	return !changedSinceStop
 }
 

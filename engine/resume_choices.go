@@ -17,12 +17,12 @@ import (
 // A choice concerns one call: a task evaluated for one host and item. Its position in the journal says when it was made.
 // An answer is not a choice, but the output of a read-only command.
 
-// decide turns the facts about a call into a decision. If the facts leave a doubt, the first of these settles it:
+// decideWithChoice turns the facts about a call into a decision. If the facts leave a doubt, the first of these settles it:
 //
 //  1. Nobody may be asked, or the user has already chosen to continue in this very case. The resume continues.
 //  2. This resume was given a choice. It is applied and recorded.
 //  3. Otherwise the action stays resume.Ask.
-func (w *pastWork) decide(pc pastCall, facts resume.History, when occasions) resume.Decision {
+func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, when questionLabels) resume.Decision {
 	const noChoice resume.Choice = ""
 	byFacts := resume.Decide(facts, noChoice)
 	if byFacts.Action != resume.Ask {
@@ -30,15 +30,15 @@ func (w *pastWork) decide(pc pastCall, facts resume.History, when occasions) res
 	}
 	occasion := when[byFacts.Reason]
 
-	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: occasion}
+	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Label: occasion}
 	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // A changed answer needs a choice even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
 		return toContinue.Decision
 	}
 
-	chosen := resume.Decide(facts, w.e.cfg.OnDoubt)
+	chosen := resume.Decide(facts, w.engine.cfg.OnDoubt)
 	if chosen.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: occasion})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Label: occasion})
 	}
 	return chosen
 }
@@ -54,12 +54,12 @@ func (w *pastWork) wasChosenBefore(choice progress.Choice) bool {
 	return false
 }
 
-// thisProcess is the journal position given to choices made in this process. It is later than every recorded position.
-const thisProcess = math.MaxInt
+// positionOfThisProcess is the journal position given to choices made in this process. It is later than every recorded position.
+const positionOfThisProcess = math.MaxInt
 
-// occasions maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
+// questionLabels maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
 // recorded choice is reused only for the same occurrence.
-type occasions map[resume.Reason]string
+type questionLabels map[resume.Reason]string
 
 // isUserTask reports whether the task is of the kind that a resume asks about.
 func (n *node) isUserTask() bool {
@@ -69,14 +69,14 @@ func (n *node) isUserTask() bool {
 
 // mayAsk reports whether the user can be asked about a task. The resume after a crash asks only if the runbook was edited.
 func (w *pastWork) mayAsk(n *node) bool {
-	isAfterCrash := w.e.cfg.Replay
-	return n.isUserTask() && (!isAfterCrash || w.e.cfg.Edited)
+	isAfterCrash := w.engine.cfg.Replay
+	return n.isUserTask() && (!isAfterCrash || w.engine.cfg.Edited)
 }
 
 func (w *pastWork) addChoice(choice progress.Choice) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	choice.Position = thisProcess
+	choice.Position = positionOfThisProcess
 	w.Choices = append(w.Choices, choice)
 }
 
@@ -108,7 +108,7 @@ func (r *run) recordChoices(ctx context.Context, blocked bool) error {
 		return nil
 	}
 	chosen := progress.Chosen{Edited: r.e.cfg.Edited}
-	chosen.Choices = lists.Filter(w.listChoices(), func(c progress.Choice) bool { return !blocked && c.Position == thisProcess })
+	chosen.Choices = lists.Filter(w.listChoices(), func(c progress.Choice) bool { return !blocked && c.Position == positionOfThisProcess })
 	if !chosen.Edited && len(chosen.Choices) == 0 {
 		return nil
 	}

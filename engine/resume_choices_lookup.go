@@ -11,15 +11,15 @@ import (
 // When a resume is in doubt about finished work, the user chooses to continue (resume.Skip) or to start over. This file finds
 // the recorded choices that apply to a call: a task evaluated for one host and item. A choice can apply in three ways:
 //
-//  1. It is about the call itself (choiceOn).
+//  1. It is about the call itself (choiceAboutCall).
 //  2. It starts over at that task or an earlier one, which includes the tasks that follow (startsOver).
-//  3. It is about a read-only command (a read) whose output (answer) the call uses (choiceOnAnswer).
+//  3. It is about a read-only command (a read) whose output (answer) the call uses (choiceAboutUsedRead).
 //
 // A choice expires once the call has run again. Time is measured in positions in the journal: Choice.Position for the choice,
 // and End, LastChange, MadeAt and Latest of pc.recorded for the call. Position 0 means never.
 
-// choiceOn returns the newest choice about the call itself that is yet to be carried out, or the zero value.
-func (w *pastWork) choiceOn(pc pastCall) progress.Choice {
+// choiceAboutCall returns the newest choice about the call itself that is yet to be carried out, or the zero value.
+func (w *pastWork) choiceAboutCall(pc pastCall) progress.Choice {
 	position := pc.recorded.End
 	if made := pc.recorded.MadeAt(pc.call.item); made > 0 && !pc.recorded.IsDone() {
 		position = made // The task has not finished, but this item has run.
@@ -44,7 +44,7 @@ func (w *pastWork) startsOver(n *node, host string, position int) bool {
 		if c.Action != resume.StartOver || c.Position < position {
 			return false
 		}
-		from := w.b.byPath(c.Step)
+		from := w.book.byPath(c.Step)
 		if from == nil { // An edit has removed the task.
 			return false
 		}
@@ -58,15 +58,15 @@ func (w *pastWork) startsOver(n *node, host string, position int) bool {
 	})
 }
 
-// choiceOnAnswer finds a choice, made since the call's last change, that repeats a read whose output the call uses.
-func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
+// choiceAboutUsedRead finds a choice, made since the call's last change, that repeats a read whose output the call uses.
+func (w *pastWork) choiceAboutUsedRead(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		hasRunSince := c.Position < pc.recorded.LastChange
-		if !usesCurrentAnswer(c) || hasRunSince || !pc.node.refersToTaskAt(c.Step) {
+		if !choiceRepeatsRead(c) || hasRunSince || !pc.node.refersToTaskAt(c.Step) {
 			continue
 		}
 		// The call uses another host's answer if the read runs only once, or not on this host.
-		if read := w.b.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
+		if read := w.book.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
 			return c, true
 		}
 	}
@@ -76,14 +76,14 @@ func (w *pastWork) choiceOnAnswer(pc pastCall) (_ progress.Choice, found bool) {
 // actsOnNewAnswer reports whether a command uses an answer with which somebody has chosen to continue. Finished work after
 // that command stays finished.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
-	choice, found := w.choiceOnAnswer(pastCall{node: n, host: host})
+	choice, found := w.choiceAboutUsedRead(pastCall{node: n, host: host})
 	return found && choice.Action == resume.Skip && n.hasImperativeModule()
 }
 
-// currentAnswerPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.
-const currentAnswerPrefix = "answer "
+// repeatedReadPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.
+const repeatedReadPrefix = "answer "
 
-// usesCurrentAnswer reports whether a choice makes a read run again, so that later tasks get its new answer.
-func usesCurrentAnswer(c progress.Choice) bool {
-	return strings.HasPrefix(c.Occasion, currentAnswerPrefix)
+// choiceRepeatsRead reports whether a choice makes a read run again, so that later tasks get its new answer.
+func choiceRepeatsRead(c progress.Choice) bool {
+	return strings.HasPrefix(c.Label, repeatedReadPrefix)
 }

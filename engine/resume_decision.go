@@ -31,21 +31,21 @@ type resumption struct {
 	keepsOld, oldLost  bool // Continuing uses the old value; the old value is not available.
 	// result is the one that the task had, as far as it is known.
 	result HostResult
-	// superseded says that the task was completed and must not be planned again, since later tasks have changed what it reads.
+	// skipped says that the task was completed and must not be planned again, since later tasks have changed what it reads.
 	// If that is only assumed, doubt is the later change.
-	superseded bool
-	doubt      *certainty.Change
+	skipped      bool
+	assumedCause *certainty.Change
 	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
 	made func(id string) bool
-	// ownAnswer is the digest of the output that a read returns because of the run's own later changes. If the read
+	// ownAnswerDigest is the digest of the output that a read returns because of the run's own later changes. If the read
 	// returns that output again, its original output is used instead.
-	ownAnswer string
+	ownAnswerDigest string
 	// ranUnchanged says that the command has run, and did not count as a change.
 	ranUnchanged bool
-	// failure is set if the task fails as it did before, and is not tried again.
-	failure *replayedError
-	// problem is why the run cannot be resumed by this process.
-	problem error
+	// replayedFailure is set if the task fails as it did before, and is not tried again.
+	replayedFailure *replayedError
+	// refusal is why the run cannot be resumed by this process.
+	refusal error
 }
 
 // covers reports whether all changes of a plan are commands or restarts that were made before the resume.
@@ -62,24 +62,24 @@ func (r resumption) covers(changes []module.Change) bool {
 	return true
 }
 
-// changedBefore reports whether later tasks see the task as changed, because of an earlier process of the run.
-func (t *target) changedBefore() bool {
+// countsAsChangedEarlier reports whether later tasks see the task as changed, because of an earlier process of the run.
+func (t *target) countsAsChangedEarlier() bool {
 	return t.resumed.result.Changed || (t.madeBefore && !t.resumed.ranUnchanged)
 }
 
 // decideResumption goes through the six cases. fresh has the tasks that make changes in this process.
 func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) resumption {
-	if isNewRun := w == nil; isNewRun || w.b.repeatsOnResume(n) { // 1
+	if isNewRun := w == nil; isNewRun || w.book.repeatsOnResume(n) { // 1
 		return resumption{}
 	}
 	pc := w.pastCallOf(n, c, s)
 	if result, applies := w.resultWithoutOutput(n, c); applies { // 2
-		return resumption{superseded: true, result: result}
+		return resumption{skipped: true, result: result}
 	}
 	if w.Temporary[n.task.Path] { // 3
 		return resumption{decision: decisionWithoutChoice(resume.History{Finished: pc.recorded.IsDone(), Undone: true})}
 	}
-	if !n.isGeneral() { // 4
+	if !n.usesGeneralModule() { // 4
 		return w.resumeProxmoxTask(pc, fresh)
 	}
 	if w.keepsFile(pc, fresh) { // 5
@@ -89,7 +89,7 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 
 	// The journal knows the items of a loop by position, so it misleads if another item has moved into this one's place.
 	if moved := w.checkSameLoopItem(pc, r.decision); moved != nil {
-		return resumption{problem: moved}
+		return resumption{refusal: moved}
 	}
 	// A rolling block must return to a finished host if a command runs again there.
 	if w.reopensHost(pc, r.decision, fresh) {
@@ -101,7 +101,7 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 // resumeProxmoxTask lets a task be planned again. The exception is an outcome that the runbook has already handled, such as
 // a rescued failure. That outcome stands, unless the user has edited the runbook or starts over.
 func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
-	if w.e.cfg.Edited || w.callStartsOver(pc) {
+	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}
 	r, _ := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh)
@@ -121,7 +121,7 @@ func (w *pastWork) repeatOrSkipCall(pc pastCall, decision resume.Decision) resum
 
 // skipCall leaves a call finished, and gives later tasks its recorded result.
 func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
-	return resumption{decision: decision, superseded: true, result: w.itemResult(pc.node, pc.host, pc.call, pc.recorded)}
+	return resumption{decision: decision, skipped: true, result: w.itemResult(pc.node, pc.host, pc.call, pc.recorded)}
 }
 
 // repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
@@ -129,11 +129,11 @@ func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption 
 	r := resumption{decision: decision}
 	if !pc.hasNoRecord() {
 		r.result = w.itemResult(pc.node, pc.host, pc.call, pc.recorded)
-		r.problem = w.checkCondition(pc.node, pc.call, pc.recorded)
+		r.refusal = w.refuseIfConditionFlipped(pc.node, pc.call, pc.recorded)
 	}
-	// A read that runs again only because an earlier task does must not pass on the run's own later changes: see ownAnswer.
+	// A read that runs again only because an earlier task does must not pass on the run's own later changes: see ownAnswerDigest.
 	if decision.Reason == resume.FollowsChange && r.result.Outputs != cty.NilVal && w.isUnchangedRead(pc) {
-		r.ownAnswer = w.loadAnswer(pc).Digest
+		r.ownAnswerDigest = w.loadAnswer(pc).Digest
 	}
 	return r
 }
@@ -141,5 +141,5 @@ func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption 
 // isUnchangedRead reports whether a call is a read-only command with its original arguments, on whose output no assertion
 // has failed.
 func (w *pastWork) isUnchangedRead(pc pastCall) bool {
-	return isRead(footprintOf(pc.call.args)) && w.compareArguments(pc) == identity.Same && !w.failedCheckUses(pc.node, pc.host)
+	return isRead(footprintOf(pc.call.args)) && w.compareArguments(pc) == identity.Same && !w.hasFailedAssertionOn(pc.node, pc.host)
 }

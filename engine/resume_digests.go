@@ -13,7 +13,7 @@ import (
 
 // performedCall is an item that a task has performed, or has found finished.
 type performedCall struct {
-	c    *call
+	call *call
 	item *Item
 	// identity is "" if the journal keeps the identity from an earlier process.
 	identity string
@@ -25,13 +25,13 @@ type performedCall struct {
 // by which a resume recognizes the call. Only general tasks, such as commands and files, have one, and not in a script.
 func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
 	n := look.n
-	wasFinished := look.resumed.superseded // by an earlier process of the run
+	wasFinished := look.resumed.skipped // by an earlier process of the run
 	wasSkipped := wasFinished && look.resumed.result.Status == event.Skipped
-	if !n.isGeneral() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
+	if !n.usesGeneralModule() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
 		return nil
 	}
-	o.calls = []performedCall{{c: c, item: item}}
-	isReplayed := wasFinished || look.resumed.failure != nil // The call does not run again, so its old identity stays.
+	o.calls = []performedCall{{call: c, item: item}}
+	isReplayed := wasFinished || look.resumed.replayedFailure != nil // The call does not run again, so its old identity stays.
 	if !isReplayed {
 		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
 	}
@@ -48,7 +48,7 @@ func (o *outcome) identities() *progress.Identities {
 		if all == nil {
 			all = &progress.Identities{}
 		}
-		(*all)[done.c.item] = done.identity
+		(*all)[done.call.item] = done.identity
 	}
 	return all
 }
@@ -78,7 +78,7 @@ func (o *outcome) checksums() *progress.Checksums {
 		if all == nil {
 			all = &progress.Checksums{}
 		}
-		(*all)[done.c.item] = done.checksum
+		(*all)[done.call.item] = done.checksum
 	}
 	return all
 }

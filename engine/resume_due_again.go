@@ -11,7 +11,7 @@ import (
 // makesDueAgain reports whether the finished task n must run again when the task changed makes another change on the host.
 // That is true of all tasks after it, except for three kinds of change, which reach fewer tasks.
 func (b *book) makesDueAgain(changed, n *node, host string) bool {
-	if changed.index >= n.index || !changed.causesWork() || runInParallel(b.rb.Steps, changed.task, n.task) {
+	if changed.index >= n.index || !changed.affectsLaterTasks() || runInParallel(b.rb.Steps, changed.task, n.task) {
 		return false
 	}
 	// 1. The change of a hook reaches only later hooks, which may have to revert it.
@@ -34,8 +34,10 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	return true
 }
 
-// causesWork reports whether the changes of a task can make later tasks due again.
-func (n *node) causesWork() bool { return n.spec.Purpose != module.Check && !n.drainsOrReturnsHost() }
+// affectsLaterTasks reports whether the changes of a task can make later tasks due again.
+func (n *node) affectsLaterTasks() bool {
+	return n.spec.Purpose != module.Check && !n.drainsOrReturnsHost()
+}
 
 // isStillValid applies the rule to the changes in the journal. It reports whether the work that task n did at the position
 // doneAt still counts: no change has made n due again since, and the user has not chosen to start over.
@@ -44,12 +46,12 @@ func (w *pastWork) isStillValid(n *node, host string, doneAt int) bool {
 	if neverDone || w.startsOver(n, host, doneAt) {
 		return false
 	}
-	for _, earlier := range w.b.nodes[:n.index] {
+	for _, earlier := range w.book.nodes[:n.index] {
 		changedAt := w.progressOf(earlier, host).LastChange
-		if changedAt <= doneAt || !w.b.makesDueAgain(earlier, n, host) {
+		if changedAt <= doneAt || !w.book.makesDueAgain(earlier, n, host) {
 			continue
 		}
-		if userChoseToSkip := w.staysFinished(n, host, changedAt); !userChoseToSkip {
+		if userChoseToSkip := w.userDeclinedRepeat(n, host, changedAt); !userChoseToSkip {
 			return false
 		}
 	}

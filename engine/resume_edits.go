@@ -17,19 +17,19 @@ import (
 // confirm that.
 func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 	c := pc.call
-	if ranOnOtherHost := pc.host != c.host; ranOnOtherHost && w.b.host(pc.host) != nil { // With run_once, compare for that host.
-		c = pc.node.evaluate(w.e.scope(w.b, pc.node, w.b.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
+	if ranOnOtherHost := pc.host != c.host; ranOnOtherHost && w.book.host(pc.host) != nil { // With run_once, compare for that host.
+		c = pc.node.evaluate(w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
 	}
 	if !c.runs() {
 		return identity.Unknown
 	}
 	// 1. The identity from the time when the call ran.
-	match := w.b.identities.Compare(pc.recorded.Identities[c.item], c.args)
+	match := w.book.identities.Compare(pc.recorded.Identities[c.item], c.args)
 	if match == identity.Same {
 		return identity.Same
 	}
 	// 2. The identity from the time when the run stopped. It differs if the arguments use host facts that the run has changed.
-	if w.b.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
+	if w.book.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
 		return identity.Same
 	}
 	// 3. The digest that is stored with the outputs, since older versions recorded no identities. It does not count for commands.
@@ -41,7 +41,7 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 
 // storedArgumentsAre reports whether the stored outputs of an item came from the call's present arguments.
 func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
-	return w.e.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, item}).Arguments == valueDigest(pc.call.args)
+	return w.engine.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, item}).Arguments == valueDigest(pc.call.args)
 }
 
 // hasEditedSource reports whether a local file that the call uses was edited. Config.Edited does not cover such files.
@@ -51,25 +51,25 @@ func (w *pastWork) hasEditedSource(pc pastCall) bool {
 	return usesLocalFile && !w.usesLostOutput(pc.node) && w.compareArguments(pc) == identity.Different
 }
 
-// hasEditedSources applies hasEditedSource to all calls of a task that can be evaluated without the results of other tasks.
-func (w *pastWork) hasEditedSources(n *node) bool {
-	return n.isGeneral() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
-		return w.b.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
+// anyCallHasEditedSource applies hasEditedSource to all calls of a task that can be evaluated without the results of other tasks.
+func (w *pastWork) anyCallHasEditedSource(n *node) bool {
+	return n.usesGeneralModule() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
+		return w.book.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
 	})
 }
 
 // mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
 // runbook get other names when the call moves within its list.
 func (w *pastWork) mayBeRenamed(pc pastCall) bool {
-	if !w.edited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
+	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
 		return false
 	}
-	commandIdentity := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	commandIdentity := w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
 	if pc.recorded.Identities[pc.call.item] == commandIdentity {
 		return false
 	}
 	for step := range w.hostsOf { // These are the paths of all tasks in the journal.
-		hasRunCommand := len(w.Tasks[progress.Key{Step: step, Host: pc.host}].MadeWith[commandIdentity]) > 0
+		hasRunCommand := len(w.Tasks[progress.Key{Step: step, Host: pc.host}].ItemsByIdentity[commandIdentity]) > 0
 		if step != pc.node.task.Path && hasRunCommand && !w.mayStillHaveCommand(step, pc.host, commandIdentity) {
 			return true
 		}
@@ -79,8 +79,8 @@ func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 
 // mayStillHaveCommand reports whether a task of the edited runbook has the command, or has arguments that are not known.
 func (w *pastWork) mayStillHaveCommand(step, host, commandIdentity string) bool {
-	n := w.b.byPath(step)
+	n := w.book.byPath(step)
 	return n != nil && slices.ContainsFunc(w.callsOf(n, host, nil), func(pc pastCall) bool {
-		return !pc.call.runs() || w.b.identities.Compare(commandIdentity, pc.call.args) == identity.Same
+		return !pc.call.runs() || w.book.identities.Compare(commandIdentity, pc.call.args) == identity.Same
 	})
 }

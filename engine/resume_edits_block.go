@@ -18,13 +18,13 @@ import (
 
 // isBlockEdited serves case 1, with pc as "stop". It reports whether a later task of the block was edited, and needs pc's work.
 func (w *pastWork) isBlockEdited(pc pastCall) bool {
-	for _, later := range w.blocks[pc.node.place.Outermost()] {
-		isLaterWork := later.index > pc.node.index && later.isGeneral() && !later.cleansUpAfter(pc.node)
+	for _, later := range w.blocks[pc.node.handlingBlocks.Outermost()] {
+		isLaterWork := later.index > pc.node.index && later.usesGeneralModule() && !later.cleansUpAfter(pc.node)
 		if !isLaterWork {
 			continue
 		}
 		for _, other := range w.callsOf(later, pc.call.host, w.originalResults()) {
-			changesHost := later.causesWork() && !isRead(footprintOf(other.call.args))
+			changesHost := later.affectsLaterTasks() && !isRead(footprintOf(other.call.args))
 			needsEarlierWork := changesHost || other.recorded.Ending == progress.Failed
 			if needsEarlierWork && w.compareArguments(other) == identity.Different {
 				return true
@@ -36,7 +36,7 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 
 // isInFinishedBlock detects case 2, with pc as "convert". fresh has the tasks that make changes in this process.
 func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
-	hasRescue := pc.node.place.Rescuer() != nil // A rescue shows that the tasks belong together.
+	hasRescue := pc.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
 	if !hasRescue || !w.mayAsk(pc.node) || !pc.isFinishedCommand() {
 		return false
 	}
@@ -50,8 +50,8 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 // skipsEarlierCommandOfBlock looks for "stop": a command that ran before pc, and that the resume does not repeat. It ignores a
 // command whose guard (creates or unless) has shown that its work is still in effect.
 func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) bool {
-	for _, earlier := range w.blocks[pc.node.place.Outermost()] {
-		if earlier.index >= pc.node.index || !earlier.isGeneral() || fresh.has(earlier, pc.host) {
+	for _, earlier := range w.blocks[pc.node.handlingBlocks.Outermost()] {
+		if earlier.index >= pc.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, pc.host) {
 			continue
 		}
 		for _, other := range w.callsOf(earlier, pc.host, w.originalResults()) {
@@ -66,7 +66,7 @@ func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) 
 
 // hasLaterChangeInBlock looks for "start": a change after pc that may have reverted "stop". Writing a file does not count.
 func (w *pastWork) hasLaterChangeInBlock(pc pastCall) bool {
-	return slices.ContainsFunc(w.blocks[pc.node.place.Outermost()], func(later *node) bool {
+	return slices.ContainsFunc(w.blocks[pc.node.handlingBlocks.Outermost()], func(later *node) bool {
 		return later.index > pc.node.index && !later.writesFiles() && w.hasChanged(later, pc.host)
 	})
 }

@@ -21,7 +21,7 @@ import (
 // that nothing has changed.
 func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
 	stateAtStop := w.stateAtStop(pc.node, pc.work())
-	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
 	isReadOnly := isRead(footprintOf(pc.call.args))
 	if now.state == progress.Intact {
 		if isReadOnly { // It still passes, but may print something else.
@@ -57,7 +57,7 @@ func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stat
 		found.WorkReverted = true
 		return found
 	}
-	if laterTaskMayHaveReverted := r.doubt != nil; laterTaskMayHaveReverted {
+	if laterTaskMayHaveReverted := r.assumedCause != nil; laterTaskMayHaveReverted {
 		// Without a state from the stop, nothing shows whether it was that task or somebody else.
 		found.WorkReverted = stateAtStop == "" && stateNow == progress.Altered
 		// A later block that has failed will start over, and may need this work as its preparation.
@@ -66,20 +66,20 @@ func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stat
 	return found
 }
 
-// compareLostAnswer replaces findExternalChange for a read whose original answer is not stored, for example because it may be
+// findExternalChangeByDigest replaces findExternalChange for a read whose original answer is not stored, for example because it may be
 // secret. At most a digest is left to compare with. An answer that differs every time, such as a new token, is not a change.
-func (w *pastWork) compareLostAnswer(ctx context.Context, pc pastCall) (found externalChange) {
-	originalDigest := w.firstAnswerDigest(pc)
+func (w *pastWork) findExternalChangeByDigest(ctx context.Context, pc pastCall) (found externalChange) {
+	originalDigest := w.originalAnswerDigest(pc)
 	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile {
 		return found
 	}
-	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
 	if now.state != progress.Intact {
 		return found
 	}
-	present := w.b.answerDigest(pc.node, now.outputs)
+	present := w.book.answerDigest(pc.node, now.outputs)
 	if originalDigest == "" { // Nothing can be compared, so assume a change if later work may rely on the answer.
-		found.AnswerChanged = w.hasChangeAfter(pc, (*node).causesWork)
+		found.AnswerChanged = w.hasChangeAfter(pc, (*node).affectsLaterTasks)
 	} else {
 		found.AnswerChanged = present != originalDigest && w.isStableAnswer(ctx, pc, present)
 	}

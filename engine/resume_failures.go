@@ -16,8 +16,8 @@ import (
 //  2. the run was killed after the failure; or
 //  3. the rules for blocks and ignored failures require it (shouldReplayInBlock).
 
-// shouldReplayFailure reports whether a task has failed on a host, and one of the three cases applies.
-func (w *pastWork) shouldReplayFailure(n *node, host string) bool {
+// keepsOldFailure reports whether a task has failed on a host, and one of the three cases applies.
+func (w *pastWork) keepsOldFailure(n *node, host string) bool {
 	key := progress.Key{Step: n.task.Path, Host: host}
 	if w.Tasks[key].Ending != progress.Failed {
 		return false
@@ -28,12 +28,12 @@ func (w *pastWork) shouldReplayFailure(n *node, host string) bool {
 // hasUnfinishedRepair reports whether the tasks that handle a failure have made a change, but have not all finished.
 func (w *pastWork) hasUnfinishedRepair(failed *node, host string) bool {
 	begun := false
-	for _, repair := range w.b.usersOf(failed) {
+	for _, repair := range w.book.usersOf(failed) {
 		isSelected := repair.left == "" // by --tags, for example
 		if !slices.Contains(repair.task.Handles, failed.task.Path) || !isSelected || !repair.includes(host) {
 			continue
 		}
-		_, recorded := w.taskOn(repair, host)
+		_, recorded := w.hostAndProgressOf(repair, host)
 		begun = begun || len(recorded.Made) > 0
 		mustFinish := !repair.keepsGoing() && repair.spec.Purpose != module.Check
 		if begun && mustFinish && !recorded.IsDone() {
@@ -46,20 +46,20 @@ func (w *pastWork) hasUnfinishedRepair(failed *node, host string) bool {
 // revertsForRetry reports whether a change may have reverted work of task n that a retry needs. For example, n installs a
 // version, a later test fails, and the change rolls the version back. If the resume retries the test, n must run again first.
 func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
-	return slices.ContainsFunc(w.b.nodes[change.Task].task.Handles, func(path string) bool {
-		failed := w.b.byPath(path)
+	return slices.ContainsFunc(w.book.nodes[change.Task].task.Handles, func(path string) bool {
+		failed := w.book.byPath(path)
 		hasFailed := w.Tasks[progress.Key{Step: path, Host: change.Subject}].Ending == progress.Failed
-		return failed != nil && failed.index > n.index && hasFailed && !w.shouldReplayFailure(failed, change.Subject)
+		return failed != nil && failed.index > n.index && hasFailed && !w.keepsOldFailure(failed, change.Subject)
 	})
 }
 
 // failureToReplay returns the stored failure of a call if the resume must replay it, and otherwise nil.
 func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
-	if !n.keepsGoing() || w.e.cfg.Outputs == nil {
+	if !n.keepsGoing() || w.engine.cfg.Outputs == nil {
 		return nil
 	}
 	hasFailed := func(host string) bool {
-		return (host == c.host || n.once()) && w.shouldReplayFailure(n, host)
+		return (host == c.host || n.once()) && w.keepsOldFailure(n, host)
 	}
 	if !c.runs() || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
 		return nil

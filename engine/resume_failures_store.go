@@ -41,10 +41,10 @@ func (n *node) failureKey(host, item string) string {
 	return "failure" + n.outputsKey(approvedKey{n.task.Path, host, item})
 }
 
-// saveFailure stores how an item has failed, or removes the failure of an earlier process.
-func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
+// updateStoredFailure stores how an item has failed, or removes the failure of an earlier process.
+func (r *run) updateStoredFailure(n *node, host string, item *Item, o *outcome) {
 	store := r.e.cfg.Outputs
-	mayReplay := n.isInBlockOrIgnored() || (n.keepsGoing() && n.isGeneral())
+	mayReplay := n.isInBlockOrIgnored() || (n.keepsGoing() && n.usesGeneralModule())
 	if store == nil || !mayReplay || r.b.scripted {
 		return
 	}
@@ -58,7 +58,7 @@ func (r *run) saveFailure(n *node, host string, item *Item, o *outcome) {
 // encodeFailure gives nil if a resume must not replay the outcome.
 func (r *run) encodeFailure(n *node, o *outcome) []byte {
 	status := o.result.Status
-	failedInBlock := len(n.place) > 0 && isFailure(statusOf(o.err))
+	failedInBlock := len(n.handlingBlocks) > 0 && isFailure(statusOf(o.err))
 	if !n.goesOnAfter(o.err) && !failedInBlock { // No later task handles this outcome.
 		return nil
 	}

@@ -22,25 +22,25 @@ const changedFilePrefix = "file "
 // decideOnFile applies the user's choice to keep or overwrite a changed file, or marks the call as needing that
 // choice. Only the planner calls it. The run follows the recorded choice.
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
-	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.e.cfg.OnDoubt)
+	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.engine.cfg.OnDoubt)
 	if decision.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.fileOccasion(pc)})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: w.fileQuestionLabel(pc)})
 	}
 	return w.repeatOrSkipCall(pc, decision)
 }
 
-// fileOccasion ties a choice to the task's present arguments, so that a later edit of the task can be detected.
-func (w *pastWork) fileOccasion(pc pastCall) string {
+// fileQuestionLabel ties a choice to the task's present arguments, so that a later edit of the task can be detected.
+func (w *pastWork) fileQuestionLabel(pc pastCall) string {
 	if !pc.call.runs() {
 		return changedFilePrefix
 	}
-	return changedFilePrefix + w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	return changedFilePrefix + w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
 }
 
 // choiceToKeepFile finds the newest choice about the call's file, if that was to keep it and the run has not written it since.
 func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
-		if c.Work == pc.work() && strings.HasPrefix(c.Occasion, changedFilePrefix) {
+		if c.Work == pc.work() && strings.HasPrefix(c.Label, changedFilePrefix) {
 			isAfterLastWrite := c.Position > pc.recorded.MadeAt(pc.call.item) // Both are positions in the journal.
 			return c, c.Action == resume.Skip && isAfterLastWrite
 		}
@@ -62,21 +62,21 @@ func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
 func (w *pastWork) coversArguments(choice progress.Choice, pc pastCall) bool {
 	match := identity.Unknown
 	if pc.call.runs() {
-		match = w.b.identities.Compare(strings.TrimPrefix(choice.Occasion, changedFilePrefix), pc.call.args)
+		match = w.book.identities.Compare(strings.TrimPrefix(choice.Label, changedFilePrefix), pc.call.args)
 	}
-	if match == identity.Same || choice.Position == thisProcess {
+	if match == identity.Same || choice.Position == positionOfThisProcess {
 		return true
 	}
-	if runbookWasEdited := w.e.cfg.Edited; runbookWasEdited {
+	if runbookWasEdited := w.engine.cfg.Edited; runbookWasEdited {
 		return false
 	}
 	// With the same runbook, a proven difference comes from another task's result, or else from an edited source file.
-	return match == identity.Unknown || w.b.argumentsUseResults(pc.node)
+	return match == identity.Unknown || w.book.argumentsUseResults(pc.node)
 }
 
 // isFileRewritten reports whether an earlier task writes the call's file in this process.
 func (w *pastWork) isFileRewritten(pc pastCall, fresh *freshChanges) bool {
-	return slices.ContainsFunc(w.b.nodes[:pc.node.index], func(earlier *node) bool {
+	return slices.ContainsFunc(w.book.nodes[:pc.node.index], func(earlier *node) bool {
 		return fresh.has(earlier, pc.host) && w.writeSameFile(earlier, pc.node, pc.host)
 	})
 }

@@ -36,7 +36,7 @@ const (
 
 // managesFile reports whether the task declares the state of a file, as the modules file, template and line do.
 func (n *node) managesFile() bool {
-	return n.isGeneral() && n.writesFiles() && n.declaresState(n.footprint(nil))
+	return n.usesGeneralModule() && n.writesFiles() && n.declaresState(n.footprint(nil))
 }
 
 // inspectFile checks the file of a call that the journal alone would let run again. The call may be unevaluated.
@@ -59,10 +59,10 @@ func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, f
 func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	switch r.decision.Reason {
 	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost: // None of these is the user's request.
-		isSkipped := r.superseded
+		isSkipped := r.skipped
 		return !isSkipped
 	case resume.Edited: // An edit asks for the new content, but a new result of another task does not.
-		return !w.edited || w.b.argumentsUseResults(pc.node)
+		return !w.runbookEdited || w.book.argumentsUseResults(pc.node)
 	case resume.Failed: // A call that has succeeded looks failed if its block starts over.
 		return pc.hasNoRecord() && w.wasCheckedAtStop(pc)
 	default:
@@ -91,7 +91,7 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
 	if !pc.call.runs() || w.compareArguments(pc) == identity.Different {
 		// Evaluate the task again, with the results that earlier tasks had before the resume.
-		pc.scope = w.e.scope(w.b, pc.node, w.b.host(pc.host), pc.scope.Item, w.originalResults())
+		pc.scope = w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, w.originalResults())
 		pc.call = pc.node.evaluate(pc.scope, nil)
 	}
 	if !pc.call.runs() || pc.recorded.Ending == progress.Skipped {
@@ -104,14 +104,14 @@ func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
 func (w *pastWork) hasOriginalFileArguments(pc pastCall) bool {
 	match := w.compareArguments(pc)
 	if match == identity.Unknown {
-		match = w.b.identities.Compare(w.Checks[pc.work()].File.Arguments, pc.call.args)
+		match = w.book.identities.Compare(w.Checks[pc.work()].File.Arguments, pc.call.args)
 	}
 	if match != identity.Unknown {
 		return match == identity.Same
 	}
 	// No digest can confirm the arguments. They are the original ones if neither the runbook nor their inputs have changed.
 	hasSameResults := !pc.hasNoRecord() && !w.usesLostOutput(pc.node)
-	return !w.edited && (hasSameResults || !w.b.argumentsUseResults(pc.node))
+	return !w.runbookEdited && (hasSameResults || !w.book.argumentsUseResults(pc.node))
 }
 
 // shouldBeInEffect reports whether the run has left the file as the call declares it.
@@ -126,29 +126,29 @@ func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
 // mayHaveAlteredFile reports whether the run may have changed the file of a call after that call.
 func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 	n := pc.node
-	machine := n.actsOn(w.b, pc.host).Name
+	machine := n.actsOn(w.book, pc.host).Name
 	reader := n.readerOf(machine, footprintOf(pc.call.args))
 	finishedAt := cmp.Or(pc.recorded.MadeAt(pc.call.item), pc.recorded.End)
 	isLater := func(change *certainty.Change) bool {
 		if change.Task == n.index { // The same task may have written the file for another host, through delegation.
 			return change.Subject != pc.host
 		}
-		return w.progressOf(w.b.nodes[change.Task], change.Subject).LastChange > finishedAt
+		return w.progressOf(w.book.nodes[change.Task], change.Subject).LastChange > finishedAt
 	}
 	hasAfterScript := n.task.After != nil
-	if hasAfterScript || w.changed.Affecting(reader, isLater) != nil {
+	if hasAfterScript || w.possibleChanges.Affecting(reader, isLater) != nil {
 		return true
 	}
 	// Another for_each item of the task may have written the same file.
 	return slices.ContainsFunc(w.callsOf(n, pc.host, pc.scope.Results), func(other pastCall) bool {
 		isOtherItem := other.call.item != pc.call.item && pc.recorded.BegunItems[other.call.item] && other.call.runs()
-		return isOtherItem && w.b.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(reader)
+		return isOtherItem && w.book.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(reader)
 	})
 }
 
 // compareFileWith plans a call, to see whether its file has the declared state.
 func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
-	switch now := w.e.checkCall(ctx, w.b, pc.node, pc.call); {
+	switch now := w.engine.checkCall(ctx, w.book, pc.node, pc.call); {
 	case now.state == "": // The check has failed.
 		return fileUnknown
 	case now.state == progress.Intact:

@@ -26,16 +26,16 @@ func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call)
 // compareFingerprint compares the file of a call with the fingerprint from the time when the run stopped.
 func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
 	atStop := w.Checks[pc.work()].File
-	wasKilled := !w.e.cfg.Past.Ended // The fingerprint is then from an earlier stop.
+	wasKilled := !w.engine.cfg.Past.Ended // The fingerprint is then from an earlier stop.
 	if atStop.State == "" || wasKilled {
 		return fileUnknown
 	}
 	args, _ := pc.node.argumentsOf(pc.scope) // Arguments that are not known yet have their zero values.
-	if args == nil || w.e.checksumOfPath(args) != atStop.Path {
+	if args == nil || w.engine.checksumOfPath(args) != atStop.Path {
 		return fileUnknown
 	}
-	state, ok := w.e.readFileState(ctx, w.b, pc.node, &call{host: pc.host, args: args})
-	switch match := w.b.identities.Compare(atStop.State, state); {
+	state, ok := w.engine.readFileState(ctx, w.book, pc.node, &call{host: pc.host, args: args})
+	switch match := w.book.identities.Compare(atStop.State, state); {
 	case !ok || match == identity.Unknown:
 		return fileUnknown
 	case match == identity.Same:

@@ -21,7 +21,7 @@ type freshChanges struct {
 
 // add records a fresh change. It ignores tasks that never make others run again, such as checks.
 func (f *freshChanges) add(n *node, host string) {
-	if !n.causesWork() {
+	if !n.affectsLaterTasks() {
 		return
 	}
 	f.mu.Lock()

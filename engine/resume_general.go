@@ -13,7 +13,7 @@ import (
 // applies decides:
 //
 //  1. The user has already chosen to run this call again. It is repeated.
-//  2. The command has run under another task name, or the user has chosen not to repeat it. See decideOnRepetition.
+//  2. The command has run under another task name, or the user has chosen not to repeat it. See preventUnwantedRepeat.
 //  3. The arguments differ, but the work is the same. See resumeWithOtherArguments.
 //  4. The rules of package resume say to start over, so the call is repeated. Or it was edited after its host or block was
 //     finished, so it is skipped unless the user starts over.
@@ -24,12 +24,12 @@ import (
 // resumeGeneral goes through the five steps. fresh has the tasks that make changes in this process.
 func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	// Step 1.
-	if choice := w.choiceOn(pc); choice.Action == resume.StartOver || usesCurrentAnswer(choice) {
+	if choice := w.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
 		return w.repeatCall(pc, choice.Decision)
 	}
 	// Step 2.
 	facts := w.historyOf(pc, fresh)
-	if decision, applies := w.decideOnRepetition(pc, facts.History); applies {
+	if decision, applies := w.preventUnwantedRepeat(pc, facts.History); applies {
 		return w.repeatOrSkipCall(pc, decision)
 	}
 	// Step 3. The arguments do not matter if an earlier task makes a new change, or a block has reverted the call's work.
@@ -39,7 +39,7 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 		}
 	}
 	// Step 4.
-	decision := w.decide(pc, facts.History, facts.occasions)
+	decision := w.decideWithChoice(pc, facts.History, facts.labels)
 	editCameTooLate := decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditOfFinishedBlock
 	if decision.Action == resume.StartOver || editCameTooLate {
 		return w.repeatOrSkipCall(pc, decision)
@@ -53,15 +53,15 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 // resumeWithOtherArguments handles the two ways in which arguments can differ although the work is the same.
 func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (_ resumption, applies bool) {
 	// The arguments use a read that has a new answer. If that gives the for_each another list, this is other work.
-	choice, usesNewAnswer := w.choiceOnAnswer(pc)
-	isSameWork := usesNewAnswer && facts.Finished && pc.call.known() && !w.hasNewList(pc)
+	choice, usesNewAnswer := w.choiceAboutUsedRead(pc)
+	isSameWork := usesNewAnswer && facts.Finished && pc.call.known() && !w.loopListMayHaveShifted(pc)
 	if isSameWork && w.compareArguments(pc) != identity.Same {
 		return w.resumeWithNewAnswer(pc, choice), true
 	}
 	// The item looks edited, but has only moved within its for_each. It is skipped, with the result from its old place.
 	if facts.Edited {
 		if result, hasMoved := w.resultOfMovedItem(pc); hasMoved {
-			return resumption{decision: decisionWithoutChoice(resume.History{Finished: true}), superseded: true, result: result}, true
+			return resumption{decision: decisionWithoutChoice(resume.History{Finished: true}), skipped: true, result: result}, true
 		}
 	}
 	return resumption{}, false
@@ -71,7 +71,7 @@ func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (
 func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
 	_, wasPerformed := pc.recorded.Identities[pc.call.item]
 	hasRun := wasPerformed || pc.recorded.HasMade(pc.call.item)
-	changesHost := pc.node.causesWork() && !isRead(footprintOf(pc.call.args))
+	changesHost := pc.node.affectsLaterTasks() && !isRead(footprintOf(pc.call.args))
 	switch {
 	case !changesHost || !hasRun: // Running the call repeats no change, so the choice does not apply.
 		return w.repeatCall(pc, decisionWithoutChoice(resume.History{Finished: true}))
@@ -84,7 +84,7 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 // resumeFromRecord reuses the recorded result or failure of a call, unless that record is out of date.
 func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision resume.Decision, fresh *freshChanges) resumption {
 	// What the user has done, an edit or a choice to start over, outdates every record.
-	followsEdit := w.edited && facts.FollowsChange
+	followsEdit := w.runbookEdited && facts.FollowsChange
 	if facts.Edited || followsEdit || w.callStartsOver(pc) {
 		return w.repeatCall(pc, decision)
 	}

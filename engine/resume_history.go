@@ -14,14 +14,14 @@ import (
 // callHistory is the input of resume.Decide for one call.
 type callHistory struct {
 	resume.History
-	// occasions has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
+	// labels has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
 	// choice is stored with the label, and the question is not asked again while the label stays the same.
-	occasions occasions
+	labels questionLabels
 }
 
 // historyOf collects the facts about a call. fresh has the tasks that make changes in this process.
 func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
-	h := callHistory{occasions: occasions{}}
+	h := callHistory{labels: questionLabels{}}
 
 	// 1. Has the call finished? One item of a loop may have, although its task has not.
 	isLoop := pc.node.task.Items != nil
@@ -31,8 +31,8 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 	h.FollowsChange = w.followsNewChange(pc, fresh)
 
 	// 3. Have its arguments changed? They count as edited whether a new result of another task or the user has changed them.
-	h.Edited = w.hasNewArguments(pc) || (w.hasNewList(pc) && w.compareArguments(pc) != identity.Same)
-	if pc.call.runs() && (w.edited || w.hasEditedSource(pc)) {
+	h.Edited = w.lateRetryAltersArguments(pc) || (w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same)
+	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
 		w.addUserEdit(&h, pc, fresh)
 	}
 
@@ -52,7 +52,7 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
 	n := pc.node
 	changedByEarlierResume := pc.recorded.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.recorded.End)
-	return changedByEarlierResume || w.callStartsOver(pc) || fresh.requiresRerun(w.b, n, pc.host, pc.scope)
+	return changedByEarlierResume || w.callStartsOver(pc) || fresh.requiresRerun(w.book, n, pc.host, pc.scope)
 }
 
 // wasCleanedUp reports whether the call's block has failed and run its rescue or always section, and the call has not run
@@ -67,5 +67,5 @@ func (pc pastCall) hasNoRecord() bool { return pc.recorded.Latest() == 0 }
 
 // hasFinishedHost reports whether the task is in a rolling block that had finished the host before the resume.
 func (w *pastWork) hasFinishedHost(n *node, host string) bool {
-	return n.block != nil && w.e.finishedBefore(w.b, n.block, host)
+	return n.block != nil && w.engine.finishedBefore(w.book, n.block, host)
 }

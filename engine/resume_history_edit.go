@@ -24,10 +24,10 @@ func (w *pastWork) addUserEdit(h *callHistory, pc pastCall, fresh *freshChanges)
 	h.BlockFinished = h.Edited && w.isInFinishedBlock(pc, fresh)
 
 	// The user's choice about an edit is stored with the digest of the arguments, and holds until they change again.
-	digest := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
-	h.occasions[resume.EditUnknown] = digest
-	h.occasions[resume.EditOfFinishedHost] = digest
-	h.occasions[resume.EditOfFinishedBlock] = digest
+	digest := w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	h.labels[resume.EditUnknown] = digest
+	h.labels[resume.EditOfFinishedHost] = digest
+	h.labels[resume.EditOfFinishedBlock] = digest
 }
 
 // addEditOfArguments sets Edited or EditUnknown.
@@ -38,7 +38,7 @@ func (w *pastWork) addEditOfArguments(h *callHistory, pc pastCall) {
 	if match == identity.Different && w.usesLostOutput(pc.node) {
 		match = identity.Unknown // The arguments contain a regenerated output, which may be the only difference.
 	}
-	if match == identity.Same && hasRunCommand && w.lacksUnneededOutput(pc) {
+	if match == identity.Same && hasRunCommand && w.hasLostOutputOfFinishedWork(pc) {
 		match = identity.Unknown // Without this command's output, an edit of the tasks that use it cannot be detected.
 	}
 	if match != identity.Unknown {
@@ -51,7 +51,7 @@ func (w *pastWork) addEditOfArguments(h *callHistory, pc pastCall) {
 	case pc.node.isUserTask():
 		h.EditUnknown = true
 	default: // The user is not asked about built-in tasks and hooks. They count as edited if the runbook is.
-		h.Edited = w.e.cfg.Edited
+		h.Edited = w.engine.cfg.Edited
 	}
 }
 

@@ -100,7 +100,7 @@ func (w *pastWork) leftOutOfService(tasks parts, host string) bool {
 	if w == nil || !hasReturnTask || returnHasBegun {
 		return false
 	}
-	return slices.ContainsFunc(w.b.tasksOfHostPass(tasks.work[0].block), hasDrainedOrReturned)
+	return slices.ContainsFunc(w.book.tasksOfHostPass(tasks.work[0].block), hasDrainedOrReturned)
 }
 
 // isFailedHookToRetry reports whether a task belongs to a hook that has failed, and that a released host still needs. After
@@ -110,10 +110,10 @@ func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	if _, rolledBack := w.rolledBack.Load(host); rolledBack || hook == nil {
 		return false
 	}
-	hasFailed := slices.ContainsFunc(w.b.nodes, func(other *node) bool {
+	hasFailed := slices.ContainsFunc(w.book.nodes, func(other *node) bool {
 		return other.task.Point == hook && w.progressOf(other, host).Ending == progress.Failed
 	})
-	wasRunByRelease := slices.ContainsFunc(w.b.nodes, func(before *node) bool {
+	wasRunByRelease := slices.ContainsFunc(w.book.nodes, func(before *node) bool {
 		return before.matchingAfterHook() == hook && w.hasChanged(before, host)
 	})
 	return hasFailed && !wasRunByRelease

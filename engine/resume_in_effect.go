@@ -78,5 +78,5 @@ func (n *node) isCheckable(c *call) bool {
 
 // declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
 func (n *node) declaresState(f traits.Footprint) bool {
-	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.OutputsOfChange
+	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.IsCommand
 }

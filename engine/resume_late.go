@@ -26,24 +26,24 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 	}
 	_, reviewed := w.reviewed.LoadOrStore(pc.work(), true) // by the plan, or by an earlier attempt of this call
 	if reviewed || !n.isUserTask() || !c.runs() {
-		return w.checkOverwritten(n, c)
+		return w.refuseIfOverwritten(n, c)
 	}
 	switch {
 	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
-		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.fileOccasion(pc))
+		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.fileQuestionLabel(pc))
 		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
-	case w.hasOverwrittenAnswer(ctx, pc, resumed.decision):
-		w.overwritten.Store(pc.work(), true) // No choice is safe, so checkOverwritten refuses the call.
-	case w.confirmLostAnswer(ctx, pc, resumed).AnswerChanged:
-		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, currentAnswerPrefix)
+	case w.hasOverwrittenSecret(ctx, pc, resumed.decision):
+		w.overwritten.Store(pc.work(), true) // No choice is safe, so refuseIfOverwritten refuses the call.
+	case w.recoverLostAnswer(ctx, pc, resumed).AnswerChanged:
+		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix)
 		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, and this controller does not have that value")
 	}
-	return w.checkOverwritten(n, c)
+	return w.refuseIfOverwritten(n, c)
 }
 
 // recordLateDoubt keeps the next resume from retrying the refused call like any other failure.
 func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, occasion string) {
-	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: occasion}
+	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Label: occasion}
 	r.e.tell(ctx, "", "", progress.Chosen{LateDoubts: []progress.Choice{doubt}})
 }
 
@@ -56,10 +56,10 @@ func lateDoubtError(pc pastCall, saw string) error {
 	}}
 }
 
-// answerLateDoubts applies the user's choice, if there is one, to the doubts that earlier resumes have left open.
-func (w *pastWork) answerLateDoubts() {
+// applyChoiceToLateDoubts applies the user's choice, if there is one, to the doubts that earlier resumes have left open.
+func (w *pastWork) applyChoiceToLateDoubts() {
 	for _, doubt := range w.LateDoubts {
-		if doubt.Action = w.e.cfg.OnDoubt.Action(); doubt.Action != resume.Ask {
+		if doubt.Action = w.engine.cfg.OnDoubt.Action(); doubt.Action != resume.Ask {
 			w.addChoice(doubt)
 		}
 	}
@@ -68,12 +68,12 @@ func (w *pastWork) answerLateDoubts() {
 // addLateDoubts lists those doubts in the plan, even if this plan cannot evaluate their calls either.
 func (w *pastWork) addLateDoubts() {
 	for _, doubt := range w.LateDoubts {
-		n := w.b.byPath(doubt.Step)
+		n := w.book.byPath(doubt.Step)
 		if n == nil { // An edit has removed the task.
 			continue
 		}
 		item := resume.Item{Decision: doubt.Decision, Work: n.task.Name, Host: doubt.Host}
-		item.Action = w.e.cfg.OnDoubt.Action()
+		item.Action = w.engine.cfg.OnDoubt.Action()
 		if doubt.Item != "" {
 			item.Work += "[" + doubt.Item + "]"
 		}

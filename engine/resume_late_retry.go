@@ -17,10 +17,10 @@ import (
 //	C  adds a line to app.conf
 //
 // To run B again would discard the line of C, so B stays finished (keepsFileDespiteRetry). Only if the retry gives B other
-// arguments does B run again (hasNewArguments), and then C does too (writeSameFile). A node is a task of the runbook.
+// arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile). A node is a task of the runbook.
 
 // isPartOfLateRetry reports whether the task with this path is such a failed task, or builds on one: A, B or C.
-func (w *pastWork) isPartOfLateRetry(path string) bool { return w.retried[path] }
+func (w *pastWork) isPartOfLateRetry(path string) bool { return w.lateRetries[path] }
 
 // keepsFileDespiteRetry reports whether task n (B) has written a file, and the task earlier (A) is part of a late retry.
 // w is nil in a new run.
@@ -28,13 +28,13 @@ func (w *pastWork) keepsFileDespiteRetry(earlier, n *node, host string) bool {
 	if w == nil || !w.isPartOfLateRetry(earlier.task.Path) || !n.writesFiles() {
 		return false
 	}
-	_, t := w.taskOn(n, host)
+	_, t := w.hostAndProgressOf(n, host)
 	return t.Ending == progress.Completed
 }
 
-// hasNewArguments reports whether a late retry may give other arguments to a task (B) that has written a file. pc is that
+// lateRetryAltersArguments reports whether a late retry may give other arguments to a task (B) that has written a file. pc is that
 // task on one host, with its recorded progress.
-func (w *pastWork) hasNewArguments(pc pastCall) bool {
+func (w *pastWork) lateRetryAltersArguments(pc pastCall) bool {
 	n := pc.node
 	if !w.isPartOfLateRetry(n.task.Path) || !n.writesFiles() || !pc.recorded.IsDone() || !pc.call.runs() {
 		return false
@@ -44,7 +44,7 @@ func (w *pastWork) hasNewArguments(pc pastCall) bool {
 	}
 	// The arguments cannot be compared. Assume that they differ if they use the output of a retried task.
 	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
-		return w.isPartOfLateRetry(r.Path) && w.b.byPath(r.Path).outputsUsed()
+		return w.isPartOfLateRetry(r.Path) && w.book.byPath(r.Path).outputsUsed()
 	})
 }
 

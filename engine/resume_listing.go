@@ -23,7 +23,7 @@ type decisionKey struct {
 func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	w := p.b.past           // nil in a new run
 	isTrialPlan := p.weighs // It only finds out whether a host has work, and is not shown.
-	keepsOldFailure := r.failure != nil
+	keepsOldFailure := r.replayedFailure != nil
 	if w == nil || isTrialPlan || keepsOldFailure {
 		return
 	}
@@ -48,7 +48,7 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 // decisionToList adjusts a decision, which was made before the call was planned, to what the plan hp has found. A call that
 // neither had nor has anything to do is not listed.
 func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPlan) (_ resume.Decision, isListed bool) {
-	_, recorded := w.taskOn(n, hp.Host)
+	_, recorded := w.hostAndProgressOf(n, hp.Host)
 	switch decision.Reason {
 	case simplyPlannedAgain, resume.Failed:
 		wasStarted := recorded.Latest() > 0
@@ -60,7 +60,7 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 		if hasWorkAgain { // So the work was reverted, and the plan restores it.
 			decision = resume.Decide(resume.History{Finished: true, WorkReverted: true}, resume.ChoiceStartOver)
 		}
-		hadWork := recorded.BegunItems[hp.Item] && n.causesWork() // Checks and drains do not count.
+		hadWork := recorded.BegunItems[hp.Item] && n.affectsLaterTasks() // Checks and drains do not count.
 		return decision, hadWork
 	case resume.FollowsChange, resume.Edited, resume.Undone, resume.CleanedUp: // The call starts over.
 		return decision, hp.mayChange()

@@ -14,19 +14,19 @@ import (
 // The journal identifies the for_each items of a list by their positions. If the list [a, b] has become [b] before a resume,
 // "item 0 is finished" would wrongly apply to b. This file has three independent defences against such shifts:
 //
-//   - hasNewList notices that a list may have shifted although nobody has edited it.
+//   - loopListMayHaveShifted notices that a list may have shifted although nobody has edited it.
 //   - resultOfMovedItem recognises a finished command at its new position, so that it does not run twice.
 //   - checkSameLoopItem refuses a shift in a loop that calls a whole runbook for each item.
 //
 // Each gets a pastCall: a task evaluated for one host and item, with the task's recorded progress.
 
-// hasNewList reports whether the task loops over a list that comes from a read-only command, and the resume uses a new
+// loopListMayHaveShifted reports whether the task loops over a list that comes from a read-only command, and the resume uses a new
 // output of that command.
-func (w *pastWork) hasNewList(pc pastCall) bool {
+func (w *pastWork) loopListMayHaveShifted(pc pastCall) bool {
 	if pc.node.task.Items == nil || !pc.call.runs() || !w.loopsOverNewOutput(pc) {
 		return false
 	}
-	items, _, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, pc.scope.Results)
+	items, _, _ := w.engine.itemsOf(w.book, pc.node, pc.call.host, pc.scope.Results)
 	for i, item := range items {
 		if item.Key != strconv.Itoa(i) { // It is a map, whose keys do not shift.
 			return false
@@ -39,14 +39,14 @@ func (w *pastWork) hasNewList(pc pastCall) bool {
 func (w *pastWork) loopsOverNewOutput(pc pastCall) bool {
 	unchanged := maps.Clone(pc.scope.Results)
 	for _, choice := range w.listChoices() { // The journal records the use of each new output as a choice.
-		if read := w.b.byPath(choice.Step); read != nil && usesCurrentAnswer(choice) {
+		if read := w.book.byPath(choice.Step); read != nil && choiceRepeatsRead(choice) {
 			delete(unchanged, read.task.Name)
 		}
 	}
 	if len(unchanged) == len(pc.scope.Results) {
 		return false
 	}
-	_, unknown, _ := w.e.itemsOf(w.b, pc.node, pc.call.host, unchanged)
+	_, unknown, _ := w.engine.itemsOf(w.book, pc.node, pc.call.host, unchanged)
 	return unknown != nil
 }
 
@@ -71,14 +71,14 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 // oldKeyOfCommand finds the key under which the same command has run, by the digest of its arguments. Several items may
 // have that command. If it ran as items 1 and 2 and is now items 0 and 1, then 1 has kept its key, and 0 is paired with 2.
 func (w *pastWork) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
-	digest := w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
-	oldKeys := slices.Clone(pc.recorded.MadeWith[digest])
+	digest := w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	oldKeys := slices.Clone(pc.recorded.ItemsByIdentity[digest])
 	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
 		return "", false // The command has not run, or must run again anyway.
 	}
 	var newKeys []string
 	for _, other := range w.callsOf(pc.node, pc.call.host, pc.scope.Results) {
-		if !other.call.runs() || w.b.identities.Compare(digest, other.call.args) != identity.Same {
+		if !other.call.runs() || w.book.identities.Compare(digest, other.call.args) != identity.Same {
 			continue
 		}
 		if kept := slices.Index(oldKeys, other.call.item); kept >= 0 {
@@ -99,7 +99,7 @@ func (w *pastWork) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
 func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) error {
 	n := pc.node
 	isCalledInLoop := n.task.LoopItem != nil
-	staysFinished := w.e.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver
+	staysFinished := w.engine.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver
 	if !isCalledInLoop || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
 		return nil
 	}

@@ -15,19 +15,19 @@ import (
 
 // needsOutput reports whether remaining work may use the output that task n had on a host.
 func (w *pastWork) needsOutput(n *node, host string) bool {
-	return n.outputsUsed() && slices.ContainsFunc(w.b.usersOf(n), func(consumer *node) bool {
+	return n.outputsUsed() && slices.ContainsFunc(w.book.usersOf(n), func(consumer *node) bool {
 		return !consumer.isDeselected() && w.consumerNeedsOutput(consumer, n, host)
 	})
 }
 
 // consumerNeedsOutput reports whether a consumer may still be evaluated with the output that source had on a host.
 func (w *pastWork) consumerNeedsOutput(consumer, source *node, host string) bool {
-	consumerHosts, hostsUnknown, _ := w.e.hostsOf(w.b, consumer, Scope{})
-	_, itemsKnown := consumer.inventoryItems(w.b.host(host))
+	consumerHosts, hostsUnknown, _ := w.engine.hostsOf(w.book, consumer, Scope{})
+	_, itemsKnown := consumer.inventoryItems(w.book.host(host))
 	if hostsUnknown != nil || !itemsKnown {
 		return true // Its hosts or items depend on results, so it cannot be shown to be finished.
 	}
-	if w.b.repeatsOnResume(consumer) || w.Temporary[consumer.task.Path] {
+	if w.book.repeatsOnResume(consumer) || w.Temporary[consumer.task.Path] {
 		return true // Hooks and temporary changes run again even if they are finished.
 	}
 	bothRunPerHost := source.hostKey(host) != "" && consumer.hostKey(host) != "" // Neither is run_once or cluster-wide.
@@ -36,21 +36,21 @@ func (w *pastWork) consumerNeedsOutput(consumer, source *node, host string) bool
 	}
 	for _, h := range consumerHosts {
 		// A finished consumer counts if remaining work needs its output in turn.
-		if _, recorded := w.taskOn(consumer, h); !recorded.IsDone() || w.needsOutput(consumer, h) {
+		if _, recorded := w.hostAndProgressOf(consumer, h); !recorded.IsDone() || w.needsOutput(consumer, h) {
 			return true
 		}
 	}
 	return false
 }
 
-// lacksUnneededOutput reports whether the output of a finished call is lost, and only finished tasks use it.
-func (w *pastWork) lacksUnneededOutput(pc pastCall) bool {
+// hasLostOutputOfFinishedWork reports whether the output of a finished call is lost, and only finished tasks use it.
+func (w *pastWork) hasLostOutputOfFinishedWork(pc pastCall) bool {
 	isLost := pc.node.outputsUsed() && w.itemResult(pc.node, pc.host, pc.call, pc.recorded).Outputs == cty.NilVal
 	return isLost && !w.needsOutput(pc.node, pc.host)
 }
 
 // continueWithoutOutput records that task n stays finished although its output is lost.
-func (w *pastWork) continueWithoutOutput(n *node) { w.unneeded.Store(n.task.Path, true) }
+func (w *pastWork) continueWithoutOutput(n *node) { w.unneededOutputs.Store(n.task.Path, true) }
 
 // resultWithoutOutput handles the finished consumers of such a task. Their expressions fail for lack of the output, which is
 // harmless: they get their recorded result, and continue without an output themselves. applies is false for any other call.
@@ -58,9 +58,9 @@ func (w *pastWork) resultWithoutOutput(n *node, c *call) (_ HostResult, applies 
 	if !c.problems.HasErrors() {
 		return HostResult{}, false
 	}
-	host, t := w.taskOn(n, c.host)
+	host, t := w.hostAndProgressOf(n, c.host)
 	isUnneeded := func(r Ref) bool {
-		_, is := w.unneeded.Load(r.Path)
+		_, is := w.unneededOutputs.Load(r.Path)
 		return is
 	}
 	if !t.IsDone() || !slices.ContainsFunc(n.referencedResults(), isUnneeded) {

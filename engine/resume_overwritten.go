@@ -15,39 +15,39 @@ import (
 //
 // A read is a read-only task, and its answer is its output. A pastCall is a task on one host, with its recorded progress.
 
-// hasOverwrittenAnswer reports whether a read would now return a value that the run itself has written. Four things must hold.
-func (w *pastWork) hasOverwrittenAnswer(ctx context.Context, pc pastCall, decision resume.Decision) bool {
+// hasOverwrittenSecret reports whether a read would now return a value that the run itself has written. Four things must hold.
+func (w *pastWork) hasOverwrittenSecret(ctx context.Context, pc pastCall, decision resume.Decision) bool {
 	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
 	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile || ranOnOtherHost {
 		return false
 	}
 	// 1. The resume repeats the read in place of its first answer, whose digest is known.
-	isRepeated := w.readsAgainForFirstAnswer(pc, decision)
-	first := w.firstAnswerDigest(pc)
+	isRepeated := w.mustReproduceAnswer(pc, decision)
+	first := w.originalAnswerDigest(pc)
 	if !isRepeated || first == "" {
 		return false
 	}
 	// 2. The run has changed something after the read.
-	if !w.hasChangeAfter(pc, (*node).causesWork) && !w.mayHaveOverwritten(pc) {
+	if !w.hasChangeAfter(pc, (*node).affectsLaterTasks) && !w.mayHaveOverwritten(pc) {
 		return false
 	}
 	// 3. The read still succeeds.
-	now := w.e.checkCall(ctx, w.b, pc.node, pc.call)
+	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
 	if now.state != progress.Intact {
 		return false
 	}
 	// 4. Its answer differs, and has neither been changed since the run stopped, nor changes by itself.
-	present := w.b.answerDigest(pc.node, now.outputs)
+	present := w.book.answerDigest(pc.node, now.outputs)
 	atStop := w.answerAtStop(pc).Digest // "" if none was recorded
 	changedByPerson := atStop != "" && atStop != present
 	return present != first && !changedByPerson && w.isStableAnswer(ctx, pc, present)
 }
 
-// readsAgainForFirstAnswer reports whether the decision repeats the same read as before, so that later tasks expect its first answer.
-func (w *pastWork) readsAgainForFirstAnswer(pc pastCall, decision resume.Decision) bool {
+// mustReproduceAnswer reports whether the decision repeats the same read as before, so that later tasks expect its first answer.
+func (w *pastWork) mustReproduceAnswer(pc pastCall, decision resume.Decision) bool {
 	switch decision.Reason {
 	case resume.OutputLost:
-		return w.needsOutput(pc.node, pc.host) || w.e.cfg.OnDoubt == resume.ChoiceStartOver
+		return w.needsOutput(pc.node, pc.host) || w.engine.cfg.OnDoubt == resume.ChoiceStartOver
 	case resume.FollowsChange:
 		return w.isUnchangedRead(pc)
 	case resume.Failed: // The failure may be this file's refusal in an earlier resume, which a retry must not get around.
@@ -60,14 +60,14 @@ func (w *pastWork) readsAgainForFirstAnswer(pc pastCall, decision resume.Decisio
 // isStableAnswer drops the host's cached reads, and reads once more. It reports false if the answer no longer has the digest
 // present, as with a command that prints a new token every time.
 func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present string) bool {
-	machine := pc.node.actsOn(w.b, pc.host).Name
-	w.e.links.forgetReads(func(host string) bool { return host == machine })
-	again := w.e.checkCall(ctx, w.b, pc.node, pc.call)
-	return again.state != progress.Intact || w.b.answerDigest(pc.node, again.outputs) == present
+	machine := pc.node.actsOn(w.book, pc.host).Name
+	w.engine.links.forgetReads(func(host string) bool { return host == machine })
+	again := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
+	return again.state != progress.Intact || w.book.answerDigest(pc.node, again.outputs) == present
 }
 
-// checkOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.
-func (w *pastWork) checkOverwritten(n *node, c *call) error {
+// refuseIfOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.
+func (w *pastWork) refuseIfOverwritten(n *node, c *call) error {
 	if _, found := w.overwritten.Load(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}); !found {
 		return nil
 	}

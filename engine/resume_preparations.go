@@ -25,8 +25,8 @@ import (
 //
 // In this file, pc is the finished command on one host, a node is a task, and LastChange is a position in the journal.
 
-// noOccasionToAsk means that a reason does not apply.
-const noOccasionToAsk = ""
+// noQuestionLabel means that a reason does not apply.
+const noQuestionLabel = ""
 
 // addPreparation adds the three reasons to h, the facts from which the resume decides about the command.
 func (w *pastWork) addPreparation(h *callHistory, pc pastCall) {
@@ -36,10 +36,10 @@ func (w *pastWork) addPreparation(h *callHistory, pc pastCall) {
 	if w.isDecidedByGuard(pc) || w.mayBeReverted(pc.node, pc.host) { // The command's guard or its own block decides.
 		return
 	}
-	h.occasions[resume.MayHavePrepared] = w.failedBlockAfter(pc) + w.editedTaskAfter(pc) // Reasons 1 and 2 share a question.
-	h.occasions[resume.ChangesAfterFailure] = w.changesAfterFailure(pc)
-	h.MayHavePrepared = h.occasions[resume.MayHavePrepared] != noOccasionToAsk
-	h.ChangesAfterFailure = h.occasions[resume.ChangesAfterFailure] != noOccasionToAsk
+	h.labels[resume.MayHavePrepared] = w.failedBlockAfter(pc) + w.editedTaskAfter(pc) // Reasons 1 and 2 share a question.
+	h.labels[resume.ChangesAfterFailure] = w.changesAfterFailure(pc)
+	h.MayHavePrepared = h.labels[resume.MayHavePrepared] != noQuestionLabel
+	h.ChangesAfterFailure = h.labels[resume.ChangesAfterFailure] != noQuestionLabel
 }
 
 // isDecidedByGuard reports whether a command's guard (creates or unless) showed that its work was still in effect when the
@@ -56,36 +56,36 @@ func (w *pastWork) failedBlockAfter(pc pastCall) (occasion string) {
 		if key.Host != pc.host && !pc.node.once() { // A run_once command may have prepared any host.
 			continue
 		}
-		task := w.b.byPath(key.Step)
-		isInLaterBlock := task.index > pc.node.index && task.place.Outermost() != pc.node.enclosing.Outermost()
+		task := w.book.byPath(key.Step)
+		isInLaterBlock := task.index > pc.node.index && task.handlingBlocks.Outermost() != pc.node.enclosingBlocks.Outermost()
 		if isInLaterBlock {
 			latest = max(latest, attempt)
 		}
 	}
 	if latest <= w.StopsBefore(pc.recorded.LastChange) { // No block has failed since the command ran.
-		return noOccasionToAsk
+		return noQuestionLabel
 	}
 	return strconv.Itoa(latest)
 }
 
 // editedTaskAfter checks reason 2. The occasion is the digest of the edited arguments.
 func (w *pastWork) editedTaskAfter(pc pastCall) (occasion string) {
-	if !w.edited {
-		return noOccasionToAsk
+	if !w.runbookEdited {
+		return noQuestionLabel
 	}
-	for _, later := range w.b.nodes[pc.node.index+1:] {
-		isCommandOrFile := later.isGeneral() // as opposed to a task for a Proxmox VE object
+	for _, later := range w.book.nodes[pc.node.index+1:] {
+		isCommandOrFile := later.usesGeneralModule() // as opposed to a task for a Proxmox VE object
 		ranAfterCommand := w.progressOf(later, pc.host).LastChange >= pc.recorded.LastChange
 		if !isCommandOrFile || !ranAfterCommand || !w.mayLackPreparation(later, pc) {
 			continue
 		}
 		for _, item := range w.callsOf(later, pc.host, w.originalResults()) {
 			if item.recorded.IsDone() && w.compareArguments(item) == identity.Different {
-				return w.b.identities.Of(item.call.args, later.task.Sensitive)
+				return w.book.identities.Of(item.call.args, later.task.Sensitive)
 			}
 		}
 	}
-	return noOccasionToAsk
+	return noQuestionLabel
 }
 
 // mayLackPreparation takes task n for the conversion, and reports whether anything that could be the start has run after it.
@@ -98,25 +98,25 @@ func (w *pastWork) mayLackPreparation(n *node, pc pastCall) bool {
 	// If n is a command, the start could be any later command.
 	const anyItem = ""
 	hasRunCommand := func(task *node) bool {
-		isCommand := task.isGeneral() && task.isUserTask() && !task.writesFiles() && task.causesWork()
+		isCommand := task.usesGeneralModule() && task.isUserTask() && !task.writesFiles() && task.affectsLaterTasks()
 		return isCommand && w.progressOf(task, host).HasMade(anyItem)
 	}
-	if n.hasImperativeModule() && hasRunCommand(n) && slices.ContainsFunc(w.b.nodes[n.index+1:], hasRunCommand) {
+	if n.hasImperativeModule() && hasRunCommand(n) && slices.ContainsFunc(w.book.nodes[n.index+1:], hasRunCommand) {
 		return true
 	}
 	// If n shares a block with pc, the start could be any later task of that block that has changed more than a file.
-	block := n.place.Outermost()
-	return block == pc.node.place.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
+	block := n.handlingBlocks.Outermost()
+	return block == pc.node.handlingBlocks.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
 	})
 }
 
 // changesAfterFailure checks reason 3.
 func (w *pastWork) changesAfterFailure(pc pastCall) (occasion string) {
-	if !w.failed[pc.host] {
-		return noOccasionToAsk
+	if !w.failedHosts[pc.host] {
+		return noQuestionLabel
 	}
-	for _, later := range w.b.nodes[pc.node.index+1:] {
+	for _, later := range w.book.nodes[pc.node.index+1:] {
 		if !w.retriesAfterFailure(later, pc.host) || !later.isUserTask() {
 			continue
 		}
@@ -124,26 +124,26 @@ func (w *pastWork) changesAfterFailure(pc pastCall) (occasion string) {
 			return strconv.Itoa(w.StopsBefore(position))
 		}
 	}
-	return noOccasionToAsk
+	return noQuestionLabel
 }
 
 // retriesAfterFailure reports whether a task runs again because it has failed, or an assertion on its result has.
 func (w *pastWork) retriesAfterFailure(n *node, host string) bool {
 	if w.progressOf(n, host).Ending == progress.Failed {
-		return !w.shouldReplayFailure(n, host)
+		return !w.keepsOldFailure(n, host)
 	}
-	return w.failedCheckUses(n, host)
+	return w.hasFailedAssertionOn(n, host)
 }
 
 // lastReactionTo returns the journal position of the last change that may have cleaned up after task n, or 0 if there is none.
 func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
-	for _, later := range w.b.nodes[n.index+1:] {
+	for _, later := range w.book.nodes[n.index+1:] {
 		recorded := w.progressOf(later, host)
-		if hasMadeChange := len(recorded.Made) > 0 && later.causesWork(); !hasMadeChange {
+		if hasMadeChange := len(recorded.Made) > 0 && later.affectsLaterTasks(); !hasMadeChange {
 			continue
 		}
-		dependsOnResult := later.task.Condition != "" && w.b.refersToResult(later, n)
-		isCommandDespiteFailure := n.keepsGoing() && later.isGeneral() && !later.writesFiles()
+		dependsOnResult := later.task.Condition != "" && w.book.refersToResult(later, n)
+		isCommandDespiteFailure := n.keepsGoing() && later.usesGeneralModule() && !later.writesFiles()
 		if dependsOnResult || isCommandDespiteFailure {
 			position = max(position, recorded.LastChange)
 		}

@@ -12,20 +12,21 @@ import (
 
 // A resume may need the output of a finished task that was not saved, such as a generated password. The task (node) then runs
 // again to regenerate the output, and may return another value. This file tracks those tasks, and refuses the resume in the
-// two cases in which another value would do harm: checkGuardedUsers and checkCondition.
+// two cases in which another value would do harm: refuseIfGuardedCommandUsed and refuseIfConditionFlipped.
 
 // noteLostOutput records that task n regenerates its output, and warns once for each host.
 func (w *pastWork) noteLostOutput(n *node, host string) {
-	w.lost.Store(n.task.Path, true)
+	w.regeneratedOutputs.Store(n.task.Path, true)
 	if !n.warned(host + "\nlost") {
-		w.e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name + " runs again, and may return a different " +
+		w.engine.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name +
+			" runs again, and may return a different " +
 			"result. Its first output cannot be reused, because the output was secret, is stored on another controller, or came from different arguments"})
 	}
 }
 
 // regeneratesLostOutput reports whether noteLostOutput was called for the task with this path.
 func (w *pastWork) regeneratesLostOutput(path string) bool {
-	_, noted := w.lost.Load(path)
+	_, noted := w.regeneratedOutputs.Load(path)
 	return noted
 }
 
@@ -37,21 +38,21 @@ func (w *pastWork) usesLostOutput(n *node) bool {
 // getsNewOutput reports whether a rolling block uses an output that is regenerated before the block. All hosts need the new
 // value then, so none of them counts as finished. w is nil in a new run.
 func (w *pastWork) getsNewOutput(block *Rolling) bool {
-	isRegeneratedOutside := func(r Ref) bool { return w.regeneratesLostOutput(r.Path) && w.b.byPath(r.Path).block != block }
-	return w != nil && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
+	isRegeneratedOutside := func(r Ref) bool { return w.regeneratesLostOutput(r.Path) && w.book.byPath(r.Path).block != block }
+	return w != nil && slices.ContainsFunc(w.book.nodes, func(n *node) bool {
 		return n.block == block && slices.ContainsFunc(n.referencedResults(), isRegeneratedOutside)
 	})
 }
 
-// checkGuardedUsers refuses to regenerate an output that a guarded command (one with creates or unless) has already used.
+// refuseIfGuardedCommandUsed refuses to regenerate an output that a guarded command (one with creates or unless) has already used.
 // That command would not run with the new value, so a database and its client could end up with different passwords.
 // c is task n evaluated for one host, and f is its footprint.
-func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error {
-	isCommand, hasGuard := f.OutputsOfChange, f.Reads != traits.Nothing
+func (w *pastWork) refuseIfGuardedCommandUsed(n *node, c *call, f traits.Footprint) error {
+	isCommand, hasGuard := f.IsCommand, f.Reads != traits.Nothing
 	if !isCommand || hasGuard { // Only a command without a guard is sure to run again.
 		return nil
 	}
-	for _, consumer := range w.b.usersOf(n) {
+	for _, consumer := range w.book.usersOf(n) {
 		for _, host := range w.hostsOf[consumer.task.Path] {
 			getsThisOutput := host == c.host || n.once()
 			if getsThisOutput && w.hasRunGuardedCommand(consumer, host) {
@@ -71,20 +72,20 @@ func (w *pastWork) checkGuardedUsers(n *node, c *call, f traits.Footprint) error
 
 // hasRunGuardedCommand reports whether task n is a guarded command that has made a change on the host.
 func (w *pastWork) hasRunGuardedCommand(n *node, host string) bool {
-	if _, recorded := w.taskOn(n, host); len(recorded.Made) == 0 || w.b.host(host) == nil {
+	if _, recorded := w.hostAndProgressOf(n, host); len(recorded.Made) == 0 || w.book.host(host) == nil {
 		return false
 	}
-	args, _ := n.argumentsOf(Scope{Host: w.b.host(host)})
+	args, _ := n.argumentsOf(Scope{Host: w.book.host(host)})
 	f := footprintOf(args)
-	isCommand, hasGuard := f.OutputsOfChange, f.Reads != traits.Nothing
+	isCommand, hasGuard := f.IsCommand, f.Reads != traits.Nothing
 	return isCommand && hasGuard
 }
 
-// checkCondition refuses the resume if a task has already started, but a regenerated output makes its condition false.
+// refuseIfConditionFlipped refuses the resume if a task has already started, but a regenerated output makes its condition false.
 // Skipping the task would also skip the tasks that must follow it. After an edit of the runbook, the skip may be intended.
-func (w *pastWork) checkCondition(n *node, c *call, t progress.Task) error {
+func (w *pastWork) refuseIfConditionFlipped(n *node, c *call, t progress.Task) error {
 	isSkippedNow, hasStarted := c.skip != "", t.BegunItems[c.item]
-	if !isSkippedNow || !hasStarted || w.e.cfg.Edited {
+	if !isSkippedNow || !hasStarted || w.engine.cfg.Edited {
 		return nil
 	}
 	for _, ref := range n.referencedResults() {

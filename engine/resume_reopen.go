@@ -25,7 +25,7 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 		return false
 	case resume.FollowsChange: // Not every earlier change is a reason to work on a finished host again.
 		userChoseToStartOver := w.callStartsOver(pc)
-		return userChoseToStartOver || slices.ContainsFunc(w.b.nodes[:n.index], func(earlier *node) bool {
+		return userChoseToStartOver || slices.ContainsFunc(w.book.nodes[:n.index], func(earlier *node) bool {
 			return w.isCorrectionFor(pc, earlier, fresh)
 		})
 	default: // For example, the command itself was edited.
@@ -43,8 +43,8 @@ func (w *pastWork) isCorrectionFor(pc pastCall, earlier *node, fresh *freshChang
 		return false
 	}
 	const anyHost = ""
-	runbookEdited := w.edited
-	if runbookEdited && w.b.refersToResult(pc.node, earlier) && fresh.has(earlier, anyHost) {
+	runbookEdited := w.runbookEdited
+	if runbookEdited && w.book.refersToResult(pc.node, earlier) && fresh.has(earlier, anyHost) {
 		return true // The call uses a result that the edit may have changed.
 	}
 	changesHostNow := fresh.has(earlier, pc.host)

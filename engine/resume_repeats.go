@@ -14,8 +14,8 @@ import (
 // cannot distinguish the two cases, and asks the user. The question has the reason resume.MayFollow, and takes three steps:
 //
 //  1. For each call that it plans, the planner notes why the call makes changes (recordCauseOfWork).
-//  2. At a finished command, it looks at the causes before it (isRepeatInDoubt), and asks (decideOnFollowing).
-//  3. The run and later resumes follow the recorded choice (decideOnRepetition, staysFinished).
+//  2. At a finished command, it looks at the causes before it (isRepeatInDoubt), and asks (askWhetherToRepeat).
+//  3. The run and later resumes follow the recorded choice (preventUnwantedRepeat, userDeclinedRepeat).
 //
 // A node is a task, and a call is a task evaluated for one host and item.
 
@@ -32,15 +32,15 @@ const (
 
 // recordCauseOfWork classifies the planned changes of a call, and stores the result in w.causes.
 func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
-	if !n.causesWork() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
+	if !n.affectsLaterTasks() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
 		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
-	_, recorded := w.taskOn(n, hp.Host)
+	_, recorded := w.hostAndProgressOf(n, hp.Host)
 	key := progress.Key{Step: n.task.Path, Host: hp.Host}
 	hasChanges := len(acts(hp.Changes)) > 0
 	mayChange := hasChanges || hp.Deferred != "" // A deferred call is planned only during the run.
 	// A task without a record is new, unless its block has cleaned up and thereby dropped the record.
-	isAdded := w.edited && recorded.Latest() == 0 && decision.Reason != resume.CleanedUp
+	isAdded := w.runbookEdited && recorded.Latest() == 0 && decision.Reason != resume.CleanedUp
 	switch {
 	case isAdded && mayChange, hasChanges && w.wasLeftInEffect(n, decision, hp):
 		w.causes.LoadOrStore(key, laterWorkInDoubt) // laterWorkFollows from another item takes precedence
@@ -51,7 +51,7 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 
 // wasLeftInEffect reports whether the run has left a call's work in place, so that a planned change restores that work.
 func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPlan) bool {
-	host, recorded := w.taskOn(n, hp.Host)
+	host, recorded := w.hostAndProgressOf(n, hp.Host)
 	switch decision.Reason {
 	case resume.Finished:
 		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
@@ -72,14 +72,14 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 	if !w.isStillValid(n, pc.host, pc.recorded.MadeAt(pc.call.item)) { // it has not run, or is already due again
 		return false
 	}
-	if w.failedCheckUses(n, pc.host) { // it is retried in any case
+	if w.hasFailedAssertionOn(n, pc.host) { // it is retried in any case
 		return false
 	}
 	// One certain cause settles the matter, however many doubtful ones there are.
 	const anyHost = ""
-	for _, earlier := range w.b.nodes[:n.index] {
+	for _, earlier := range w.book.nodes[:n.index] {
 		cause, _ := w.causes.Load(progress.Key{Step: earlier.task.Path, Host: pc.host})
-		usesNewResult := fresh.has(earlier, anyHost) && w.b.refersToResult(n, earlier)
+		usesNewResult := fresh.has(earlier, anyHost) && w.book.refersToResult(n, earlier)
 		if cause == laterWorkFollows || usesNewResult {
 			return false
 		}
@@ -88,18 +88,20 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 	return inDoubt
 }
 
-// decideOnFollowing applies the user's choice on whether to repeat a finished command, or marks the call as needing
+// askWhetherToRepeat applies the user's choice on whether to repeat a finished command, or marks the call as needing
 // that choice. Only the planner calls it. The run follows the recorded choice.
-func (w *pastWork) decideOnFollowing(pc pastCall) resume.Decision {
-	return w.decide(pc, resume.History{Finished: true, MayFollow: true}, occasions{resume.MayFollow: w.occasionOfThisResume()})
+func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
+	return w.decideWithChoice(pc, resume.History{Finished: true, MayFollow: true}, questionLabels{resume.MayFollow: w.labelOfThisResume()})
 }
 
-// occasionOfThisResume labels a choice with the number of stops so far. After another stop, the user is asked again.
-func (w *pastWork) occasionOfThisResume() string { return strconv.Itoa(w.StopsBefore(thisProcess)) }
+// labelOfThisResume labels a choice with the number of stops so far. After another stop, the user is asked again.
+func (w *pastWork) labelOfThisResume() string {
+	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
+}
 
-// decideOnRepetition keeps a command from being repeated against the user's choice, or merely because its task was renamed.
+// preventUnwantedRepeat keeps a command from being repeated against the user's choice, or merely because its task was renamed.
 // h has the facts about the call. If applies is false, the ordinary rules decide.
-func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
+func (w *pastWork) preventUnwantedRepeat(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
 	if isRepeatedAnyway := h.CleanedUp || w.callStartsOver(pc); isRepeatedAnyway {
 		return resume.Decision{}, false
 	}
@@ -107,7 +109,7 @@ func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.D
 		return w.decideOnRenamedCommand(pc, h), true
 	}
 	hasRunUnedited := !h.Edited && pc.recorded.HasMade(pc.call.item)
-	if hasRunUnedited && w.staysFinished(pc.node, pc.host, thisProcess) {
+	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, positionOfThisProcess) {
 		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
 	}
 	return resume.Decision{}, false
@@ -116,15 +118,15 @@ func (w *pastWork) decideOnRepetition(pc pastCall, h resume.History) (_ resume.D
 // decideOnRenamedCommand asks about a command that has run under another task name, as it would about a possible edit. The
 // choice holds until the arguments change. If the command follows a new change, it holds only for this resume.
 func (w *pastWork) decideOnRenamedCommand(pc pastCall, h resume.History) resume.Decision {
-	occasion := w.occasionOfThisResume()
+	occasion := w.labelOfThisResume()
 	if !h.FollowsChange {
-		occasion = w.b.identities.Of(pc.call.args, pc.node.task.Sensitive)
+		occasion = w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
 	}
-	return w.decide(pc, resume.History{Finished: true, EditUnknown: true}, occasions{resume.EditUnknown: occasion})
+	return w.decideWithChoice(pc, resume.History{Finished: true, EditUnknown: true}, questionLabels{resume.EditUnknown: occasion})
 }
 
-// staysFinished reports whether the user has chosen not to repeat a command after the change at this journal position.
-func (w *pastWork) staysFinished(n *node, host string, position int) bool {
+// userDeclinedRepeat reports whether the user has chosen not to repeat a command after the change at this journal position.
+func (w *pastWork) userDeclinedRepeat(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow
 		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)

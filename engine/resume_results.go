@@ -20,7 +20,7 @@ func (w *pastWork) resultOf(n *node, host string) HostResult {
 		return HostResult{Status: stored.Status, Failed: true, Error: text, Outputs: stored.outputs()}
 	}
 	if w != nil && n.task.Items == nil {
-		if subject, t := w.taskOn(n, host); t.IsDone() {
+		if subject, t := w.hostAndProgressOf(n, host); t.IsDone() {
 			return w.itemResult(n, subject, &call{}, t)
 		}
 	}
@@ -29,7 +29,7 @@ func (w *pastWork) resultOf(n *node, host string) HostResult {
 
 // itemResult rebuilds the result of a call from the journal and the stored outputs.
 func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) HostResult {
-	r := HostResult{Status: event.OK, Outputs: w.e.loadOutputs(n, approvedKey{n.task.Path, host, c.item})}
+	r := HostResult{Status: event.OK, Outputs: w.engine.loadOutputs(n, approvedKey{n.task.Path, host, c.item})}
 	switch {
 	case t.ChangedItems[c.item] && n.spec.Purpose != module.Check && !n.neverChanges(c):
 		r.Status = event.Changed
@@ -40,8 +40,8 @@ func (w *pastWork) itemResult(n *node, host string, c *call, t progress.Task) Ho
 	return r
 }
 
-// endingOf is how a task has ended on a host, without its outputs. It reports false unless the task changed or failed.
-func (w *pastWork) endingOf(n *node, host string) (HostResult, bool) {
+// changeOrFailureOf is how a task has ended on a host, without its outputs. It reports false unless the task changed or failed.
+func (w *pastWork) changeOrFailureOf(n *node, host string) (HostResult, bool) {
 	t := w.progressOf(n, host)
 	changed := t.ChangedItems[""] && n.spec.Purpose != module.Check // The key "" stands for the whole task.
 	if t.Ending == progress.Failed {
@@ -50,8 +50,8 @@ func (w *pastWork) endingOf(n *node, host string) (HostResult, bool) {
 	return HostResult{Status: event.Changed, Changed: true}, changed && t.IsDone()
 }
 
-// taskOn is the progress of a task for a host. For a run_once task, it is that of the host that has run it.
-func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task) {
+// hostAndProgressOf is the progress of a task for a host. For a run_once task, it is that of the host that has run it.
+func (w *pastWork) hostAndProgressOf(n *node, host string) (subject string, t progress.Task) {
 	t = w.progressOf(n, host)
 	if !n.once() {
 		return host, t
@@ -72,7 +72,7 @@ func (w *pastWork) taskOn(n *node, host string) (subject string, t progress.Task
 // hasRepairedFailure reports whether a task of a rolling block has failed on a host, and a later task handles that
 // failure.
 func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
-	return w != nil && w.failed[host] && slices.ContainsFunc(w.b.nodes, func(n *node) bool {
+	return w != nil && w.failedHosts[host] && slices.ContainsFunc(w.book.nodes, func(n *node) bool {
 		return n.block == block && n.repaired && w.progressOf(n, host).Ending == progress.Failed
 	})
 }

@@ -22,7 +22,7 @@ import (
 func (w *pastWork) reuseResult(pc pastCall) resumption {
 	n := pc.node
 	if failure := w.failureToReplay(n, pc.call); failure != nil { // The call fails as before, without another try.
-		return resumption{failure: failure}
+		return resumption{replayedFailure: failure}
 	}
 	if pc.hasNoRecord() { // The run has not reached the call.
 		return resumption{}
@@ -30,9 +30,9 @@ func (w *pastWork) reuseResult(pc pastCall) resumption {
 	hasRun := pc.recorded.IsDone() && pc.recorded.Ending == progress.Completed
 	if n.once() && !hasRun && w.hasFinishedHost(n, pc.call.host) {
 		// Leave a run_once task to a host that its rolling block has yet to finish.
-		return resumption{superseded: true, result: HostResult{Status: event.Skipped}}
+		return resumption{skipped: true, result: HostResult{Status: event.Skipped}}
 	}
-	if w.failedCheckUses(n, pc.host) {
+	if w.hasFailedAssertionOn(n, pc.host) {
 		return w.repeatCall(pc, decisionToRetry())
 	}
 	return w.reuseOutputs(pc)
@@ -47,28 +47,28 @@ func (w *pastWork) reuseOutputs(pc pastCall) resumption {
 	hasActed := r.result.Changed || r.ranUnchanged
 
 	footprint := footprintOf(c.args)
-	hadOutputs := r.result.Status != event.Skipped && (hasActed || !footprint.OutputsOfChange) // A command has outputs only if it ran.
+	hadOutputs := r.result.Status != event.Skipped && (hasActed || !footprint.IsCommand) // A command has outputs only if it ran.
 	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
 	// After an edit, even finished tasks need the outputs, so that their arguments can be compared. That is not worth
 	// repeating a command, though.
-	neededToDetectEdits := w.e.cfg.Edited && !n.isImperative(c.args)
+	neededToDetectEdits := w.engine.cfg.Edited && !n.isImperative(c.args)
 
 	laterWork := w.findSupersession(pc) // Would a new plan be misled by the run's own later changes?
 	switch {
 	case !outputsLost:
-		r.superseded = laterWork.supersedes
-		r.doubt = laterWork.assumedCause
+		r.skipped = laterWork.supersedes
+		r.assumedCause = laterWork.assumedCause
 		r.made = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
 	case !laterWork.supersedes && !hasActed:
 		// Planning the call again produces the outputs, and repeats nothing.
 	case !neededToDetectEdits && pc.recorded.IsDone() && !w.needsOutput(n, pc.host):
 		// Nothing needs the outputs, so skip the call.
 		w.continueWithoutOutput(n)
-		r.superseded = true
+		r.skipped = true
 	default:
 		// Run the call again with a warning, or refuse if a different output would do harm.
 		r.decision = resume.Decide(resume.History{Finished: true, OutputLost: true}, withoutUserChoice)
-		r.problem = cmp.Or(r.problem, w.checkGuardedUsers(n, c, footprint))
+		r.refusal = cmp.Or(r.refusal, w.refuseIfGuardedCommandUsed(n, c, footprint))
 		w.noteLostOutput(n, pc.host)
 	}
 	return r
@@ -84,13 +84,13 @@ func (w *pastWork) isChangeAlreadyMade(pc pastCall, changeID string) bool {
 	return w.isStillValid(pc.node, hostThen, pc.recorded.Made[changeID])
 }
 
-// failedCheckUses reports whether an assertion has failed on the result of task n, and the run has ended rather than
+// hasFailedAssertionOn reports whether an assertion has failed on the result of task n, and the run has ended rather than
 // crashed. Somebody may have fixed the cause, so that result must not be used again.
-func (w *pastWork) failedCheckUses(n *node, host string) bool {
-	if n.task.Unreferenced || len(w.failed) == 0 {
+func (w *pastWork) hasFailedAssertionOn(n *node, host string) bool {
+	if n.task.Unreferenced || len(w.failedHosts) == 0 {
 		return false
 	}
-	for _, consumer := range w.b.usersOf(n) {
+	for _, consumer := range w.book.usersOf(n) {
 		if consumer.spec.Purpose != module.Check || !n.outputsUsed() {
 			continue
 		}

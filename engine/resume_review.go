@@ -67,10 +67,10 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, r resumpti
 		return r
 	}
 
-	lost := w.confirmLostAnswer(ctx, pc, r)
-	if lost.overwritten || w.hasOverwrittenAnswer(ctx, pc, r.decision) { // finding 2
+	lost := w.recoverLostAnswer(ctx, pc, r)
+	if lost.overwritten || w.hasOverwrittenSecret(ctx, pc, r.decision) { // finding 2
 		w.overwritten.Store(pc.work(), true)
-		r.problem = w.checkOverwritten(pc.node, pc.call)
+		r.refusal = w.refuseIfOverwritten(pc.node, pc.call)
 		return r
 	}
 	if lost.AnswerChanged { // finding 3
@@ -81,7 +81,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, r resumpti
 	}
 
 	if r.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh) { // finding 4
-		r.decision = w.decideOnFollowing(pc)
+		r.decision = w.askWhetherToRepeat(pc)
 		if r.decision.Action == resume.StartOver {
 			return r
 		}
@@ -98,10 +98,10 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, r resumpt
 		return r // This host cannot show whether the work is in effect.
 	}
 	if r.decision.Reason == resume.OutputLost {
-		return p.decideOnExternalChange(pc, r, w.compareLostAnswer(ctx, pc))
+		return p.decideOnExternalChange(pc, r, w.findExternalChangeByDigest(ctx, pc))
 	}
 	hasRun := r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	isPlannedAgain := !r.superseded // That plan would show a difference by itself.
+	isPlannedAgain := !r.skipped // That plan would show a difference by itself.
 	if hasRun && !isPlannedAgain {
 		return p.decideOnExternalChange(pc, r, w.findExternalChange(ctx, pc, r))
 	}
@@ -113,17 +113,17 @@ func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found extern
 	w := p.b.past
 	found.Finished = true
 	question := resume.Decide(found.History, withoutUserChoice).Reason
-	occasion := w.occasionOfExternalChange(pc, found)
-	decision := w.decide(pc, found.History, occasions{question: occasion}) // This also records the user's choice.
+	occasion := w.labelOfExternalChange(pc, found)
+	decision := w.decideWithChoice(pc, found.History, questionLabels{question: occasion}) // This also records the user's choice.
 	if needsNoQuestion := decision.Reason == resume.Finished; needsNoQuestion {
-		userHasChosen := w.e.cfg.OnDoubt != withoutUserChoice
+		userHasChosen := w.engine.cfg.OnDoubt != withoutUserChoice
 		if !found.repeatsRead || !userHasChosen {
 			return r
 		}
 		// This read's new output is harmless alone, but may matter together with one that the user was asked about.
 		// So record that it is used too.
 		decision.Reason = resume.AnswerChanged
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: occasion})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: occasion})
 	}
 	// r does not reflect a choice that was recorded above, so compute it again, and add what the plan shows to the user.
 	r = w.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
@@ -132,15 +132,15 @@ func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found extern
 	r.newValue = found.newValue
 	r.oldLost = found.oldLost
 	r.keepsOld = found.keepsOld && decision.Action != resume.StartOver
-	r.doubt = nil // What the host has shown replaces the journal's guess at a cause.
+	r.assumedCause = nil // What the host has shown replaces the journal's guess at a cause.
 	return r
 }
 
-// occasionOfExternalChange returns the label that is stored with the user's choice. The choice holds until the label changes:
+// labelOfExternalChange returns the label that is stored with the user's choice. The choice holds until the label changes:
 // when the read has run again, or else when the run stops again and checks the call.
-func (w *pastWork) occasionOfExternalChange(pc pastCall, found externalChange) string {
+func (w *pastWork) labelOfExternalChange(pc pastCall, found externalChange) string {
 	if found.repeatsRead {
-		return currentAnswerPrefix + strconv.Itoa(pc.recorded.End)
+		return repeatedReadPrefix + strconv.Itoa(pc.recorded.End)
 	}
 	return strconv.Itoa(w.CheckCount[pc.work()])
 }

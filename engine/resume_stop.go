@@ -48,7 +48,7 @@ func (r *run) checkFinishedWork(ctx context.Context) {
 func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Check) {
 	for _, n := range r.b.tasksToCheckAtStop() {
 		for _, done := range r.finishedCalls(n, host) {
-			if n.isCheckable(done.c) || n.task.NeedsFacts {
+			if n.isCheckable(done.call) || n.task.NeedsFacts {
 				checks = append(checks, r.checkItem(ctx, n, done))
 			}
 		}
@@ -61,7 +61,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 func (b *book) tasksToCheckAtStop() []*node {
 	var states, commands []*node
 	for _, n := range b.nodes {
-		isForProxmoxObject, isClusterWide := !n.isGeneral(), n.whole()
+		isForProxmoxObject, isClusterWide := !n.usesGeneralModule(), n.whole()
 		if isForProxmoxObject || isClusterWide {
 			continue
 		}
@@ -89,7 +89,7 @@ func (r *run) finishedCalls(n *node, host string) []performedCall {
 
 // checkItem checks one finished call, and returns the entry for the journal. It also stores the output of a read-only task.
 func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progress.Check {
-	c := done.c
+	c := done.call
 	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
 	// The run may have changed host facts that the arguments use, such as the kernel version. Record the digest of the
 	// arguments as they are now, or a resume would mistake the difference for an edit.
@@ -100,7 +100,7 @@ func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progre
 			check.Identity = r.b.identities.Of(c.args, n.task.Sensitive)
 		}
 	}
-	if !n.isCheckable(done.c) {
+	if !n.isCheckable(done.call) {
 		return check
 	}
 	result := r.e.checkCall(ctx, r.b, n, c)

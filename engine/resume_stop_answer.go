@@ -13,10 +13,10 @@ import (
 
 // storedAnswer is the answer of a read when the run stopped. An answer that may be secret has no Outputs.
 type storedAnswer struct {
-	// Stop is 1 for the first stop that has repeated the read, and so on. It shows whether another controller has a later answer.
-	Stop    int             `json:"stop"`
-	Digest  string          `json:"digest"`
-	Outputs json.RawMessage `json:"outputs,omitempty"`
+	// CheckNumber is 1 for the first stop that has repeated the read, and so on. It shows whether another controller has a later answer.
+	CheckNumber int             `json:"stop"`
+	Digest      string          `json:"digest"`
+	Outputs     json.RawMessage `json:"outputs,omitempty"`
 }
 
 func (a storedAnswer) outputs() cty.Value { return decodeOutputs(a.Outputs) }
@@ -25,7 +25,7 @@ func (a storedAnswer) outputs() cty.Value { return decodeOutputs(a.Outputs) }
 // controllers can read too, or "" if the answer may be secret.
 func (r *run) storeAnswerAtStop(n *node, c *call, work progress.Work, outputs cty.Value) (checksum string) {
 	outputs = r.e.withoutSecretStderr(n, outputs)
-	answer := storedAnswer{Digest: r.b.answerDigest(n, outputs), Stop: r.b.past.checkCount(work) + 1}
+	answer := storedAnswer{Digest: r.b.answerDigest(n, outputs), CheckNumber: r.b.past.checkCount(work) + 1}
 	if !r.e.mayBeSecret(r.b, n, c.args, outputs) {
 		checksum = r.e.checksumOf(n, outputs)
 		answer.Outputs, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values

@@ -13,14 +13,14 @@ import (
 // stateAtStop returns the state that the call work of task n had when the run stopped: progress.Intact if it was still in
 // effect, progress.Altered if not, or stateUndetermined.
 func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
-	if wasKilled := !w.e.cfg.Past.Ended; wasKilled {
+	if wasKilled := !w.engine.cfg.Past.Ended; wasKilled {
 		return stateUndetermined
 	}
-	if check, recorded := w.Checks[work]; recorded || w.e.cfg.Outputs == nil {
+	if check, recorded := w.Checks[work]; recorded || w.engine.cfg.Outputs == nil {
 		return check.State
 	}
 	// Older versions of pxrun stored the states with the outputs instead of in the journal.
-	state, _ := w.e.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
+	state, _ := w.engine.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
 	return string(state)
 }
 
@@ -37,11 +37,11 @@ func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 // since. Answers are stored only on the controller, with the number of their check (Stop). If the journal counts more checks,
 // another controller has made the last one, and the result is the zero value.
 func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
-	if w.e.cfg.Outputs == nil {
+	if w.engine.cfg.Outputs == nil {
 		return answer
 	}
-	data, _ := w.e.cfg.Outputs.LoadOutputs(pc.node.storedKey("answer", pc.work()))
-	if json.Unmarshal(data, &answer) != nil || answer.Stop != w.checkCount(pc.work()) {
+	data, _ := w.engine.cfg.Outputs.LoadOutputs(pc.node.storedKey("answer", pc.work()))
+	if json.Unmarshal(data, &answer) != nil || answer.CheckNumber != w.checkCount(pc.work()) {
 		return storedAnswer{}
 	}
 	return answer

@@ -43,7 +43,7 @@ func (w *pastWork) findSupersession(pc pastCall) supersession {
 	if mustRunAgain := !w.isStillValid(n, pc.host, recorded.End); mustRunAgain {
 		return supersession{}
 	}
-	s.reads = n.readerOf(n.actsOn(w.b, pc.host).Name, footprint)
+	s.reads = n.readerOf(n.actsOn(w.book, pc.host).Name, footprint)
 	if s.declaresState {
 		return s.judgeDeclaredState()
 	}
@@ -60,7 +60,7 @@ type laterChangeSearch struct {
 }
 
 func (s laterChangeSearch) judgeCommandOrRead() supersession {
-	return supersession{supersedes: s.usesChangedFacts() || (s.call.runs() && s.find(s.isLater) != nil)}
+	return supersession{supersedes: s.usesChangedFacts() || (s.call.runs() && s.find(s.countsAsLaterWork) != nil)}
 }
 
 func (s laterChangeSearch) judgeDeclaredState() supersession {
@@ -74,22 +74,22 @@ func (s laterChangeSearch) judgeDeclaredState() supersession {
 	if s.find(s.isLaterChangeOfSameState) != nil {
 		return supersession{supersedes: true}
 	}
-	cause := s.find(s.isLater) // for example, a shell command, which may have changed anything
+	cause := s.find(s.countsAsLaterWork) // for example, a shell command, which may have changed anything
 	return supersession{supersedes: cause != nil && !mayRestore, assumedCause: cause}
 }
 
 // find returns a matching change of the run that may affect what the call reads, or nil.
 func (s laterChangeSearch) find(matches func(*certainty.Change) bool) *certainty.Change {
-	return s.past.changed.Affecting(s.reads, matches)
+	return s.past.possibleChanges.Affecting(s.reads, matches)
 }
 
 // usesChangedFacts reports whether the run has later changed host facts that the task uses, so that it would get other arguments.
 func (s laterChangeSearch) usesChangedFacts() bool {
-	return s.node.task.NeedsFacts && s.node.changeOfFacts(s.host, s.past.changed.Affecting, s.isLater) != nil
+	return s.node.task.NeedsFacts && s.node.changeOfFacts(s.host, s.past.possibleChanges.Affecting, s.countsAsLaterWork) != nil
 }
 
-// isLater reports whether a change counts as work that came after the call.
-func (s laterChangeSearch) isLater(change *certainty.Change) bool {
+// countsAsLaterWork reports whether a change counts as work that came after the call.
+func (s laterChangeSearch) countsAsLaterWork(change *certainty.Change) bool {
 	w, n := s.past, s.node
 	forOtherHost := change.Subject != s.host
 	if change.Task == n.index { // The same task may have gone on to another host on the same delegate, or to another item.
@@ -101,10 +101,10 @@ func (s laterChangeSearch) isLater(change *certainty.Change) bool {
 	if s.declaresState && w.revertsForRetry(n, change) {
 		return false // The change has cleaned up after a failed task, whose retry needs the call's state back.
 	}
-	if s.hostFinished && forOtherHost && w.b.nodes[change.Task].block == n.block {
+	if s.hostFinished && forOtherHost && w.book.nodes[change.Task].block == n.block {
 		return true // The rolling block has gone on to another host, where even its first tasks come later.
 	}
-	if w.failed[s.host] && forOtherHost && change.Host != n.actsOn(w.b, s.host).Name {
+	if w.failedHosts[s.host] && forOtherHost && change.Host != n.actsOn(w.book, s.host).Name {
 		return false // Somebody may have repaired the failed host. A change elsewhere is no reason not to read it again.
 	}
 	return change.Task > n.index
@@ -113,14 +113,14 @@ func (s laterChangeSearch) isLater(change *certainty.Change) bool {
 // isLaterChangeOfSameState selects the later changes that leave no doubt about what they have changed.
 func (s laterChangeSearch) isLaterChangeOfSameState(change *certainty.Change) bool {
 	namesItsPaths := change.Reach == traits.Listed
-	usesSameModule := s.past.b.nodes[change.Task].spec.Name == s.node.spec.Name
-	return s.isLater(change) && (namesItsPaths || usesSameModule)
+	usesSameModule := s.past.book.nodes[change.Task].spec.Name == s.node.spec.Name
+	return s.countsAsLaterWork(change) && (namesItsPaths || usesSameModule)
 }
 
 // isSafeToRestore reports whether the call's declared state can be restored without reverting the run's later work. It uses
 // the check that a run makes of its finished tasks when it stops.
 func (s laterChangeSearch) isSafeToRestore() bool {
-	if wasKilled := !s.past.e.cfg.Past.Ended; wasKilled { // There was no such check.
+	if wasKilled := !s.past.engine.cfg.Past.Ended; wasKilled { // There was no such check.
 		return false
 	}
 	atStop := s.past.stateAtStop(s.node, progress.Work{Step: s.node.task.Path, Host: s.host, Item: s.call.item})
@@ -130,7 +130,7 @@ func (s laterChangeSearch) isSafeToRestore() bool {
 	// If the state was altered, any later change may be the cause. If that is unknown, suspect only the direct changes:
 	// commands, and writes to the same path.
 	suspect := s.find(func(change *certainty.Change) bool {
-		return s.isLater(change) && (atStop == progress.Altered || change.IsDirect()) && !s.past.isSureToRepeat(change)
+		return s.countsAsLaterWork(change) && (atStop == progress.Altered || change.IsDirect()) && !s.past.isSureToRepeat(change)
 	})
 	return suspect == nil
 }
@@ -138,10 +138,10 @@ func (s laterChangeSearch) isSafeToRestore() bool {
 // isSureToRepeat reports whether a change is that of a command without creates or unless that has not succeeded for any item.
 // Its work may be reverted, because its next attempt needs the state that the first one had.
 func (w *pastWork) isSureToRepeat(change *certainty.Change) bool {
-	n := w.b.nodes[change.Task]
-	if _, t := w.taskOn(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.isGeneral() {
+	n := w.book.nodes[change.Task]
+	if _, t := w.hostAndProgressOf(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.usesGeneralModule() {
 		return false
 	}
-	args, _ := n.argumentsOf(Scope{Host: w.b.host(change.Subject)})
+	args, _ := n.argumentsOf(Scope{Host: w.book.host(change.Subject)})
 	return args != nil && footprintOf(args).Reads == traits.Nothing
 }

@@ -23,9 +23,9 @@ import (
 
 // rollback is the part of a run that deals with this. Both the upgrade's run and the second run have one.
 type rollback struct {
-	r *run // the run that this value belongs to
-	// performed is set in the upgrade's run. It is the second run, once that has begun.
-	performed *run
+	run *run // the run that this value belongs to
+	// secondRun is set in the upgrade's run. It is the second run, once that has begun.
+	secondRun *run
 	// blockDone is set in the second run, when its rolling block is complete.
 	blockDone bool
 }
@@ -33,7 +33,7 @@ type rollback struct {
 // startForFailedHosts starts a rollback of the hosts that this run has upgraded and that have failed or had an incident.
 // It reports whether there are any. w watches for incidents, and may be nil. reason is recorded if no better cause is known.
 func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *blockWatch, failed []string, reason string) bool {
-	r := k.r
+	r := k.run
 	if len(block.Rollback) == 0 || r.stopped() != nil || ctx.Err() != nil {
 		return false
 	}
@@ -59,7 +59,7 @@ func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *b
 // startForBlockedPlan is startForFailedHosts for a takeover whose plan is blocked: the update has gone wrong while no
 // process was watching.
 func (k *rollback) startForBlockedPlan(ctx context.Context, p *Plan) bool {
-	r := k.r
+	r := k.run
 	if isTakeover := r.e.cfg.FinishBegun; !isTakeover {
 		return false
 	}
@@ -76,7 +76,7 @@ func (k *rollback) startForBlockedPlan(ctx context.Context, p *Plan) bool {
 
 // hasFailedBeforeTakeover reports whether a host has failed in the earlier process, or was left unfinished and cannot be planned now.
 func (k *rollback) hasFailedBeforeTakeover(block *Rolling, host string, p *Plan) bool {
-	saved := k.r.e.earlierTerms().Of(block.Name, host)
+	saved := k.run.e.earlierTerms().Of(block.Name, host)
 	isUnfinished := saved.Open
 	planFails := slices.ContainsFunc(p.Tasks, func(t TaskPlan) bool { return t.Block != "" && failedPlan(t, host) != nil })
 	return saved.Attempt.Failed || (isUnfinished && planFails)
@@ -84,7 +84,7 @@ func (k *rollback) hasFailedBeforeTakeover(block *Rolling, host string, p *Plan)
 
 // failureOn is the first error of a task on a host; "" if there is none.
 func (k *rollback) failureOn(host string) string {
-	for _, rec := range k.r.records {
+	for _, rec := range k.run.records {
 		rec.mu.Lock()
 		o := rec.outcomes[host]
 		rec.mu.Unlock()

@@ -24,7 +24,7 @@ import (
 // recordEnd is called on the second run. failure is why its steps are not all done, or nil. An interrupted rollback has no
 // outcome yet, and a resume continues it.
 func (k *rollback) recordEnd(ctx context.Context, failure error) {
-	r := k.r
+	r := k.run
 	if r.stopped() != nil || ctx.Err() != nil {
 		return
 	}
@@ -51,7 +51,7 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 
 // checkHealth finds what the rollback's own checks do not see: pending undos and open incidents.
 func (k *rollback) checkHealth(ctx context.Context) error {
-	r := k.r
+	r := k.run
 	if p, found := lists.Find(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
 		return errors.New("left in place: " + p.Left().Describe())
 	}
@@ -67,11 +67,11 @@ func (k *rollback) checkHealth(ctx context.Context) error {
 // completeSummary adds the rollback to the upgrade's summary, and returns the upgrade's final status and error. An upgrade
 // that has tried a rollback has failed, even if the rollback has succeeded.
 func (k *rollback) completeSummary(s *event.Summary, status event.Status, err error) (event.Status, error) {
-	history := k.r.e.rollbacks.read()
+	history := k.run.e.rollbacks.read()
 	report := history.Last
 	wasTried := report.State != ""
-	if k.performed != nil {
-		own := k.performed.summary(k.performed.plan, k.performed.blocked())
+	if k.secondRun != nil {
+		own := k.secondRun.summary(k.secondRun.plan, k.secondRun.blocked())
 		s.Steps, s.Refused = append(s.Steps, own.Steps...), append(s.Refused, own.Refused...)
 	}
 	if wasTried && status != event.Cancelled {
@@ -82,7 +82,7 @@ func (k *rollback) completeSummary(s *event.Summary, status event.Status, err er
 	}
 	// After a failure, the summary suggests a manual rollback of the hosts that still have the upgrade (Ahead).
 	report.Ahead = history.Ahead()
-	report.Flags = k.r.e.rollbackFlags()
+	report.Flags = k.run.e.rollbackFlags()
 	if wasTried || (isFailure(status) && len(report.Ahead) > 0) {
 		s.Rollback = &report
 	}

@@ -16,7 +16,7 @@ import (
 
 // performSteps performs the rollback that was started, if any. The upgrade's plan has announced it, so nobody is asked.
 func (k *rollback) performSteps(ctx context.Context) {
-	r := k.r
+	r := k.run
 	isRollbackItself := r.b.rb.rescue
 	if isRollbackItself || r.stopped() != nil {
 		return
@@ -30,7 +30,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 		k.recordRefusal(ctx, rollbackRun, err)
 		return
 	}
-	k.performed = rollbackRun
+	k.secondRun = rollbackRun
 	r.e.approvePackages(ctx, rollbackRun.b)
 	rollbackRun.steps(ctx, rb.Steps, nil)
 	rollbackRun.undos.resolveRunbookUndos(ctx)
@@ -62,7 +62,7 @@ func (e *Engine) switchToRollback() *Runbook {
 // planSteps plans the rollback, and returns the run that will perform it. If the plan is blocked, it returns that run with
 // the error.
 func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
-	r := k.r
+	r := k.run
 	e, history := r.e, r.e.rollbacks.read()
 	cannotRollBack := func(host string) bool { return !history.Installs[host].WayBack }
 	if host, found := lists.Find(history.Last.Hosts, cannotRollBack); found {
@@ -101,8 +101,8 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 // recordRefusal records that the rollback could not be planned, with the first override that its refusals suggest.
 // rollbackRun is nil if there is no plan.
 func (k *rollback) recordRefusal(ctx context.Context, rollbackRun *run, err error) {
-	report := k.r.e.rollbacks.read().Last
-	if interrupted := k.r.goOn(ctx) != nil; interrupted {
+	report := k.run.e.rollbacks.read().Last
+	if interrupted := k.run.goOn(ctx) != nil; interrupted {
 		return // The rollback stays started, so that a resume performs it.
 	}
 	report.State = rollbacks.Refused
@@ -111,5 +111,5 @@ func (k *rollback) recordRefusal(ctx context.Context, rollbackRun *run, err erro
 		refused := rollbackRun.summary(rollbackRun.plan, nil).Refused
 		report.Override = cmp.Or(lists.Map(refused, func(one *module.Refusal) string { return one.Override })...)
 	}
-	k.r.e.reportRollback(ctx, report)
+	k.run.e.reportRollback(ctx, report)
 }

@@ -32,7 +32,7 @@ func (p *Plan) values() planValues {
 	digest := p.withHosts(func(h *HostPlan) {
 		hasHidden = hasHidden || len(h.hidden) > 0
 		h.Changes = h.withHiddenValues(h.Changes)
-		h.unlisted = h.withHiddenValues(h.unlisted)
+		h.hiddenChanges = h.withHiddenValues(h.hiddenChanges)
 		h.keepComparedValues()
 	}).sum(changeValuesDigest)
 	switch {

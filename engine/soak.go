@@ -21,7 +21,7 @@ const (
 // upgraded host is watched before the next host starts. Overlapping soaks share the checks. The first incident ends
 // all soaks of the block.
 type soakMonitor struct {
-	r     *run
+	run   *run
 	watch *blockWatch // nil if there is nothing to check
 	every time.Duration
 	// healthy is cancelled by trip at the first incident, with the incident's refusal as the cause.
@@ -36,7 +36,7 @@ type soakMonitor struct {
 }
 
 func newSoakMonitor(r *run, b *Rolling, w *blockWatch) *soakMonitor {
-	m := &soakMonitor{r: r, every: pollEvery}
+	m := &soakMonitor{run: r, every: pollEvery}
 	if b.Soak > 0 {
 		m.watch = w
 	}
@@ -61,7 +61,7 @@ func (m *soakMonitor) start(ctx context.Context) (stop func()) {
 	if m.users == 1 {
 		ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx)) // other soaks may outlast the caller
 		m.poller.Go(func() {
-			for m.incident() == nil && m.r.e.cfg.Clock.Sleep(ctx, m.every) == nil {
+			for m.incident() == nil && m.run.e.cfg.Clock.Sleep(ctx, m.every) == nil {
 				m.poll(ctx)
 			}
 		})
@@ -83,12 +83,12 @@ func (m *soakMonitor) stop() {
 // soak: the check before the next host must succeed anyway.
 func (m *soakMonitor) poll(ctx context.Context) {
 	w := m.watch
-	if w == nil || m.incident() != nil || m.r.stopped() != nil {
+	if w == nil || m.incident() != nil || m.run.stopped() != nil {
 		return
 	}
-	err := w.runCheck(ctx, m.r.watchTarget(w, ""), func(t module.Target) error { return w.Poll(ctx, t) })
+	err := w.runCheck(ctx, m.run.watchTarget(w, ""), func(t module.Target) error { return w.Poll(ctx, t) })
 	if refused := refusals(err); len(refused) > 0 {
-		m.r.e.tell(ctx, "", "", event.Warning{Text: "the soak ends early because of the incident " + refused[0].Problem})
+		m.run.e.tell(ctx, "", "", event.Warning{Text: "the soak ends early because of the incident " + refused[0].Problem})
 		m.trip(err)
 	}
 }
@@ -97,13 +97,13 @@ func (m *soakMonitor) poll(ctx context.Context) {
 func (m *soakMonitor) sleep(ctx context.Context, d time.Duration) error {
 	stopChecks := m.start(ctx)
 	defer stopChecks()
-	waiting, stop := m.r.untilStopped(ctx)
+	waiting, stop := m.run.untilStopped(ctx)
 	defer stop()
 	waiting, cancel := context.WithCancelCause(waiting)
 	defer cancel(nil)
 	unregister := context.AfterFunc(m.healthy, func() { cancel(m.incident()) })
 	defer unregister()
-	return cause(waiting, m.r.e.cfg.Clock.Sleep(waiting, d))
+	return cause(waiting, m.run.e.cfg.Clock.Sleep(waiting, d))
 }
 
 // soakHost runs after the work on a host, if more hosts follow. It lets the host soak, and then runs the block's tasks

@@ -18,7 +18,7 @@ import (
 // gateOrHook is a gate or hook that TryGates tests. hook is set only for a check, before or after block inside task n.
 type gateOrHook struct {
 	tryout.Subject
-	n    *node
+	node *node
 	hook *Hook
 	// afterChanges means that a real run makes changes before it reaches this gate or hook. A command that fails now may
 	// succeed then, so it is not reported as broken.
@@ -56,19 +56,19 @@ func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 		for _, gate := range task.Gates {
 			subject := tryout.Subject{Name: gate.Label, Path: task.Path + "/" + gate.Label, Module: gate.Module.Spec().Name, Declared: gate.Range}
 			gateNode := &node{task: gate, spec: gate.Module.Spec(), calls: map[callKey]*call{}}
-			all = append(all, gateOrHook{Subject: subject, n: gateNode, afterChanges: followsChanges})
+			all = append(all, gateOrHook{Subject: subject, node: gateNode, afterChanges: followsChanges})
 		}
 		// 2. The check, before and after blocks inside the task.
 		for _, h := range task.hooks() {
 			subject := tryout.Subject{Name: h.Name, Path: task.Path + " " + h.Name, Module: h.Module.Spec().Name, Declared: task.Range, InTask: true}
-			all = append(all, gateOrHook{Subject: subject, n: n, hook: h, afterChanges: followsChanges || h == task.After})
+			all = append(all, gateOrHook{Subject: subject, node: n, hook: h, afterChanges: followsChanges || h == task.After})
 		}
 		// 3. The task itself, if the site has written it as a gate or in a hook.
 		isInHook := task.Aside
 		isGate := n.spec.Name == "gate" || n.spec.Name == "assert"
 		if own(task) && (isInHook || isGate) {
 			subject := tryout.Subject{Name: task.Name, Path: task.Path, Module: n.spec.Name, Declared: task.Range}
-			all = append(all, gateOrHook{Subject: subject, n: n, afterChanges: followsChanges})
+			all = append(all, gateOrHook{Subject: subject, node: n, afterChanges: followsChanges})
 		}
 
 		// The changes that count are a drain, the site's own tasks, and the work of a rolling block. TryGates accounts for hooks.
@@ -80,18 +80,18 @@ func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 
 // tryOnHosts tests on all hosts in parallel, or only on the first if a run would use only one.
 func (e *Engine) tryOnHosts(ctx context.Context, b *book, one gateOrHook) []tryout.Result {
-	hosts, unknown, problems := e.hostsOf(b, one.n, Scope{})
+	hosts, unknown, problems := e.hostsOf(b, one.node, Scope{})
 	if answer, known := answerOfEvaluation(unknown != nil, problems); !known {
 		return []tryout.Result{{Subject: one.Subject, Answer: answer}}
 	}
-	isClusterWide := one.hook == nil && one.n.whole()
-	if len(hosts) > 1 && (isClusterWide || one.n.once()) {
+	isClusterWide := one.hook == nil && one.node.whole()
+	if len(hosts) > 1 && (isClusterWide || one.node.once()) {
 		hosts = hosts[:1]
 	}
 	each := iter.Mapper[string, []tryout.Result]{MaxGoroutines: e.cfg.Parallelism}
 	return slices.Concat(each.Map(hosts, func(host *string) (results []tryout.Result) {
 		for _, answer := range e.tryItems(ctx, b, one, *host) {
-			if one.n.task.Sensitive {
+			if one.node.task.Sensitive {
 				answer.Printed = nil
 				answer.Reading = "the output is hidden because the task is sensitive"
 			}
@@ -103,7 +103,7 @@ func (e *Engine) tryOnHosts(ctx context.Context, b *book, one gateOrHook) []tryo
 
 // tryItems gathers the host facts that the expressions use, and tests each item. A task without for_each has one item.
 func (e *Engine) tryItems(ctx context.Context, b *book, one gateOrHook, host string) (answers []tryout.Answer) {
-	n := one.n
+	n := one.node
 	if n.task.NeedsFacts {
 		connection, err := e.links.get(ctx, b.rb.Site, host)
 		if err == nil {

@@ -22,7 +22,7 @@ import (
 
 // tryItem evaluates the condition and the arguments in the scope s, and then tries the module.
 func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) tryout.Answer {
-	n := one.n
+	n := one.node
 	e.gatherOtherFacts(ctx, b, n, s)
 	// A condition that needs a result may hold in a run, so only one that is false now prevents the try.
 	if n.task.When != nil {

@@ -67,11 +67,11 @@ func (u *undos) recordChange(n *node, c module.Change) {
 		return
 	}
 	u.pending = slices.DeleteFunc(u.pending, func(p pendingUndo) bool { // an attempt before this one has made the same
-		return p.begun == 0 && p.Run == u.r.e.cfg.RunID && p.ID == c.ID && p.Undo.Host == c.Undo.Host
+		return p.changeNumber == 0 && p.Run == u.r.e.cfg.RunID && p.ID == c.ID && p.Undo.Host == c.Undo.Host
 	})
 	u.pending = append(u.pending, pendingUndo{
-		Pending: event.Pending{Run: u.r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: u.r.e.cfg.Clock.Now(), Undo: *c.Undo},
-		begun:   u.changeCounter, on: c.Host, prepares: c.Prepares, interim: c.Interim,
+		Pending:      event.Pending{Run: u.r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: u.r.e.cfg.Clock.Now(), Undo: *c.Undo},
+		changeNumber: u.changeCounter, on: c.Host, prepares: c.Prepares, interim: c.Interim,
 	})
 }
 
@@ -87,7 +87,7 @@ func (u *undos) dropReverted(ctx context.Context, changes []module.Change) error
 func (u *undos) dropRevertedEarlier(ctx context.Context, n *node, hosts []string, wanted []module.Change) error {
 	return u.dropWhere(ctx, func(p pendingUndo) bool {
 		was := p.Back
-		return p.begun == 0 && was != nil && was.Step == n.task.Path && (was.Proved || was.Done) && slices.Contains(hosts, was.Host) &&
+		return p.changeNumber == 0 && was != nil && was.Step == n.task.Path && (was.Proved || was.Done) && slices.Contains(hosts, was.Host) &&
 			!slices.ContainsFunc(wanted, func(c module.Change) bool { return c.ID == was.ID })
 	})
 }
@@ -188,14 +188,14 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 			continue
 		}
 		if !u.isSafeToRevert(p) || ctx.Err() != nil {
-			kept[about(p.Pending)] = p.begun > 0
+			kept[about(p.Pending)] = p.changeNumber > 0
 			continue
 		}
 		u.reportRevert(ctx, p, told)
 		if queue.revert(ctx, p.Pending) != nil {
 			failing[about(p.Pending)] = true
 		} else {
-			u.removeWhere(func(q pendingUndo) bool { return q.begun == p.begun })
+			u.removeWhere(func(q pendingUndo) bool { return q.changeNumber == p.changeNumber })
 		}
 	}
 }
@@ -203,8 +203,8 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 // isSafeToRevert reports whether this process has made a temporary change, and its host has not changed or failed since.
 func (u *undos) isSafeToRevert(p pendingUndo) bool {
 	u.mu.Lock()
-	unsettled := u.lastIrreversible[p.Undo.Host] < p.begun && u.lastIrreversible[p.on] < p.begun
-	safe := p.begun > 0 && (unsettled || u.onlyPrepared(p))
+	unsettled := u.lastIrreversible[p.Undo.Host] < p.changeNumber && u.lastIrreversible[p.on] < p.changeNumber
+	safe := p.changeNumber > 0 && (unsettled || u.onlyPrepared(p))
 	u.mu.Unlock()
 	_, out := u.r.droppedAt(p.Undo.Host)
 	_, alsoOut := u.r.droppedAt(p.on)
@@ -225,7 +225,7 @@ func (u *undos) reportRevert(ctx context.Context, p pendingUndo, told map[string
 func (u *undos) onlyPrepared(p pendingUndo) bool {
 	n := u.r.b.byPath(p.Step)
 	worked := u.lastBlockWork[p.on]
-	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && (worked == 0 || p.interim && worked < p.begun)
+	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && (worked == 0 || p.interim && worked < p.changeNumber)
 }
 
 // revertPreparations reverts the preparations of a failed host on which no other work has begun, and reports whether
@@ -238,7 +238,7 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	spared := u.lastBlockWork[host] > 0
 	all := slices.Clone(u.pending)
 	// What an earlier process has set is not known well enough to be taken back here: release works it off.
-	spared = spared || slices.ContainsFunc(all, func(p pendingUndo) bool { return p.begun == 0 && strings.HasPrefix(p.ID, host+"/") })
+	spared = spared || slices.ContainsFunc(all, func(p pendingUndo) bool { return p.changeNumber == 0 && strings.HasPrefix(p.ID, host+"/") })
 	if spared {
 		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.interim || !u.onlyPrepared(p) })
 	}
@@ -252,7 +252,7 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	isPreparation := func(p pendingUndo) bool {
 		n := r.b.byPath(p.Step)
 		inBlock := n != nil && n.block == b
-		return inBlock && p.begun > 0 && p.on == host && (n.spec.Serves || p.prepares)
+		return inBlock && p.changeNumber > 0 && p.on == host && (n.spec.Serves || p.prepares)
 	}
 	queue := u.newQueue(all, isPreparation)
 	for _, p := range slices.Backward(all) {
@@ -265,7 +265,7 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 			failing = true
 			continue
 		}
-		u.removeWhere(func(q pendingUndo) bool { return q.begun == p.begun })
+		u.removeWhere(func(q pendingUndo) bool { return q.changeNumber == p.changeNumber })
 	}
 	return !failing && !spared
 }

@@ -76,10 +76,10 @@ func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) 
 		case hookTask.handlesError(err): // The failure is ignored or rescued.
 			s.r.e.tell(ctx, n.task.Path, host, event.Warning{Text: fmt.Sprintf("%s: %v", hookTask.handledStatus(), err)})
 			if hookTask.handledStatus() == event.Rescued {
-				failures.add(blockFailure{n: hookTask, host: host, rescued: true})
+				failures.add(blockFailure{node: hookTask, host: host, rescued: true})
 			}
 		default:
-			failures.add(blockFailure{n: hookTask, host: host})
+			failures.add(blockFailure{node: hookTask, host: host})
 			failed = n
 			firstErr = cmp.Or(firstErr, fmt.Errorf("task %s: %w", n.task.Path, err))
 		}
@@ -91,8 +91,8 @@ func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) 
 // around the hook are not running, so they cannot rescue a failure.
 func (s siteUndo) withoutOuterBlocks(n *node) *node {
 	hook := n.task.Point
-	inHook := slices.DeleteFunc(slices.Clone(n.place), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, hook) })
-	return &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{place: inHook}}
+	inHook := slices.DeleteFunc(slices.Clone(n.handlingBlocks), func(f flow.Frame) bool { return s.r.b.reachesBeyond(f.Block, hook) })
+	return &node{task: n.task, spec: n.spec, index: n.index, block: n.block, nesting: nesting{handlingBlocks: inHook}}
 }
 
 // performTask performs a task of a rolling block outside that block.

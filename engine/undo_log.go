@@ -9,11 +9,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// pendingUndo is a temporary change that has not been reverted yet. begun is the value of undoLog.changeCounter when
+// pendingUndo is a temporary change that has not been reverted yet. changeNumber is the value of undoLog.changeCounter when
 // the change began, or 0 if an earlier process made it.
 type pendingUndo struct {
 	event.Pending
-	begun int
+	changeNumber int
 	// on is the host that the change is about; the undo may run on another one.
 	on string
 	// prepares and interim are copied from module.Change.
@@ -68,7 +68,7 @@ func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUn
 // Call it with mu held.
 func (l *undoLog) isRegistered(n *node, c module.Change) bool {
 	return n.spec.Replans && slices.ContainsFunc(l.pending, func(p pendingUndo) bool {
-		return p.begun > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
+		return p.changeNumber > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
 	})
 }
 
@@ -80,17 +80,17 @@ func (l *undoLog) recordFailure(host string) {
 	l.lastIrreversible[host] = l.changeCounter
 }
 
-// hostBaseline is what the log has about a host before a change.
-type hostBaseline struct{ lastIrreversible, lastBlockWork int }
+// hostCounters is what the log has about a host before a change.
+type hostCounters struct{ lastIrreversible, lastBlockWork int }
 
-func (l *undoLog) baseline(host string) hostBaseline {
+func (l *undoLog) baseline(host string) hostCounters {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return hostBaseline{l.lastIrreversible[host], l.lastBlockWork[host]}
+	return hostCounters{l.lastIrreversible[host], l.lastBlockWork[host]}
 }
 
 // restoreBaseline reverts what recordChange has noted of a change that then changed nothing.
-func (l *undoLog) restoreBaseline(host string, before hostBaseline) {
+func (l *undoLog) restoreBaseline(host string, before hostCounters) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastIrreversible[host], l.lastBlockWork[host] = before.lastIrreversible, before.lastBlockWork

@@ -96,11 +96,11 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	case n != nil && o.Hook != "": // The work is one task, in whose before or after hook the undo was registered.
 		f.afterHookPending = o.Hook == string(module.Before) && n.task.After != nil
 		lastChangeOfTask := u.changed[event.Owed{Step: n.task.Path, Host: n.actingHost(o.Host)}]
-		f.hasLaterChanges = p.predatesThisProcess() || lastChangeOfTask > p.begun
+		f.hasLaterChanges = p.predatesThisProcess() || lastChangeOfTask > p.changeNumber
 	case n != nil && n.block != nil: // The work is that of a rolling block on one host.
 		f.afterHookPending = n.matchingAfterHook() != nil
 		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected)
-		f.hasLaterChanges = p.predatesThisProcess() || u.lastBlockWork[o.Host] > p.begun
+		f.hasLaterChanges = p.predatesThisProcess() || u.lastBlockWork[o.Host] > p.changeNumber
 	default:
 		coversWholeRun = true
 	}
@@ -133,6 +133,6 @@ func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, coversWholeRun bool)
 	return false
 }
 
-func (p pendingUndo) predatesThisProcess() bool { return p.begun == 0 }
+func (p pendingUndo) predatesThisProcess() bool { return p.changeNumber == 0 }
 
 func (p pendingUndo) isSameUndo(q pendingUndo) bool { return p.Run == q.Run && p.ID == q.ID }

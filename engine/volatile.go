@@ -34,7 +34,7 @@ func (p *planner) markVolatile(n *node, hp *HostPlan) {
 			p.markUseOfVolatileRead(n, hp, used)
 		} else if usesRead && hp.hasValuesThatMayVary() {
 			// If the plan turns out stale, the error suggests declaring this read as volatile.
-			hp.stableReads = lists.AppendNew(hp.stableReads, path.Base(used.Path))
+			hp.possiblyVolatileReads = lists.AppendNew(hp.possiblyVolatileReads, path.Base(used.Path))
 		}
 	}
 }
@@ -44,14 +44,14 @@ func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
 	case isRead(hp.footprint): // A read with volatile arguments is volatile itself.
 		p.volatile.Store(n.task.Path, true)
 	case hp.Deferred != "": // A deferred task shows no changes, so none need be compared.
-		hp.unlisted = nil
+		hp.hiddenChanges = nil
 	case hp.hasValuesThatMayVary():
 		hp.varies = true
 		hp.showAsReadInRun(read)
 	}
 }
 
-func (h *HostPlan) hasValuesThatMayVary() bool { return h.mayVary() || len(h.unlisted) > 0 }
+func (h *HostPlan) hasValuesThatMayVary() bool { return h.mayVary() || len(h.hiddenChanges) > 0 }
 
 // mayVary reports whether the listed changes may get other values. A dangerous change must be the one shown.
 func (h *HostPlan) mayVary() bool {
@@ -80,7 +80,7 @@ func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
 // or not. If the task uses a volatile read, its own changes keep only the fields that the read cannot alter.
 func (h *HostPlan) keepComparedValues() {
 	if !h.varies {
-		h.Changes = slices.Concat(h.Changes, h.unlisted)
+		h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
 		return
 	}
 	h.Changes = lists.Map(acts(h.Changes), func(c module.Change) module.Change {

@@ -10,10 +10,10 @@ import (
 
 // If a task uses the output of a read-only task that prints something else each time, its plan is always stale. The cure is
 // volatile = true in the read-only task, and this file adds that advice to the error. The planner has listed the candidates
-// in HostPlan.stableReads: the read-only tasks that a task uses, and that are not volatile.
+// in HostPlan.possiblyVolatileReads: the read-only tasks that a task uses, and that are not volatile.
 
 func (h *HostPlan) volatileAdvice() []string {
-	return lists.Map(h.stableReads, func(name string) string {
+	return lists.Map(h.possiblyVolatileReads, func(name string) string {
 		return "if task " + name + " is meant to print a different value each time, set volatile = true in that task"
 	})
 }
@@ -37,7 +37,7 @@ func (p *Plan) volatileAdvice(now *Plan) (advice []string) {
 				return isSensitive || was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After)
 			}
 			alreadyVolatile := h.varies
-			compared := slices.Concat(acts(h.Changes), h.unlisted) // the changes that the plan shows, and those that it does not
+			compared := slices.Concat(acts(h.Changes), h.hiddenChanges) // the changes that the plan shows, and those that it does not
 			if !alreadyVolatile && slices.ContainsFunc(compared, differs) {
 				advice = lists.AppendNew(advice, h.volatileAdvice()...)
 			}

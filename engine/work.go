@@ -242,7 +242,7 @@ func (p *planner) planAlone(ctx context.Context, n *node, host string, planned [
 		return nil
 	}
 	on := []inventory.Host{*n.actsOn(p.b, host)} // readBook has seen to it that there is one
-	plans := p.planHost(ctx, n, &subject{name: host, on: on, planned: slices.Clip(planned)})
+	plans := p.planHost(ctx, n, &subject{name: host, machines: on, earlierChanges: slices.Clip(planned)})
 	p.putResults(n, []string{host}, plans)
 	p.noteBlockFailures(n, []string{host}, plans)
 	return plans
@@ -365,7 +365,7 @@ func (r *run) putPastResults(block *Rolling, hosts []string) {
 	for _, rec := range r.recordsOf(block) {
 		results := map[string]HostResult{}
 		for _, host := range hosts {
-			if result, ok := r.b.past.endingOf(rec.n, host); ok && !rec.n.once() {
+			if result, ok := r.b.past.changeOrFailureOf(rec.n, host); ok && !rec.n.once() {
 				results[host] = result
 			}
 		}

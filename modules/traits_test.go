@@ -32,15 +32,15 @@ func TestEveryModuleDeclaresItsTraits(t *testing.T) {
 				require.NotContains(t, ranks[declared.Topic], declared.Rank, "the Rank is taken: leave it out")
 				ranks[declared.Topic] = append(ranks[declared.Topic], declared.Rank)
 			}
-			require.Subset(t, all.Names(), declared.RestsOn)
+			require.Subset(t, all.Names(), declared.DependsOn)
 			if declared.Makes.In != "" {
-				require.True(t, slices.ContainsFunc(arguments, declared.Makes.Reads), "Makes names no argument")
+				require.True(t, slices.ContainsFunc(arguments, declared.Makes.MatchesArgument), "Makes names no argument")
 			}
 			if declared.GuestArgument != "" {
 				require.Contains(t, arguments, declared.GuestArgument)
 			}
 			for _, ref := range slices.Concat(declared.Needs, declared.AlsoMakes, []traits.Ref{declared.Makes}) {
-				require.False(t, ref.Reads(""))
+				require.False(t, ref.MatchesArgument(""))
 				require.Empty(t, ref.Names(""))
 			}
 			for _, pattern := range declared.Import.Files {

@@ -17,7 +17,7 @@ import (
 // depend on that task (ADR 117).
 func (l *loader) keepGoing(steps []engine.Step) {
 	for _, t := range tasksIn(steps...) {
-		essential := traits.Of(t.Module).CarriesAll
+		essential := traits.Of(t.Module).CreatesCluster
 		if !essential && t.OnFailure != engine.Ignore {
 			t.OnFailure = engine.KeepGoing
 		}

@@ -168,7 +168,7 @@ func (f *Folding) Add(e Event) {
 	h.Step = cmp.Or(e.Step, h.Step)
 	h.Terms.Add(e)
 	f.addProgress(e)
-	f.addNodes(e)
+	f.updateNodeStates(e)
 	f.addCalls(e)
 	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {

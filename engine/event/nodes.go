@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 )
 
-// addNodes notes what an event says about the state of a node.
-func (f *Folding) addNodes(e Event) {
+// updateNodeStates notes what an event says about the state of a node.
+func (f *Folding) updateNodeStates(e Event) {
 	nodes := &f.h.Nodes
 	switch b := e.Body.(type) {
 	case StepStarted:

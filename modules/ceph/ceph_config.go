@@ -42,11 +42,11 @@ type configArgs struct {
 // Traits implements traits.Declarer.
 func (configArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    10,
-		Effects: forecast.Ceph,
-		RestsOn: append(setup(), "ceph_mgr_module"),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      10,
+		Effects:   forecast.Ceph,
+		DependsOn: append(setup(), "ceph_mgr_module"),
+		Part:      traits.BeforeRestore,
 	}
 }
 

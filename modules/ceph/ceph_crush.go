@@ -30,11 +30,11 @@ type crushSettings struct {
 // Traits implements traits.Declarer.
 func (*crushSettings) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    9,
-		Effects: forecast.Ceph,
-		RestsOn: setup(),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      9,
+		Effects:   forecast.Ceph,
+		DependsOn: setup(),
+		Part:      traits.BeforeRestore,
 	}
 }
 

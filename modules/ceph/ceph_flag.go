@@ -35,11 +35,11 @@ type flagArgs struct {
 // Traits implements traits.Declarer.
 func (*flagArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    11,
-		Effects: forecast.Ceph,
-		RestsOn: setup(),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      11,
+		Effects:   forecast.Ceph,
+		DependsOn: setup(),
+		Part:      traits.BeforeRestore,
 	}
 }
 

@@ -35,12 +35,12 @@ type fsArgs struct {
 // Traits implements traits.Declarer.
 func (*fsArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    7,
-		Effects: forecast.Ceph,
-		Makes:   traits.Ref{Thing: traits.Storage, In: "label|name"},
-		RestsOn: append(setup(), "ceph_osd"),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      7,
+		Effects:   forecast.Ceph,
+		Makes:     traits.Ref{Thing: traits.Storage, In: "label|name"},
+		DependsOn: append(setup(), "ceph_osd"),
+		Part:      traits.BeforeRestore,
 	}
 }
 

@@ -53,7 +53,7 @@ func (*initArgs) Traits() traits.Traits {
 		Rank:         1,
 		Effects:      forecast.Ceph | forecast.Installs,
 		Makes:        traits.Ref{Thing: traits.Storage, In: `label|.*\.name`},
-		RestsOn:      []string{"network", "node_join"},
+		DependsOn:    []string{"network", "node_join"},
 		Part:         traits.BeforeRestore,
 		NeedsNetwork: true,
 		Import:       traits.Import{Runbook: "site"},

@@ -51,11 +51,11 @@ type installArgs struct {
 // Traits implements traits.Declarer.
 func (*installArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    2,
-		Effects: forecast.Ceph | forecast.Installs,
-		RestsOn: []string{"node_join"},
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      2,
+		Effects:   forecast.Ceph | forecast.Installs,
+		DependsOn: []string{"node_join"},
+		Part:      traits.BeforeRestore,
 	}
 }
 

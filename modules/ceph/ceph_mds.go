@@ -24,11 +24,11 @@ type mdsArgs struct {
 // Traits implements traits.Declarer.
 func (*mdsArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    8,
-		Effects: forecast.Ceph,
-		RestsOn: setup(),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      8,
+		Effects:   forecast.Ceph,
+		DependsOn: setup(),
+		Part:      traits.BeforeRestore,
 	}
 }
 

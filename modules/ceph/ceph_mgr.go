@@ -32,11 +32,11 @@ type mgrArgs struct {
 // Traits implements traits.Declarer.
 func (mgrArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    4,
-		Effects: forecast.Ceph,
-		RestsOn: setup(),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      4,
+		Effects:   forecast.Ceph,
+		DependsOn: setup(),
+		Part:      traits.BeforeRestore,
 	}
 }
 

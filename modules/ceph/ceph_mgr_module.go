@@ -29,11 +29,11 @@ type mgrModuleArgs struct {
 // Traits implements traits.Declarer.
 func (mgrModuleArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    12,
-		Effects: forecast.Ceph,
-		RestsOn: append(setup(), "package"),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      12,
+		Effects:   forecast.Ceph,
+		DependsOn: append(setup(), "package"),
+		Part:      traits.BeforeRestore,
 	}
 }
 

@@ -52,11 +52,11 @@ type osdArgs struct {
 // Traits implements traits.Declarer.
 func (*osdArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    5,
-		Effects: forecast.Ceph,
-		RestsOn: setup(),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      5,
+		Effects:   forecast.Ceph,
+		DependsOn: setup(),
+		Part:      traits.BeforeRestore,
 	}
 }
 

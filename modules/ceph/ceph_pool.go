@@ -62,12 +62,12 @@ type poolArgs struct {
 // Traits implements traits.Declarer.
 func (*poolArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Ceph,
-		Rank:    6,
-		Effects: forecast.Ceph,
-		Makes:   traits.Ref{Thing: traits.Storage, In: "label|name"},
-		RestsOn: append(setup(), "ceph_osd"),
-		Part:    traits.BeforeRestore,
+		Topic:     traits.Ceph,
+		Rank:      6,
+		Effects:   forecast.Ceph,
+		Makes:     traits.Ref{Thing: traits.Storage, In: "label|name"},
+		DependsOn: append(setup(), "ceph_osd"),
+		Part:      traits.BeforeRestore,
 	}
 }
 

@@ -36,13 +36,13 @@ type clusterCreateArgs struct {
 // Traits implements traits.Declarer.
 func (*clusterCreateArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:        traits.Cluster,
-		Rank:         1,
-		Effects:      forecast.Founds | forecast.Joins,
-		CarriesAll:   true,
-		Part:         traits.BeforeRestore,
-		NeedsNetwork: true,
-		Import:       traits.Import{Runbook: "site"},
+		Topic:          traits.Cluster,
+		Rank:           1,
+		Effects:        forecast.Founds | forecast.Joins,
+		CreatesCluster: true,
+		Part:           traits.BeforeRestore,
+		NeedsNetwork:   true,
+		Import:         traits.Import{Runbook: "site"},
 	}
 }
 

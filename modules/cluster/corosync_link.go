@@ -34,9 +34,9 @@ type corosyncLinkArgs struct {
 // Traits implements traits.Declarer.
 func (*corosyncLinkArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Cluster,
-		Rank:    4,
-		RestsOn: []string{"network", "node_join"},
+		Topic:     traits.Cluster,
+		Rank:      4,
+		DependsOn: []string{"network", "node_join"},
 	}
 }
 

@@ -40,10 +40,10 @@ type qdeviceArgs struct {
 // Traits implements traits.Declarer.
 func (*qdeviceArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Cluster,
-		Rank:    5,
-		RestsOn: []string{"node_join"},
-		Import:  traits.Import{Runbook: "site"},
+		Topic:     traits.Cluster,
+		Rank:      5,
+		DependsOn: []string{"node_join"},
+		Import:    traits.Import{Runbook: "site"},
 	}
 }
 

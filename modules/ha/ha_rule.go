@@ -37,11 +37,11 @@ type haRuleArgs struct {
 // Traits implements traits.Declarer.
 func (*haRuleArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Availability,
-		Rank:    2,
-		RestsOn: []string{"node_join"},
-		Part:    traits.AfterStart,
-		Import:  traits.Import{Runbook: "availability"},
+		Topic:     traits.Availability,
+		Rank:      2,
+		DependsOn: []string{"node_join"},
+		Part:      traits.AfterStart,
+		Import:    traits.Import{Runbook: "availability"},
 	}
 }
 

@@ -57,7 +57,7 @@ type recoveryArgs struct {
 
 // Traits implements traits.Declarer.
 func (*recoveryArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 22, Effects: forecast.Guests, CarriesAll: true}
+	return traits.Traits{Topic: traits.Steps, Rank: 22, Effects: forecast.Guests, CreatesCluster: true}
 }
 
 // Validate checks what needs no cluster.

@@ -54,7 +54,7 @@ func (*datasetArgs) Traits() traits.Traits {
 		Makes:         traits.Ref{Thing: traits.Path, In: "name"},
 		AlsoMakes:     []traits.Ref{{Thing: traits.Path, In: `properties\.mountpoint`, Form: "^/?(.+)"}},
 		Needs:         []traits.Ref{{Thing: traits.Dataset, In: "name"}},
-		RestsOn:       []string{"local_disk"},
+		DependsOn:     []string{"local_disk"},
 		Part:          traits.BeforeRestore,
 		Import:        traits.Import{Runbook: "storages", First: true},
 		NotInSnapshot: true,

@@ -40,11 +40,11 @@ type packageArgs struct {
 // Traits implements traits.Declarer.
 func (packageArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Nodes,
-		Rank:    7,
-		Effects: forecast.Installs,
-		Makes:   traits.Ref{In: "names"},
-		RestsOn: []string{"apt_repository", "repository"},
+		Topic:     traits.Nodes,
+		Rank:      7,
+		Effects:   forecast.Installs,
+		Makes:     traits.Ref{In: "names"},
+		DependsOn: []string{"apt_repository", "repository"},
 	}
 }
 

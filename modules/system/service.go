@@ -38,10 +38,10 @@ type serviceArgs struct {
 // Traits implements traits.Declarer.
 func (serviceArgs) Traits() traits.Traits {
 	return traits.Traits{
-		Topic:   traits.Files,
-		Rank:    4,
-		Effects: forecast.Services | forecast.Mounts | forecast.Devices,
-		RestsOn: []string{"package"},
+		Topic:     traits.Files,
+		Rank:      4,
+		Effects:   forecast.Services | forecast.Mounts | forecast.Devices,
+		DependsOn: []string{"package"},
 	}
 }
 

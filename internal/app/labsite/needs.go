@@ -66,7 +66,7 @@ func (r references) named(tasks []declared) (all []need) {
 		for _, ref := range r[d.module] {
 			var found []string
 			for argument, values := range d.values {
-				if ref.Reads(argument) {
+				if ref.MatchesArgument(argument) {
 					found = append(found, values...)
 				}
 			}

@@ -58,10 +58,10 @@ func (t Task) makesMissingObject(later Task, saw string) bool {
 }
 
 // isPrerequisiteOf reports whether a later task needs t's module, whatever their arguments. Either all tasks for a
-// whole cluster need that module (CarriesAll), or the later task's module lists it (RestsOn).
+// whole cluster need that module (CreatesCluster), or the later task's module lists it (DependsOn).
 func (t Task) isPrerequisiteOf(later Task) bool {
 	worksOnCluster := later.Host == ""
-	return (t.traits.CarriesAll && worksOnCluster) || slices.Contains(later.traits.RestsOn, t.Module)
+	return (t.traits.CreatesCluster && worksOnCluster) || slices.Contains(later.traits.DependsOn, t.Module)
 }
 
 // Provides is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
@@ -71,7 +71,7 @@ func (t Task) Provides(later Task, saw string, byName bool) bool {
 		return false
 	}
 	// A module that all cluster tasks need must not be blamed for every problem, but only for those about the cluster.
-	needsName := byName || (t.traits.CarriesAll && !strings.Contains(saw, "cluster"))
+	needsName := byName || (t.traits.CreatesCluster && !strings.Contains(saw, "cluster"))
 	return (!needsName && t.isPrerequisiteOf(later)) || t.makesMissingObject(later, saw)
 }
 

@@ -31,7 +31,7 @@ func Describe(m module.Module, label string, args cty.Value, nodes []inventory.H
 // createdNames returns the names by which other tasks would refer to the objects that a task creates. The module's
 // traits declare the kind of these objects, and which arguments name them.
 func createdNames(declared traits.Traits, label string, args cty.Value, nodes []inventory.Host) (names []string) {
-	kind, namesObject := declared.Makes.Thing, declared.Makes.Reads
+	kind, namesObject := declared.Makes.Thing, declared.Makes.MatchesArgument
 	if kind == traits.Members { // the task joins the nodes to the cluster
 		for _, h := range nodes {
 			names = append(names, h.Name)

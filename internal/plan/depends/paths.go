@@ -21,8 +21,8 @@ func Paths(m module.Module, label string, args cty.Value) (paths []string) {
 		if made.Thing != traits.Path && made.Thing != traits.Tree {
 			continue
 		}
-		names := argumentValues(args, made.Reads)
-		if len(names) == 0 && made.Reads(traits.Label) {
+		names := argumentValues(args, made.MatchesArgument)
+		if len(names) == 0 && made.MatchesArgument(traits.Label) {
 			names = []string{label}
 		}
 		for _, name := range names {

@@ -12,24 +12,24 @@ import "slices"
 // Note is one stored line. There are four kinds, and the last three are made from the change that they refer to:
 //
 //	kind        recognised by   meaning
-//	change      By is empty     the task Step is about to change something
-//	completion  By is a task    that follow-up has succeeded for one host and item
-//	finish      Finished        that follow-up has no work left on a host
+//	change      FollowUp is empty     the task Step is about to change something
+//	completion  FollowUp is a task    that follow-up has succeeded for one host and item
+//	finish      FinishedTask    that follow-up has no work left on a host
 //	withdrawal  Withdraws       the change was not made after all
 type Note struct {
 	Token string `json:"token"`
 	// Step is the path of the task that changed something, and Run the run in which it did.
 	Step string `json:"step"`
 	Run  string `json:"run,omitempty"`
-	// By is the path of the task that has followed it up.
-	By string `json:"by,omitempty"`
-	// Host and Item are those of Step in a change, and of By in a completion. Host is "" for a task that runs once.
+	// FollowUp is the path of the task that has followed it up.
+	FollowUp string `json:"by,omitempty"`
+	// Host and Item are those of Step in a change, and of FollowUp in a completion. Host is "" for a task that runs once.
 	Host string `json:"host,omitempty"`
 	Item string `json:"item,omitempty"`
-	// At is where the change was made, and Limit the hosts to which its run was limited.
-	At    string   `json:"at,omitempty"`
-	Limit []string `json:"limit,omitempty"`
-	// Withdraws cancels one change with the same Token, Host, Item and At.
+	// Machine is where the change was made, and Limit the hosts to which its run was limited.
+	Machine string   `json:"at,omitempty"`
+	Limit   []string `json:"limit,omitempty"`
+	// Withdraws cancels one change with the same Token, Host, Item and Machine.
 	Withdraws bool `json:"withdraws,omitempty"`
 
 	// The next four fields recognise an item in a later run, when its position in a list may have changed.
@@ -44,28 +44,31 @@ type Note struct {
 
 	// Sequence orders completions: a process uses a higher number than any that it has read.
 	Sequence int `json:"sequence,omitempty"`
-	// Finished is the path of a follow-up that had no work left on Host when its run ended, also if it was skipped.
-	Finished string `json:"finished,omitempty"`
+	// FinishedTask is the path of a follow-up that had no work left on Host when its run ended, also if it was skipped.
+	FinishedTask string `json:"finished,omitempty"`
 }
 
-// noTask is the By of a note that is neither a change nor the completion of a task.
+// noTask is the FollowUp of a note that is neither a change nor the completion of a task.
 const noTask = "-"
 
-func isChange(n Note) bool { return n.By == "" }
+func isChange(n Note) bool { return n.FollowUp == "" }
 
 // Completion is the note that says that a task has followed a change up for one of its hosts and items.
 func (change Note) Completion(by, host, item string) Note {
-	return Note{Token: change.Token, Step: change.Step, By: by, Host: host, Item: item}
+	return Note{Token: change.Token, Step: change.Step, FollowUp: by, Host: host, Item: item}
 }
 
-// Finish is the note that says that a task has no work left on a host. Its By names no task, so older versions ignore it.
+// Finish is the note that says that a task has no work left on a host. Its FollowUp names no task, so older versions ignore it.
 func (change Note) Finish(task, host string) Note {
-	return Note{Token: change.Token, Step: change.Step, By: noTask, Host: host, Finished: task}
+	return Note{Token: change.Token, Step: change.Step, FollowUp: noTask, Host: host, FinishedTask: task}
 }
 
-// Withdrawal is the note that cancels a change. Its By names no task, so older versions ignore it.
+// Withdrawal is the note that cancels a change. Its FollowUp names no task, so older versions ignore it.
 func (change Note) Withdrawal() Note {
-	return Note{Token: change.Token, Step: change.Step, By: noTask, Host: change.Host, Item: change.Item, At: change.At, Withdraws: true}
+	return Note{
+		Token: change.Token, Step: change.Step, FollowUp: noTask,
+		Host: change.Host, Item: change.Item, Machine: change.Machine, Withdraws: true,
+	}
 }
 
 // WithoutWithdrawn removes one change for each withdrawal. A retry that has noted the change again leaves it in place.
@@ -83,7 +86,7 @@ func WithoutWithdrawn(notes []Note) []Note {
 }
 
 func (change Note) sameChange(other Note) bool {
-	return change.Token == other.Token && change.Host == other.Host && change.Item == other.Item && change.At == other.At
+	return change.Token == other.Token && change.Host == other.Host && change.Item == other.Item && change.Machine == other.Machine
 }
 
 // Within reports whether a run with the given --limit includes all hosts of the run that made the change.

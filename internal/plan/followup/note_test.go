@@ -8,7 +8,7 @@ import (
 )
 
 func TestAWithdrawalCancelsOneChange(t *testing.T) {
-	change := followup.Note{Token: "T", Step: "site/conf", Host: "a", At: "a", Item: "p"}
+	change := followup.Note{Token: "T", Step: "site/conf", Host: "a", Machine: "a", Item: "p"}
 	other := change
 	other.Item = "q"
 	withdrawal := change.Withdrawal()

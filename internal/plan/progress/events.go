@@ -59,8 +59,8 @@ func (Checked) Kind() string { return "work_checked" }
 type Choice struct {
 	Work
 	resume.Decision
-	// Occasion distinguishes the doubt from a later one with the same reason.
-	Occasion string `json:"occasion,omitempty"`
+	// Label distinguishes the doubt from a later one with the same reason.
+	Label string `json:"occasion,omitempty"`
 	// Position is set by NewIndex.
 	Position int `json:"-"`
 }

@@ -24,17 +24,17 @@ type Task struct {
 	BegunItems, ChangedItems map[string]bool
 	// UnchangedItems has the keys of the items whose command has run and did not count as a change.
 	UnchangedItems map[string]bool
-	// Identities holds the digest of the arguments with which each item last ran. MadeWith lists, by that digest, the
+	// Identities holds the digest of the arguments with which each item last ran. ItemsByIdentity lists, by that digest, the
 	// items that made a change.
-	Identities Identities
-	MadeWith   map[string][]string
+	Identities      Identities
+	ItemsByIdentity map[string][]string
 	// Checksums holds the checksum of the value that each item last read.
 	Checksums Checksums
 }
 
 func newTask() Task {
 	return Task{
-		Made: map[string]int{}, MadeWith: map[string][]string{}, Identities: Identities{}, Checksums: Checksums{},
+		Made: map[string]int{}, ItemsByIdentity: map[string][]string{}, Identities: Identities{}, Checksums: Checksums{},
 		BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{},
 	}
 }
@@ -76,8 +76,8 @@ func (t Task) addMadeWith(change string) {
 	items := map[string]bool{}
 	addItems(items, change)
 	for item := range items {
-		if identity := t.Identities[item]; identity != "" && !slices.Contains(t.MadeWith[identity], item) {
-			t.MadeWith[identity] = append(t.MadeWith[identity], item)
+		if identity := t.Identities[item]; identity != "" && !slices.Contains(t.ItemsByIdentity[identity], item) {
+			t.ItemsByIdentity[identity] = append(t.ItemsByIdentity[identity], item)
 		}
 	}
 }

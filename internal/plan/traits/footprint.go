@@ -35,8 +35,8 @@ type Footprint struct {
 	Parents bool
 	// Deletion describes what the task deletes if it exists, such as "delete /tmp/build". It is "" for other tasks.
 	Deletion string
-	// OutputsOfChange says that the outputs come from the change itself, so a task that made no change has none.
-	OutputsOfChange bool
+	// IsCommand says that the outputs come from the change itself, so a task that made no change has none.
+	IsCommand bool
 	// ChangedWhen, if set, decides whether the task's command counts as a change.
 	ChangedWhen *Condition
 }

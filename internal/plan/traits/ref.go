@@ -53,8 +53,8 @@ const AbsolutePath = `^(?:path=)?(/[^, ]+)`
 // PCIAddress is the Form of an option with addresses of PCI devices.
 const PCIAddress = `(?i)(?:^|[=;])((?:[0-9a-f]{4}:)?[0-9a-f]{2}:[0-9a-f]{2}(?:\.\d)?)`
 
-// Reads reports whether an argument names the thing.
-func (r Ref) Reads(argument string) bool {
+// MatchesArgument reports whether an argument names the thing.
+func (r Ref) MatchesArgument(argument string) bool {
 	return r.In != "" && compiled(`^(?:`+r.In+`)$`).MatchString(argument)
 }
 

@@ -20,10 +20,10 @@ type Traits struct {
 	// AlsoMakes are further objects that the task creates, and Needs are objects that must exist. A site's lab provides
 	// the needed objects that no task creates.
 	AlsoMakes, Needs []Ref
-	// RestsOn are the modules whose failure explains any problem of this one, whatever the tasks name.
-	RestsOn []string
-	// CarriesAll means that every module that works on a whole cluster depends on this module.
-	CarriesAll bool
+	// DependsOn are the modules whose failure explains any problem of this one, whatever the tasks name.
+	DependsOn []string
+	// CreatesCluster means that every module that works on a whole cluster depends on this module.
+	CreatesCluster bool
 	// Guards means that the module's tasks stop a run before later tasks do harm, so --only keeps them.
 	Guards bool
 	// NeedsEveryNode means that a runbook with this module never skips an offline node, even if that problem is accepted.

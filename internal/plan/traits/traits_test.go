@@ -25,7 +25,7 @@ func TestAModuleWithoutEffectsIsNotOpaque(t *testing.T) {
 func TestARefReadsWholeArguments(t *testing.T) {
 	ref := traits.Ref{In: `path|mount\.volume`, Form: traits.AbsolutePath}
 	for argument, want := range map[string]bool{"path": true, "mount.volume": true, "paths": false, "a.path": false} {
-		require.Equal(t, want, ref.Reads(argument), argument)
+		require.Equal(t, want, ref.MatchesArgument(argument), argument)
 	}
 	require.Equal(t, []string{"/srv"}, ref.Names("path=/srv,ro=1"))
 	require.Equal(t, []string{"a,b"}, traits.Ref{}.Names("a,b"))
