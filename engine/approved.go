@@ -54,6 +54,10 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h == nil {
 		h = &HostPlan{}
 	}
+	isCommand := func(c module.Change) bool { return c.Imperative }
+	if h.Code == reasons.DoneBefore && slices.ContainsFunc(changes, isCommand) {
+		h = &HostPlan{} // The plan of the resume has shown the command as skipped, so its condition approves nothing.
+	}
 	if h.argumentsUnknown || (h.Deferred != "" && h.Code != reasons.SecondPlan && !h.failureDeferred) {
 		return nil
 	}

@@ -41,6 +41,8 @@ type book struct {
 	identities identity.Digester
 	findings   *findings           // nil in a Series
 	ledger     *salvage.SetbackLog // nil unless a task keeps going
+	// repeatsCall says that the tasks come from a call of a Lua script that had finished before the resume.
+	repeatsCall bool
 }
 
 // node is one task of the runbook.

@@ -91,6 +91,9 @@ func (t *target) HasEarlierChange(matches func(id string) bool) bool {
 
 // RepeatsWork implements ability.Resumed. The file module uses it to save a copy of a path that it removes again.
 func (t *target) RepeatsWork(changeID string) bool {
+	if t.b.repeatsCall { // An edit of the Lua script may have given the task another path.
+		return true
+	}
 	past := t.e.cfg.Past
 	return past != nil && slices.ContainsFunc(past.Progress, func(entry progress.Entry) bool {
 		if entry.Step != t.n.task.Path {

@@ -209,3 +209,21 @@ func TestACommandWithAFailedCheckIsRetriedAfterARestoredFile(t *testing.T) {
 	require.Error(t, s.start(startingOver).run())
 	assert.Equal(t, "aabbcc", s.writers("probe"))
 }
+
+func TestACommandThatThePlanSkipsIsNotRepeated(t *testing.T) {
+	for _, first := range []string{``, `task "exec" "try" {{ key = "work"; on_failure = "keep_going" }}`} {
+		for _, guard := range []string{``, `; unless = "disk"`, `; when = task.tool.changed`} {
+			s := failedSite(t, first+`
+				task "install" "tool" {{ value = "1" }}
+				task "exec" "grow" {{ key = "disk"`+guard+` }}
+				task "exec" "work" {{ key = "work" }}`)
+			p := s.start()
+			assert.Contains(t, p.decisions(resume.Skip), "grow b finished", first+guard)
+			s.machines["b"].put("installed", "")
+			s.machines["b"].put("disk", "")
+			_ = p.run() // The run may refuse the changes that it has not planned.
+			assert.Equal(t, "abc", s.writers("disk"), first+guard)
+			require.NoError(t, s.start(startingOver).run(), first+guard)
+		}
+	}
+}

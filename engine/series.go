@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
 )
@@ -165,6 +166,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	s.mu.Lock()
 	b.before, b.scripted = s.tasks, true
 	b.past = nil // a script is resumed by its steps
+	b.repeatsCall = replay.CallOf(ctx).FinishedBefore()
 	s.tasks += len(b.nodes)
 	s.done = append(s.done, steps...)
 	earlier := slices.Clone(s.planned)

@@ -253,7 +253,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if todo.overwritesFile(have) {
 		old.addResumeCopy(t, &changes[0])
 	} else if todo.removesFile(have) {
-		old.addRemovalCopy(ctx, t, &changes[0])
+		old.addRemovalCopy(t, &changes[0])
 	}
 	if changes, err = guardPath(ctx, logins, cleared.keepKeys(t, changes), a.touches(have)); err != nil {
 		return nil, err

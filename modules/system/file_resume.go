@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/ability"
-	scriptreplay "github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -66,11 +65,10 @@ func (f overwrittenFile) addResumeCopy(t module.Target, change *module.Change) {
 
 // addRemovalCopy makes a removal save the path first, if the run has done this removal before. Somebody else may have put
 // the present content there.
-func (f overwrittenFile) addRemovalCopy(ctx context.Context, t module.Target, change *module.Change) {
+func (f overwrittenFile) addRemovalCopy(t module.Target, change *module.Change) {
 	resumed, ok := t.(ability.Resumed)
-	repeatsTask := ok && resumed.RepeatsWork(t.Host().Name+"/"+f.path)
-	repeatsCall := scriptreplay.CallOf(ctx).FinishedBefore() // An edit of a Lua script may give the call's task another name.
-	if (repeatsTask || repeatsCall) && timesSeenAbsent(t, f.path).Load() == 0 {
+	isRepeated := ok && resumed.RepeatsWork(t.Host().Name+"/"+f.path)
+	if isRepeated && timesSeenAbsent(t, f.path).Load() == 0 {
 		f.saveBefore(change)
 	}
 }
