@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -9,7 +8,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -17,9 +15,8 @@ import (
 // task read before later tasks changed the host. pastWork gets both from the journal (ADR 124). This file builds pastWork,
 // and resume_decision.go uses it to decide what runs again.
 //
-// A book is the runbook as a flat list, and a node is one task of that list. A call is a task evaluated for one host and
-// for_each item. A read is a read-only command of the site, and its answer is its output. A doubt is a case in which the
-// user must choose between continuing and starting over.
+// A call is a task (node) evaluated for one host and for_each item, and progress.Work is its key. A read is a read-only
+// command, and its answer is its output.
 
 // pastWork describes what the earlier processes of a resumed run have done. It is nil if the run is not resumed.
 type pastWork struct {
@@ -35,14 +32,15 @@ type pastWork struct {
 	failedHosts map[string]bool
 	// hostsOf lists the hosts for which each step has an entry.
 	hostsOf map[string][]string
-	// lateRetries has the paths of the failed tasks that the run has gone past, and of all tasks that build on their results or files.
+	// lateRetries has the paths of the tasks that failed without stopping the run, as with keep_going, and so are retried after
+	// later tasks have finished. It also has the tasks that use their results or write the same files.
 	lateRetries map[string]bool
 	// blocks has the tasks of each outermost block.
 	blocks map[*flow.Block][]*node
 	// cleanedUp has the finished tasks of failed blocks whose rescue or always section has run, and may have reverted them.
 	cleanedUp map[progress.Key]bool
-	// awaitsRetry has all tasks of those blocks, until the block starts again. The value identifies the failure: it is the number
-	// of times that the run had stopped by then.
+	// awaitsRetry has all tasks of those blocks, until the block starts again. The value says when the block failed: 1 for the
+	// first failure or cancellation of the run, 2 for the second, and so on.
 	awaitsRetry map[progress.Key]int
 	// runbookEdited says that the runbook was edited before this resume, or before an earlier one.
 	runbookEdited bool
@@ -51,7 +49,8 @@ type pastWork struct {
 
 	// regeneratedOutputs has the paths of the tasks that run again for lack of their outputs.
 	regeneratedOutputs sync.Map
-	// overwritten has the progress.Work of each read whose lost answer the run has replaced.
+	// overwritten has the progress.Work of each read whose original answer is not stored, and cannot be read again because the
+	// run has changed the value. The resume refuses these reads.
 	overwritten sync.Map
 	// reviewed has the progress.Work of each call that the plan has compared with its host. The run checks the others.
 	reviewed sync.Map
@@ -59,11 +58,11 @@ type pastWork struct {
 	unneededOutputs sync.Map
 	// rolledBack has the hosts on which another run has rolled this run's upgrade back.
 	rolledBack sync.Map
-	// reopened has each blockHost on which finished work starts over.
+	// reopened has the hosts that a rolling block had finished, but must work on again. Its keys have the type blockHost.
 	reopened sync.Map
-	// causes has the causeOfWork of the planned tasks, by progress.Key.
+	// causes says for each progress.Key with a planned change whether finished commands after it run again (a causeOfWork).
 	causes sync.Map
-	// originalResultsCache caches the value of originalResults.
+
 	originalResultsCache struct {
 		once    sync.Once
 		results results
@@ -85,6 +84,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		cleanedUp: map[progress.Key]bool{}, awaitsRetry: map[progress.Key]int{},
 		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
 	}
+	// A failed block starts again, so its work is dropped from the entries, and is noted in cleanedUp and awaitsRetry instead.
 	w.Index = progress.NewIndex(w.withoutFailedBlocks(e.cfg.Past.Progress))
 	for key, t := range w.Tasks {
 		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
@@ -93,12 +93,12 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		}
 	}
 	w.runbookEdited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.anyCallHasEditedSource)
-	w.applyChoiceToLateDoubts()
+	w.applyChoiceToLateDoubts() // The previous process may have stopped with a question, which the user has now answered.
 	w.indexRetriesAndChanges()
 	return w
 }
 
-// indexRetriesAndChanges fills w.retried and w.changed in the order of the tasks, and sorts w.hostsOf.
+// indexRetriesAndChanges fills w.lateRetries and w.possibleChanges in the order of the tasks, and sorts w.hostsOf.
 func (w *pastWork) indexRetriesAndChanges() {
 	w.lateRetries = map[string]bool{}
 	for _, n := range w.book.nodes {
@@ -113,17 +113,17 @@ func (w *pastWork) indexRetriesAndChanges() {
 	}
 }
 
-// isRetried reports whether a task belongs in w.retried. The earlier tasks must already be in that map.
+// isRetried reports whether a task belongs in w.lateRetries. The earlier tasks must already be in that map.
 func (w *pastWork) isRetried(n *node) bool {
 	hosts := w.hostsOf[n.task.Path]
-	// The task has failed, and the run has gone past it.
+	// The task has failed, and the run has continued.
 	for _, host := range hosts {
 		if n.task.OnFailure != Stop && w.progressOf(n, host).Ending == progress.Failed && !w.shouldReplayInBlock(n, host) {
 			return true
 		}
 	}
 	// It uses the result of a retried task.
-	if slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return w.lateRetries[r.Path] }) {
+	if slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.lateRetries[r.Path] }) {
 		return true
 	}
 	// It writes the same file as a retried task.
@@ -140,12 +140,12 @@ func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool
 	if w.book.host(host) == nil {
 		return nil
 	}
-	items, fixed := n.inventoryItems(w.book.host(host))
-	if !fixed {
+	items, areKnown := n.inventoryItems(w.book.host(host))
+	if !areKnown { // The for_each depends on facts or results, so evaluate the task once, without an item.
 		items = []*Item{nil}
 	}
 	for _, item := range items {
-		if !wanted(cmp.Or(item, &Item{}).Key) {
+		if !wanted(journalKeyOf(item)) {
 			continue
 		}
 		var args any
@@ -156,7 +156,3 @@ func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool
 	}
 	return changes
 }
-
-// isRead reports whether a footprint belongs to a read-only command of the site, which may read anything and writes
-// nothing.
-func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }

@@ -18,12 +18,15 @@ import (
 //  2. "v1", the original. Somebody has reverted the command's work (WorkReverted).
 //  3. "v3". The answer has changed, which counts if a task would act differently (AnswerChanged).
 //
+// A read can also fail, like `grep v1 FILE` after that installation. A failure at the stop counts as another answer.
+//
 // With WorkReverted or AnswerChanged, the user sees oldValue and newValue, and chooses between continuing and starting over.
 // Throughout, pc is the read, evaluated for one host and item.
 
 // compareAnswers applies the three rules to a read that passes now. original is cty.NilVal if it was not stored.
 func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) (found externalChange) {
-	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered
+	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered // For a read, Altered means that it fails.
+
 	if !pc.node.outputsUsed() { // The answer is only "passes" or "fails", so only rule 2 can find a change.
 		found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
 		found.oldValue, found.newValue = "did not pass when the run stopped", "passes"
@@ -49,7 +52,9 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty
 
 // differsInDetailOnly extends rule 1 to two differences that do not affect the tasks which use the read:
 //   - The read is volatile, like the time of day, and still leads to the same decisions.
-//   - The run itself has changed the answer, and the present one has the same effect as the one at the stop.
+//   - The run itself has changed the answer, and the present one has the same effect as the one at the stop. For example,
+//     the read printed "stopped" at first, "running, pid 7" at the stop, and "running, pid 9" now. Rule 3 compares only with
+//     the original, so it would blame somebody else for "running".
 func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, original, atStop, present cty.Value) bool {
 	isVolatile := footprintOf(pc.call.args).Volatile
 	if original == cty.NilVal { // The effects cannot be compared.
@@ -73,7 +78,11 @@ func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original
 	// An earlier choice to continue (Skip) takes precedence over the choice of this resume (OnDoubt).
 	startsOver := matters && w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceAboutCall(pc).Action != resume.Skip
 
-	found := externalChange{keepsOld: keepsOriginal, repeatsRead: !keepsOriginal || startsOver, oldLost: !hasOriginal}
+	found := externalChange{
+		keepsOld:    keepsOriginal,                // what the choice to continue would do
+		repeatsRead: !keepsOriginal || startsOver, // what happens with the choice that the user has made
+		oldLost:     !hasOriginal,
+	}
 	found.AnswerChanged = matters
 	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, original), w.showAnswer(pc, present))
 	return found
@@ -94,7 +103,7 @@ func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer
 		}
 		for _, host := range hosts {
 			for _, assertion := range w.callsOf(dependent, host, results) {
-				if w.presentStateOf(ctx, assertion) == progress.Altered {
+				if w.presentStateOf(ctx, assertion) == progress.Altered { // The assertion fails.
 					return true
 				}
 			}
@@ -108,7 +117,8 @@ func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer
 func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 	machine := pc.node.actsOn(w.book, pc.host).Name
 	isLaterOnMachine := func(change *certainty.Change) bool {
-		return change.Task > pc.node.index && (change.Host == machine || w.book.nodes[change.Task].whole())
+		isClusterWide := w.book.nodes[change.Task].whole()
+		return change.Task > pc.node.index && (change.Host == machine || isClusterWide)
 	}
 	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
 	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil

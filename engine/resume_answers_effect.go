@@ -24,8 +24,7 @@ func (w *pastWork) altersWork(ctx context.Context, read pastCall, newAnswer cty.
 	before := w.originalResults()
 	after := w.resultsWithAnswer(read, newAnswer)
 	for _, dependent := range w.book.usersOf(read.node) {
-		isSelected := dependent.left == "" // by --tags and --only
-		if isSelected && w.altersDependent(ctx, read, dependent, before, after) {
+		if dependent.isSelectedForRun() && w.altersDependent(ctx, read, dependent, before, after) {
 			return true
 		}
 	}
@@ -85,7 +84,7 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 	switch {
 	case now.node.isImperative(old.call.args): // A command may run again only if the runbook was edited.
 		return w.runbookEdited
-	case isRead(footprintOf(old.call.args)): // Another read would now read something else.
+	case old.isRead(): // Another read would now read something else.
 		return true
 	default: // A declared state, such as a file, is left alone while it is still in effect.
 		return w.presentStateOf(ctx, old) != progress.Intact

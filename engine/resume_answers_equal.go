@@ -4,10 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -51,8 +49,7 @@ func (p answerPair) agreesOnTask(ctx context.Context, dependent *node) bool {
 	hosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: p.withOne})
 	otherHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: p.withOther})
 	if areUnknown := hosts == nil; areUnknown {
-		isExcluded := dependent.left != "" // by --tags or --only
-		return p.isVolatile || isExcluded
+		return p.isVolatile || dependent.isDeselected()
 	}
 	if !slices.Equal(hosts, otherHosts) {
 		return false
@@ -100,8 +97,4 @@ func hookDigests(c *call) (digests []string) {
 	}
 	slices.Sort(digests)
 	return digests
-}
-
-func (n *node) isAssertion() bool {
-	return n.usesGeneralModule() && n.spec.Purpose == module.Check && n.footprint(nil).Writes == traits.Nothing
 }

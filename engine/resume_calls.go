@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"cmp"
-
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -24,12 +22,31 @@ type pastCall struct {
 
 // pastCallOf adds the progress in the journal to a call that was evaluated in the scope s.
 func (w *pastWork) pastCallOf(n *node, c *call, s Scope) pastCall {
-	host, t := w.hostAndProgressOf(n, c.host)
-	return pastCall{n, c, s, host, t}
+	host, recorded := w.hostAndProgressOf(n, c.host)
+	return pastCall{n, c, s, host, recorded}
 }
 
 func (pc pastCall) work() progress.Work {
 	return progress.Work{Step: pc.node.task.Path, Host: pc.host, Item: pc.call.item}
+}
+
+// journalKeyOf returns the key of a for_each item. A task without for_each has one nil item.
+func journalKeyOf(item *Item) string {
+	if item == nil {
+		return progress.AnyItem
+	}
+	return item.Key
+}
+
+// ranOnOtherHost reports whether a run_once task has run on another host than the one for which it is evaluated now.
+func (pc pastCall) ranOnOtherHost() bool { return pc.call.host != pc.host }
+
+// isRead reports whether the call is a read-only command.
+func (pc pastCall) isRead() bool { return isRead(footprintOf(pc.call.args)) }
+
+// argumentsDigest returns the digest of the call's present arguments, in the form that the journal stores.
+func (w *pastWork) argumentsDigest(pc pastCall) string {
+	return w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
 }
 
 // isFinishedCommand reports whether the call has run the site's own code, whose effect pxrun cannot check.
@@ -37,20 +54,8 @@ func (pc pastCall) isFinishedCommand() bool {
 	return pc.call.runs() && pc.recorded.HasMade(pc.call.item) && footprintOf(pc.call.args).Writes == traits.Anything
 }
 
-// isUnguardedCommand reports whether a footprint belongs to a command without a guard, that is, without creates or
-// unless.
-func isUnguardedCommand(f traits.Footprint) bool {
-	return f.Writes == traits.Anything && f.Reads == traits.Nothing
-}
-
 // runs reports whether the call could be evaluated, and its condition is true.
 func (c *call) runs() bool { return c.known() && c.skip == "" }
-
-// isImperative reports whether a task acts whatever the state is, as a command or a restart does.
-func (n *node) isImperative(args any) bool {
-	f := n.footprint(args)
-	return n.affectsLaterTasks() && f.Writes != traits.Nothing && !n.declaresState(f)
-}
 
 // callsOf evaluates all items of a task for a host. A for_each that cannot be evaluated gives one unknown call.
 func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) (calls []pastCall) {
@@ -65,9 +70,11 @@ func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) 
 	return calls
 }
 
-// originalResults returns the results that the tasks had when the run stopped.
+// originalResults returns the results that commands, files and similar tasks had when the run stopped. It omits the tasks of
+// Proxmox modules, which a resume plans again, and the tasks that no expression refers to.
 func (w *pastWork) originalResults() map[string]TaskResult {
-	w.originalResultsCache.once.Do(func() {
+	cache := &w.originalResultsCache
+	cache.once.Do(func() {
 		for _, n := range w.book.nodes {
 			if n.task.Unreferenced || !n.usesGeneralModule() {
 				continue
@@ -75,28 +82,28 @@ func (w *pastWork) originalResults() map[string]TaskResult {
 			hosts := map[string]HostResult{}
 			for _, host := range w.book.hosts {
 				if n.includes(host) {
-					hosts[host] = w.resultWith(n, host, w.originalResultsCache.results.view(), nil)
+					hosts[host] = w.resultWith(n, host, cache.results.view(), nil)
 				}
 			}
-			w.originalResultsCache.results.put(n.task, hosts)
+			cache.results.put(n.task, hosts)
 		}
 	})
-	return w.originalResultsCache.results.view()
+	return cache.results.view()
 }
 
 // resultWith rebuilds the result of a finished task on a host. results are those of the earlier tasks, which its for_each may
-// use. An item that has an entry in outputs gets that value instead of its stored one.
+// use. The optional map outputs replaces the stored outputs of some items, to try out the effect of other values.
 func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
-	subject, t := w.hostAndProgressOf(n, host)
+	ranOn, recorded := w.hostAndProgressOf(n, host)
 	items, unknown, problems := w.engine.itemsOf(w.book, n, host, results)
-	if !t.IsDone() || unknown != nil || problems.HasErrors() {
+	if !recorded.IsDone() || unknown != nil || problems.HasErrors() {
 		return n.unknownResult()
 	}
 	parts := make([]HostResult, len(items))
 	for i, item := range items {
-		key := cmp.Or(item, &Item{}).Key
-		parts[i] = w.itemResult(n, subject, &call{item: key}, t)
-		if value, replaced := outputs[progress.Work{Step: n.task.Path, Host: subject, Item: key}]; replaced {
+		key := journalKeyOf(item)
+		parts[i] = w.itemResult(n, ranOn, &call{item: key}, recorded)
+		if value, replaced := outputs[progress.Work{Step: n.task.Path, Host: ranOn, Item: key}]; replaced {
 			parts[i] = HostResult{Status: event.OK, Outputs: value}
 		}
 	}

@@ -21,13 +21,17 @@ import (
 //  3. otherwise asks the user, even in the automatic resume after a crash;
 //  4. refuses instead of asking, if a later task would write the run's own value, as in the example.
 //
+// An answer that may be secret has no checksum, because many people can read the journal. Its controller keeps a keyed digest
+// instead, and resume_overwritten.go handles that case.
+//
 // Throughout, pc is the read for one host and item, and pc.recorded is what the journal says about it.
 
 // recoverLostAnswer tries to recover a lost answer by reading again. The zero result means that the resume can continue.
 // r is the decision that the journal alone has led to.
 func (w *pastWork) recoverLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
 	// Step 1.
-	if !w.needsLostAnswer(pc, r) {
+	isLost := pc.isRead() && r.result.Outputs == cty.NilVal
+	if !isLost || !w.expectsOriginalAnswer(pc, r.decision.Reason) || w.isHandledAsSecret(pc) {
 		return found
 	}
 	machine := pc.node.actsOn(w.book, pc.call.host).Name
@@ -40,24 +44,22 @@ func (w *pastWork) recoverLostAnswer(ctx context.Context, pc pastCall, r resumpt
 		return found
 	}
 	// Step 3. The question shows both values. With either choice, the read runs again.
-	found = externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(pc, cty.NilVal), newValue: "does not pass"}
+	found = externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(pc, cty.NilVal)}
 	found.AnswerChanged = true
-	if hasSucceeded := now.state == progress.Intact; hasSucceeded {
-		found.newValue = w.showAnswer(pc, now.outputs)
-		found.overwritten = w.wouldWriteTemporaryValue(ctx, pc, now.outputs) // Step 4.
+	if readFails := now.state != progress.Intact; readFails {
+		found.newValue = "does not pass"
+		return found
 	}
+	found.newValue = w.showAnswer(pc, now.outputs)
+	// Step 4.
+	found.overwritten = w.wouldWriteTemporaryValue(ctx, pc, now.outputs)
 	return found
 }
 
-// needsLostAnswer reports whether the call is a read whose answer is lost, and is needed by later tasks.
-func (w *pastWork) needsLostAnswer(pc pastCall, r resumption) bool {
-	footprint := footprintOf(pc.call.args)
-	isStored := r.result.Outputs != cty.NilVal
-	if !isRead(footprint) || isStored || !w.expectsOriginalAnswer(pc, r.decision.Reason) {
-		return false
-	}
-	isJudgedByDigest := w.originalAnswerDigest(pc) != "" && !footprint.Volatile // hasOverwrittenSecret does that.
-	return !isJudgedByDigest
+// isHandledAsSecret reports whether resume_overwritten.go handles the read. It does not handle a volatile read, such as
+// one of the time, which therefore comes here even if it has a digest.
+func (w *pastWork) isHandledAsSecret(pc pastCall) bool {
+	return w.originalAnswerDigest(pc) != "" && !footprintOf(pc.call.args).Volatile
 }
 
 // expectsOriginalAnswer reports whether later tasks rely on the original answer of a read that runs again for the given reason.
@@ -74,7 +76,7 @@ func (w *pastWork) expectsOriginalAnswer(pc pastCall, reason resume.Reason) bool
 }
 
 // repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
-// for example by a new session token.
+// for example by a new session token. After an edit, or a failed assertion on the old answer, a new answer is wanted.
 func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
 	isEdited := w.runbookEdited && w.compareArguments(pc) == identity.Different
 	return !isEdited && !w.hasFailedAssertionOn(pc.node, pc.host)
@@ -96,10 +98,9 @@ func (w *pastWork) isOriginalAnswer(pc pastCall, present cty.Value) bool {
 		w.engine.checksumOf(pc.node, present) == pc.recorded.Checksums[pc.call.item]
 }
 
-// originalAnswerDigest returns the digest of a read's original answer, or "". An answer that may be secret has no checksum in the
-// journal. Its controller keeps this keyed digest instead.
+// originalAnswerDigest returns the digest that this controller has of a secret answer, or "".
 func (w *pastWork) originalAnswerDigest(pc pastCall) string {
-	return w.engine.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, pc.call.item}).Answer
+	return w.engine.loadStored(pc.node, pc.node.storageKey(pc.host, pc.call.item)).Answer
 }
 
 // wouldWriteTemporaryValue reports whether the resume must refuse, because it would write the run's temporary value in place of the
@@ -109,8 +110,7 @@ func (w *pastWork) wouldWriteTemporaryValue(ctx context.Context, pc pastCall, pr
 	if !w.checksumsPointToOwnChange(pc, present) {
 		return false
 	}
-	isInBlock := len(read.handlingBlocks) > 0
-	if read.task.OnFailure != Stop || isInBlock { // The runbook could continue past a refusal, so a question is safer.
+	if read.task.OnFailure != Stop || read.isInBlock() { // The runbook could continue past a refusal, so a question is safer.
 		return false
 	}
 	isWritten := slices.ContainsFunc(w.book.usersOf(read), w.book.writesUsedResult)
@@ -135,5 +135,5 @@ func (w *pastWork) checksumsPointToOwnChange(pc pastCall, present cty.Value) boo
 // remaining work is expected to shrink.
 func (b *book) writesUsedResult(n *node) bool {
 	isLoop := n.task.Items != nil || n.task.LoopItem != nil
-	return !isLoop && n.footprint(nil).Writes != traits.Nothing && b.argumentsUseResults(n)
+	return !isLoop && n.footprintOfModule().Writes != traits.Nothing && b.argumentsUseResults(n)
 }

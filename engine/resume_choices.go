@@ -22,15 +22,14 @@ import (
 //  1. Nobody may be asked, or the user has already chosen to continue in this very case. The resume continues.
 //  2. This resume was given a choice. It is applied and recorded.
 //  3. Otherwise the action stays resume.Ask.
-func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, when questionLabels) resume.Decision {
-	const noChoice resume.Choice = ""
-	byFacts := resume.Decide(facts, noChoice)
+func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, labels questionLabels) resume.Decision {
+	byFacts := decisionWithoutChoice(facts)
 	if byFacts.Action != resume.Ask {
 		return byFacts
 	}
-	occasion := when[byFacts.Reason]
+	label := labels[byFacts.Reason]
 
-	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Label: occasion}
+	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Label: label}
 	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // A changed answer needs a choice even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
 		return toContinue.Decision
@@ -38,7 +37,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, when ques
 
 	chosen := resume.Decide(facts, w.engine.cfg.OnDoubt)
 	if chosen.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Label: occasion})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Label: label})
 	}
 	return chosen
 }
@@ -57,15 +56,9 @@ func (w *pastWork) wasChosenBefore(choice progress.Choice) bool {
 // positionOfThisProcess is the journal position given to choices made in this process. It is later than every recorded position.
 const positionOfThisProcess = math.MaxInt
 
-// questionLabels maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
+// questionLabels maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Label). A
 // recorded choice is reused only for the same occurrence.
 type questionLabels map[resume.Reason]string
-
-// isUserTask reports whether the task is of the kind that a resume asks about.
-func (n *node) isUserTask() bool {
-	isBuiltIn, isHook := n.task.Procedure != "", n.task.Aside
-	return !isBuiltIn && !isHook
-}
 
 // mayAsk reports whether the user can be asked about a task. The resume after a crash asks only if the runbook was edited.
 func (w *pastWork) mayAsk(n *node) bool {

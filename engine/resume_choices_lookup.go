@@ -15,17 +15,16 @@ import (
 //  2. It starts over at that task or an earlier one, which includes the tasks that follow (startsOver).
 //  3. It is about a read-only command (a read) whose output (answer) the call uses (choiceAboutUsedRead).
 //
-// A choice expires once the call has run again. Time is measured in positions in the journal: Choice.Position for the choice,
-// and End, LastChange, MadeAt and Latest of pc.recorded for the call. Position 0 means never.
+// A choice expires once the call has run again. A position, the number of an event in the journal, shows which came first.
 
 // choiceAboutCall returns the newest choice about the call itself that is yet to be carried out, or the zero value.
 func (w *pastWork) choiceAboutCall(pc pastCall) progress.Choice {
-	position := pc.recorded.End
-	if made := pc.recorded.MadeAt(pc.call.item); made > 0 && !pc.recorded.IsDone() {
-		position = made // The task has not finished, but this item has run.
+	finishedAt := pc.recorded.End
+	if !pc.recorded.IsDone() && pc.recorded.HasMade(pc.call.item) { // The task has not finished, but this item has.
+		finishedAt = pc.recorded.MadeAt(pc.call.item)
 	}
 	for _, c := range slices.Backward(w.listChoices()) {
-		if c.Work == pc.work() && c.Position > position {
+		if c.Work == pc.work() && c.Position > finishedAt {
 			return c
 		}
 	}
@@ -58,29 +57,31 @@ func (w *pastWork) startsOver(n *node, host string, position int) bool {
 	})
 }
 
-// choiceAboutUsedRead finds a choice, made since the call's last change, that repeats a read whose output the call uses.
-func (w *pastWork) choiceAboutUsedRead(pc pastCall) (_ progress.Choice, found bool) {
+// choiceAboutUsedRead finds the newest choice that repeats a read whose output task n uses on a host. Only choices since the
+// given journal position count.
+func (w *pastWork) choiceAboutUsedRead(n *node, host string, position int) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
-		hasRunSince := c.Position < pc.recorded.LastChange
-		if !choiceRepeatsRead(c) || hasRunSince || !pc.node.refersToTaskAt(c.Step) {
+		if !choiceRepeatsRead(c) || c.Position < position || !n.refersToTaskAt(c.Step) {
 			continue
 		}
-		// The call uses another host's answer if the read runs only once, or not on this host.
-		if read := w.book.byPath(c.Step); c.Host == pc.host || read.once() || !read.includes(pc.host) {
+		// The task uses another host's answer if the read runs only once, or not on this host.
+		if read := w.book.byPath(c.Step); c.Host == host || read.once() || !read.includes(host) {
 			return c, true
 		}
 	}
 	return progress.Choice{}, false
 }
 
-// actsOnNewAnswer reports whether a command uses an answer with which somebody has chosen to continue. Finished work after
-// that command stays finished.
+// actsOnNewAnswer reports whether task n is a command that uses a read whose output has changed, and the user has chosen to
+// continue. That choice keeps the later tasks finished after the command has run, so here it does not expire.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
-	choice, found := w.choiceAboutUsedRead(pastCall{node: n, host: host})
+	const startOfRun = 0
+	choice, found := w.choiceAboutUsedRead(n, host, startOfRun)
 	return found && choice.Action == resume.Skip && n.hasImperativeModule()
 }
 
-// repeatedReadPrefix starts the progress.Choice.Occasion of a choice after which a read or check runs again.
+// repeatedReadPrefix marks a choice after which a read or check runs again. The journal has no field for that, so the mark is
+// the start of Choice.Label, the text that identifies the question, as in "answer 12".
 const repeatedReadPrefix = "answer "
 
 // choiceRepeatsRead reports whether a choice makes a read run again, so that later tasks get its new answer.

@@ -14,8 +14,8 @@ import (
 //
 // The first of these cases decides:
 //
-//  1. A check, or a hook that prepares something, is planned as in a new run.
-//  2. A finished call that cannot be evaluated, because an output is lost that no remaining task needs, is skipped.
+//  1. A hook whose effect may be gone, such as one that silences alerts, is planned as in a new run.
+//  2. A finished call is skipped if it cannot be evaluated any more, for example because it used a secret that was not stored.
 //  3. A temporary change runs again, because its undo may have reverted it.
 //  4. A Proxmox module is planned again, because it can read from the hosts whether its work is done.
 //  5. A file that was changed by hand is skipped, if the user has chosen to keep it.
@@ -25,22 +25,24 @@ import (
 
 // resumption is the decision on how to resume a task for one host and item.
 type resumption struct {
-	// decision is the zero value for a task that is simply planned again. oldValue and newValue are what differs.
-	decision           resume.Decision
+	// decision is the zero value for a task that is simply planned again.
+	decision resume.Decision
+	// oldValue and newValue are shown in a question about a value that has changed.
 	oldValue, newValue string
-	keepsOld, oldLost  bool // Continuing uses the old value; the old value is not available.
+	keepsOld           bool // The choice to continue uses the old value.
+	oldLost            bool // The old value is not available.
 	// result is the one that the task had, as far as it is known.
 	result HostResult
-	// skipped says that the task was completed and must not be planned again, since later tasks have changed what it reads.
-	// If that is only assumed, doubt is the later change.
-	skipped      bool
+	// skipped says that the call is neither planned nor run again.
+	skipped bool
+	// assumedCause is a later change of the run that may have altered the call's work, or nil.
 	assumedCause *certainty.Change
-	// made reports whether a change that cannot be read back was made and must not be repeated. It may be nil.
+	// made reports whether the command with this change ID has run and must not be repeated. It may be nil.
 	made func(id string) bool
-	// ownAnswerDigest is the digest of the output that a read returns because of the run's own later changes. If the read
-	// returns that output again, its original output is used instead.
+	// ownAnswerDigest identifies the answer that the run itself has caused. Suppose that a read printed "on", and a later task
+	// set "off". If the repeated read prints "off", which has this digest, later tasks still get "on".
 	ownAnswerDigest string
-	// ranUnchanged says that the command has run, and did not count as a change.
+	// ranUnchanged says that the command has run, but its changed_when was false.
 	ranUnchanged bool
 	// replayedFailure is set if the task fails as it did before, and is not tried again.
 	replayedFailure *replayedError
@@ -64,7 +66,8 @@ func (r resumption) covers(changes []module.Change) bool {
 
 // countsAsChangedEarlier reports whether later tasks see the task as changed, because of an earlier process of the run.
 func (t *target) countsAsChangedEarlier() bool {
-	return t.resumed.result.Changed || (t.madeBefore && !t.resumed.ranUnchanged)
+	commandHasRun := t.madeBefore
+	return t.resumed.result.Changed || (commandHasRun && !t.resumed.ranUnchanged)
 }
 
 // decideResumption goes through the six cases. fresh has the tasks that make changes in this process.
@@ -82,7 +85,7 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	if !n.usesGeneralModule() { // 4
 		return w.resumeProxmoxTask(pc, fresh)
 	}
-	if w.keepsFile(pc, fresh) { // 5
+	if w.keepsFile(pc, fresh) { // 5. WorkReverted is the reason under which the user was asked about the file.
 		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
 	}
 	r := w.resumeGeneral(pc, fresh) // 6
@@ -104,12 +107,14 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}
-	r, _ := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh)
-	return r
+	handledOutcome, _ := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // It is the zero value if there is none.
+	return handledOutcome
 }
 
 // decisionWithoutChoice returns the decision that follows from the facts alone.
-func decisionWithoutChoice(facts resume.History) resume.Decision { return resume.Decide(facts, "") }
+func decisionWithoutChoice(facts resume.History) resume.Decision {
+	return resume.Decide(facts, resume.NoChoice)
+}
 
 // repeatOrSkipCall repeats a call if the decision is to start over. Otherwise it skips the call, also while a question is open.
 func (w *pastWork) repeatOrSkipCall(pc pastCall, decision resume.Decision) resumption {
@@ -126,20 +131,28 @@ func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
 
 // repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
 func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
-	r := resumption{decision: decision}
-	if !pc.hasNoRecord() {
-		r.result = w.itemResult(pc.node, pc.host, pc.call, pc.recorded)
-		r.refusal = w.refuseIfConditionFlipped(pc.node, pc.call, pc.recorded)
-	}
-	// A read that runs again only because an earlier task does must not pass on the run's own later changes: see ownAnswerDigest.
+	r := w.loadRecordedResult(pc)
+	r.decision = decision
+	// A read that runs again only because an earlier task does must not report the run's own later changes.
 	if decision.Reason == resume.FollowsChange && r.result.Outputs != cty.NilVal && w.isUnchangedRead(pc) {
-		r.ownAnswerDigest = w.loadAnswer(pc).Digest
+		r.ownAnswerDigest = w.loadAnswer(pc).Digest // the answer when the run stopped
 	}
 	return r
+}
+
+// loadRecordedResult returns a resumption that has the call's earlier result, if any, and no decision yet.
+func (w *pastWork) loadRecordedResult(pc pastCall) resumption {
+	if pc.hasNoRecord() {
+		return resumption{}
+	}
+	return resumption{
+		result:  w.itemResult(pc.node, pc.host, pc.call, pc.recorded),
+		refusal: w.refuseIfConditionFlipped(pc.node, pc.call, pc.recorded),
+	}
 }
 
 // isUnchangedRead reports whether a call is a read-only command with its original arguments, on whose output no assertion
 // has failed.
 func (w *pastWork) isUnchangedRead(pc pastCall) bool {
-	return isRead(footprintOf(pc.call.args)) && w.compareArguments(pc) == identity.Same && !w.hasFailedAssertionOn(pc.node, pc.host)
+	return pc.isRead() && w.compareArguments(pc) == identity.Same && !w.hasFailedAssertionOn(pc.node, pc.host)
 }

@@ -9,7 +9,10 @@ import (
 
 // The journal must not contain the arguments or outputs of tasks, yet a resume has to know whether they have changed. So the run
 // records two digests for each call (a task evaluated for one host and item): the identity of its arguments and, for a
-// read-only command (a read), the checksum of its output (answer). They are collected in the task's outcome on the host.
+// read-only command (a read), the checksum of its output (answer).
+//
+// Each item has an outcome of its own, with at most one call. joinItems merges those into the outcome of the task on the host,
+// whose digests go into the journal.
 
 // performedCall is an item that a task has performed, or has found finished.
 type performedCall struct {
@@ -21,17 +24,21 @@ type performedCall struct {
 	checksum string
 }
 
-// recordPerformedCall adds a call to an outcome, and returns its identity for the journal: a digest of its arguments,
-// by which a resume recognizes the call. Only general tasks, such as commands and files, have one, and not in a script.
-func (r *run) recordPerformedCall(o *outcome, look *target, c *call, item *Item) *progress.Identities {
-	n := look.n
-	wasFinished := look.resumed.skipped // by an earlier process of the run
-	wasSkipped := wasFinished && look.resumed.result.Status == event.Skipped
-	if !n.usesGeneralModule() || !c.runs() || wasSkipped || r.b.scripted || r.e.cfg.Outputs == nil {
+// recordPerformedCall stores the call in the outcome of its item, and returns its identity for the journal. It returns nil if a
+// resume will not compare the arguments: Proxmox modules are planned again anyway, and a Lua script has its own records.
+func (r *run) recordPerformedCall(o *outcome, t *target, c *call, item *Item) *progress.Identities {
+	n := t.n
+	wasFinished := t.resumed.skipped // by an earlier process of the run
+	wasSkipped := wasFinished && t.resumed.result.Status == event.Skipped
+	canStoreKey := r.e.cfg.Outputs != nil // The digest of secret arguments needs a key, which is stored with the outputs.
+	if !n.usesGeneralModule() || r.b.scripted || !canStoreKey {
+		return nil
+	}
+	if !c.runs() || wasSkipped {
 		return nil
 	}
 	o.calls = []performedCall{{call: c, item: item}}
-	isReplayed := wasFinished || look.resumed.replayedFailure != nil // The call does not run again, so its old identity stays.
+	isReplayed := wasFinished || t.resumed.replayedFailure != nil // The call does not run again, so its old identity stays.
 	if !isReplayed {
 		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
 	}

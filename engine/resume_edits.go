@@ -17,7 +17,7 @@ import (
 // confirm that.
 func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 	c := pc.call
-	if ranOnOtherHost := pc.host != c.host; ranOnOtherHost && w.book.host(pc.host) != nil { // With run_once, compare for that host.
+	if pc.ranOnOtherHost() && w.book.host(pc.host) != nil { // With run_once, compare for that host.
 		c = pc.node.evaluate(w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
 	}
 	if !c.runs() {
@@ -32,7 +32,8 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 	if w.book.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
 		return identity.Same
 	}
-	// 3. The digest that is stored with the outputs, since older versions recorded no identities. It does not count for commands.
+	// 3. The digest that is stored with the outputs, since older versions recorded no identities.
+	// It does not cover local files, so it would miss an edited script. A command therefore stays Unknown, and the user is asked.
 	if match == identity.Unknown && !pc.node.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) {
 		return identity.Same
 	}
@@ -41,7 +42,7 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 
 // storedArgumentsAre reports whether the stored outputs of an item came from the call's present arguments.
 func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
-	return w.engine.loadStored(pc.node, approvedKey{pc.node.task.Path, pc.host, item}).Arguments == valueDigest(pc.call.args)
+	return w.engine.loadStored(pc.node, pc.node.storageKey(pc.host, item)).Arguments == valueDigest(pc.call.args)
 }
 
 // hasEditedSource reports whether a local file that the call uses was edited. Config.Edited does not cover such files.
@@ -52,19 +53,21 @@ func (w *pastWork) hasEditedSource(pc pastCall) bool {
 }
 
 // anyCallHasEditedSource applies hasEditedSource to all calls of a task that can be evaluated without the results of other tasks.
+// Only the general-purpose modules, such as command and file, record identities.
 func (w *pastWork) anyCallHasEditedSource(n *node) bool {
 	return n.usesGeneralModule() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
 		return w.book.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
 	})
 }
 
-// mayBeRenamed reports whether a command has run as another task, which no longer has that command. The tasks of a called
-// runbook get other names when the call moves within its list.
+// mayBeRenamed reports whether a command that looks new has already run under another task name. For example, the journal
+// shows that task "backup" ran it, and the edited runbook has it in task "save" instead. Reordering a loop that includes
+// another runbook also renames tasks.
 func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
 		return false
 	}
-	commandIdentity := w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	commandIdentity := w.argumentsDigest(pc)
 	if pc.recorded.Identities[pc.call.item] == commandIdentity {
 		return false
 	}

@@ -24,7 +24,7 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 			continue
 		}
 		for _, other := range w.callsOf(later, pc.call.host, w.originalResults()) {
-			changesHost := later.affectsLaterTasks() && !isRead(footprintOf(other.call.args))
+			changesHost := later.affectsLaterTasks() && !other.isRead()
 			needsEarlierWork := changesHost || other.recorded.Ending == progress.Failed
 			if needsEarlierWork && w.compareArguments(other) == identity.Different {
 				return true
@@ -44,7 +44,7 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 	if hasCleanedUp || w.callStartsOver(pc) {
 		return false
 	}
-	return w.skipsEarlierCommandOfBlock(pc, fresh) && w.hasLaterChangeInBlock(pc)
+	return w.skipsEarlierCommandOfBlock(pc, fresh) && w.hasLaterChangeInBlock(pc.node, pc.host)
 }
 
 // skipsEarlierCommandOfBlock looks for "stop": a command that ran before pc, and that the resume does not repeat. It ignores a
@@ -64,9 +64,9 @@ func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) 
 	return false
 }
 
-// hasLaterChangeInBlock looks for "start": a change after pc that may have reverted "stop". Writing a file does not count.
-func (w *pastWork) hasLaterChangeInBlock(pc pastCall) bool {
-	return slices.ContainsFunc(w.blocks[pc.node.handlingBlocks.Outermost()], func(later *node) bool {
-		return later.index > pc.node.index && !later.writesFiles() && w.hasChanged(later, pc.host)
+// hasLaterChangeInBlock looks for "start": a change after task n that may have reverted "stop". Writing a file does not count.
+func (w *pastWork) hasLaterChangeInBlock(n *node, host string) bool {
+	return slices.ContainsFunc(w.blocks[n.handlingBlocks.Outermost()], func(later *node) bool {
+		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
 	})
 }

@@ -22,7 +22,7 @@ import (
 func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
 	stateAtStop := w.stateAtStop(pc.node, pc.work())
 	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
-	isReadOnly := isRead(footprintOf(pc.call.args))
+	isReadOnly := pc.isRead()
 	if now.state == progress.Intact {
 		if isReadOnly { // It still passes, but may print something else.
 			return w.compareAnswers(ctx, pc, r.result.Outputs, now)

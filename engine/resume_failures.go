@@ -8,13 +8,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// A resume normally retries a failed task. But the run may have continued past the failure, with later tasks that handle it (the
-// repair). A successful retry would skip the rest of the repair, such as starting a service that the repair has stopped.
-// So the resume replays the failure instead, which means that it reports the stored error without running the task, if:
+// A resume normally retries a failed task. But the run may have continued past the failure, and later tasks may have acted on it.
+// In three cases the resume keeps the failure instead, and replays it: it reports the stored error without running the task.
 //
-//  1. the repair has begun and is not finished;
-//  2. the run was killed after the failure; or
-//  3. the rules for blocks and ignored failures require it (shouldReplayInBlock).
+//  1. The tasks that handle the failure (the repair) have begun and are not finished. A successful retry would skip the rest
+//     of the repair, such as starting a service that the repair has stopped.
+//  2. The run was killed after the failure. The resume continues as the run would have, and the run would not have retried.
+//  3. A block has rescued the failure, or the task ignores it, under the rules of blocks_replay.go.
 
 // keepsOldFailure reports whether a task has failed on a host, and one of the three cases applies.
 func (w *pastWork) keepsOldFailure(n *node, host string) bool {
@@ -28,13 +28,14 @@ func (w *pastWork) keepsOldFailure(n *node, host string) bool {
 // hasUnfinishedRepair reports whether the tasks that handle a failure have made a change, but have not all finished.
 func (w *pastWork) hasUnfinishedRepair(failed *node, host string) bool {
 	begun := false
-	for _, repair := range w.book.usersOf(failed) {
-		isSelected := repair.left == "" // by --tags, for example
-		if !slices.Contains(repair.task.Handles, failed.task.Path) || !isSelected || !repair.includes(host) {
+	for _, repair := range w.book.usersOf(failed) { // in the order of the runbook
+		handlesFailure := slices.Contains(repair.task.Handles, failed.task.Path) // as with `when = task.x.failed`
+		if !handlesFailure || repair.isDeselected() || !repair.includes(host) {
 			continue
 		}
 		_, recorded := w.hostAndProgressOf(repair, host)
 		begun = begun || len(recorded.Made) > 0
+		// A check or a keep_going task may fail every time. To wait for its success would prevent the retry for good.
 		mustFinish := !repair.keepsGoing() && repair.spec.Purpose != module.Check
 		if begun && mustFinish && !recorded.IsDone() {
 			return true
@@ -53,7 +54,8 @@ func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
 	})
 }
 
-// failureToReplay returns the stored failure of a call if the resume must replay it, and otherwise nil.
+// failureToReplay returns the stored failure of a keep_going task if the resume must replay it, and otherwise nil.
+// blocks_replay.go does the same for rescued and ignored failures.
 func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	if !n.keepsGoing() || w.engine.cfg.Outputs == nil {
 		return nil
@@ -67,7 +69,8 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	return w.loadFailure(n, c.host, c.item)
 }
 
-// setPastFailure makes a plan show a failure that the run will replay.
+// setPastFailure makes a plan show a failure that this resume replays. Once this resume has ended and finished the repair,
+// cases 1 and 2 no longer apply, so the next resume retries the task.
 func setPastFailure(hp *HostPlan, f *replayedError) {
 	hp.Error = "the task failed earlier in this run, and the next resume will retry it: " + f.Text
 	hp.replaysFailure = true

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 
@@ -20,7 +19,7 @@ type replayedError struct {
 	Status  event.Status    `json:"status"`
 	Text    string          `json:"error"`
 	Outputs json.RawMessage `json:"outputs,omitempty"`
-	// unhandled says that the failure was of a kind that is neither ignored nor rescued.
+	// unhandled says that the failure was neither ignored nor rescued. It is not stored: the resume sets it from the journal.
 	unhandled bool
 }
 
@@ -38,34 +37,41 @@ func decodeOutputs(data []byte) cty.Value {
 }
 
 func (n *node) failureKey(host, item string) string {
-	return "failure" + n.outputsKey(approvedKey{n.task.Path, host, item})
+	return "failure" + n.outputsKey(n.storageKey(host, item))
 }
 
 // updateStoredFailure stores how an item has failed, or removes the failure of an earlier process.
 func (r *run) updateStoredFailure(n *node, host string, item *Item, o *outcome) {
 	store := r.e.cfg.Outputs
-	mayReplay := n.isInBlockOrIgnored() || (n.keepsGoing() && n.usesGeneralModule())
-	if store == nil || !mayReplay || r.b.scripted {
+	if store == nil || r.b.scripted { // A Lua script has its own records of failures.
 		return
 	}
-	key := n.failureKey(host, cmp.Or(item, &Item{}).Key)
-	data := r.encodeFailure(n, o)
-	if _, had := store.LoadOutputs(key); had || data != nil {
+	// With keep_going, only commands, files and the like are replayed. A Proxmox module is simply planned again.
+	mayReplay := n.isInBlockOrIgnored() || (n.keepsGoing() && n.usesGeneralModule())
+	if !mayReplay {
+		return
+	}
+	var data []byte // Saving nil removes a failure.
+	if n.isReplayableFailure(o) {
+		data = r.encodeFailure(n, o)
+	}
+	key := n.failureKey(host, journalKeyOf(item))
+	if _, hadFailure := store.LoadOutputs(key); hadFailure || data != nil {
 		_ = store.SaveOutputs(key, data) // without the record, a resume tries the task again
 	}
 }
 
-// encodeFailure gives nil if a resume must not replay the outcome.
+// isReplayableFailure reports whether the task itself has failed, in a way that lets later tasks run. A cancellation does not.
+func (n *node) isReplayableFailure(o *outcome) bool {
+	failedInBlock := n.isInBlock() && isFailure(statusOf(o.err))
+	laterTasksRun := n.goesOnAfter(o.err) || failedInBlock
+	connectionFailed := o.result.Status == event.Unreachable || errors.As(o.err, new(*transport.LostError))
+	return laterTasksRun && !connectionFailed
+}
+
+// encodeFailure returns a failure as JSON, or nil if its error or outputs may contain a secret.
 func (r *run) encodeFailure(n *node, o *outcome) []byte {
-	status := o.result.Status
-	failedInBlock := len(n.handlingBlocks) > 0 && isFailure(statusOf(o.err))
-	if !n.goesOnAfter(o.err) && !failedInBlock { // No later task handles this outcome.
-		return nil
-	}
-	if status == event.Unreachable || errors.As(o.err, new(*transport.LostError)) { // The connection has failed, not the task.
-		return nil
-	}
-	f := replayedError{Status: status, Text: o.err.Error()}
+	f := replayedError{Status: o.result.Status, Text: o.err.Error()}
 	if r.e.looksSecret(f.Text) {
 		return nil
 	}

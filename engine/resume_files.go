@@ -15,7 +15,7 @@ import (
 // A call (pastCall) is the file's task, evaluated for one host and item. The choice is stored in the journal as a
 // progress.Choice: resume.Skip keeps the person's file, and resume.StartOver overwrites it.
 
-// changedFilePrefix starts the progress.Choice.Occasion of a choice about a changed file. A digest of the task's
+// changedFilePrefix starts the progress.Choice.Label of a choice about a changed file. A digest of the task's
 // arguments follows, if they were known.
 const changedFilePrefix = "file "
 
@@ -34,7 +34,7 @@ func (w *pastWork) fileQuestionLabel(pc pastCall) string {
 	if !pc.call.runs() {
 		return changedFilePrefix
 	}
-	return changedFilePrefix + w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	return changedFilePrefix + w.argumentsDigest(pc)
 }
 
 // choiceToKeepFile finds the newest choice about the call's file, if that was to keep it and the run has not written it since.

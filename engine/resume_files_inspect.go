@@ -15,12 +15,13 @@ import (
 // inspectFile finds out whether somebody else has changed the file of a call (a task evaluated for one host and item):
 //
 //  1. It looks only at a file that the resume would write again although nobody has asked for that.
-//  2. It compares the file with what the run has left. If the call's original arguments describe that, it plans the call with
-//     them, and an empty plan means "untouched". Otherwise it uses the fingerprint from the time when the run stopped.
+//  2. It compares the file with what the run has left. If the call was the last to write the file, it plans the call with its
+//     original arguments, and an empty plan means "untouched". Otherwise it uses the fingerprint: a digest of the file from
+//     the time when the run stopped.
 //  3. A changed file still counts as untouched if it has the content that the call wants now.
 //
-// pc.recorded is the call's progress in the journal. An identity is a digest of arguments. A block that starts over after its
-// rescue has lost both for its tasks. Only w.Checks, the states that were recorded when the run stopped, then remains.
+// pc.recorded is the call's progress in the journal, with a digest of its arguments (the identity). It is empty if the call
+// is in a failed block that starts over. w.Checks has the states and fingerprints from the stop, also for such a call.
 
 // fileFinding says what has happened to the file of a finished call, apart from the run's own changes.
 type fileFinding int
@@ -34,15 +35,9 @@ const (
 	fileChanged
 )
 
-// managesFile reports whether the task declares the state of a file, as the modules file, template and line do.
-func (n *node) managesFile() bool {
-	return n.usesGeneralModule() && n.writesFiles() && n.declaresState(n.footprint(nil))
-}
-
-// inspectFile checks the file of a call that the journal alone would let run again. The call may be unevaluated.
+// inspectFile takes the three steps. r is the resume's decision so far, and fresh has the tasks that make changes in this process.
 func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) fileFinding {
-	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
-	if !pc.node.managesFile() || ranOnOtherHost || !w.repeatsFileTask(pc, r) {
+	if !pc.node.managesFile() || pc.ranOnOtherHost() || !w.repeatsFileTask(pc, r) {
 		return fileUnknown
 	}
 	if w.callStartsOver(pc) || w.isFileRewritten(pc, fresh) { // Overwriting the file is already decided.
@@ -59,9 +54,8 @@ func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, f
 func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	switch r.decision.Reason {
 	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost: // None of these is the user's request.
-		isSkipped := r.skipped
-		return !isSkipped
-	case resume.Edited: // An edit asks for the new content, but a new result of another task does not.
+		return !r.skipped
+	case resume.Edited: // The arguments differ. That is the user's request only if an edit is the sole possible cause.
 		return !w.runbookEdited || w.book.argumentsUseResults(pc.node)
 	case resume.Failed: // A call that has succeeded looks failed if its block starts over.
 		return pc.hasNoRecord() && w.wasCheckedAtStop(pc)
@@ -71,11 +65,14 @@ func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 }
 
 // wasCheckedAtStop reports whether the run has recorded the call's state when it stopped. A killed run has not.
-func (w *pastWork) wasCheckedAtStop(pc pastCall) bool { return w.stateAtStop(pc.node, pc.work()) != "" }
+func (w *pastWork) wasCheckedAtStop(pc pastCall) bool {
+	return w.stateAtStop(pc.node, pc.work()) != stateUndetermined
+}
 
 // findChangeOfFile chooses the source of evidence, and compares the file with it.
 func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
-	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // The user kept a changed file, and has since edited its task.
+	// The file is known to be changed if the user once chose to keep it. The call gets here when that choice has expired.
+	if _, wasKept := w.choiceToKeepFile(pc); wasKept {
 		return fileChanged
 	}
 	// A killed run has left no fingerprint. If a person can be asked, a needless question is better than a lost repair.
@@ -116,7 +113,7 @@ func (w *pastWork) hasOriginalFileArguments(pc pastCall) bool {
 
 // shouldBeInEffect reports whether the run has left the file as the call declares it.
 func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
-	if atStop := w.stateAtStop(pc.node, pc.work()); atStop != "" {
+	if atStop := w.stateAtStop(pc.node, pc.work()); atStop != stateUndetermined {
 		return atStop == progress.Intact
 	}
 	hasRun := pc.recorded.HasMade(pc.call.item) || pc.recorded.Identities[pc.call.item] != ""
@@ -127,29 +124,30 @@ func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
 func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 	n := pc.node
 	machine := n.actsOn(w.book, pc.host).Name
-	reader := n.readerOf(machine, footprintOf(pc.call.args))
+	file := n.readerOf(machine, footprintOf(pc.call.args)) // the machine and path, in a form that changes can be matched against
 	finishedAt := cmp.Or(pc.recorded.MadeAt(pc.call.item), pc.recorded.End)
 	isLater := func(change *certainty.Change) bool {
+		writer, forHost := w.book.nodes[change.Task], change.Subject
 		if change.Task == n.index { // The same task may have written the file for another host, through delegation.
-			return change.Subject != pc.host
+			return forHost != pc.host
 		}
-		return w.progressOf(w.book.nodes[change.Task], change.Subject).LastChange > finishedAt
+		return w.progressOf(writer, forHost).LastChange > finishedAt
 	}
 	hasAfterScript := n.task.After != nil
-	if hasAfterScript || w.possibleChanges.Affecting(reader, isLater) != nil {
+	if hasAfterScript || w.possibleChanges.Affecting(file, isLater) != nil {
 		return true
 	}
 	// Another for_each item of the task may have written the same file.
 	return slices.ContainsFunc(w.callsOf(n, pc.host, pc.scope.Results), func(other pastCall) bool {
 		isOtherItem := other.call.item != pc.call.item && pc.recorded.BegunItems[other.call.item] && other.call.runs()
-		return isOtherItem && w.book.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(reader)
+		return isOtherItem && w.book.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(file)
 	})
 }
 
 // compareFileWith plans a call, to see whether its file has the declared state.
 func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
 	switch now := w.engine.checkCall(ctx, w.book, pc.node, pc.call); {
-	case now.state == "": // The check has failed.
+	case now.state == stateUndetermined:
 		return fileUnknown
 	case now.state == progress.Intact:
 		return fileUntouched

@@ -76,7 +76,7 @@ func (f *freshChanges) changesHostBefore(b *book, n *node, host string) bool {
 		if n.sharesRollingBlockWith(changed) && n.once() {
 			continue // A run_once task must not run again for each host that its rolling block changes.
 		}
-		if b.makesDueAgain(changed, n, host) {
+		if b.makesDueAgain(changed, n, host) { // With few exceptions, this holds for every task before n.
 			return true
 		}
 	}
@@ -87,10 +87,12 @@ func (f *freshChanges) changesHostBefore(b *book, n *node, host string) bool {
 func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 	for _, tasks := range f.tasks {
 		for source := range tasks {
+			// A change in n's own rolling block only means that the block has moved on to its next host. But if the source runs
+			// again to replace a lost output, such as a generated password, the finished hosts need the new value too.
 			if n.sharesRollingBlockWith(source) && !b.past.regeneratesLostOutput(source.task.Path) {
-				continue // The block has only moved on to its next host.
+				continue
 			}
-			comesFromOtherHost := source.once() || !source.includes(host)
+			comesFromOtherHost := source.once() || !source.includes(host) // includes tests the hosts on which a task runs.
 			if comesFromOtherHost && source.outputsUsed() && b.refersToResult(n, source) {
 				return true
 			}
@@ -116,6 +118,7 @@ func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) 
 		onlyFresh := map[string]HostResult{}
 		for name := range actual {
 			onlyFresh[name] = HostResult{Status: event.OK}
+			// If n has written a file, the mere retry of a keep_going task does not trigger it: later tasks may have added to the file.
 			if f.tasks[name][source] && !b.past.keepsFileDespiteRetry(source, n, host) {
 				onlyFresh[name] = HostResult{Status: event.Changed, Changed: true}
 				followsFreshChange = true
@@ -123,7 +126,7 @@ func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) 
 		}
 		s.Results[source.task.Name] = taskResult(onlyFresh)
 	}
-	condition := n.plainWhen
+	condition := n.plainWhen // the task's `when` as the user has written it
 	if !followsFreshChange || condition == nil {
 		return followsFreshChange
 	}

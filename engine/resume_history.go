@@ -31,26 +31,36 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
 	h.FollowsChange = w.followsNewChange(pc, fresh)
 
 	// 3. Have its arguments changed? They count as edited whether a new result of another task or the user has changed them.
-	h.Edited = w.lateRetryAltersArguments(pc) || (w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same)
+	h.Edited = w.newResultAltersArguments(pc)
 	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
 		w.addUserEdit(&h, pc, fresh)
 	}
 
 	// 4. May a rescue or always section have reverted it?
 	if w.wasCleanedUp(pc) {
-		h.Finished = true
+		h.Finished = true // It had finished, although its record was dropped with that of its failed block.
 		h.CleanedUp = true
 	}
 
-	// 5. May later work that runs again need it, as a conversion needs the stop of its service?
+	// 5. May it have prepared later work that runs again? For example, it has stopped a service whose data a later task converts.
 	w.addPreparation(&h, pc)
 	return h
+}
+
+// newResultAltersArguments reports whether the call gets other arguments from a task that runs again.
+func (w *pastWork) newResultAltersArguments(pc pastCall) bool {
+	if w.lateRetryAltersArguments(pc) { // That task had failed with keep_going, and is now retried.
+		return true
+	}
+	// That task has printed the list of the call's for_each anew, so another item may now have the call's index.
+	return w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same
 }
 
 // followsNewChange reports whether a task before the call has changed the host since the call ran, or is about to. The
 // user's choice to start over counts as such a change.
 func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
 	n := pc.node
+	// A run_once task is exempt, because it is not about the host that happened to run it.
 	changedByEarlierResume := pc.recorded.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.recorded.End)
 	return changedByEarlierResume || w.callStartsOver(pc) || fresh.requiresRerun(w.book, n, pc.host, pc.scope)
 }
@@ -63,7 +73,7 @@ func (w *pastWork) wasCleanedUp(pc pastCall) bool {
 
 // hasNoRecord reports whether the journal has no progress of the task on this host. The task was not reached, is new, or
 // belongs to a block that starts over.
-func (pc pastCall) hasNoRecord() bool { return pc.recorded.Latest() == 0 }
+func (pc pastCall) hasNoRecord() bool { return !pc.recorded.HasRecord() }
 
 // hasFinishedHost reports whether the task is in a rolling block that had finished the host before the resume.
 func (w *pastWork) hasFinishedHost(n *node, host string) bool {

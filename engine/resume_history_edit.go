@@ -11,7 +11,7 @@ import (
 //	Edited         The call has other arguments than those in the journal.
 //	EditUnknown    The call is a command that has run, and its arguments cannot be compared.
 //	CleanedUp      Its block was edited, and the block's rescue or always section may have reverted the call.
-//	HostFinished   It is a command for a host that its rolling block has finished, and would otherwise skip.
+//	HostFinished   It is a command in a rolling block, and that block is done with the host. An edit then needs a question.
 //	BlockFinished  It is edited, and stands between finished commands of its block, as in "stop, convert, start".
 
 // addUserEdit sets those facts in h. fresh has the tasks that make changes in this process.
@@ -24,7 +24,7 @@ func (w *pastWork) addUserEdit(h *callHistory, pc pastCall, fresh *freshChanges)
 	h.BlockFinished = h.Edited && w.isInFinishedBlock(pc, fresh)
 
 	// The user's choice about an edit is stored with the digest of the arguments, and holds until they change again.
-	digest := w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	digest := w.argumentsDigest(pc)
 	h.labels[resume.EditUnknown] = digest
 	h.labels[resume.EditOfFinishedHost] = digest
 	h.labels[resume.EditOfFinishedBlock] = digest
@@ -38,8 +38,10 @@ func (w *pastWork) addEditOfArguments(h *callHistory, pc pastCall) {
 	if match == identity.Different && w.usesLostOutput(pc.node) {
 		match = identity.Unknown // The arguments contain a regenerated output, which may be the only difference.
 	}
+	// Suppose that this command has printed a token which was not stored. The finished tasks that used the token can no longer be
+	// evaluated, so the edit may be in one of them. Only repeating this command would tell, so the user is asked about it.
 	if match == identity.Same && hasRunCommand && w.hasLostOutputOfFinishedWork(pc) {
-		match = identity.Unknown // Without this command's output, an edit of the tasks that use it cannot be detected.
+		match = identity.Unknown
 	}
 	if match != identity.Unknown {
 		h.Edited = h.Edited || match == identity.Different
@@ -58,9 +60,10 @@ func (w *pastWork) addEditOfArguments(h *callHistory, pc pastCall) {
 // addEditOnFinishedHost sets the facts of a call whose rolling block has already finished the host.
 func (w *pastWork) addEditOnFinishedHost(h *callHistory, pc pastCall) {
 	if isNewTask := pc.hasNoRecord(); isNewTask {
-		h.Finished = true // An added task is treated as an edit of the host's finished work.
+		h.Finished = true // Unfinished work runs without a question, but a task added to a finished host needs one.
 	}
-	runsAgainAnyway := h.FollowsChange || w.isReopened(pc.node.block, pc.call.host)
+	blockReturnsToHost := w.isReopened(pc.node.block, pc.call.host) // because another of its commands starts over
+	runsAgainAnyway := h.FollowsChange || blockReturnsToHost
 	h.HostFinished = pc.node.isImperative(pc.call.args) && !runsAgainAnyway
 	if h.HostFinished && h.CleanedUp {
 		// The question about the edit on this host covers the whole block, so report an edit in place of the cleanup.

@@ -23,8 +23,8 @@ import (
 //
 // If the host was released meanwhile (returned to service by `pxrun release` or a rollback), only its failed hooks remain.
 //
-// A node is a task. parts.work is the main work, and parts.after has the tasks that return the host to service. book.past is
-// the journal of a resumed run. It is nil in a new run, which may still find a host that another run has left unfinished.
+// A node is a task. The type parts groups the tasks of a block, and parts.work is the main work. book.past is the journal of a
+// resumed run. It is nil in a new run, which may still find a host that another run has left unfinished.
 
 // findUnfinished returns, for the plan, the unfinished tasks of each host that has no main work left.
 func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
@@ -43,13 +43,16 @@ func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[
 func (p *planner) plansReturnToService(ctx context.Context, tasks parts, host string) bool {
 	scratch := p.e.newScratchPlanner(p.b, p.results.view())
 	hasWork := func(h HostPlan) bool { return h.needsCleanUp() }
-	for _, n := range tasks.after {
-		if n.drainsOrReturnsHost() && slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), hasWork) {
+	for _, n := range tasks.returnToService() {
+		if slices.ContainsFunc(scratch.planAlone(ctx, n, host, nil), hasWork) {
 			return true
 		}
 	}
 	return false
 }
+
+// returnToService picks the tasks that return a host to service from those that follow the main work.
+func (p parts) returnToService() []*node { return lists.Filter(p.after, (*node).drainsOrReturnsHost) }
 
 // unfinishedTasks applies the three conditions to one host. outOfService reads the host, so it is called only if needed.
 func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) (unfinished []*node) {
@@ -59,7 +62,8 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 	// 1. Has a run left the host unfinished?
 	block := tasks.work[0].block
 	saved := e.earlierTerms().Of(block.Name, host)
-	startedButUnfinished, leftByOtherRun := saved.Open, saved.Unclosed
+	startedButUnfinished := saved.Open // by any run
+	leftByOtherRun := saved.Unclosed   // This run has inherited that state.
 	if !startedButUnfinished {
 		return nil
 	}
@@ -73,12 +77,12 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 		firstChange = tasks.work[0]
 	}
 	// 3. Which hooks and checks after it have not completed?
-	released := b.past.leftOutOfService(tasks, host) && !outOfService()
+	released := b.past.journalEndsWithDrainedHost(tasks, host) && !outOfService() // The run left it drained, but it is in service now.
 	for _, n := range b.tasksOfHostPass(block) {
 		if released && !b.past.isFailedHookToRetry(n, host) {
 			continue
 		}
-		isHookOrCheck := n.task.Aside || n.spec.Purpose == module.Check
+		isHookOrCheck := n.isHookTask() || n.spec.Purpose == module.Check
 		if n.index <= firstChange.index || !isHookOrCheck || n.isDeselected() {
 			continue
 		}
@@ -90,23 +94,30 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 }
 
 // tasksOfHostPass lists the tasks that a rolling block runs on each host, without those that run between hosts.
-func (b *book) tasksOfHostPass(block *Rolling) []*node { return b.under(&Parallel{Steps: block.Steps}) }
+func (b *book) tasksOfHostPass(block *Rolling) (tasks []*node) {
+	for _, step := range block.Steps {
+		tasks = append(tasks, b.under(step)...)
+	}
+	return tasks
+}
 
-// leftOutOfService reports whether the journal shows the drain of a host, but not the beginning of its return to service.
-func (w *pastWork) leftOutOfService(tasks parts, host string) bool {
-	hasDrainedOrReturned := func(n *node) bool { return n.drainsOrReturnsHost() && w.hasChanged(n, host) }
-	hasReturnTask := slices.ContainsFunc(tasks.after, (*node).drainsOrReturnsHost)
-	returnHasBegun := slices.ContainsFunc(tasks.after, hasDrainedOrReturned)
-	if w == nil || !hasReturnTask || returnHasBegun {
+// journalEndsWithDrainedHost reports whether the journal shows the drain of a host, but not the beginning of its return to service.
+func (w *pastWork) journalEndsWithDrainedHost(tasks parts, host string) bool {
+	if w == nil {
 		return false
 	}
-	return slices.ContainsFunc(w.book.tasksOfHostPass(tasks.work[0].block), hasDrainedOrReturned)
+	hasBegun := func(n *node) bool { return w.hasChanged(n, host) }
+	if returns := tasks.returnToService(); len(returns) == 0 || slices.ContainsFunc(returns, hasBegun) {
+		return false
+	}
+	drainsAndReturns := lists.Filter(w.book.tasksOfHostPass(tasks.work[0].block), (*node).drainsOrReturnsHost)
+	return slices.ContainsFunc(drainsAndReturns, hasBegun) // No return has begun, so this finds a drain.
 }
 
 // isFailedHookToRetry reports whether a task belongs to a hook that has failed, and that a released host still needs. After
 // a rollback it needs none. `pxrun release` itself runs each after hook whose matching before hook has made a change.
 func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
-	hook := n.task.Point
+	hook := n.task.Point // All tasks of one hook share this pointer.
 	if _, rolledBack := w.rolledBack.Load(host); rolledBack || hook == nil {
 		return false
 	}
@@ -129,14 +140,17 @@ func (t *target) NoteRolledBack(host string) {
 // repeatsOnResume reports whether a task runs again, even if it has completed, whenever a resume starts its host again.
 // All hooks do, since their effect may be gone, except for the after hooks that follow the main work.
 func (b *book) repeatsOnResume(n *node) bool {
-	isHook := n.task.Aside
-	if !isHook || n.block == nil {
-		return isHook
+	if !n.isHookTask() {
+		return false
+	}
+	if !n.isInRollingBlock() {
+		return true
 	}
 	tasks, _ := b.partsOf(n.block)
 	followsMainWork := len(tasks.work) > 0 && n.index > tasks.work[0].index
 	isAfterHook := n.task.Point != nil && strings.HasPrefix(n.task.Point.Name, string(module.After))
-	return !followsMainWork || !isAfterHook
+	staysCompleted := isAfterHook && followsMainWork
+	return !staysCompleted
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {

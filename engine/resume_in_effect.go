@@ -48,9 +48,8 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 		outputs, err = t.readOutputs(ctx, c.args)
 	}
 	if err != nil {
-		// A timeout or a lost connection proves nothing, and a file that cannot be read may still be intact.
-		isDefiniteFailure := ctx.Err() == nil && (isRefusal(err) || (statusOf(err) == event.Failed && retryable(err)))
-		if !isDefiniteFailure || n.declaresState(f) {
+		// A timeout proves nothing, and a file that cannot be read may still be intact.
+		if ctx.Err() != nil || !isVerdictOfCheck(err) || n.declaresState(f) {
 			return checkResult{state: stateUndetermined}
 		}
 		return alteredCheckResult(changes)
@@ -63,6 +62,12 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 	return checkResult{state: progress.Intact, outputs: outputs}
 }
 
+// isVerdictOfCheck reports whether an error means that the check has run and failed, as with a non-zero exit status.
+func isVerdictOfCheck(err error) bool {
+	isOrdinaryFailure := statusOf(err) == event.Failed && retryable(err) // retryable excludes a lost connection and a panic.
+	return isRefusal(err) || isOrdinaryFailure
+}
+
 // alteredCheckResult is the result for a call that needs these changes to be in effect again.
 func alteredCheckResult(changes []module.Change) checkResult {
 	replaces := func(change module.Change) bool { return change.Action != module.Create }
@@ -72,11 +77,7 @@ func alteredCheckResult(changes []module.Change) checkResult {
 // isCheckable reports whether reading the host can show that a finished call is no longer in effect.
 func (n *node) isCheckable(c *call) bool {
 	f := footprintOf(c.args)
+	// An assertion reads nothing itself, but may test facts of the host that can change, such as the kernel version.
 	assertsFacts := n.task.NeedsFacts && n.spec.Purpose == module.Check && f.Writes == traits.Nothing
 	return assertsFacts || f.Reads != traits.Nothing
-}
-
-// declaresState reports whether a task with this footprint brings a file, a unit or the like to a state.
-func (n *node) declaresState(f traits.Footprint) bool {
-	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.IsCommand
 }

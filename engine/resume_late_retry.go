@@ -64,8 +64,3 @@ func (w *pastWork) writeSameFile(earlier, later *node, host string) bool {
 	}
 	return false
 }
-
-// writesFiles reports whether a task declares the state of the paths that it names.
-func (n *node) writesFiles() bool {
-	return !n.performsAction() && n.footprintOfModule().Writes == traits.Listed
-}

@@ -51,7 +51,7 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 	_, recorded := w.hostAndProgressOf(n, hp.Host)
 	switch decision.Reason {
 	case simplyPlannedAgain, resume.Failed:
-		wasStarted := recorded.Latest() > 0
+		wasStarted := recorded.HasRecord()
 		isUnfinished := decision.Reason == resume.Failed || !recorded.IsDone()
 		isSkippedNow := hp.Skipped != ""
 		return decisionToRetry(), wasStarted && isUnfinished && !isSkippedNow
@@ -69,16 +69,12 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 	}
 }
 
-const (
-	// simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
-	simplyPlannedAgain resume.Reason = ""
-	// withoutUserChoice makes resume.Decide use the facts alone.
-	withoutUserChoice resume.Choice = ""
-)
+// simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
+const simplyPlannedAgain resume.Reason = ""
 
 // decisionToRetry is the decision about unfinished work.
 func decisionToRetry() resume.Decision {
-	return resume.Decide(resume.History{Finished: false}, withoutUserChoice)
+	return decisionWithoutChoice(resume.History{Finished: false})
 }
 
 // keepFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
@@ -89,7 +85,7 @@ func (w *pastWork) keepFinished(n *node, hp HostPlan) {
 	}
 	key := decisionKey{n.index, hp.Host, hp.Item}
 	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
-		item.Decision = resume.Decide(resume.History{Finished: true}, withoutUserChoice)
+		item.Decision = decisionWithoutChoice(resume.History{Finished: true})
 		w.decisions[key] = item
 	}
 }

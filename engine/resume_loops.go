@@ -71,7 +71,7 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 // oldKeyOfCommand finds the key under which the same command has run, by the digest of its arguments. Several items may
 // have that command. If it ran as items 1 and 2 and is now items 0 and 1, then 1 has kept its key, and 0 is paired with 2.
 func (w *pastWork) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
-	digest := w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+	digest := w.argumentsDigest(pc)
 	oldKeys := slices.Clone(pc.recorded.ItemsByIdentity[digest])
 	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
 		return "", false // The command has not run, or must run again anyway.

@@ -17,18 +17,19 @@ import (
 
 // hasOverwrittenSecret reports whether a read would now return a value that the run itself has written. Four things must hold.
 func (w *pastWork) hasOverwrittenSecret(ctx context.Context, pc pastCall, decision resume.Decision) bool {
-	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
-	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile || ranOnOtherHost {
+	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile || pc.ranOnOtherHost() {
 		return false
 	}
-	// 1. The resume repeats the read in place of its first answer, whose digest is known.
+	// 1. The read runs again, and should give the same answer as the first time. The digest of that answer is known.
 	isRepeated := w.mustReproduceAnswer(pc, decision)
 	first := w.originalAnswerDigest(pc)
 	if !isRepeated || first == "" {
 		return false
 	}
 	// 2. The run has changed something after the read.
-	if !w.hasChangeAfter(pc, (*node).affectsLaterTasks) && !w.mayHaveOverwritten(pc) {
+	changedHostThatUsesAnswer := w.hasChangeAfter(pc, (*node).affectsLaterTasks)
+	mayHaveChangedMachineOfRead := w.mayHaveOverwritten(pc) // This includes delegated and interrupted changes.
+	if !changedHostThatUsesAnswer && !mayHaveChangedMachineOfRead {
 		return false
 	}
 	// 3. The read still succeeds.
@@ -46,9 +47,9 @@ func (w *pastWork) hasOverwrittenSecret(ctx context.Context, pc pastCall, decisi
 // mustReproduceAnswer reports whether the decision repeats the same read as before, so that later tasks expect its first answer.
 func (w *pastWork) mustReproduceAnswer(pc pastCall, decision resume.Decision) bool {
 	switch decision.Reason {
-	case resume.OutputLost:
+	case resume.OutputLost: // Remaining tasks need the answer, or finished ones will need it because they start over.
 		return w.needsOutput(pc.node, pc.host) || w.engine.cfg.OnDoubt == resume.ChoiceStartOver
-	case resume.FollowsChange:
+	case resume.FollowsChange: // The read runs again only because an earlier task does.
 		return w.isUnchangedRead(pc)
 	case resume.Failed: // The failure may be this file's refusal in an earlier resume, which a retry must not get around.
 		return pc.recorded.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
@@ -57,13 +58,13 @@ func (w *pastWork) mustReproduceAnswer(pc pastCall, decision resume.Decision) bo
 	}
 }
 
-// isStableAnswer drops the host's cached reads, and reads once more. It reports false if the answer no longer has the digest
-// present, as with a command that prints a new token every time.
-func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, present string) bool {
+// isStableAnswer reads once more, and reports whether the answer still has the given digest. A command that prints a new token
+// every time is not stable. A read that fails counts as stable, because only a proven variation may lift the refusal.
+func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, digest string) bool {
 	machine := pc.node.actsOn(w.book, pc.host).Name
 	w.engine.links.forgetReads(func(host string) bool { return host == machine })
 	again := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
-	return again.state != progress.Intact || w.book.answerDigest(pc.node, again.outputs) == present
+	return again.state != progress.Intact || w.book.answerDigest(pc.node, again.outputs) == digest
 }
 
 // refuseIfOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.

@@ -7,21 +7,20 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// Consider three tasks: stop a service, convert its data, start the service. The stop prepares the conversion, and the start
-// reverts that preparation. If a resume runs the conversion again after the start has run, it needs the stop again too.
+// Consider three tasks: mount a disk, copy files to it, and unmount it. The mount prepares the copy, and the unmount cleans up.
+// If a resume runs the copy again after the cleanup, it needs the mount again too.
 //
-// pxrun cannot know what a command does. So it asks the user about each finished command that may be such a stop, because
+// pxrun cannot know what a command does. So it asks the user about each finished command that may be such a preparation, because
 // later work runs again for one of three reasons:
 //
 //  1. A later block has failed, and has run its rescue or always section (failedBlockAfter).
 //  2. A later finished task was edited, and tasks after it have run (editedTaskAfter).
 //  3. A later task has failed, and the run went on to make changes (changesAfterFailure).
 //
-// Each function returns an occasion: a label of that failure or edit, so that the user is asked about it only once. A failure
-// is labelled with its attempt, which is how often the run had ended before it (StopsBefore).
+// Each function returns a label for that failure or edit, so that the user is asked about it only once. The label of a failure
+// is a stop count: the number of times that the run had stopped by then.
 //
 // In this file, pc is the finished command on one host, a node is a task, and LastChange is a position in the journal.
 
@@ -45,21 +44,21 @@ func (w *pastWork) addPreparation(h *callHistory, pc pastCall) {
 // isDecidedByGuard reports whether a command's guard (creates or unless) showed that its work was still in effect when the
 // run ended.
 func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
-	hasGuard := footprintOf(pc.call.args).Reads != traits.Nothing
-	return hasGuard && w.stateAtStop(pc.node, pc.work()) == progress.Intact
+	return footprintOf(pc.call.args).HasGuard() && w.stateAtStop(pc.node, pc.work()) == progress.Intact
 }
 
-// failedBlockAfter checks reason 1. w.awaitsRetry has the tasks of such blocks, each with the attempt of the failure.
-func (w *pastWork) failedBlockAfter(pc pastCall) (occasion string) {
+// failedBlockAfter checks reason 1. w.awaitsRetry has the tasks of such blocks, each with the stop count of the failure.
+func (w *pastWork) failedBlockAfter(pc pastCall) (label string) {
 	latest := 0
-	for key, attempt := range w.awaitsRetry {
+	for key, stopCount := range w.awaitsRetry {
 		if key.Host != pc.host && !pc.node.once() { // A run_once command may have prepared any host.
 			continue
 		}
 		task := w.book.byPath(key.Step)
-		isInLaterBlock := task.index > pc.node.index && task.handlingBlocks.Outermost() != pc.node.enclosingBlocks.Outermost()
-		if isInLaterBlock {
-			latest = max(latest, attempt)
+		failedBlock := task.handlingBlocks.Outermost()
+		containsCommand := failedBlock == pc.node.enclosingBlocks.Outermost() // even if a rolling block stands in between
+		if task.index > pc.node.index && !containsCommand {
+			latest = max(latest, stopCount)
 		}
 	}
 	if latest <= w.StopsBefore(pc.recorded.LastChange) { // No block has failed since the command ran.
@@ -68,8 +67,8 @@ func (w *pastWork) failedBlockAfter(pc pastCall) (occasion string) {
 	return strconv.Itoa(latest)
 }
 
-// editedTaskAfter checks reason 2. The occasion is the digest of the edited arguments.
-func (w *pastWork) editedTaskAfter(pc pastCall) (occasion string) {
+// editedTaskAfter checks reason 2. The label is the digest of the edited arguments.
+func (w *pastWork) editedTaskAfter(pc pastCall) (label string) {
 	if !w.runbookEdited {
 		return noQuestionLabel
 	}
@@ -88,31 +87,26 @@ func (w *pastWork) editedTaskAfter(pc pastCall) (occasion string) {
 	return noQuestionLabel
 }
 
-// mayLackPreparation takes task n for the conversion, and reports whether anything that could be the start has run after it.
+// mayLackPreparation reports whether anything that could be a cleanup has run after task n. In the example, n is the copy.
 func (w *pastWork) mayLackPreparation(n *node, pc pastCall) bool {
 	host := pc.host
-	// The start could be in a rescue or always section, or be a reaction to the result of n.
+	// The cleanup could be in a rescue or always section, or be a reaction to the result of n.
 	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
 		return true
 	}
-	// If n is a command, the start could be any later command.
-	const anyItem = ""
-	hasRunCommand := func(task *node) bool {
-		isCommand := task.usesGeneralModule() && task.isUserTask() && !task.writesFiles() && task.affectsLaterTasks()
-		return isCommand && w.progressOf(task, host).HasMade(anyItem)
+	// If n is a command, the cleanup could be any later task of the user that has changed more than a file.
+	hasActed := func(task *node) bool {
+		return task.changesMoreThanFiles() && task.isUserTask() && w.progressOf(task, host).HasMade(progress.AnyItem)
 	}
-	if n.hasImperativeModule() && hasRunCommand(n) && slices.ContainsFunc(w.book.nodes[n.index+1:], hasRunCommand) {
+	if n.hasImperativeModule() && hasActed(n) && slices.ContainsFunc(w.book.nodes[n.index+1:], hasActed) {
 		return true
 	}
-	// If n shares a block with pc, the start could be any later task of that block that has changed more than a file.
-	block := n.handlingBlocks.Outermost()
-	return block == pc.node.handlingBlocks.Outermost() && slices.ContainsFunc(w.blocks[block], func(later *node) bool {
-		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
-	})
+	// If n shares a block with pc, the cleanup could be a later change in that block.
+	return n.handlingBlocks.Outermost() == pc.node.handlingBlocks.Outermost() && w.hasLaterChangeInBlock(n, host)
 }
 
 // changesAfterFailure checks reason 3.
-func (w *pastWork) changesAfterFailure(pc pastCall) (occasion string) {
+func (w *pastWork) changesAfterFailure(pc pastCall) (label string) {
 	if !w.failedHosts[pc.host] {
 		return noQuestionLabel
 	}
@@ -143,8 +137,8 @@ func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
 			continue
 		}
 		dependsOnResult := later.task.Condition != "" && w.book.refersToResult(later, n)
-		isCommandDespiteFailure := n.keepsGoing() && later.usesGeneralModule() && !later.writesFiles()
-		if dependsOnResult || isCommandDespiteFailure {
+		actsDespiteFailure := n.keepsGoing() && later.changesMoreThanFiles()
+		if dependsOnResult || actsDespiteFailure {
 			position = max(position, recorded.LastChange)
 		}
 	}

@@ -20,7 +20,8 @@ func (w *pastWork) noteLostOutput(n *node, host string) {
 	if !n.warned(host + "\nlost") {
 		w.engine.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name +
 			" runs again, and may return a different " +
-			"result. Its first output cannot be reused, because the output was secret, is stored on another controller, or came from different arguments"})
+			"result. Its first output cannot be reused, because the output was secret, " +
+			"is stored on another controller, or came from different arguments"})
 	}
 }
 
@@ -48,8 +49,7 @@ func (w *pastWork) getsNewOutput(block *Rolling) bool {
 // That command would not run with the new value, so a database and its client could end up with different passwords.
 // c is task n evaluated for one host, and f is its footprint.
 func (w *pastWork) refuseIfGuardedCommandUsed(n *node, c *call, f traits.Footprint) error {
-	isCommand, hasGuard := f.IsCommand, f.Reads != traits.Nothing
-	if !isCommand || hasGuard { // Only a command without a guard is sure to run again.
+	if !f.IsCommand || f.HasGuard() { // Only a command without a guard is sure to run again.
 		return nil
 	}
 	for _, consumer := range w.book.usersOf(n) {
@@ -77,8 +77,7 @@ func (w *pastWork) hasRunGuardedCommand(n *node, host string) bool {
 	}
 	args, _ := n.argumentsOf(Scope{Host: w.book.host(host)})
 	f := footprintOf(args)
-	isCommand, hasGuard := f.IsCommand, f.Reads != traits.Nothing
-	return isCommand && hasGuard
+	return f.IsCommand && f.HasGuard()
 }
 
 // refuseIfConditionFlipped refuses the resume if a task has already started, but a regenerated output makes its condition false.

@@ -9,14 +9,17 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// When a resume restores a file or an object, or runs a newly added task, finished commands after it may have to be
-// repeated. A service restart must be, for example, but a backup must not. Unless the command uses that task's result, pxrun
-// cannot distinguish the two cases, and asks the user. The question has the reason resume.MayFollow, and takes three steps:
+// Suppose that a resume restores a config file, or runs a newly added task. A finished command after it must run again if it
+// restarts the service, and must not if it takes a backup. Unless the command uses that task's result, pxrun cannot
+// distinguish the two cases, and asks the user. The question has the reason resume.MayFollow, and takes three steps:
 //
 //  1. For each call that it plans, the planner notes why the call makes changes (recordCauseOfWork).
 //  2. At a finished command, it looks at the causes before it (isRepeatInDoubt), and asks (askWhetherToRepeat).
 //  3. The run and later resumes follow the recorded choice (preventUnwantedRepeat, userDeclinedRepeat).
 //
+// A command whose task was renamed looks new, and could also run twice by mistake. Step 3 asks about it too.
+//
+// Each choice is stored with a label, and the question is not asked again while its label stays the same.
 // A node is a task, and a call is a task evaluated for one host and item.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
@@ -40,7 +43,7 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 	hasChanges := len(acts(hp.Changes)) > 0
 	mayChange := hasChanges || hp.Deferred != "" // A deferred call is planned only during the run.
 	// A task without a record is new, unless its block has cleaned up and thereby dropped the record.
-	isAdded := w.runbookEdited && recorded.Latest() == 0 && decision.Reason != resume.CleanedUp
+	isAdded := w.runbookEdited && !recorded.HasRecord() && decision.Reason != resume.CleanedUp
 	switch {
 	case isAdded && mayChange, hasChanges && w.wasLeftInEffect(n, decision, hp):
 		w.causes.LoadOrStore(key, laterWorkInDoubt) // laterWorkFollows from another item takes precedence
@@ -51,11 +54,11 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 
 // wasLeftInEffect reports whether the run has left a call's work in place, so that a planned change restores that work.
 func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPlan) bool {
-	host, recorded := w.hostAndProgressOf(n, hp.Host)
+	host, recorded := w.hostAndProgressOf(n, hp.Host) // A run_once task may have run on another host.
 	switch decision.Reason {
 	case resume.Finished:
 		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
-	case simplyPlannedAgain: // Proxmox objects are not checked when the run stops, so a finished one is assumed to be intact.
+	case simplyPlannedAgain: // This is the reason for Proxmox objects. They are not checked at a stop, so assume that they were intact.
 		return recorded.IsDone() && n.isUserTask() && n.footprintOfModule().Reads == traits.Objects
 	default:
 		return false
@@ -118,11 +121,11 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, h resume.History) (_ resum
 // decideOnRenamedCommand asks about a command that has run under another task name, as it would about a possible edit. The
 // choice holds until the arguments change. If the command follows a new change, it holds only for this resume.
 func (w *pastWork) decideOnRenamedCommand(pc pastCall, h resume.History) resume.Decision {
-	occasion := w.labelOfThisResume()
+	label := w.labelOfThisResume()
 	if !h.FollowsChange {
-		occasion = w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+		label = w.argumentsDigest(pc)
 	}
-	return w.decideWithChoice(pc, resume.History{Finished: true, EditUnknown: true}, questionLabels{resume.EditUnknown: occasion})
+	return w.decideWithChoice(pc, resume.History{Finished: true, EditUnknown: true}, questionLabels{resume.EditUnknown: label})
 }
 
 // userDeclinedRepeat reports whether the user has chosen not to repeat a command after the change at this journal position.

@@ -15,8 +15,8 @@ import (
 // This file resumes the ordinary call: one that was not edited, and before which nothing has changed. Such a call keeps the
 // result that the journal records, so that later tasks see what they would have seen without the stop.
 //
-// A call is a task (node) evaluated for one host and item. The functions return a resumption. If its field superseded is set,
-// the call is skipped. Otherwise the call is planned again, and finds whatever is left to do.
+// A call is a task (node) evaluated for one host and item. The functions return a resumption. Unless it says skipped,
+// the call is planned again, and finds whatever is left to do.
 
 // reuseResult resumes such a call. It first deals with the calls that have no result to reuse.
 func (w *pastWork) reuseResult(pc pastCall) resumption {
@@ -29,7 +29,7 @@ func (w *pastWork) reuseResult(pc pastCall) resumption {
 	}
 	hasRun := pc.recorded.IsDone() && pc.recorded.Ending == progress.Completed
 	if n.once() && !hasRun && w.hasFinishedHost(n, pc.call.host) {
-		// Leave a run_once task to a host that its rolling block has yet to finish.
+		// The rolling block is done with this host, so one of the remaining hosts will run the run_once task.
 		return resumption{skipped: true, result: HostResult{Status: event.Skipped}}
 	}
 	if w.hasFailedAssertionOn(n, pc.host) {
@@ -38,39 +38,55 @@ func (w *pastWork) reuseResult(pc pastCall) resumption {
 	return w.reuseOutputs(pc)
 }
 
-// reuseOutputs gives a call its recorded result. The outputs of that result may be lost, because they were secret or are
-// stored on another controller. The switch then takes the least intrusive way to continue.
+// reuseOutputs gives a call its recorded result, and decides whether the call is planned again.
 func (w *pastWork) reuseOutputs(pc pastCall) resumption {
+	r := w.loadRecordedResult(pc)
+	r.ranUnchanged = pc.recorded.UnchangedItems[pc.call.item] // A command has run, but changed_when was false.
+
+	// Later work may supersede the call. After "stop the service" and "start the service", the first task must be skipped,
+	// because a new plan would stop the service again.
+	laterWork := w.findSupersession(pc)
+	if pc.hasLostOutputs(r) {
+		return w.resumeWithLostOutputs(pc, r, laterWork)
+	}
+	r.skipped = laterWork.supersedes
+	r.assumedCause = laterWork.assumedCause
+	r.made = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
+	return r
+}
+
+// hasActed reports whether the call has made a change or run a command before the resume.
+func (r resumption) hasActed() bool { return r.result.Changed || r.ranUnchanged }
+
+// hasLostOutputs reports whether r lacks outputs that other tasks use. They were secret, or are stored on another controller.
+func (pc pastCall) hasLostOutputs(r resumption) bool {
+	commandDidNotRun := footprintOf(pc.call.args).IsCommand && !r.hasActed()
+	if r.result.Status == event.Skipped || commandDidNotRun { // There never were any outputs.
+		return false
+	}
+	return pc.node.outputsUsed() && r.result.Outputs == cty.NilVal
+}
+
+// resumeWithLostOutputs takes the least intrusive of three ways to continue.
+func (w *pastWork) resumeWithLostOutputs(pc pastCall, r resumption, laterWork supersession) resumption {
 	n, c := pc.node, pc.call
-	r := w.repeatCall(pc, resume.Decision{})            // This loads the recorded result.
-	r.ranUnchanged = pc.recorded.UnchangedItems[c.item] // A command has run, but changed_when was false.
-	hasActed := r.result.Changed || r.ranUnchanged
-
-	footprint := footprintOf(c.args)
-	hadOutputs := r.result.Status != event.Skipped && (hasActed || !footprint.IsCommand) // A command has outputs only if it ran.
-	outputsLost := n.outputsUsed() && hadOutputs && r.result.Outputs == cty.NilVal
-	// After an edit, even finished tasks need the outputs, so that their arguments can be compared. That is not worth
-	// repeating a command, though.
+	// 1. Plan the call again, if that gives the same outputs and repeats no change.
+	if !laterWork.supersedes && !r.hasActed() {
+		return r
+	}
+	// 2. Skip the call, if nothing needs the outputs. After an edit, even finished tasks need them, so that their arguments can be
+	// compared. That is not worth repeating a command, though.
 	neededToDetectEdits := w.engine.cfg.Edited && !n.isImperative(c.args)
-
-	laterWork := w.findSupersession(pc) // Would a new plan be misled by the run's own later changes?
-	switch {
-	case !outputsLost:
-		r.skipped = laterWork.supersedes
-		r.assumedCause = laterWork.assumedCause
-		r.made = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
-	case !laterWork.supersedes && !hasActed:
-		// Planning the call again produces the outputs, and repeats nothing.
-	case !neededToDetectEdits && pc.recorded.IsDone() && !w.needsOutput(n, pc.host):
-		// Nothing needs the outputs, so skip the call.
+	if !neededToDetectEdits && pc.recorded.IsDone() && !w.needsOutput(n, pc.host) {
 		w.continueWithoutOutput(n)
 		r.skipped = true
-	default:
-		// Run the call again with a warning, or refuse if a different output would do harm.
-		r.decision = resume.Decide(resume.History{Finished: true, OutputLost: true}, withoutUserChoice)
-		r.refusal = cmp.Or(r.refusal, w.refuseIfGuardedCommandUsed(n, c, footprint))
-		w.noteLostOutput(n, pc.host)
+		return r
 	}
+	// 3. Run the call again, with a warning. Refuse if a command with `creates` or `unless` has used the old outputs, because
+	// that command would not run with the new ones.
+	r.decision = decisionWithoutChoice(resume.History{Finished: true, OutputLost: true})
+	r.refusal = cmp.Or(r.refusal, w.refuseIfGuardedCommandUsed(n, c, footprintOf(c.args)))
+	w.noteLostOutput(n, pc.host)
 	return r
 }
 

@@ -40,11 +40,14 @@ type externalChange struct {
 
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
-	w := p.b.past // nil in a new run
+	w := p.b.past
+	if isNewRun := w == nil; isNewRun {
+		return resumption{}
+	}
 	fromJournal := w.decideResumption(n, c, s, &p.fresh)
 	isTrialPlan := p.weighs // It only finds out whether a host has work.
 	isSkipped := c.skip != ""
-	if w == nil || isTrialPlan || !n.isUserTask() || isSkipped {
+	if isTrialPlan || !n.isUserTask() || isSkipped {
 		return fromJournal
 	}
 	return p.reviewAgainstHost(ctx, w.pastCallOf(n, c, s), fromJournal)
@@ -67,6 +70,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, r resumpti
 		return r
 	}
 
+	// recoverLostAnswer reads again if the original output is on another controller, and hasOverwrittenSecret if it was secret.
 	lost := w.recoverLostAnswer(ctx, pc, r)
 	if lost.overwritten || w.hasOverwrittenSecret(ctx, pc, r.decision) { // finding 2
 		w.overwritten.Store(pc.work(), true)
@@ -93,16 +97,14 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, r resumpti
 // reviewEffectOfCall looks for finding 5.
 func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, r resumption) resumption {
 	w := p.b.past
-	ranOnOtherHost := pc.host != pc.call.host // possible with run_once
-	if ranOnOtherHost || !pc.node.isCheckable(pc.call) {
+	if pc.ranOnOtherHost() || !pc.node.isCheckable(pc.call) {
 		return r // This host cannot show whether the work is in effect.
 	}
-	if r.decision.Reason == resume.OutputLost {
+	if r.decision.Reason == resume.OutputLost { // At most a digest of the old output is left to compare with.
 		return p.decideOnExternalChange(pc, r, w.findExternalChangeByDigest(ctx, pc))
 	}
 	hasRun := r.decision.Reason == resume.Finished && r.result.Status != event.Skipped
-	isPlannedAgain := !r.skipped // That plan would show a difference by itself.
-	if hasRun && !isPlannedAgain {
+	if hasRun && r.skipped { // A call that is not skipped gets a new plan, which shows any difference by itself.
 		return p.decideOnExternalChange(pc, r, w.findExternalChange(ctx, pc, r))
 	}
 	return r
@@ -111,19 +113,20 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, r resumpt
 // decideOnExternalChange asks about what the host has shown. It returns r if that needs no question.
 func (p *planner) decideOnExternalChange(pc pastCall, r resumption, found externalChange) resumption {
 	w := p.b.past
-	found.Finished = true
-	question := resume.Decide(found.History, withoutUserChoice).Reason
-	occasion := w.labelOfExternalChange(pc, found)
-	decision := w.decideWithChoice(pc, found.History, questionLabels{question: occasion}) // This also records the user's choice.
+	found.Finished = true // Only finished calls get here.
+	reason := decisionWithoutChoice(found.History).Reason
+	label := w.labelOfExternalChange(pc, found)
+	// If that reason calls for a question, apply and record the user's choice about it.
+	decision := w.decideWithChoice(pc, found.History, questionLabels{reason: label})
 	if needsNoQuestion := decision.Reason == resume.Finished; needsNoQuestion {
-		userHasChosen := w.engine.cfg.OnDoubt != withoutUserChoice
+		userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice
 		if !found.repeatsRead || !userHasChosen {
 			return r
 		}
-		// This read's new output is harmless alone, but may matter together with one that the user was asked about.
-		// So record that it is used too.
+		// Suppose that two reads, a and b, have both become true, and a task runs if "a && b". The read a alters nothing by itself,
+		// so the user was asked only about b. The run needs both new outputs, so record the choice for a too.
 		decision.Reason = resume.AnswerChanged
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: occasion})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: label})
 	}
 	// r does not reflect a choice that was recorded above, so compute it again, and add what the plan shows to the user.
 	r = w.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)

@@ -9,11 +9,15 @@ import (
 )
 
 // When a run fails or is cancelled, it repeats its read-only tasks (reads), so that a resume can tell whether their outputs
-// (answers) have changed since. This file stores those answers on the controller. Of a possible secret, it stores only a digest.
+// (answers) have changed since. This file stores those answers on the controller. There are two hashes of an answer:
+//
+//   - The digest uses a key of this controller, so it is safe even for a secret. A resume on this controller compares it.
+//   - The checksum goes into the journal, for a resume on another controller. A possible secret has none.
 
 // storedAnswer is the answer of a read when the run stopped. An answer that may be secret has no Outputs.
 type storedAnswer struct {
-	// CheckNumber is 1 for the first stop that has repeated the read, and so on. It shows whether another controller has a later answer.
+	// CheckNumber is 1 for the first time that a stopping run has checked the read, and so on. If the journal counts more checks,
+	// another controller has resumed the run meanwhile, and this answer is out of date.
 	CheckNumber int             `json:"stop"`
 	Digest      string          `json:"digest"`
 	Outputs     json.RawMessage `json:"outputs,omitempty"`

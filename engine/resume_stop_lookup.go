@@ -34,7 +34,7 @@ func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 }
 
 // loadAnswer returns the answer of a read's last check. Unlike answerAtStop, it does so even if a resume has been killed
-// since. Answers are stored only on the controller, with the number of their check (Stop). If the journal counts more checks,
+// since. Answers are stored only on the controller, with the number of their check. If the journal counts more checks,
 // another controller has made the last one, and the result is the zero value.
 func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
 	if w.engine.cfg.Outputs == nil {

@@ -20,7 +20,8 @@ import (
 // supersession is the verdict on one call. The zero value lets the call be planned again.
 type supersession struct {
 	supersedes bool
-	// assumedCause is a later change that may have altered a declared state, although nothing proves it.
+	// assumedCause is a later change that may have altered a declared state, although nothing proves it. It matters only
+	// if the call is skipped: the plan then names it in a warning, if the state differs.
 	assumedCause *certainty.Change
 }
 
@@ -34,13 +35,13 @@ func (w *pastWork) findSupersession(pc pastCall) supersession {
 	}
 	footprint := footprintOf(pc.call.args)
 	s := laterChangeSearch{pastCall: pc, past: w, declaresState: n.declaresState(footprint), hostFinished: w.hasFinishedHost(n, pc.call.host)}
-	if ranOnceOnOtherHost := pc.host != pc.call.host; ranOnceOnOtherHost {
+	if pc.ranOnOtherHost() { // It is a run_once task, and must not run a second time on this host.
 		return supersession{supersedes: true}
 	}
 	if s.hostFinished && !s.declaresState { // On a finished host, only states are checked again.
 		return supersession{supersedes: true}
 	}
-	if mustRunAgain := !w.isStillValid(n, pc.host, recorded.End); mustRunAgain {
+	if !w.isStillValid(n, pc.host, recorded.End) { // An earlier task has changed the host again, or the user starts over.
 		return supersession{}
 	}
 	s.reads = n.readerOf(n.actsOn(w.book, pc.host).Name, footprint)
@@ -88,7 +89,8 @@ func (s laterChangeSearch) usesChangedFacts() bool {
 	return s.node.task.NeedsFacts && s.node.changeOfFacts(s.host, s.past.possibleChanges.Affecting, s.countsAsLaterWork) != nil
 }
 
-// countsAsLaterWork reports whether a change counts as work that came after the call.
+// countsAsLaterWork reports whether a change can supersede the call. As a rule, that is a change by a later task of the
+// runbook. The four exceptions come first.
 func (s laterChangeSearch) countsAsLaterWork(change *certainty.Change) bool {
 	w, n := s.past, s.node
 	forOtherHost := change.Subject != s.host
@@ -123,7 +125,7 @@ func (s laterChangeSearch) isSafeToRestore() bool {
 	if wasKilled := !s.past.engine.cfg.Past.Ended; wasKilled { // There was no such check.
 		return false
 	}
-	atStop := s.past.stateAtStop(s.node, progress.Work{Step: s.node.task.Path, Host: s.host, Item: s.call.item})
+	atStop := s.past.stateAtStop(s.node, s.work())
 	if atStop == progress.Intact { // Any difference has arisen since, so it is not the run's work.
 		return true
 	}
@@ -135,13 +137,14 @@ func (s laterChangeSearch) isSafeToRestore() bool {
 	return suspect == nil
 }
 
-// isSureToRepeat reports whether a change is that of a command without creates or unless that has not succeeded for any item.
-// Its work may be reverted, because its next attempt needs the state that the first one had.
+// isSureToRepeat reports whether a change belongs to a failed command that the resume will run again from its start. Reverting
+// such a change is right, because the next attempt needs the state that the first one had.
 func (w *pastWork) isSureToRepeat(change *certainty.Change) bool {
 	n := w.book.nodes[change.Task]
-	if _, t := w.hostAndProgressOf(n, change.Subject); t.IsDone() || len(t.Made) > 0 || !n.usesGeneralModule() {
+	_, recorded := w.hostAndProgressOf(n, change.Subject)
+	if recorded.IsDone() || recorded.HasMade(progress.AnyItem) || !n.usesGeneralModule() {
 		return false
 	}
 	args, _ := n.argumentsOf(Scope{Host: w.book.host(change.Subject)})
-	return args != nil && footprintOf(args).Reads == traits.Nothing
+	return args != nil && !footprintOf(args).HasGuard() // A guard, such as `creates`, could prevent the repetition.
 }

@@ -11,11 +11,11 @@ import "slices"
 
 // Note is one stored line. There are four kinds, and the last three are made from the change that they refer to:
 //
-//	kind        recognised by   meaning
-//	change      FollowUp is empty     the task Step is about to change something
-//	completion  FollowUp is a task    that follow-up has succeeded for one host and item
-//	finish      FinishedTask    that follow-up has no work left on a host
-//	withdrawal  Withdraws       the change was not made after all
+//	kind        recognised by       meaning
+//	change      FollowUp is empty   the task Step is about to change something
+//	completion  FollowUp is a task  that follow-up has succeeded for one host and item
+//	finish      FinishedTask        that follow-up has no work left on a host
+//	withdrawal  Withdraws           the change was not made after all
 type Note struct {
 	Token string `json:"token"`
 	// Step is the path of the task that changed something, and Run the run in which it did.

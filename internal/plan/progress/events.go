@@ -6,7 +6,7 @@ import (
 
 // This file defines two journal events for the resume of an HCL runbook. When a run stops, it checks its finished tasks
 // once more and writes Checked, so that a resume can tell what other people have changed since. If the resume cannot
-// tell whether finished work must run again (a doubt), it asks the user, and writes the answers as Chosen.
+// tell whether finished work must run again (a doubt), it asks the user, and writes the user's choices as Chosen.
 
 // Identities has the digest of a task's arguments for each key of its for_each; see package identity.
 type Identities map[string]string
@@ -18,21 +18,20 @@ type Work struct {
 	Item string `json:"item,omitempty"`
 }
 
-// The states of finished work. Intact means that a task had nothing to do, or that a read or check passed.
-// The empty state means that the work could not be checked.
+// The states of finished work. The empty state means that the work could not be checked.
 const (
-	Intact  = "intact"
-	Altered = "altered"
+	Intact  = "intact"  // The work is still in effect, or the read-only command or assertion still passes.
+	Altered = "altered" // The task would have to make a change again, or no longer passes.
 )
 
 // Check is the state of finished work when the run stopped.
 type Check struct {
 	Work
 	State string `json:"state,omitempty"`
-	// Identity is the digest of the task's arguments, evaluated with the host's facts at the time of the check. It is set
-	// only for a task that uses facts.
+	// Identity is set only for a task that uses facts of the host, which the run may have changed. It is the digest of the
+	// task's arguments with the new facts, so that a resume does not mistake them for an edit.
 	Identity string `json:"identity,omitempty"`
-	// Checksum is the resume.Checksum of a read's answer, unless that answer may be secret.
+	// Checksum is the resume.Checksum of a read-only command's output, unless that output may be secret.
 	Checksum string `json:"checksum,omitempty"`
 	// File is set for a task that manages a file.
 	File Fingerprint `json:"file,omitzero"`
@@ -40,10 +39,11 @@ type Check struct {
 
 // Fingerprint has the digests by which a resume recognises a managed file.
 type Fingerprint struct {
-	// Arguments is the identity of the task.
+	// Arguments is the digest of the task's arguments. Unlike Check.Identity, it is set whether or not the task uses facts.
 	Arguments string `json:"arguments"`
-	Path      string `json:"path"`
-	// State covers the content, mode and owner. It is "" if the task's module does not report them.
+	// Path is a checksum of the file's path.
+	Path string `json:"path"`
+	// State is a digest of the content, mode and owner. It is "" if the task's module does not report them.
 	State string `json:"state,omitempty"`
 }
 
@@ -55,22 +55,23 @@ type Checked struct {
 // Kind implements event.Body.
 func (Checked) Kind() string { return "work_checked" }
 
-// Choice is a person's answer to one doubt.
+// Choice is one doubt, with the action that the user has chosen. The action is resume.Ask while nobody has chosen.
 type Choice struct {
 	Work
 	resume.Decision
 	// Label distinguishes the doubt from a later one with the same reason.
 	Label string `json:"occasion,omitempty"`
-	// Position is set by NewIndex.
+	// Position is the number of the journal entry that has the choice. NewIndex sets it.
 	Position int `json:"-"`
 }
 
-// Chosen is the event with which a resume records, before its first change, what later resumes must respect.
+// Chosen is the event with which a resume records what later resumes must respect. A resume writes one before its first
+// change, with Edited and Choices, and another one for each late doubt.
 type Chosen struct {
 	// Edited says that the runbook or its arguments were edited.
 	Edited  bool     `json:"edited,omitempty"`
 	Choices []Choice `json:"choices,omitempty"`
-	// LateDoubts arose during the run, and have an event of their own. The next resume must ask about them.
+	// LateDoubts arose after the plan, when the user could no longer be asked. The next resume must ask about them.
 	LateDoubts []Choice `json:"late_doubts,omitempty"`
 }
 

@@ -20,11 +20,11 @@ const (
 	Temporary
 	// RunEnded says that a process has reported the end of the run, and so was not killed.
 	RunEnded
-	// Unchanged is Made for a command that does not count as a change.
+	// Unchanged takes the place of the kind Made if a command has succeeded, but its changed_when is false.
 	Unchanged
-	// WorkChecked has in Entry.Checked the state in which a failed or cancelled run has left its finished work.
+	// WorkChecked says that a failed or cancelled run has checked its finished work. Entry.Checked has the results.
 	WorkChecked
-	// ResumeChosen has in Entry.Chosen the user's answers to the doubts of a resume.
+	// ResumeChosen says that the user has chosen whether finished work runs again. Entry.Chosen has the choices.
 	ResumeChosen
 )
 
@@ -41,20 +41,24 @@ type Entry struct {
 	Chosen     *Chosen
 }
 
-// Checksums has the resume.Checksum of a read's answer by the key of each item.
+// Checksums maps the key of each item to the resume.Checksum of the output of its read-only command.
 type Checksums map[string]string
 
-// Rewind returns the entries with the given tasks reopened: their error texts and skips are removed. If a task's value
-// in the map is true, its completed work is removed too.
-func Rewind(entries []Entry, tasks map[Key]bool) (kept []Entry) {
+// Rewind edits the entries so that a resume retries the tasks of a failed block. Those tasks are the keys of revertedByTask.
+// The value says whether the block's rescue or always section may have reverted the task's work.
+func Rewind(entries []Entry, revertedByTask map[Key]bool) (kept []Entry) {
 	for _, e := range entries {
-		dropsCompleted, reopened := tasks[Key{e.Step, e.Host}]
+		wasReverted, isRetried := revertedByTask[Key{e.Step, e.Host}]
 		switch {
-		case !reopened || e.Kind == Temporary:
+		case !isRetried:
 			kept = append(kept, e)
-		case e.Kind == Failed:
+		case e.Kind == Temporary: // A retry does not alter the fact that the task has an undo.
+			kept = append(kept, e)
+		case e.Kind == Failed: // The task stays failed. Without the error text, the resume retries it instead of reporting that error.
 			kept = append(kept, Entry{Kind: Failed, Step: e.Step, Host: e.Host})
-		case e.Kind != Skipped && !dropsCompleted:
+		case e.Kind == Skipped: // Drop it, because the failure may have caused the skip.
+		case wasReverted: // Drop it, because the work must be done again.
+		default:
 			kept = append(kept, e)
 		}
 	}

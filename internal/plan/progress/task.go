@@ -9,24 +9,31 @@ import (
 // A resume must know what each task has already done on each host. This file sums that up from the task's entries in the
 // journal. An item is one element of the task's for_each.
 
+// AnyItem is the item key that stands for the task as a whole. A task without for_each has no other key.
+const AnyItem = ""
+
 // Task is the progress of one task on one host. Its numbers are positions in the journal, counted from 1; 0 means never.
 type Task struct {
-	// LastChange is when the task last began a change, and End when it last ended, with the kind Ending.
+	// LastChange is when the task last began a change, and End is when it last ended.
 	LastChange, End int
-	Ending          Kind
-	// Failure and Handled describe the task's last end. They are cleared when another change begins.
+	// Ending is how it ended: Completed, Skipped or Failed.
+	Ending Kind
+	// Failure is the error with which it ended, and Handled says that the runbook has ignored or rescued that error.
+	// Both are cleared when another change begins.
 	Failure string
 	Handled bool
-	// Made has the changes that succeeded and were not begun again, by their IDs.
+	// Made maps the ID of each change that has succeeded, and has not begun again, to its position. It includes commands
+	// whose changed_when was false, because they must not run twice either.
 	Made map[string]int
-	// BegunItems and ChangedItems have the keys of the items that began a change, and that made one. The key "" is any item.
-	// A change whose outcome is unknown counts as made.
-	BegunItems, ChangedItems map[string]bool
-	// UnchangedItems has the keys of the items whose command has run and did not count as a change.
+	// BegunItems has the keys of the items that have begun a change.
+	BegunItems map[string]bool
+	// ChangedItems has those that later tasks see as changed. NewIndex adds the items that a crash has left without an outcome.
+	ChangedItems map[string]bool
+	// UnchangedItems has those whose command has run, but whose changed_when was false.
 	UnchangedItems map[string]bool
-	// Identities holds the digest of the arguments with which each item last ran. ItemsByIdentity lists, by that digest, the
-	// items that made a change.
-	Identities      Identities
+	// Identities holds the digest of the arguments with which each item last ran.
+	Identities Identities
+	// ItemsByIdentity lists the successful items by that digest, so that a resume recognises a command that an edit has moved.
 	ItemsByIdentity map[string][]string
 	// Checksums holds the checksum of the value that each item last read.
 	Checksums Checksums
@@ -56,13 +63,13 @@ func addTaskEntry(task *Task, e Entry, position int) {
 		addItems(task.BegunItems, e.Change)
 	case Made:
 		task.Made[e.Change] = position
-		task.addMadeWith(e.Change)
+		task.indexByIdentity(e.Change)
 		addItems(task.ChangedItems, e.Change)
 	case Unchanged: // a command has succeeded, but does not count as a change
 		task.Made[e.Change] = position
-		task.addMadeWith(e.Change)
+		task.indexByIdentity(e.Change)
 		addItems(task.UnchangedItems, e.Change)
-	case NotMade: // the change remains merely begun
+	case NotMade: // the change has failed, so there is nothing to add
 	default: // the task has completed, was skipped or has failed
 		task.End = position
 		task.Ending = e.Kind
@@ -71,8 +78,8 @@ func addTaskEntry(task *Task, e Entry, position int) {
 	}
 }
 
-// addMadeWith lists the item of a successful change under the digest of its present arguments.
-func (t Task) addMadeWith(change string) {
+// indexByIdentity lists the item of a successful change under the digest of its present arguments.
+func (t Task) indexByIdentity(change string) {
 	items := map[string]bool{}
 	addItems(items, change)
 	for item := range items {
@@ -82,10 +89,10 @@ func (t Task) addMadeWith(change string) {
 	}
 }
 
-// addItems adds to items the item key in a change's ID, and the key "" for any item. The ID "run[a]" has the key "a". A
+// addItems adds to items the item key in a change's ID, and AnyItem. The ID "run[a]" has the key "a". A
 // key may itself contain a bracket, so "run[a[b]" adds both "a[b" and "b".
 func addItems(items map[string]bool, id string) {
-	items[""] = true
+	items[AnyItem] = true
 	rest, found := strings.CutSuffix(id, "]")
 	for found {
 		if _, rest, found = strings.Cut(rest, "["); found {
@@ -97,14 +104,17 @@ func addItems(items map[string]bool, id string) {
 // Latest is the position of the task's last change or end.
 func (t Task) Latest() int { return max(t.End, t.LastChange) }
 
+// HasRecord reports whether the task has begun a change or has ended.
+func (t Task) HasRecord() bool { return t.Latest() > 0 }
+
 // IsDone reports whether the task has ended without a failure, and has begun no change since.
 func (t Task) IsDone() bool { return t.End > t.LastChange && t.Ending != Failed }
 
-// MadeAt is the position at which a change of an item last succeeded. The key "" is any item.
+// MadeAt is the position at which a change of an item last succeeded.
 func (t Task) MadeAt(item string) (position int) {
 	suffix := "[" + item + "]"
 	for id, at := range t.Made {
-		if item == "" || strings.HasSuffix(id, suffix) {
+		if item == AnyItem || strings.HasSuffix(id, suffix) {
 			position = max(position, at)
 		}
 	}

@@ -7,39 +7,45 @@ type Action string
 
 // The actions.
 const (
-	Skip      Action = "skip"
-	Retry     Action = "retry"
-	StartOver Action = "start_over"
-	Ask       Action = "ask"
+	Skip      Action = "skip"       // Leave finished work alone.
+	Retry     Action = "retry"      // Run unfinished work again.
+	StartOver Action = "start_over" // Run work again although it had finished.
+	Ask       Action = "ask"        // Either Skip or StartOver may do harm, so the user must choose. This is called a doubt.
 )
 
 // Reason is the code of the rule that has decided.
 type Reason string
 
-// The reasons. Rules describes each of them.
+// The reasons for which a resume decides by itself.
 const (
-	Finished            Reason = "finished"
-	Failed              Reason = "failed"
-	CleanedUp           Reason = "cleaned_up"
-	Undone              Reason = "undone"
-	OutputLost          Reason = "output_lost"
-	EditUnknown         Reason = "edit_unknown"
-	Edited              Reason = "edited"
-	FollowsChange       Reason = "follows_change"
-	MayFollow           Reason = "may_follow"
-	AnswerChanged       Reason = "answer_changed"
-	WorkReverted        Reason = "work_reverted"
-	ChangesAfterFailure Reason = "changes_after_failure"
-	MayHavePrepared     Reason = "may_have_prepared"
-	EditOfFinishedHost  Reason = "edit_of_finished_host"
-	EditOfFinishedBlock Reason = "edit_of_finished_block"
+	Finished      Reason = "finished"       // The work is done, and no other reason applies.
+	Failed        Reason = "failed"         // It has failed or was interrupted.
+	CleanedUp     Reason = "cleaned_up"     // Its block failed later, and the block's cleanup may have reverted it.
+	Undone        Reason = "undone"         // It was a temporary change, and its undo has reverted it.
+	OutputLost    Reason = "output_lost"    // Later work needs its output, which this controller does not have.
+	Edited        Reason = "edited"         // Its arguments have changed.
+	FollowsChange Reason = "follows_change" // Earlier work runs again, like the write of a file before this restart.
 )
 
-// Choice is a person's answer to the doubts of a resume. The zero value means that nobody has chosen.
+// The reasons for which a resume asks the user.
+const (
+	EditUnknown         Reason = "edit_unknown"           // The runbook was edited, perhaps in this work.
+	MayFollow           Reason = "may_follow"             // Earlier work is new or restores a state, and may need this work after it.
+	AnswerChanged       Reason = "answer_changed"         // It has read a value from a host, and that value is different now.
+	WorkReverted        Reason = "work_reverted"          // Somebody else has changed what it had done.
+	ChangesAfterFailure Reason = "changes_after_failure"  // The run continued after a failure, and may have reverted it.
+	MayHavePrepared     Reason = "may_have_prepared"      // Later work runs again and may need it, as a copy needs a mount.
+	EditOfFinishedHost  Reason = "edit_of_finished_host"  // It was edited after its rolling block had finished the host.
+	EditOfFinishedBlock Reason = "edit_of_finished_block" // It was edited, and stands between finished commands of its block.
+)
+
+// Choice is what the user wants a resume to do about its doubts.
 type Choice string
 
-// The choices. With both, the remaining work uses the present answers of the hosts, except for Item.KeepsOld.
+// The choices. If a value on a host has changed, the remaining work normally uses the new value, whatever the user chooses.
 const (
+	// NoChoice means that nobody has chosen yet.
+	NoChoice Choice = ""
 	// ChoiceContinue treats the work in doubt as finished.
 	ChoiceContinue Choice = "continue"
 	// ChoiceStartOver repeats the work in doubt.

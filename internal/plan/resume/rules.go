@@ -87,6 +87,7 @@ func (c Choice) Action() Action {
 		return Skip
 	case ChoiceStartOver:
 		return StartOver
+	default:
+		return Ask
 	}
-	return Ask
 }

@@ -1,24 +1,35 @@
 package traits
 
-// Reach says how much of the world a task reads or changes.
+// The plan compares what each task reads with what earlier tasks may write, to find the tasks that it cannot predict. Examples:
+//
+//	task                    reads             writes
+//	file /etc/motd          System, the path  Listed, the path
+//	package                 System, /etc/apt  System
+//	command                 Nothing           Anything
+//	command with `creates`  System, the path  Anything
+//	read-only command       Anything          Nothing
+//
+// A file task writes only its path. It reads System because more than a write to that path can alter the file: so can a package.
+
+// Reach says how much a task reads or writes. The values are categories, and have no order.
 type Reach int
 
 // The reaches.
 const (
-	// Nothing is the reach of a task that only evaluates its arguments, or that acts whatever the state is.
+	// Nothing means that the task does not read, or does not write.
 	Nothing Reach = iota
-	// Listed covers only the listed paths. A task that only waits has this reach without any path.
+	// Listed covers only the listed paths. A pause writes Listed without a path: it alters no file, but time passes, so a
+	// command that reads Anything may see something else afterwards.
 	Listed
-	// Objects is what Proxmox VE manages. Its modules tell each other of their changes through forecasts.
+	// Objects is what Proxmox VE manages, such as guests and storages.
 	Objects
 	// System is the operating system of the task's host: its files, units, packages and accounts.
 	System
-	// Anything is the reach of the site's own code.
+	// Anything is the reach of the user's own commands and scripts.
 	Anything
 )
 
-// Footprint says what one task reads and may change, given its arguments. The plan uses it to find the tasks that an
-// earlier change may affect.
+// Footprint says what one task reads and may change, given its arguments.
 type Footprint struct {
 	// Reads is what the task's plan and outputs depend on. With System, ReadPaths lists the files and directories that the
 	// task reads.
@@ -35,31 +46,15 @@ type Footprint struct {
 	Parents bool
 	// Deletion describes what the task deletes if it exists, such as "delete /tmp/build". It is "" for other tasks.
 	Deletion string
-	// IsCommand says that the outputs come from the change itself, so a task that made no change has none.
+	// IsCommand says that the task's change is a command or script of the user. The task has outputs only if that has run.
 	IsCommand bool
 	// ChangedWhen, if set, decides whether the task's command counts as a change.
 	ChangedWhen *Condition
 }
 
-// Footprinter is implemented by the arguments of the general modules. An argument that is not known yet has its zero value.
+// HasGuard reports whether a command has an argument, such as `creates` or `unless`, that reads the host to decide whether it runs.
+func (f Footprint) HasGuard() bool { return f.Reads != Nothing }
+
+// Footprinter is implemented by the arguments of the modules that are not specific to Proxmox VE, such as file and command.
+// An argument that is not known yet has its zero value.
 type Footprinter interface{ Footprint() Footprint }
-
-// OutputKeeper is a target that takes the outputs of a command, which no later read can give.
-type OutputKeeper interface {
-	// KeepOutputs makes a value of the module's output type the result of the task, also if the task then fails.
-	KeepOutputs(outputs any)
-	// OutputsUsed reports whether a later task may use the outputs, so that they must be complete.
-	OutputsUsed() bool
-}
-
-// UnchangedReporter is a target that can leave a command out of the run's changes.
-type UnchangedReporter interface {
-	// ReportUnchanged says that the command which has just run does not count as a change.
-	ReportUnchanged()
-}
-
-// Printer is implemented by the arguments of a task that shows a value.
-type Printer interface {
-	// Printed is the value as text. redact masks the known secrets in a string.
-	Printed(redact func(string) string) string
-}

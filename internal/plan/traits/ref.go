@@ -6,13 +6,16 @@ import (
 )
 
 // A module declares which objects its tasks create and need by pointing at the arguments that name them. For example,
-// Ref{Thing: Bridge, In: `nic\.bridge`} says that the argument bridge of each nic block names a bridge. pxrun uses this
-// to relate a task's problem to an earlier task, and to give a lab the objects that a site expects.
+// Ref{Thing: Bridge, In: `nic\.bridge`} says that the argument bridge of each nic block names a bridge. There are two uses:
+//
+//   - If a task is refused with a text such as "bridge vmbr1 does not exist", pxrun searches that text for the kinds and names
+//     of the objects that earlier tasks would create, to find the task that is to blame.
+//   - The lab, a simulated cluster, creates the objects that a site needs and that none of its tasks creates.
 
 // Thing is a kind of object that tasks create or need. It can be any noun that refusals also use, such as "realm".
 type Thing string
 
-// The kinds that several packages use. A lab also uses these words to list the objects that it assumes to exist.
+// The kinds that several packages use. The lab shows these words when it lists the objects that it has created.
 const (
 	Bridge   Thing = "bridge"
 	Storage  Thing = "storage"
@@ -22,12 +25,12 @@ const (
 	Device   Thing = "device"
 	PCI      Thing = "PCI"
 	USB      Thing = "USB"
-	Guest    Thing = "template" // the only guest that a lab assumes
+	Guest    Thing = "template" // any guest; the word is for the lab's list, whose only guests are templates to clone
 	Pool     Thing = "pool"
 	Dataset  Thing = "data set"
 	DiskPool Thing = "storage-pool"
 	Members  Thing = "members" // the cluster's nodes in the inventory; no argument names them
-	// The kinds of mappings start with the name of their file.
+	// The lab derives a file name from these words: "pci-mapping" is stored in /etc/pve/mapping/pci.cfg.
 	PCIMapping Thing = "pci-mapping"
 	USBMapping Thing = "usb-mapping"
 	DirMapping Thing = "directory-mapping"
@@ -35,12 +38,13 @@ const (
 
 // Ref says which arguments of a module name an object of one kind.
 type Ref struct {
-	// Thing may be empty if refusals give only the name.
+	// Thing is the kind. If it is empty, the text of a refusal is searched only for the object's name.
 	Thing Thing
 	// In is a regular expression for the whole path of an argument, such as `id` or `nic\.bridge`. The task's label
 	// counts as the argument Label, and the text of a command as "script".
 	In string
-	// Form, if set, is a regular expression that finds the names in a value: each is its last group, or its match.
+	// Form, if set, is a regular expression that extracts names from the argument's value. Each match gives one name: the text
+	// of the last capture group, if there is one. For example, AbsolutePath finds "/mnt/a" in "path=/mnt/a,ro=1".
 	Form string
 }
 

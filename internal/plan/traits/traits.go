@@ -1,6 +1,9 @@
 // Package traits holds the metadata that a module declares about itself: what it creates and needs, its topic, and its
 // role in a recovery and an import. Other packages query the traits instead of keeping their own tables of modules
 // (ADR 104).
+//
+// A recovery rebuilds a lost cluster: it configures the nodes, restores the guests from backups, and starts them.
+// An import (`pxrun import`) reads an existing cluster, and writes a site with a task for each of its objects.
 package traits
 
 import "github.com/pxrun/pxrun/engine/module"
@@ -12,7 +15,8 @@ type Traits struct {
 	Topic Topic
 	Rank  int
 
-	// Effects are the actions that later tasks may expect from the module, even before its task is planned.
+	// Effects are the kinds of change that the module may make, such as creating guests. If its task cannot be planned yet, a
+	// later task can still tell that a missing guest may exist by then.
 	Effects Effect
 	// Makes is the object that a task declares. If the task cannot be planned, later problems with that object are
 	// attributed to the task.
@@ -20,20 +24,21 @@ type Traits struct {
 	// AlsoMakes are further objects that the task creates, and Needs are objects that must exist. A site's lab provides
 	// the needed objects that no task creates.
 	AlsoMakes, Needs []Ref
-	// DependsOn are the modules whose failure explains any problem of this one, whatever the tasks name.
+	// DependsOn names the modules that this one builds on, as service builds on package. If a package task cannot be planned,
+	// any problem of a later service task is attributed to it.
 	DependsOn []string
-	// CreatesCluster means that every module that works on a whole cluster depends on this module.
+	// CreatesCluster marks a module such as cluster_create. Every module that works on a whole cluster depends on it.
 	CreatesCluster bool
 	// Guards means that the module's tasks stop a run before later tasks do harm, so --only keeps them.
 	Guards bool
 	// NeedsEveryNode means that a runbook with this module never skips an offline node, even if that problem is accepted.
 	NeedsEveryNode bool
-	// Finds means that the module's findings are listed, although the module declares no state.
+	// Finds means that the module's warnings are listed as findings. By default, only those of modules that declare a state are.
 	Finds bool
 
-	// Part is the phase in which a recovery applies the module's tasks. A task that sets the argument named by
-	// GuestArgument is in BeforeStart.
-	Part          Part
+	// Part is the phase in which a recovery applies the module's tasks.
+	Part Part
+	// GuestArgument names an argument that lists guests. A task that sets it must wait for their restore, so its phase is BeforeStart.
 	GuestArgument string
 	// MakesNetwork says that a recovery applies its tasks before the first one that NeedsNetwork.
 	MakesNetwork, NeedsNetwork bool
@@ -48,11 +53,12 @@ type Traits struct {
 
 // Import says how pxrun import treats a module's objects.
 type Import struct {
-	// Runbook takes the tasks when a site is split. The default is "settings", and "site" is the main one.
+	// Runbook names the runbook that gets the module's tasks, such as "access", if the import writes several files.
+	// The default is "settings", and "site" is the main runbook.
 	Runbook string
 	// First means that storages or guests depend on the objects, so that their tasks are written first.
 	First bool
-	// Files are patterns of the files in /etc/pve that the tasks stand for. They are not noted as left out.
+	// Files are patterns of the files in /etc/pve that the tasks cover. The import reports the files that no module covers.
 	Files []string
 }
 
@@ -80,17 +86,22 @@ func ByName(modules []module.Module) map[string]Traits {
 	return all
 }
 
-// Part is the phase in which a recovery applies a task of the site. A recovery rebuilds a lost cluster: it configures
-// the nodes, restores the guests from backups, and starts them.
+// Part is the phase in which a recovery applies a task of the site, or a rule that chooses the phase.
 type Part int
 
-// The parts, in their order.
+// The three phases, in their order, and the two rules ByPlace and Late.
 const (
-	ByPlace       Part = iota // AfterStart if it follows a guest in the runbook, else BeforeRestore
-	BeforeRestore             // before the guests are restored
-	BeforeStart               // before they start
-	AfterStart                // when they run
-	Late                      // AfterStart, unless a later task that comes before the start may need it
+	// ByPlace is the default. It chooses AfterStart if an earlier task of the runbook declares a guest, and otherwise BeforeRestore.
+	ByPlace Part = iota
+	// BeforeRestore is the phase before the guests are restored.
+	BeforeRestore
+	// BeforeStart is the phase between the restore of the guests and their start.
+	BeforeStart
+	// AfterStart is the phase in which the guests are running.
+	AfterStart
+	// Late is for objects that guests do not need, such as users. It chooses AfterStart, unless a task of an earlier phase may
+	// need the object.
+	Late
 )
 
 // Topic is a heading in lists of modules.
