@@ -74,7 +74,7 @@ func (a *app) answerSchedule(ctx context.Context, c *controller.Controller, r co
 		}
 	}
 	for _, run := range runs {
-		choices = append(choices, run+": "+c.Asks(run))
+		choices = append(choices, run+": "+c.OpenQuestion(run))
 	}
 	if len(runs)+len(waiting) > 1 {
 		return false, invalid("several questions are open; specify the run or schedule:\n  %s", strings.Join(lists.Map(choices, report.Clean), "\n  "))

@@ -15,8 +15,8 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	v := &view{app: a}
 	c := &controller.Controller{
 		StateDir: a.stateDir, Modules: a.Modules, Secrets: &a.secrets, Environ: a.Environ, Home: a.Home, Version: buildInfo().Version, Release: buildInfo().Release,
-		Owner: a.owner(), Flags: a.stateFlag(), LabRuns: a.labRuns, View: v, Now: a.Now, Clock: o.clock, Sandboxed: a.practice != nil,
-		Send: a.Send, Loads: a.loads, Labs: a.labIDs, ShowResume: v.showResume,
+		Owner: a.owner(), Flags: a.stateFlag(), IsLabRunning: a.labRuns, View: v, Now: a.Now, Clock: o.clock, InTest: a.practice != nil,
+		Send: a.Send, LoadCache: a.loads, Labs: a.labIDs, ShowResume: v.showResume,
 	}
 	c.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
 		o := o
@@ -45,7 +45,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	}
 	c.Supervised = a.command == "serve" && a.underSystemd()
 	if a.InTerminal {
-		c.AskSecret, c.ExpectKeys = a.askSecret, a.logins.ExpectKeys
+		c.AskSecret, c.ExpectKeyLogins = a.askSecret, a.logins.ExpectKeys
 		if !a.global.json {
 			c.Prompter = prompter{a, a.ask}
 		}

@@ -47,7 +47,7 @@ func (a *app) across(
 }
 
 // readSecretsOnce is for a command that may load the site for each of several clusters.
-func (a *app) readSecretsOnce() { a.loads = &controller.Loads{Time: a.Now()} }
+func (a *app) readSecretsOnce() { a.loads = &controller.LoadCache{Time: a.Now()} }
 
 // oneLab starts the temporary lab that all clusters of a command share, if it needs one. r is the request of any of them.
 func (a *app) oneLab(ctx context.Context, o *networkOptions, r controller.Request) (stop func(), err error) {

@@ -142,7 +142,7 @@ func (v *view) Plans(parts []*controller.Part) error {
 	}
 	var all []report.ClusterPlan
 	for _, p := range parts {
-		c := report.ClusterPlan{Row: v.row(p), Plan: p.Plan, Nodes: p.Nodes, Out: p.Code() != exitOK || p.Held != ""}
+		c := report.ClusterPlan{Row: v.row(p), Plan: p.Plan, Nodes: p.Nodes, Out: p.Code() != exitOK || p.WhyNotRun != ""}
 		if c.Out {
 			c.Result = "skipped: " + c.Result
 		}
@@ -175,7 +175,7 @@ func (v *view) rolledBack(run string) bool {
 }
 
 func (v *view) Outcome(parts []*controller.Part) error {
-	if !v.global.json && !slices.ContainsFunc(parts, func(p *controller.Part) bool { return p.Plan == nil && !p.Skip || p.Began || p.Ready() }) {
+	if !v.global.json && !slices.ContainsFunc(parts, func(p *controller.Part) bool { return p.Plan == nil && !p.Unplanned || p.Began || p.Ready() }) {
 		return nil // the plan has said it all
 	}
 	var rows []report.Row
@@ -189,7 +189,7 @@ func (v *view) Outcome(parts []*controller.Part) error {
 			row.Next = "pxrun runs show " + p.Run + v.stateFlag()
 		case p.Run != "" && (p.Code() == exitPartly || p.Code() == exitInterrupted):
 			row.Next = "pxrun resume " + p.Run + v.stateFlag()
-		case p.Code() != exitOK || p.Held != "":
+		case p.Code() != exitOK || p.WhyNotRun != "":
 			row.Next = "repeat this command"
 		}
 		rows = append(rows, row)
@@ -215,12 +215,12 @@ func (a *app) row(p *controller.Part) report.Row {
 		row.Result = explain(p.Err)
 	case p.Began:
 		row.Result = "done"
-	case p.Skip:
+	case p.Unplanned:
 		row.Result, row.Note = p.Note, ""
 	case p.Drift != nil:
 		row.Result = report.DriftResult(p.Drift)
-	case p.Held != "" && p.Code() == exitOK:
-		row.Result = p.Held
+	case p.WhyNotRun != "" && p.Code() == exitOK:
+		row.Result = p.WhyNotRun
 	case p.Plan != nil:
 		row.Result = report.PlanResult(p.Plan)
 	default:

@@ -15,5 +15,5 @@ func (o *runOptions) recordFlags(f *pflag.FlagSet) {
 
 // runs is the state folder's store, with what the nodes of the site in -i have of the run that word names; "" for all.
 func (a *app) runs(ctx context.Context, o runOptions, word string) (*journal.Store, error) {
-	return a.controller(o.network).Runs(ctx, o.request(a), word)
+	return a.controller(o.network).FetchRuns(ctx, o.request(a), word)
 }

@@ -96,7 +96,7 @@ func runReport(a *app, store *journal.Store, o reportOptions) error {
 	}
 	id, err := store.Find(o.run)
 	if err != nil {
-		return controller.RecordError(err)
+		return controller.WithJournalExitCode(err)
 	}
 	page, err := a.page(id)
 	if err != nil {
@@ -140,11 +140,11 @@ func (a *app) page(word string) (*report.Page, error) {
 	}
 	id, err := store.Find(word)
 	if err != nil {
-		return nil, controller.RecordError(err)
+		return nil, controller.WithJournalExitCode(err)
 	}
 	record, err := store.Load(id)
 	if err != nil {
-		return nil, controller.RecordError(err)
+		return nil, controller.WithJournalExitCode(err)
 	}
 	released, err := journal.Released(record.History.Pending, store.Pending)
 	if err != nil {

@@ -42,7 +42,7 @@ type app struct {
 	logins     sshx.Logins // of all networks, if a person can be asked
 	helpErr    error       // why no help was shown: cobra takes no error from there
 	knownHosts sshx.KnownFiles
-	loads      *controller.Loads // see readSecretsOnce
+	loads      *controller.LoadCache // see readSecretsOnce
 	// practice is the lab that the command is kept to; nil for those that people start.
 	practice *testbench.Sandbox
 	// hiddenPlan writes the plan that -q has left out, since nobody may be asked about it unseen.

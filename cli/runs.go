@@ -151,7 +151,7 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 	}
 	id, err := store.Find(word)
 	if err != nil {
-		return controller.RecordError(err)
+		return controller.WithJournalExitCode(err)
 	}
 	record, err := store.Load(id)
 	if err != nil {

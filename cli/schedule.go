@@ -66,7 +66,7 @@ Nothing is changed.`, exitOK, exitFailed, exitUnreachable, exitRefused, exitInte
 			if err != nil {
 				return err
 			}
-			if u := s.UpgradeOf(args[0]); u != nil {
+			if u := s.NewScheduleUpgrade(args[0]); u != nil {
 				parts, err := u.Plan(ctx, signals)
 				return cmp.Or(err, exitWith(controller.Worst(parts)))
 			}
@@ -98,7 +98,7 @@ The run is recorded under your name. The next scheduled run still takes place.
 --arg overrides an argument of the schedule. You can use this command to accept incidents (failures after an upgrade) on
 other clusters. These incidents stay accepted even if you then reject the plan.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
-			if u := s.UpgradeOf(args[0]); u != nil && !force {
+			if u := s.NewScheduleUpgrade(args[0]); u != nil && !force {
 				return u.Apply(ctx, signals)
 			}
 			return s.Run(ctx, args[0], force, signals)

@@ -41,7 +41,7 @@ func (a *app) inWaves(
 	if err != nil {
 		return err
 	}
-	u, err := s.Upgrade(r.Runbook, clusters, doc.Runbooks[i].Clusters)
+	u, err := s.NewRunbookUpgrade(r.Runbook, clusters, doc.Runbooks[i].Clusters)
 	if err == nil {
 		err = upgrade(u)
 	}

@@ -22,8 +22,8 @@ import (
 //
 // s.problems holds the run's status and what its checks have found. Errors are only warnings, because the run has ended.
 func (s *session) afterRun() {
-	hasResult := slices.Contains([]event.Status{event.OK, event.Changed, event.Refused, event.Failed, event.Deferred}, s.problems.status)
-	simulated := s.req.Rehearsal || s.c.Sandboxed
+	hasResult := slices.Contains([]event.Status{event.OK, event.Changed, event.Refused, event.Failed, event.Deferred}, s.outcome.status)
+	simulated := s.req.Rehearsal || s.c.InTest
 	isEmergencyShutdown := s.urgent
 	if !hasResult || simulated || isEmergencyShutdown || s.book.Cluster == nil {
 		return
@@ -31,14 +31,14 @@ func (s *session) afterRun() {
 	r := s.req
 	r.Cluster = s.book.Cluster.Name
 	isResumed := s.past != nil
-	s.problems.ranWholeRunbook = s.coversWholeRunbook() && !isResumed
+	s.outcome.ranWholeRunbook = s.coversWholeRunbook() && !isResumed
 	if err := s.clearWaveFailure(context.Background()); err != nil {
 		s.c.View.Warn("an earlier failure of this cluster may still block its wave (group of clusters): " + transport.Explain(err))
 	}
 	if !s.needsReview() {
 		return
 	}
-	if err := s.c.reviewAfter(context.Background(), s.net, s.doc, r, s.problems); err != nil {
+	if err := s.c.reviewAfter(context.Background(), s.net, s.doc, r, s.outcome); err != nil {
 		s.c.View.Warn("accepted problems, overrides and guest policies were not checked: " + transport.Explain(err))
 	}
 }
@@ -47,7 +47,7 @@ func (s *session) afterRun() {
 // waves.
 func (s *session) clearWaveFailure(ctx context.Context) error {
 	cluster := s.book.Cluster.Name
-	o := schedule.Outcome{Firing: schedule.Firing{Run: s.run.ID(), StartedBy: s.c.Owner}, Status: s.problems.status}
+	o := schedule.Outcome{Firing: schedule.Firing{Run: s.run.ID(), StartedBy: s.c.Owner}, Status: s.outcome.status}
 	inWaves := slices.ContainsFunc(s.doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == s.book.Name && info.InWaves })
 	isScheduled := s.req.Superseded != nil // The scheduler records the outcome of its own runs.
 	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() || isScheduled {
@@ -77,7 +77,7 @@ func (s *session) needsReview() bool {
 		return t.Module.Spec().Purpose == module.Check || t.Module.Spec().Purpose == module.Procedure
 	})
 	// The run may have found problems, and the site has somebody to notify.
-	overrideHasHiddenProblems := len(s.problems.hidden) > 0
+	overrideHasHiddenProblems := len(s.outcome.hidden) > 0
 	if len(s.doc.Notifies) > 0 && (hasChecks || overrideHasHiddenProblems) {
 		return true
 	}

@@ -17,7 +17,7 @@ import (
 // Apply plans a runbook, shows the plan, asks, and applies it. id is that of the run, also if it failed; "" if none was recorded.
 func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) (id string, err error) {
 	began := c.Now()
-	if r.Saved.portable() { // The saved plan may come from another checkout, so note which files this one reads.
+	if r.Saved.hasManifest() { // The saved plan may come from another checkout, so note which files this one reads.
 		ctx = checkout.Collect(ctx)
 	}
 	s, err := c.prepare(ctx, r)

@@ -62,7 +62,7 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question 
 func waitingRun(store *journal.Store, word string) (string, error) {
 	if word != "" {
 		id, err := store.Find(word)
-		return id, RecordError(err)
+		return id, WithJournalExitCode(err)
 	}
 	waiting, err := waitingRuns(store)
 	if err != nil {
@@ -135,8 +135,8 @@ func interruptedQuestionError(store *journal.Store, id, flags string) error {
 		"Answer again after the run has been resumed. To resume the run on this machine: pxrun resume %[1]s%s", id, flags)
 }
 
-// Asks returns the open question of a running run according to the local store, or "".
-func (c *Controller) Asks(id string) string {
+// OpenQuestion returns the open question of a running run according to the local store, or "".
+func (c *Controller) OpenQuestion(id string) string {
 	store, err := c.Store()
 	if err != nil {
 		return ""

@@ -100,8 +100,8 @@ func (s *session) readSoFar(run *journal.Run) []string {
 	return soFar.Lines()
 }
 
-// blocksItsCaller reports whether a program, such as a CI job, would have to wait for the answer to a prompt.
-func (s *session) blocksItsCaller() bool {
+// promptWouldBlockProgram reports whether a program, such as a CI job, would have to wait for the answer to a prompt.
+func (s *session) promptWouldBlockProgram() bool {
 	background := s.detacher != nil || s.req.unattended()
 	return !background && s.c.Prompter == nil && !s.req.Rehearsal
 }

@@ -148,7 +148,7 @@ func cutOff(store *journal.Store, runs []string) ([]event.Unfinished, error) {
 	for _, id := range runs {
 		record, err := store.Load(id)
 		if err != nil {
-			return nil, RecordError(err)
+			return nil, WithJournalExitCode(err)
 		}
 		all = append(all, goesOn(record.History)...)
 	}

@@ -34,16 +34,16 @@ type Controller struct {
 	Owner string
 	// Flags follow the commands that messages suggest, such as " --state-dir /srv/pxrun".
 	Flags string
-	// Sandboxed marks a controller inside a test: Connect never reaches real hosts, and nobody is notified.
-	Sandboxed bool
+	// InTest marks a controller inside a test: Connect never reaches real hosts, and nobody is notified.
+	InTest bool
 
 	// Connect prepares the connections to a site's hosts.
 	Connect func(ctx context.Context, doc *runbooks.Document, r Request, warn func(string)) (Network, error)
-	// ExpectKeys names hosts that have accepted an SSH key before, so that no network asks for their password. It may be
+	// ExpectKeyLogins names hosts that have accepted an SSH key before, so that no network asks for their password. It may be
 	// nil.
-	ExpectKeys func(hosts []string)
-	// LabRuns reports whether the lab of a site is still there.
-	LabRuns func(ctx context.Context, doc *runbooks.Document) bool
+	ExpectKeyLogins func(hosts []string)
+	// IsLabRunning reports whether the lab of a site is still there.
+	IsLabRunning func(ctx context.Context, doc *runbooks.Document) bool
 	// Labs lists the IDs of the labs that run now. It may be nil.
 	Labs func() []string
 
@@ -73,8 +73,8 @@ type Controller struct {
 	Clock engine.Clock
 	Jobs  detach.Runner
 
-	// Loads is nil unless the site is loaded for each of several clusters.
-	Loads *Loads
+	// LoadCache is nil unless the site is loaded for each of several clusters.
+	LoadCache *LoadCache
 	// sharedLoader loads the site while ReadMany reads several clusters. A run reads the files anew, and so sees an edit.
 	sharedLoader func([]string, runbooks.Options) (*runbooks.Document, diag.List)
 }

@@ -47,7 +47,7 @@ func (k *custody) Acquire(ctx context.Context, o engine.Owner, cl *inventory.Clu
 	}
 	names := lists.Map(hosts, func(h inventory.Host) string { return h.Name })
 	if cl != nil {
-		k.s.mirror.Cover(slices.Concat(names, cl.Nodes)) // these hosts may store the run record
+		k.s.mirror.AddCandidates(slices.Concat(names, cl.Nodes)) // these hosts may store the run record
 	}
 	if err := k.claimRecords(ctx, names); err != nil {
 		releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
@@ -88,8 +88,8 @@ func (k *custody) acquireAfterExpiry(ctx context.Context, take func() (engine.Le
 // their record with the first change.
 func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 	s, meta := k.s, k.run.Meta()
-	s.mirror.Cover(hosts)
-	journalsInUse := slices.Clone(s.reverted) // of the runs whose temporary changes this run reverts
+	s.mirror.AddCandidates(hosts)
+	journalsInUse := slices.Clone(s.runsToRevert) // of the runs whose temporary changes this run reverts
 	hadLease := k.hadLease.Swap(true)
 	resumed := len(meta.Resumed) > 0
 	if hadLease || resumed { // the run was without a lease for a while, so another controller may have resumed it

@@ -126,7 +126,7 @@ func (d *detacher) Close() error {
 // Cancel asks a detached or scheduled run of this state folder to stop as after an interrupt; with now, as after two. It does not wait: see Follow.
 // word names the run; "" means the only one that is running.
 func (c *Controller) Cancel(ctx context.Context, r Request, word string, now bool) (id string, err error) {
-	store, err := c.Runs(ctx, r, word)
+	store, err := c.FetchRuns(ctx, r, word)
 	if err != nil {
 		return "", err
 	}

@@ -88,7 +88,7 @@ func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite
 		return nil, err
 	}
 	s.uncached = true
-	rewriter := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	rewriter := upgradeRewriter{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	// Plan only the built-in tasks: no hook, no gate and no task from the site's files.
 	rewriter.keeps = func(t engine.Task) bool {
 		return t.Point == nil && t.Module.Spec().Name != "gate" && !slices.Contains(s.doc.Names, t.Range.Filename)

@@ -101,8 +101,8 @@ func ExitCode(err error) int {
 	}
 }
 
-// RecordError gives errors about runs their exit codes.
-func RecordError(err error) error {
+// WithJournalExitCode gives errors about runs their exit codes.
+func WithJournalExitCode(err error) error {
 	var missing *journal.NotFoundError
 	var busy *journal.BusyError
 	switch {

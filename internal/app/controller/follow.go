@@ -64,7 +64,7 @@ func currentRun(store *journal.Store, word string) (journal.Info, error) {
 	}
 	id, err := store.Find(word)
 	if err != nil {
-		return journal.Info{}, RecordError(err)
+		return journal.Info{}, WithJournalExitCode(err)
 	}
 	return store.Info(id)
 }

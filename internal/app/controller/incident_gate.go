@@ -55,12 +55,12 @@ func (c *Controller) updatesOrDrainsNodes(p *Part) bool {
 
 // newIncidentGate returns nil unless the command updates several clusters. The caller must close the gate.
 func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incidentGate, error) {
-	parts = lists.Filter(parts, func(p *Part) bool { return !p.Skip && p.Request.Cluster != "" })
+	parts = lists.Filter(parts, func(p *Part) bool { return !p.Unplanned && p.Request.Cluster != "" })
 	if len(parts) < 2 || !slices.ContainsFunc(parts, c.updatesOrDrainsNodes) {
 		return nil, nil
 	}
 	r := lists.First(parts, c.updatesOrDrainsNodes).Request
-	accept, err := soak.Accepted(r.Arguments)
+	accept, err := soak.ParseAccepted(r.Arguments)
 	if err != nil {
 		return nil, Invalid("--arg %w", err)
 	}
@@ -77,7 +77,7 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 	for _, p := range parts {
 		name := p.Request.Cluster
 		g.names = append(g.names, name)
-		g.policies[name] = c.Accepts(doc, p.Request).WithIncidents(accept)
+		g.policies[name] = c.AcceptedProblems(doc, p.Request).WithIncidents(accept)
 		const recordName = "@apply" // Each schedule has a separate record.
 		g.clusters[name] = soak.Of(doc.Site, name, recordName, c.Board(doc, net, name), net.Open)
 		if p.shouldRun() || p.Code() != engine.ExitDone { // a cluster whose plan failed still lacks the update
@@ -126,7 +126,7 @@ func (g *incidentGate) describeBlocker(ctx context.Context, name, next string) [
 			"To continue without that cluster, repeat this command with: --cluster '!" + name + "'",
 		}
 	case len(open) > 0:
-		lines := slices.Concat([]string{schedule.IncidentsOf(name, open).Reason}, soak.Details(open))
+		lines := slices.Concat([]string{schedule.IncidentHold(name, open).Reason}, soak.Details(open))
 		if incident.CanRollBack(open) {
 			lines = append(lines, "If the update is the cause, roll it back: "+rollbacks.Command+" --cluster "+name+g.flags)
 		}
@@ -146,18 +146,18 @@ func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 	}
 	const persist = true // store what is found in the cluster's record
 	policy := g.policies[name]
-	// Since finds the incidents since a record's baseline, and soak.Open drops those that the user accepts.
+	// Find the incidents since the record's baseline, and drop those that the user accepts.
 	if name == next {
 		const baselineEnds = true
-		found := soak.Open(cluster.Since(ctx, record, policy, persist), policy)
+		found := soak.Unaccepted(cluster.FindIncidents(ctx, record, policy, persist), policy)
 		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, baselineEnds) })
 	}
 	if !slices.Contains(record.For, next) { // next does not wait for that update, so its baseline does not count
 		record = soak.Record{Accepted: record.Accepted}
 	}
-	sinceBaseline := cluster.Since(ctx, record, policy, persist)
+	sinceBaseline := cluster.FindIncidents(ctx, record, policy, persist)
 	// Holding adds the incidents that the record remembers, and those that have stopped an update of the cluster halfway.
-	afterUpdate, ofStoppedUpdate, err := cluster.Holding(ctx, record, sinceBaseline, policy, persist)
+	afterUpdate, ofStoppedUpdate, err := cluster.BlockingIncidents(ctx, record, sinceBaseline, policy, persist)
 	return slices.Concat(afterUpdate, ofStoppedUpdate), err
 }
 
@@ -187,6 +187,6 @@ func removeWaitingCluster(r *soak.Record, cluster string) {
 	hadWaitingClusters := len(r.For) > 0
 	r.For = lists.Filter(r.For, func(name string) bool { return name != cluster })
 	if hadWaitingClusters && len(r.For) == 0 {
-		r.End()
+		r.ForgetIncidents()
 	}
 }

@@ -19,9 +19,9 @@ const (
 	flagArg     = "--arg "
 	flagVarFile = "--var-file "
 	flagScript  = "--script "
-	// secretWords is the whole entry if an argument of `pxrun run SCRIPT` holds a secret. Such arguments have no names,
+	// secretScriptArgsEntry is the whole entry if an argument of `pxrun run SCRIPT` holds a secret. Such arguments have no names,
 	// so the user cannot supply them again.
-	secretWords = "words"
+	secretScriptArgsEntry = "words"
 )
 
 // siteRoot is the folder that paths in a record on the nodes are relative to.
@@ -66,7 +66,7 @@ func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 		case !hasSecret(arg):
 			out.Arguments = append(out.Arguments, arg)
 		case m.Command == "run":
-			out.Withheld = append(out.Withheld, secretWords)
+			out.Withheld = append(out.Withheld, secretScriptArgsEntry)
 		default:
 			out.Withheld = append(out.Withheld, flagArg+assignedName(arg))
 		}

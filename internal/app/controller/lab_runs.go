@@ -35,7 +35,7 @@ func (c *Controller) FlagsOfRun(r Request, word string) string {
 
 // rejectRealRunInLab fails if a request with --lab refers to a run on real hosts.
 func (c *Controller) rejectRealRunInLab(r Request, store *journal.Store, id string) error {
-	if !r.Lab || c.Sandboxed || isLabRun(store, id) {
+	if !r.Lab || c.InTest || isLabRun(store, id) {
 		return nil
 	}
 	return Invalid("run %s works on real hosts, so --lab cannot be used: specify a run from the lab\nSee: pxrun runs%s",

@@ -49,5 +49,5 @@ func TestNothingOfAnEarlierLabIsReleased(t *testing.T) {
 	pending, err = store.Pending()
 	require.NoError(t, err)
 	require.Empty(t, pending)
-	require.ErrorContains(t, c.Revert(t.Context(), Request{}, Selection{Words: []string{run.ID()}}), "no longer runs")
+	require.ErrorContains(t, c.Revert(t.Context(), Request{}, Selection{RunsAndHosts: []string{run.ID()}}), "no longer runs")
 }

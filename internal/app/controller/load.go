@@ -48,8 +48,8 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 	if r.Lab {
 		opts.Environ = WithLabProxy(c.Environ)
 	}
-	if c.Loads != nil {
-		opts.Kept = &c.Loads.secrets
+	if c.LoadCache != nil {
+		opts.Kept = &c.LoadCache.secrets
 	}
 	for _, text := range r.Vars {
 		v, err := runbooks.ParseAssignment(text)

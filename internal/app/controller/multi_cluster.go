@@ -19,10 +19,10 @@ type Part struct {
 	Request Request
 	// Note is a short text for the cluster's line in tables, such as its wave.
 	Note string
-	// Skip lists the cluster with its Note, but does not plan it.
-	Skip bool
-	// Later means that a skipped cluster will still run, so the approval must cover it.
-	Later bool
+	// Unplanned lists the cluster with its Note, but does not plan it.
+	Unplanned bool
+	// PlansAtStart means that a skipped cluster will still run, so the approval must cover it.
+	PlansAtStart bool
 	// Wave is the number of the cluster's wave. A wave must finish before the next one starts.
 	Wave int
 	// AtOnce is how many clusters of the wave may run together; 0 means one.
@@ -32,8 +32,8 @@ type Part struct {
 	Plan  *engine.Plan
 	Drift *drift.Report
 	Nodes []string
-	// Held says which other cluster keeps this one from being run.
-	Held string
+	// WhyNotRun says which other cluster keeps this one from being run.
+	WhyNotRun string
 	// Began is true once Apply was called, and Run is the run's ID. Err is the error of Apply, or until then of planning.
 	Began bool
 	Run   string
@@ -57,9 +57,9 @@ type ManyView interface {
 	Outcome(parts []*Part) error
 }
 
-// Loads is shared when one command loads the site several times. It caches secrets, so that none is asked for twice,
+// LoadCache is shared when one command loads the site several times. It caches secrets, so that none is asked for twice,
 // and fixes timestamp(), whose change would make each plan stale.
-type Loads struct {
+type LoadCache struct {
 	Time     time.Time
 	secrets  runbooks.KeptSecrets
 	warnings sync.Map // the texts that were shown
@@ -67,8 +67,8 @@ type Loads struct {
 
 // ReadSecretsOnce sets Loads. Call it before the controller is used by several goroutines.
 func (c *Controller) ReadSecretsOnce() {
-	if c.Loads == nil {
-		c.Loads = &Loads{Time: c.Now()}
+	if c.LoadCache == nil {
+		c.LoadCache = &LoadCache{Time: c.Now()}
 	}
 }
 
@@ -113,7 +113,7 @@ func (p *Part) shouldRun() bool {
 
 // hasApplicablePlan reports whether the cluster was planned without a problem, and no other cluster holds it back.
 func (p *Part) hasApplicablePlan() bool {
-	return p.Plan != nil && p.Code() == engine.ExitDone && p.Held == ""
+	return p.Plan != nil && p.Code() == engine.ExitDone && p.WhyNotRun == ""
 }
 
 // Worst returns the most serious exit code of the parts. As for a single cluster, drift ranks above an unknown state.
@@ -133,7 +133,7 @@ func Worst(parts []*Part) int {
 // if it is interrupted, or if all clusters report the same invalid input.
 func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one *Controller, p *Part) error) error {
 	c.ReadSecretsOnce()
-	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Skip })
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p *Part) bool { return p.Unplanned })
 	all := *c
 	all.sharedLoader = runbooks.Shared(ctx) // the parts share the work of loading the site
 	var reading sync.WaitGroup

@@ -23,7 +23,7 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	if err := c.PlanManyToApply(ctx, parts, signals); err != nil {
 		return err
 	}
-	if err := c.AgreeMany(ctx, parts); err != nil {
+	if err := c.AskToApproveMany(ctx, parts); err != nil {
 		return err
 	}
 	incidents, err := c.newIncidentGate(ctx, parts)

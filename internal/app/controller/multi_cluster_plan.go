@@ -11,7 +11,7 @@ import (
 )
 
 // A command for several clusters has one Part per cluster, with that cluster's request, plan and result. The user sees
-// all plans together (PlanMany) and approves them with one answer (AgreeMany).
+// all plans together (PlanMany) and approves them with one answer (AskToApproveMany).
 
 // PlanMany plans the clusters in parallel and shows a combined plan. The problem of a single cluster is stored in its
 // part, not returned.
@@ -57,14 +57,14 @@ func holdLaterWaves(parts []*Part) {
 		}
 		failedEarlier := func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }
 		if i := slices.IndexFunc(parts, failedEarlier); i >= 0 {
-			p.Held = cmp.Or(p.Held, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
+			p.WhyNotRun = cmp.Or(p.WhyNotRun, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
 		}
 	}
 }
 
-// AgreeMany asks for one approval of all plans from PlanMany, unless there is nothing to do. Apply then follows each
+// AskToApproveMany asks for one approval of all plans from PlanMany, unless there is nothing to do. Apply then follows each
 // part's plan without asking again.
-func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
+func (c *Controller) AskToApproveMany(ctx context.Context, parts []*Part) error {
 	if slices.ContainsFunc(parts, (*Part).needsApproval) {
 		if c.Prompter == nil {
 			return errNoApproval
@@ -74,7 +74,7 @@ func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
 		}
 	}
 	for _, p := range parts {
-		if p.Later || p.hasApplicablePlan() {
+		if p.PlansAtStart || p.hasApplicablePlan() {
 			p.Request.combinedPlanApproved, p.Request.Saved = true, p.saved
 		}
 	}
@@ -83,6 +83,6 @@ func (c *Controller) AgreeMany(ctx context.Context, parts []*Part) error {
 
 // needsApproval reports whether a person must approve the part: it has changes now (Ready), or it will be planned and
 // run later by the same command (Later).
-func (p *Part) needsApproval() bool { return (p.Ready() || p.Later) && !p.Request.AutoApprove }
+func (p *Part) needsApproval() bool { return (p.Ready() || p.PlansAtStart) && !p.Request.AutoApprove }
 
 var errNoApproval = Invalid("no terminal to ask for approval.\nUse --auto-approve")

@@ -24,7 +24,7 @@ import (
 // Notify redacts a message and sends it now, without the outbox, to the notify blocks that ask for its moment. If only names
 // blocks, it goes to those instead, whatever they ask for. doc must be loaded with its secrets.
 func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notify.Message, only ...string) error {
-	if c.Sandboxed {
+	if c.InTest {
 		return nil
 	}
 	to, unknown := notifyTargets(doc, only)
@@ -38,7 +38,7 @@ func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notif
 
 // Ping sends a signal to a monitor.
 func (c *Controller) Ping(ctx context.Context, url secret.String, signal, text string) error {
-	if c.Sandboxed {
+	if c.InTest {
 		return nil
 	}
 	send := c.Send
@@ -103,7 +103,7 @@ type Delivery struct {
 
 // NotifyTest sends a test message to the named notify blocks, or to all.
 func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) ([]Delivery, error) {
-	if c.Sandboxed {
+	if c.InTest {
 		return nil, Invalid("no messages are sent from inside a test")
 	}
 	r.SecretsOf = []string{}
@@ -130,7 +130,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 // notifier sends the messages of a run; nil if the site has no notify block, or in a test or rehearsal. past is nil unless the run is resumed.
 func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	m := run.Meta()
-	if len(s.doc.Notifies) == 0 || s.c.Sandboxed || m.Command == "rehearse" {
+	if len(s.doc.Notifies) == 0 || s.c.InTest || m.Command == "rehearse" {
 		return nil
 	}
 	about := s.c.aboutRun(s.req, m)

@@ -23,7 +23,7 @@ import (
 // Board is the store of a cluster's board. It uses network only when it is read. The caller closes it.
 func (c *Controller) Board(doc *runbooks.Document, network Network, cluster string) *board.Store {
 	open := func(ctx context.Context, h inventory.Host) (transport.Conn, error) { return network.Open(ctx, h) }
-	policy := c.Accepts(doc, Request{Cluster: cluster})
+	policy := c.AcceptedProblems(doc, Request{Cluster: cluster})
 	mayBeOff := func(h inventory.Host) bool { return policy.Allows(pve.OfflineProblem(h.Name)) }
 	return board.New(board.Config{
 		Site: doc.Site, Cluster: cluster, Schedules: SchedulesOn(doc, cluster),
@@ -48,7 +48,7 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 	box := &notify.Outbox{
 		Send: c.sender(), Owner: c.Owner, Now: c.Now, Redact: c.Secrets.Redact, Trouble: func(text string) { c.View.Warn(text) },
 	}
-	if c.Sandboxed || len(doc.Notifies) == 0 {
+	if c.InTest || len(doc.Notifies) == 0 {
 		return box
 	}
 	box.Targets, _ = notifyTargets(doc, nil) // cannot fail without names

@@ -13,7 +13,7 @@ import (
 // saved plan and the tested versions of another cluster have fixed them already.
 func (s *session) listRefresher() *packages.Refresher {
 	r := s.req
-	startedByPerson := r.beforeApply || (s.recorded && !r.unattended())
+	startedByPerson := r.beforeApply || (s.hasJournal && !r.unattended())
 	versionsFixed := s.past != nil || r.Saved != nil || r.Tested != nil
 	if !startedByPerson || versionsFixed || r.Rehearsal {
 		return nil

@@ -108,7 +108,7 @@ func (split Split) newPart(doc *runbooks.Document, r Request) *Part {
 		p.Note = "wave " + doc.Waves[wave].Name
 	}
 	if split.checksAllRunbooks(r) && !split.Undeclared && !hasDriftRunbook(doc, r.Cluster) {
-		p.Skip, p.Note = true, "no runbook declares its state"
+		p.Unplanned, p.Note = true, "no runbook declares its state"
 	}
 	return p
 }
@@ -155,7 +155,7 @@ func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
 		return Invalid("--limit %s matches no node of the selected clusters", strings.Join(limit, ","))
 	}
 	for _, p := range outside {
-		p.Skip, p.Note = true, "outside --limit"
+		p.Unplanned, p.Note = true, "outside --limit"
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 			return nil, stateError(err)
 		}
 	}
-	s.planOnly(signals)
+	s.startPlanEngine(signals)
 	plan, err := s.plan(ctx)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name
 	// apt's simulations are slow, so their results are cached between plans.
 	earlier, save := aptCache[packages.Solutions](s.c, s.req, "simulations", cluster)
-	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.recorded, Refresher: s.listRefresher()}
+	memo := &packages.Memo{Version: s.c.Version, Earlier: earlier, Applying: s.hasJournal, Refresher: s.listRefresher()}
 	s.signals.SetWorking(true)
 	plan, problems := s.engine.Plan(memo.In(ctx), s.book)
 	s.signals.SetWorking(false)
@@ -109,7 +109,7 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 }
 
 func (s *session) showPlan(plan *engine.Plan) error {
-	if s.recorded && plan.Empty() {
+	if s.hasJournal && plan.Empty() {
 		return s.showResume(plan.Resume) // the summary of a run that has nothing to do says so
 	}
 	plan.Resume = s.maskItems(plan.Resume)

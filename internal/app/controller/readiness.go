@@ -43,10 +43,10 @@ func (c *Controller) Readiness(ctx context.Context, net Network, doc *runbooks.D
 func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
 	r.Runbook, r.Arguments = defaultUpgradeRunbook, nil
 	r.ArgumentsInFile = true // the arguments come from the site, not from --arg
-	r.ArgumentsOf = ""       // the name of the schedule that sets them
+	r.ArgumentsSchedule = "" // the name of the schedule that sets them
 	for _, sch := range UpgradeSchedules(doc, r.Cluster) {
 		r.Runbook, r.Arguments = sch.Runbook, sch.Arguments
-		r.ArgumentsOf = sch.Name
+		r.ArgumentsSchedule = sch.Name
 		all = append(all, r)
 	}
 	if len(all) == 0 {
@@ -77,7 +77,7 @@ func whyUnplannable(r health.Report) error {
 func unknownReadiness(requests []Request, reason error) []readiness.Readiness {
 	_, running := errors.AsType[runningError](reason)
 	return lists.Map(requests, func(r Request) readiness.Readiness {
-		answer := readiness.Readiness{Runbook: r.Runbook, Schedule: r.ArgumentsOf, State: readiness.Unknown}
+		answer := readiness.Readiness{Runbook: r.Runbook, Schedule: r.ArgumentsSchedule, State: readiness.Unknown}
 		if reason != nil {
 			answer.Reason = reason.Error()
 			answer.Postponed = running || errors.Is(reason, errHAChanging)
@@ -135,6 +135,6 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 		return nil, errors.New("the script computes the upgrade arguments at run time")
 	}
 	called := s.requestOfCall(calledName(call), call)
-	called.ArgumentsOf = "" // the arguments are now the script's, not the schedule's
+	called.ArgumentsSchedule = "" // the arguments are now the script's, not the schedule's
 	return c.loadUpgrade(ctx, called)
 }

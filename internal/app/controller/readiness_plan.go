@@ -27,7 +27,7 @@ import (
 // planAssumedUpdate plans a hypothetical kernel update and fills in answer. Unlike the session's inventory, site
 // includes its secrets.
 func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
-	assumed := assumedUpdate{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	assumed := upgradeRewriter{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	book := *s.book
 	book.Site = site
 	book.Steps = assumed.rewrite(book.Steps)
@@ -42,7 +42,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 }
 
 // fillReadiness derives the answer from the plan, and from what assumed has collected during planning.
-func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, assumed *assumedUpdate) {
+func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, assumed *upgradeRewriter) {
 	answer.Holds = assumed.holds // the packages that the upgrade holds back
 	addPolicyReview(answer, plan)
 
@@ -54,7 +54,7 @@ func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, 
 	answer.Unchecked = uncheckedParts(s.doc, s.book)
 
 	// The problems of the settings: too little time, or an unattended run that nobody can approve.
-	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.Accepts(s.doc, s.req), s.c.Now())
+	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.AcceptedProblems(s.doc, s.req), s.c.Now())
 	if answer.Schedule != "" {
 		*answer = answer.With(assumed.refuseWithoutApprover(s.doc, plan)...)
 	}

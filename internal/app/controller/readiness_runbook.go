@@ -14,14 +14,14 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// assumedUpdate rewrites an upgrade runbook for the readiness check. The rewritten steps plan a hypothetical kernel
+// upgradeRewriter rewrites an upgrade runbook for the readiness check. The rewritten steps plan a hypothetical kernel
 // update, which shows whether the nodes could be drained and rebooted even if no update is pending. The rules are:
 //
 //  1. The site's gates and hooks are removed, because the check must not run the user's code.
 //  2. A task that installs packages pretends to install a kernel (assumingModule).
 //  3. A task that can refuse any upgrade, such as the drain, is planned as usual (decidingModules).
 //  4. Every other task is disabled.
-type assumedUpdate struct {
+type upgradeRewriter struct {
 	// keeps is an optional setting. It exempts tasks from rules 2 to 4, for a diagnosis that plans the real updates.
 	keeps func(engine.Task) bool
 
@@ -36,7 +36,7 @@ type assumedUpdate struct {
 	refused map[string]module.Refusals
 }
 
-func (a *assumedUpdate) packageRefusals() (all module.Refusals) {
+func (a *upgradeRewriter) packageRefusals() (all module.Refusals) {
 	for _, host := range slices.Sorted(maps.Keys(a.refused)) {
 		all = append(all, a.refused[host]...)
 	}
@@ -47,7 +47,7 @@ func (a *assumedUpdate) packageRefusals() (all module.Refusals) {
 var decidingModules = []string{"preflight", "drain", "reboot", "node_healthy", "release"}
 
 // rewrite returns the steps for the readiness plan. It works on copies, because documents share the originals.
-func (a *assumedUpdate) rewrite(steps []engine.Step) (kept []engine.Step) {
+func (a *upgradeRewriter) rewrite(steps []engine.Step) (kept []engine.Step) {
 	for _, step := range steps {
 		switch s := step.(type) {
 		case *engine.Task:
@@ -79,7 +79,7 @@ func stepsWithoutRescue(group *engine.Parallel) []engine.Step {
 }
 
 // rewriteTask applies the four rules to a copy of a task.
-func (a *assumedUpdate) rewriteTask(t engine.Task) *engine.Task {
+func (a *upgradeRewriter) rewriteTask(t engine.Task) *engine.Task {
 	t.Checks, t.Gates = nil, nil
 	t.Before, t.After = nil, nil
 	if a.keeps != nil && a.keeps(t) {
@@ -137,7 +137,7 @@ func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []strin
 // assumingModule plans a kernel update in place of the pending updates.
 type assumingModule struct {
 	module.Module
-	shared *assumedUpdate
+	shared *upgradeRewriter
 	// choices lists the remedies for a refusal, and may be nil. The engine usually calls it, but never sees the package faults.
 	choices func(*module.Refusal) []module.Choice
 }

@@ -68,7 +68,7 @@ func (n nextRun) addObstacles(answer readiness.Readiness) readiness.Readiness {
 }
 
 // refuseWithoutApprover refuses a scheduled run that waits for approval of a node, if nobody would receive that request.
-func (a *assumedUpdate) refuseWithoutApprover(doc *runbooks.Document, plan *engine.Plan) module.Refusals {
+func (a *upgradeRewriter) refuseWithoutApprover(doc *runbooks.Document, plan *engine.Plan) module.Refusals {
 	asks := slices.ContainsFunc(plan.Blocks, func(planned engine.BlockPlan) bool {
 		block := a.blocks[planned.Name]
 		if block == nil {

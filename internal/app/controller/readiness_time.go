@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// The readiness check plans a hypothetical upgrade (assumedUpdate) to find obstacles early. This file checks that the
+// The readiness check plans a hypothetical upgrade (upgradeRewriter) to find obstacles early. This file checks that the
 // upgrade would fit into its time. The estimates come from rolling.Proof, the plan's simulation of each node's drain,
 // reboot and return to service. A node that can never fit is a refusal. If the nodes fit only one by one, over several
 // runs, the result is a warning.
@@ -25,7 +25,7 @@ import (
 const windowGate = "the window is too short"
 
 // addTimeReview compares the estimates of a plan with the schedule's window and the time limits. sch may be the zero value.
-func (a *assumedUpdate) addTimeReview(answer *readiness.Readiness, plan *engine.Plan, sch schedule.Schedule, policy checks.Policy, now time.Time) {
+func (a *upgradeRewriter) addTimeReview(answer *readiness.Readiness, plan *engine.Plan, sch schedule.Schedule, policy checks.Policy, now time.Time) {
 	for _, planned := range plan.Blocks {
 		block := a.blocks[planned.Name]
 		if block == nil || planned.Showing == nil {

@@ -14,8 +14,8 @@ import (
 // Each run copies its journal to nodes of its cluster; that copy is the run record. This file pulls the records into
 // the local journal.Store, so that commands also see the runs of other controllers. All entry points end in pullRecords:
 //
-//   - Record and RecordOver fetch one run by its full ID.
-//   - Runs fetches the runs that match what the user typed, and WatchRecords does so repeatedly.
+//   - Record and FetchRecordVia fetch one run by its full ID.
+//   - FetchRuns fetches the runs that match what the user typed, and WatchRecords does so repeatedly.
 //
 // A parameter named word is such input: an ID, a part of one, or "last". A pull is inconclusive if the nodes could not
 // be read.
@@ -42,8 +42,8 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 	return store.Load(id)
 }
 
-// RecordOver is Record for a caller that has loaded the site and connected to it.
-func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.Document, r Request, id string) (*journal.Record, error) {
+// FetchRecordVia is Record for a caller that has loaded the site and connected to it.
+func (c *Controller) FetchRecordVia(ctx context.Context, net Network, doc *runbooks.Document, r Request, id string) (*journal.Record, error) {
 	store, err := c.Store()
 	if err != nil {
 		return nil, err
@@ -58,9 +58,9 @@ func (c *Controller) RecordOver(ctx context.Context, net Network, doc *runbooks.
 	return store.Load(id)
 }
 
-// Runs returns the journal store, updated from the nodes if r names a site. word is the wanted run ID, possibly
+// FetchRuns returns the journal store, updated from the nodes if r names a site. word is the wanted run ID, possibly
 // partial; "" means any. Unreadable nodes cause only a warning if the store has a matching run.
-func (c *Controller) Runs(ctx context.Context, r Request, word string) (*journal.Store, error) {
+func (c *Controller) FetchRuns(ctx context.Context, r Request, word string) (*journal.Store, error) {
 	store, err := c.SiteStore(ctx, r)
 	if err != nil || len(r.Files) == 0 {
 		return store, err
@@ -137,7 +137,7 @@ func (c *Controller) withSession(ctx context.Context, r Request, f func(*session
 			return err
 		}
 	}
-	if r.Lab && !c.Sandboxed && !c.LabRuns(ctx, doc) {
+	if r.Lab && !c.InTest && !c.IsLabRunning(ctx, doc) {
 		return nil
 	}
 	s := &session{c: c, doc: doc, req: site}

@@ -24,10 +24,10 @@ import (
 func (s *session) syncJournal(ctx context.Context, store *journal.Store, id string, wanted func(string) bool) (journal.Info, error) {
 	record, err := store.Load(id)
 	if err != nil {
-		return journal.Info{}, RecordError(err)
+		return journal.Info{}, WithJournalExitCode(err)
 	}
 	// Ask the hosts that the run has used, and the other nodes of their clusters.
-	usedHosts := Selection{Words: slices.Concat(record.History.Hosts, record.History.Looked)}
+	usedHosts := Selection{RunsAndHosts: slices.Concat(record.History.Hosts, record.History.Looked)}
 	nodes := s.nodes()
 	nodes.Hosts = usedHosts.affectedHosts(store, s.doc.Site, record.History.Pending)
 	if onNodes := record.Generation > 0; !onNodes { // no other controller can have the run

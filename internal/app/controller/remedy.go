@@ -69,7 +69,7 @@ func (s *session) describeInvocation(command string) remedy.Invocation {
 
 // originSchedule is the schedule that gave the run its arguments, or the zero value.
 func (s *session) originSchedule() runbooks.Schedule {
-	name := s.req.ArgumentsOf
+	name := s.req.ArgumentsSchedule
 	if s.past != nil {
 		name = cmp.Or(name, s.run.Meta().Schedule)
 	}
@@ -80,7 +80,7 @@ func (s *session) originSchedule() runbooks.Schedule {
 func (s *session) repeatCommand(scheduleName string, typed []string) string {
 	r := s.req
 	verb, scheduleVerb := "plan", "plan"
-	if s.recorded || r.beforeApply {
+	if s.hasJournal || r.beforeApply {
 		verb, scheduleVerb = "apply", "run"
 	}
 	words := []string{"pxrun", verb, s.book.Name}

@@ -27,8 +27,8 @@ type Request struct {
 	Vars, Arguments []string
 	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
 	ArgumentsInFile bool `json:"-"`
-	// ArgumentsOf names the schedule whose arguments come first in Arguments. Unlike Schedule, a plan has it too.
-	ArgumentsOf string `json:"-"`
+	// ArgumentsSchedule names the schedule whose arguments come first in Arguments. Unlike Schedule, a plan has it too.
+	ArgumentsSchedule string `json:"-"`
 	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
 	SpareArguments []string
 	// OnDoubt answers the questions of a resume.

@@ -27,7 +27,7 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 	if r.Files, err = Absolute(r.Files); err != nil {
 		return err
 	}
-	id, err := c.findRun(ctx, store, word, r)
+	id, err := c.fetchAndChooseRun(ctx, store, word, r)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ var errOutdated = Fail(engine.ExitRefused, errors.New("another controller has re
 func (c *Controller) resume(ctx context.Context, store *journal.Store, id string, r Request, signals *Interrupts) error {
 	info, err := store.Info(id)
 	if err != nil {
-		return RecordError(err)
+		return WithJournalExitCode(err)
 	}
 	if err := c.rejectUnresumable(info, r); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if err := c.refuseReplaced(store, info.Meta); err != nil {
 		return err
 	}
-	c.expectKeys(store, id)
+	c.expectKeyLogins(store, id)
 	if r, err = c.askForWithheldValues(ctx, r, info.Meta); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (c *Controller) rejectUnresumable(run journal.Info, r Request) error {
 	isScriptFile := run.Command == "run"
 	switch {
 	case runsHere:
-		return RecordError(&journal.BusyError{ID: run.ID})
+		return WithJournalExitCode(&journal.BusyError{ID: run.ID})
 	case rolledBack(run):
 		return c.refuseRolledBack(run)
 	case run.Command == "release":
@@ -91,7 +91,7 @@ func (c *Controller) rejectUnresumable(run journal.Info, r Request) error {
 		return Invalid("run %s is a script, which takes no --arg", run.ID)
 	case !isScriptFile && r.Script.File != "":
 		return Invalid("run %s was not started with pxrun run: omit --script", run.ID)
-	case r.Lab && !run.Lab && !c.Sandboxed:
+	case r.Lab && !run.Lab && !c.InTest:
 		return Invalid("run %s changed real hosts, so it cannot be resumed with --lab", run.ID)
 	}
 	return nil
@@ -106,15 +106,15 @@ func (c *Controller) reportFinished(run journal.Info) bool {
 	return finished
 }
 
-// expectKeys tells the network which hosts accepted an SSH key in the given runs. Call it before the first login: a
+// expectKeyLogins tells the network which hosts accepted an SSH key in the given runs. Call it before the first login: a
 // booting node may refuse keys for a while, which must not cause a password prompt.
-func (c *Controller) expectKeys(store *journal.Store, runs ...string) {
-	if c.ExpectKeys == nil {
+func (c *Controller) expectKeyLogins(store *journal.Store, runs ...string) {
+	if c.ExpectKeyLogins == nil {
 		return
 	}
 	for _, id := range runs {
 		if record, err := store.Load(id); err == nil { // the caller reads it again, and reports the error
-			c.ExpectKeys(record.History.KeyLogins)
+			c.ExpectKeyLogins(record.History.KeyLogins)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 //  3. Wait for what the last process has left going on, such as a reboot.
 //  4. Plan and apply the remaining work.
 
-// takeOver makes one attempt to continue a run. known is the run's metadata with which the session was loaded.
-func (s *session) takeOver(ctx context.Context, store *journal.Store, known journal.Info, signals *Interrupts) error {
+// attemptResume makes one attempt to continue a run. known is the run's metadata with which the session was loaded.
+func (s *session) attemptResume(ctx context.Context, store *journal.Store, known journal.Info, signals *Interrupts) error {
 	if err := s.connectForResume(ctx, known); err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 	}
 	run, record, err := store.Resume(known.ID)
 	if err != nil {
-		return RecordError(err)
+		return WithJournalExitCode(err)
 	}
 	if err := s.startResumedEngine(ctx, run, record, signals); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s *session) takeOver(ctx context.Context, store *journal.Store, known jour
 
 // connectForResume connects to the hosts. It refuses a run that was started in a lab which no longer runs.
 func (s *session) connectForResume(ctx context.Context, known journal.Info) error {
-	if s.req.Lab && !s.c.LabRuns(ctx, s.doc) {
+	if s.req.Lab && !s.c.IsLabRunning(ctx, s.doc) {
 		return Invalid("run %s was started in a lab that no longer runs; there is nothing to resume", known.ID)
 	}
 	if err := s.connect(ctx); err != nil {
@@ -92,8 +92,8 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	if err := s.recordResume(run); err != nil {
 		return err
 	}
-	s.replays = isReplay(record.Events, s.req.unattended(), s.c.Now()) // whether the resume directly follows a crash
-	interrupted := goesOn(record.History)                              // changes that may have continued on their own, such as a reboot
+	s.followsCrash = directlyFollowsCrash(record.Events, s.req.unattended(), s.c.Now()) // whether the resume directly follows a crash
+	interrupted := goesOn(record.History)                                               // changes that may have continued on their own, such as a reboot
 	powerCycleMessages, err := s.powerCycleHungNodes(ctx, run.ID(), interrupted)
 	if err != nil {
 		return err

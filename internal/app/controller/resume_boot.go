@@ -36,7 +36,7 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 	}
 	record, err := store.Load(id)
 	if err != nil {
-		return RecordError(err)
+		return WithJournalExitCode(err)
 	}
 	if !awaitsBootUnit(record.Info) {
 		c.View.Info(fmt.Sprintf("Run %s is not waiting for this reboot.", id))

@@ -14,9 +14,9 @@ import (
 // part of one, "last", or "". Without an argument, the only unfinished run is chosen. Among several, the user chooses,
 // or --auto-approve takes the newest.
 
-// findRun selects the run to resume. Unless word names a local run, it first fetches the records from the site's
+// fetchAndChooseRun selects the run to resume. Unless word names a local run, it first fetches the records from the site's
 // nodes.
-func (c *Controller) findRun(ctx context.Context, store *journal.Store, word string, r Request) (string, error) {
+func (c *Controller) fetchAndChooseRun(ctx context.Context, store *journal.Store, word string, r Request) (string, error) {
 	if run, known := namedRun(store, word); known {
 		return run.ID, nil
 	}
@@ -31,13 +31,13 @@ func (c *Controller) findRun(ctx context.Context, store *journal.Store, word str
 		if likely := unfinished[0]; c.refersToSiteOf(ctx, r, likely) {
 			site = r.withRecordedRun(likely.Meta)
 			site.Cluster = r.Cluster
-			c.expectKeys(store, likely.ID)
+			c.expectKeyLogins(store, likely.ID)
 		}
 	}
 	if len(site.Files) == 0 && r.Schedule != "" {
 		site.Files = r.Paths() // the current folder: without files, Runs would not ask the nodes
 	}
-	if _, err := c.Runs(ctx, site, word); err != nil {
+	if _, err := c.FetchRuns(ctx, site, word); err != nil {
 		return "", err
 	}
 	return c.chooseRun(ctx, store, word, r)
@@ -78,7 +78,7 @@ func resumeCandidates(store *journal.Store, r Request) ([]journal.Info, error) {
 func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word string, req Request) (string, error) {
 	if word != "" {
 		id, err := store.Find(word)
-		return id, RecordError(err)
+		return id, WithJournalExitCode(err)
 	}
 	runs, err := resumeCandidates(store, req)
 	if err != nil {

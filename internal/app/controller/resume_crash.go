@@ -13,10 +13,10 @@ import (
 // replayWithin is how long after a crash pxrun assumes that nobody has worked on the hosts.
 const replayWithin = time.Hour
 
-// isReplay reports whether a resume follows a crash, either automatically or within replayWithin; see
+// directlyFollowsCrash reports whether a resume follows a crash, either automatically or within replayWithin; see
 // engine.Config.Replay. An earlier resume that was killed before it began any work, for example at its prompt, is
 // ignored.
-func isReplay(events []event.Event, automatic bool, now time.Time) bool {
+func directlyFollowsCrash(events []event.Event, automatic bool, now time.Time) bool {
 	var crashedAt time.Time // zero if the run has ended
 	working := true
 	for _, e := range events {

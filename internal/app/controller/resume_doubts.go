@@ -25,7 +25,7 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 	err := s.c.resolveDoubts(ctx, s.req, func(choice resume.Choice) error {
 		attempt := *s
 		attempt.req.OnDoubt = choice
-		err := attempt.takeOver(ctx, store, run, signals)
+		err := attempt.attemptResume(ctx, store, run, signals)
 		return closeSession(&attempt, attempt.discardOnDoubt(err))
 	})
 	if len(DoubtsOf(err)) > 0 {

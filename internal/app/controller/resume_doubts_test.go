@@ -76,7 +76,7 @@ func TestOnlyARecentCrashOrATakeoverIsReplayed(t *testing.T) {
 		"old crash, killed at the prompt": {[]event.Event{start, again, planned}, false, true},
 		"failure, crash of the resume":    {[]event.Event{start, failed, again, changed}, true, true},
 	} {
-		assert.Equal(t, tt.byPerson, isReplay(tt.events, false, now), name)
-		assert.Equal(t, tt.automatic, isReplay(tt.events, true, now), name)
+		assert.Equal(t, tt.byPerson, directlyFollowsCrash(tt.events, false, now), name)
+		assert.Equal(t, tt.automatic, directlyFollowsCrash(tt.events, true, now), name)
 	}
 }

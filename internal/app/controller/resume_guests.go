@@ -71,7 +71,7 @@ func (s *session) rejectChangedGuests(ctx context.Context, run *journal.Run) err
 // describeChangedGuests compares the present guests of a cluster with the recorded ones. Directly after a crash, it
 // ignores the tags: the run itself may have changed them, and had no chance to record that.
 func (s *session) describeChangedGuests(cluster string, recorded map[int]guestIdentity, present []guest.Guest) (problems []string) {
-	followsCrash := s.replays
+	followsCrash := s.followsCrash
 	for _, g := range present {
 		var selectors []string
 		if !followsCrash {

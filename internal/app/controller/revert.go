@@ -21,8 +21,8 @@ import (
 
 // Selection says which temporary changes to revert.
 type Selection struct {
-	Words []string // the command's arguments: run IDs and host names
-	All   bool
+	RunsAndHosts []string // the command's arguments: run IDs and host names
+	All          bool
 	// Unfinished are the hosts that may return to service in the middle of an installation.
 	Unfinished []string
 	// Forget discards the pending undos of hooks and scripts without running them.
@@ -39,16 +39,16 @@ func (c *Controller) Revert(ctx context.Context, r Request, selection Selection)
 	if err != nil {
 		return err
 	}
-	if i := slices.Index(selection.Words, "last"); i >= 0 { // resolve it now: the release itself becomes the last run
+	if i := slices.Index(selection.RunsAndHosts, "last"); i >= 0 { // resolve it now: the release itself becomes the last run
 		if id, err := store.Find("last"); err == nil {
-			selection.Words = slices.Replace(slices.Clone(selection.Words), i, i+1, id)
+			selection.RunsAndHosts = slices.Replace(slices.Clone(selection.RunsAndHosts), i, i+1, id)
 		}
 	}
 	chosen := choosePending(store, pending, selection)
 	if err := rejectActiveRuns(store, chosen); err != nil {
 		return err
 	}
-	parts, err := c.releaseParts(store, r, selection, chosen)
+	parts, err := c.groupUndosBySite(store, r, selection, chosen)
 	if err != nil {
 		return err
 	}
@@ -85,11 +85,11 @@ func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, selectio
 		return nil, err
 	}
 	runs := runsOf(choosePending(store, pending, selection))
-	c.expectKeys(store, runs...)
-	for _, word := range slices.Concat(selection.Words, runs) {
+	c.expectKeyLogins(store, runs...)
+	for _, word := range slices.Concat(selection.RunsAndHosts, runs) {
 		r.Lab = r.Lab || isLabRun(store, word)
 	}
-	return c.Runs(ctx, r, "")
+	return c.FetchRuns(ctx, r, "")
 }
 
 // isModuleUndo reports whether a module has made a temporary change, and no hook or script.
@@ -128,5 +128,5 @@ func (c *Controller) nothingLeft(selection Selection) {
 		c.View.Info("Nothing is left in place.")
 		return
 	}
-	c.View.Info("Nothing is left in place for " + strings.Join(selection.Words, ", ") + ".")
+	c.View.Info("Nothing is left in place for " + strings.Join(selection.RunsAndHosts, ", ") + ".")
 }

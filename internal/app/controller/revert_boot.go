@@ -25,7 +25,7 @@ func (s *session) secureNextBoots(ctx context.Context, chosen []event.Pending) e
 		if err != nil {
 			continue
 		}
-		policy := s.c.Accepts(s.doc, Request{Cluster: h.Cluster, Accept: s.req.Accept})
+		policy := s.c.AcceptedProblems(s.doc, Request{Cluster: h.Cluster, Accept: s.req.Accept})
 		accepted := func(problem string) bool {
 			_, excused := policy.Excuses(checks.Parse(problem, h.Name))
 			return excused

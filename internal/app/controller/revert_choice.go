@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// This file turns the arguments of `pxrun release` (Selection.Words) into the pending undos to run:
+// This file turns the arguments of `pxrun release` (Selection.RunsAndHosts) into the pending undos to run:
 //
 //   - A run ID selects the undos of that run, whichever site it belongs to.
 //   - A host name selects the undos that concern the host, and --all selects all undos. Both apply only to the runs of
@@ -35,7 +35,7 @@ func choosePending(store *journal.Store, pending []event.Pending, selection Sele
 
 // namesUndo reports whether an argument names the run or the host of an undo.
 func (selection Selection) namesUndo(store *journal.Store, p event.Pending) bool {
-	for _, word := range selection.Words {
+	for _, word := range selection.RunsAndHosts {
 		id, err := store.Find(word)
 		if isRun := err == nil; isRun && (id == p.Run || listsDrain(store, id, p)) {
 			return true
@@ -72,7 +72,7 @@ func listsDrain(store *journal.Store, run string, p event.Pending) bool {
 // validateWords rejects arguments that name no run, host or pending undo. Otherwise a typo would revert nothing and
 // look like a success. site is nil if no site was loaded.
 func (selection Selection) validateWords(store *journal.Store, pending []event.Pending, site *inventory.Site) error {
-	for _, word := range selection.Words {
+	for _, word := range selection.RunsAndHosts {
 		if _, err := store.Find(word); err == nil || slices.ContainsFunc(pending, func(p event.Pending) bool { return matchesUndo(p, word) }) {
 			continue
 		}
@@ -106,7 +106,7 @@ func rejectActiveRuns(store *journal.Store, chosen []event.Pending) error {
 // affectedHosts lists the hosts on which a dead run may hold a lease. For a run ID or --all, these are all hosts of
 // the site. Otherwise they are the selected hosts and the nodes of their clusters.
 func (selection Selection) affectedHosts(store *journal.Store, site *inventory.Site, chosen []event.Pending) []string {
-	words := slices.Clone(selection.Words)
+	words := slices.Clone(selection.RunsAndHosts)
 	for _, p := range chosen {
 		words = append(words, p.Undo.Host, p.Subject())
 	}
@@ -128,7 +128,7 @@ func (selection Selection) affectedHosts(store *journal.Store, site *inventory.S
 
 // runs are the IDs of the runs that the selection names.
 func (selection Selection) runs(store *journal.Store) (ids []string) {
-	for _, word := range selection.Words {
+	for _, word := range selection.RunsAndHosts {
 		if id, err := store.Find(word); err == nil {
 			ids = append(ids, id)
 		}

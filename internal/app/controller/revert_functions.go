@@ -76,7 +76,7 @@ func (s *session) testNode(ctx context.Context, facts drainrecord.Facts) (refusa
 		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "systemctl status pveproxy pvedaemon")}, false
 	}
 	host, _ := s.doc.Site.Host(facts.Node)
-	policy := s.c.Accepts(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})
+	policy := s.c.AcceptedProblems(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})
 	for _, i := range broken {
 		if slices.Contains(required, i.Function) || !policy.Allows(i.Problem()) {
 			refusals = append(refusals, accept.Named(refusal(i.What, i.Look), i.Problem()))

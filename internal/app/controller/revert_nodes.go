@@ -61,13 +61,13 @@ func (s *session) readSelectedDrains(
 ) (drained []drainrecord.Facts, _ error) {
 	runs := selection.runs(store)
 	candidates := lists.Filter(nodesOf(s.doc.Site), func(node string) bool {
-		selected := selection.All || slices.Contains(selection.Words, node)
+		selected := selection.All || slices.Contains(selection.RunsAndHosts, node)
 		// Only its drain record tells which runs have drained a node, so all nodes of a selected run's cluster are read.
 		return selected || hasDrain(chosen, node) || s.isInClusterOfRuns(store, node, runs)
 	})
 	facts := wait.All(candidates, 64, func(node string) drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, s.net.Conn) })
 	for _, f := range facts {
-		named := slices.Contains(selection.Words, f.Node)
+		named := slices.Contains(selection.RunsAndHosts, f.Node)
 		selected := selection.All || named || slices.ContainsFunc(runs, f.Record.DrainedBy)
 		hasDrainRecord := f.Record != nil
 		stateUnknown := f.Silent && len(chosen) == 0 // the node does not respond, and no journal has an undo
@@ -94,7 +94,7 @@ func (s *session) isInClusterOfRuns(store *journal.Store, node string, runs []st
 // addSharedUndos returns the undos of the scope, with those of all other runs for its nodes.
 func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scope releaseScope) ([]event.Pending, error) {
 	// The other runs may have begun on another controller, so first copy their journals from the nodes of the clusters.
-	drainedNodes := Selection{Words: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}
+	drainedNodes := Selection{RunsAndHosts: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}
 	nodes := s.nodes()
 	nodes.Hosts = drainedNodes.affectedHosts(store, s.doc.Site, nil)
 	if err := s.pullRecords(ctx, nodes, scope.hasNodeDrainedBy); err != nil && !isInconclusive(err) {
@@ -126,7 +126,7 @@ func (s *session) belongsToRelease(store *journal.Store, scope releaseScope, p e
 		return false
 	}
 	onSameMachines := func(m journal.Meta) bool { return m.ID == p.Run || sameMachines(m, info.Meta) }
-	return scope.hasNodeDrainedBy(p.Run) || slices.ContainsFunc(s.reverted, onSameMachines)
+	return scope.hasNodeDrainedBy(p.Run) || slices.ContainsFunc(s.runsToRevert, onSameMachines)
 }
 
 // refuseReserved keeps the release of one run from ending the manual work for which another run has reserved the node.

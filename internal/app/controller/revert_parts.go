@@ -15,7 +15,7 @@ type releasePart struct {
 	chosen []event.Pending
 }
 
-// releaseParts lists the sites that `pxrun release` must connect to, each with its share of the chosen undos. The sites
+// groupUndosBySite lists the sites that `pxrun release` must connect to, each with its share of the chosen undos. The sites
 // come from the journals, so that `pxrun release RUN` works in any folder. They are:
 //
 //  1. the site of each chosen undo, starting with the newest change;
@@ -23,7 +23,7 @@ type releasePart struct {
 //  3. failing both, the site on the command line, where a node may be drained although no journal says so.
 //
 // A lab and the real hosts count as different sites, so a change in one is never reverted in the other.
-func (c *Controller) releaseParts(store *journal.Store, req Request, selection Selection, chosen []event.Pending) ([]releasePart, error) {
+func (c *Controller) groupUndosBySite(store *journal.Store, req Request, selection Selection, chosen []event.Pending) ([]releasePart, error) {
 	runs, err := store.List()
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (c *Controller) releaseParts(store *journal.Store, req Request, selection S
 		byID[r.ID] = r
 	}
 	for _, p := range slices.Backward(chosen) {
-		if req.Lab && !byID[p.Run].Lab && !c.Sandboxed {
+		if req.Lab && !byID[p.Run].Lab && !c.InTest {
 			return nil, Invalid("run %s changed real hosts, so --lab cannot be used: "+
 				"omit --lab, or specify runs from the lab\nSee: pxrun release", p.Run)
 		}

@@ -59,7 +59,7 @@ func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
 	}
 	info, err := store.Info(run)
 	if err != nil {
-		return Request{}, RecordError(err)
+		return Request{}, WithJournalExitCode(err)
 	}
 	asked := s.req
 	appliesOtherRunbook := s.run != nil && s.run.Meta().Command == "apply" && s.run.Meta().Runbook != info.Runbook

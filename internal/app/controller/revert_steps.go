@@ -82,14 +82,14 @@ func (s *session) revertChosen(
 // controller may have resumed or reverted these runs. s.reverted lists the runs whose journals were fetched.
 func (s *session) stillPending(ctx context.Context, store *journal.Store, selection Selection, runs []string) ([]event.Pending, error) {
 	for _, id := range runs {
-		if fetched := slices.ContainsFunc(s.reverted, func(m journal.Meta) bool { return m.ID == id }); fetched {
+		if fetched := slices.ContainsFunc(s.runsToRevert, func(m journal.Meta) bool { return m.ID == id }); fetched {
 			continue
 		}
 		info, err := s.syncJournal(ctx, store, id, matchRunIDs(id))
 		if err != nil {
 			return nil, err
 		}
-		s.reverted = append(s.reverted, info.Meta)
+		s.runsToRevert = append(s.runsToRevert, info.Meta)
 	}
 	pending, err := store.Pending()
 	return lists.Filter(choosePending(store, pending, selection), func(p event.Pending) bool { return slices.Contains(runs, p.Run) }), err
@@ -120,7 +120,7 @@ func (s *session) releaseJobs(ctx context.Context, store *journal.Store, selecti
 	all := nodesOf(s.doc.Site)
 	var named []string
 	for _, h := range s.doc.Site.Hosts {
-		if slices.Contains(selection.Words, h.Name) {
+		if slices.Contains(selection.RunsAndHosts, h.Name) {
 			named = append(named, h.Name)
 		}
 	}

@@ -18,17 +18,17 @@ func TestReleaseConnectsAsTheRunsDid(t *testing.T) {
 		require.NoError(t, run.Close())
 		left = append(left, event.Pending{Run: run.ID(), ID: "first"}, event.Pending{Run: run.ID(), ID: "second"})
 	}
-	parts, err := c.releaseParts(store, Request{}, Selection{All: true}, left)
+	parts, err := c.groupUndosBySite(store, Request{}, Selection{All: true}, left)
 	require.NoError(t, err)
 	require.Len(t, parts, 2)
 	require.Equal(t, left[2:], parts[0].chosen)
 	require.Equal(t, Request{Files: files, Vars: []string{"port=2222"}, Lab: true}, Request{}.withRecordedSite(parts[0].site))
 	require.False(t, parts[1].site.Lab)
 
-	parts, err = c.releaseParts(store, Request{}, Selection{Words: []string{left[0].Run}}, nil)
+	parts, err = c.groupUndosBySite(store, Request{}, Selection{RunsAndHosts: []string{left[0].Run}}, nil)
 	require.NoError(t, err)
 	require.Len(t, parts, 1, "a killed run may hold a lease")
 
-	_, err = c.releaseParts(store, Request{Lab: true}, Selection{All: true}, left)
+	_, err = c.groupUndosBySite(store, Request{Lab: true}, Selection{All: true}, left)
 	require.ErrorContains(t, err, "changed real hosts")
 }

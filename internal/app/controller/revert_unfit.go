@@ -36,7 +36,7 @@ func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope rel
 	for _, id := range runsOf(scope.undos) {
 		record, err := store.Load(id)
 		if err != nil {
-			return nil, RecordError(err)
+			return nil, WithJournalExitCode(err)
 		}
 		events = append(events, record.Events...)
 	}

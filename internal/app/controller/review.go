@@ -42,20 +42,20 @@ type review struct {
 	reports map[string]health.Report
 }
 
-// Accepts is what the site and a command accept for the command's cluster now.
-func (c *Controller) Accepts(doc *runbooks.Document, r Request) checks.Policy {
+// AcceptedProblems is what the site and a command accept for the command's cluster now.
+func (c *Controller) AcceptedProblems(doc *runbooks.Document, r Request) checks.Policy {
 	return checks.PolicyOf(checks.InForce(slices.Concat(doc.Acceptances, checks.FromFlags(r.Accept)), c.Now()), r.Cluster)
 }
 
 // Review notifies of the acceptances and guest policies of a cluster that have become stale, of changes in its
 // readiness for a scheduled upgrade, and of security updates that are held back.
 func (c *Controller) Review(ctx context.Context, net Network, doc *runbooks.Document, r Request) error {
-	return c.reviewAfter(ctx, net, doc, r, runProblems{})
+	return c.reviewAfter(ctx, net, doc, r, runOutcome{})
 }
 
 // reviewAfter performs a review. run has the problems of the run that has just ended, and is zero for a periodic
 // review.
-func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, run runProblems) error {
+func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, run runOutcome) error {
 	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
 	defer cancel()
 	v := review{c: c, doc: doc, net: net, req: r, store: c.Board(doc, net, r.Cluster), reports: map[string]health.Report{}}
@@ -131,7 +131,7 @@ func (v review) report(ctx context.Context, cluster string) health.Report {
 		defer cancel()
 		r := v.req
 		r.Cluster = cluster
-		v.reports[cluster] = v.c.StatusOver(ctx, v.net, v.doc, r).Report
+		v.reports[cluster] = v.c.ReadStatusVia(ctx, v.net, v.doc, r).Report
 	}
 	return v.reports[cluster]
 }

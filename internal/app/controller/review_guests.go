@@ -39,7 +39,7 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 		return nil, err
 	}
 	state := guestpolicy.Parse(answer.Stdout, ids)
-	policy := v.c.Accepts(v.doc, v.req)
+	policy := v.c.AcceptedProblems(v.doc, v.req)
 	err = file.Update(ctx, func(stored *guestpolicy.Owners) {
 		state.Recorded = *stored
 		state.Recorded = state.Next(entries, policy)
@@ -70,9 +70,9 @@ func policyIDs(entries []guestrule.Entry) (ids []int) {
 // addGuestPolicyRead adds a read of the guests that have policies to the lookout's batch of commands. After the batch
 // has run, the returned function gives the findings.
 func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
-	index := len(lookout.Also)
+	index := len(lookout.ExtraReads)
 	if len(entries) > 0 {
-		lookout.Also = append(lookout.Also, guestpolicy.Command(policyIDs(entries)))
+		lookout.ExtraReads = append(lookout.ExtraReads, guestpolicy.Command(policyIDs(entries)))
 	}
 	return func(nodes []string) []pve.Finding {
 		for _, node := range nodes {

@@ -41,7 +41,7 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 
 // nextRun collects the facts outside a plan that can stop the next scheduled run, such as a pause.
 func (v review) nextRun(ctx context.Context) nextRun {
-	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.Accepts(v.doc, v.req), now: v.c.Now(), onTimer: true}
+	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.AcceptedProblems(v.doc, v.req), now: v.c.Now(), onTimer: true}
 }
 
 // planUpgrades plans the cluster's upgrades between two readings of its state, since a run may begin meanwhile.

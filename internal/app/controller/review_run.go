@@ -13,12 +13,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
-// Older override arguments switch a whole check off, so they also hide problems that appear later. runProblems collects
+// Older override arguments switch a whole check off, so they also hide problems that appear later. runOutcome collects
 // such hidden problems during a run. The review after the run turns them into schedule.Conditions, whose News is sent
 // once, when the condition starts to hold.
 
-// runProblems is a sink that collects the problems of a run.
-type runProblems struct {
+// runOutcome is a sink that collects the problems of a run.
+type runOutcome struct {
 	runbook string
 	// hidden are those that an old override argument has excused, by name.
 	hidden  map[string]module.Reading
@@ -29,7 +29,7 @@ type runProblems struct {
 }
 
 // Handle implements event.Sink.
-func (p *runProblems) Handle(_ context.Context, e event.Event) error {
+func (p *runOutcome) Handle(_ context.Context, e event.Event) error {
 	switch b := e.Body.(type) {
 	case module.Reading:
 		hiddenByOverride := b.Legacy && b.Problem != ""
@@ -48,11 +48,11 @@ func (p *runProblems) Handle(_ context.Context, e event.Event) error {
 }
 
 // Close implements event.Sink.
-func (*runProblems) Close() error { return nil }
+func (*runOutcome) Close() error { return nil }
 
 // hiddenProblems returns conditions for the problems that an override has hidden in a run, and clears the conditions
 // of problems that are gone.
-func (v review) hiddenProblems(ctx context.Context, run runProblems) (conditions []schedule.Condition) {
+func (v review) hiddenProblems(ctx context.Context, run runOutcome) (conditions []schedule.Condition) {
 	prefix := "problem " + run.runbook + " "
 	for _, name := range slices.Sorted(maps.Keys(run.hidden)) {
 		c := schedule.Condition{Name: prefix + name, Holds: true}

@@ -31,7 +31,7 @@ const (
 // heldBackConditions reports the security updates that have been left out for two weeks.
 func (v review) heldBackConditions(ctx context.Context, heldPackages []string, now time.Time) (conditions []schedule.Condition) {
 	missing, complete := v.readMissingFixes(ctx)
-	policy := v.c.Accepts(v.doc, v.req)
+	policy := v.c.AcceptedProblems(v.doc, v.req)
 	schedules := UpgradeSchedules(v.doc, v.req.Cluster)
 	var overdue []health.MissingFix
 	for _, fix := range missing {

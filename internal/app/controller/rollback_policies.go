@@ -116,7 +116,7 @@ func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Docume
 
 // fetchUpgradeRecord loads a run by its full or partial ID. The nodes are asked for it only if r has files.
 func (c *Controller) fetchUpgradeRecord(ctx context.Context, r Request, partialID string) (*journal.Record, error) {
-	store, err := c.Runs(ctx, r, partialID)
+	store, err := c.FetchRuns(ctx, r, partialID)
 	if err != nil {
 		return nil, err
 	}

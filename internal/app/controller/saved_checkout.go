@@ -35,14 +35,14 @@ func (s *session) manifest(file string) (*checkout.Manifest, error) {
 	return m, err
 }
 
-// portable reports whether the plan has a manifest of its inputs, so that another checkout can apply it. Other plans
+// hasManifest reports whether the plan has a manifest of its inputs, so that another checkout can apply it. Other plans
 // need the key in the state folder. p may be nil.
-func (p *SavedPlan) portable() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
+func (p *SavedPlan) hasManifest() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
 
 // checkCheckout refuses a saved plan whose inputs differ here. It is called before anything is dialled, and again for
 // what planning has read.
 func (s *session) checkCheckout(planned bool) error {
-	if !s.req.Saved.portable() {
+	if !s.req.Saved.hasManifest() {
 		return nil
 	}
 	at, err := s.checkoutPlace()

@@ -21,7 +21,7 @@ func (s *session) checkInputs(saved SavedPlan) error {
 	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
 		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
-	if saved.portable() {
+	if saved.hasManifest() {
 		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir {
 			c.View.Info("Using the site in " + at.Root)
 		}

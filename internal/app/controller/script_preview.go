@@ -54,7 +54,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracker) {
 	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
 	pass.previews = true
-	pass.silent = s.recorded || s.req.beforeApply // a run follows, which prints the script's output
+	pass.silent = s.hasJournal || s.req.beforeApply // a run follows, which prints the script's output
 	s.plannedAt = module.WallTime(pass.series.Target())
 	if s.req.Saved != nil {
 		s.plannedAt = s.req.Saved.plan.Created

@@ -61,7 +61,7 @@ func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure e
 	plan.Tasks = append(plan.Tasks, engine.TaskPlan{Step: step, Module: "lua", Hosts: []engine.HostPlan{failed}})
 	if s.req.Script.Stepwise {
 		s.warn(failed.Error)
-	} else if !s.recorded { // a mere plan: its JSON output consists of events, so the failure needs one
+	} else if !s.hasJournal { // a mere plan: its JSON output consists of events, so the failure needs one
 		_ = s.bus.Emit(ctx, step, failed.Host, event.HostDone{Status: event.Failed, Error: failed.Error})
 	}
 }

@@ -55,7 +55,7 @@ func (s *session) openPrompt(ctx context.Context, changes bool, signals *Interru
 		return err
 	}
 	if !changes {
-		s.planOnly(signals)
+		s.startPlanEngine(signals)
 		return nil
 	}
 	meta, err := s.meta(replName)

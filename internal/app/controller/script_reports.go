@@ -53,7 +53,7 @@ func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only 
 	if len(only) == 0 {
 		to = notify.Recipients(to, event.MomentAttention)
 	}
-	if len(to) == 0 && !s.c.Sandboxed {
+	if len(to) == 0 && !s.c.InTest {
 		return s.bus.Emit(ctx, "", "", event.Warning{Text: `not sent, because no notify block subscribes to "attention": ` + subject})
 	}
 	m := notify.Message{Event: event.MomentAttention, Subject: "pxrun: " + subject, Body: cmp.Or(body, subject)}
@@ -126,7 +126,7 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 
 // deliver sends a result out of the run. A test prints it instead.
 func (s *scriptRun) deliver(ctx context.Context, a outside.Action, content string, send func(context.Context) error) error {
-	if s.c.Sandboxed && !s.previews && !s.req.Rehearsal {
+	if s.c.InTest && !s.previews && !s.req.Rehearsal {
 		s.print(a.Summary + "\n" + content)
 		return nil
 	}

@@ -64,7 +64,7 @@ func (s *scriptRun) recordOnHosts(ctx context.Context) error {
 	if s.book.Cluster == nil && s.script.Hosts != nil {
 		hosts = s.script.Hosts
 	}
-	s.mirror.Cover(hosts)
+	s.mirror.AddCandidates(hosts)
 	return s.mirror.Start(ctx)
 }
 

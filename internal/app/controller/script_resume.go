@@ -30,7 +30,7 @@ func (s *session) reviewScript(ctx context.Context) error {
 		return nil
 	}
 	series := s.engine.Preview(ctx, s.book)
-	s.scriptReview = replay.ReviewPast(s.replayConfig(), s.req.OnDoubt, s.replays, s.newTrialRunner(series.Context(), series))
+	s.scriptReview = replay.ReviewPast(s.replayConfig(), s.req.OnDoubt, s.followsCrash, s.newTrialRunner(series.Context(), series))
 	if err := series.EndPreview(ctx, &engine.Plan{}); err != nil {
 		return Exit(engine.ExitInterrupted) // the report has said so
 	}

@@ -47,7 +47,7 @@ func recordedWords(words []string, redact func(string) string) (public, withheld
 		case namedWord.MatchString(word):
 			withheld = append(withheld, flagArg+assignedName(word))
 		default:
-			withheld = append(withheld, secretWords)
+			withheld = append(withheld, secretScriptArgsEntry)
 		}
 	}
 	return public, withheld

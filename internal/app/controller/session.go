@@ -18,7 +18,7 @@ import (
 )
 
 // session holds everything that one command needs for one runbook: the loaded site, the connections, and the engine
-// with its event sinks. Controller.prepare creates it, and connect adds the network. Then planOnly starts an engine for
+// with its event sinks. Controller.prepare creates it, and connect adds the network. Then startPlanEngine starts an engine for
 // a plan, or begin starts one for a run with a journal. closeSession ends the session.
 type session struct {
 	// What to run. These fields are set when the site is loaded.
@@ -36,12 +36,12 @@ type session struct {
 	restarter *restarter // lets the run reboot the machine that pxrun runs on
 
 	// Only for a run, which has a journal, unlike a mere plan.
-	recorded        bool // whether this is such a run
+	hasJournal      bool // whether this is such a run
 	run             *journal.Run
 	mirror          *records.Mirror   // copies the journal to nodes
 	detacher        *detacher         // moves the run into the background; nil in the foreground
 	messages        event.Sink        // sends the notifications; nil if the site has none
-	problems        runProblems       // collects the problems that the run's events report
+	outcome         runOutcome        // collects the problems that the run's events report
 	began           time.Time         // when `pxrun apply` started; zero for other commands
 	skipped         []offline.Skipped // the nodes that were off during the run
 	guestIdentities guestIdentities   // lets a resume detect guests that were replaced
@@ -54,7 +54,7 @@ type session struct {
 	// Only for a resume.
 	past         *event.History // what the earlier processes of the run have done
 	edited       bool           // the files, variables or arguments have changed since
-	replays      bool           // the resume directly follows a crash
+	followsCrash bool           // the resume directly follows a crash
 	scriptReview replay.Review  // which earlier calls of a script are skipped or repeated
 
 	// Only for a Lua script.
@@ -68,7 +68,7 @@ type session struct {
 	driftRunbooks []string        // a drift check: the runbooks that it compares
 	uncached      bool            // a diagnosis: package queries bypass the cache
 	urgent        bool            // an emergency shutdown: it takes no lease and writes no record to nodes
-	reverted      []journal.Meta  // a release: the runs whose temporary changes it reverts
+	runsToRevert  []journal.Meta  // a release: the runs whose temporary changes it reverts
 	upgrade       *journal.Record // a rollback: the run that it reverses, if that is known
 }
 
@@ -85,8 +85,8 @@ func (s *session) connect(ctx context.Context) (err error) {
 	return err
 }
 
-// planOnly makes an engine that changes and records nothing.
-func (s *session) planOnly(signals *Interrupts) {
+// startPlanEngine makes an engine that changes and records nothing.
+func (s *session) startPlanEngine(signals *Interrupts) {
 	s.warnings = &warningLog{hosts: map[string][]string{}}
 	bus := event.NewBus(event.BusConfig{
 		Now: s.c.Now, Redact: s.c.Secrets.Redact, LastWarnings: s.lastWarnings,
@@ -170,7 +170,7 @@ func closeSession(s *session, err error) error {
 	case closeErr == nil:
 	case err == nil && s.onlyOutput(): // the only result may be lost
 		return closeErr
-	case s.recorded:
+	case s.hasJournal:
 		s.c.View.Warn(closeErr.Error())
 	}
 	return err

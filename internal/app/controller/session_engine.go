@@ -58,7 +58,7 @@ func (s *session) setEngineOptions(cfg *engine.Config) {
 	cfg.Tags = s.req.Tags
 	cfg.SkipTags = s.req.SkipTags
 	cfg.Parallelism = s.req.Parallelism
-	if s.blocksItsCaller() {
+	if s.promptWouldBlockProgram() {
 		cfg.Approve = refusePrompt
 	}
 	cfg.Unreviewed = s.req.approvesAnyPlan()

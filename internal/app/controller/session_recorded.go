@@ -56,10 +56,10 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	}
 	// A plan from another machine may have used another key for its digest of the site, so the digests cannot be compared.
 	// Adopt the plan's digest; checkCheckout compares the files instead.
-	if s.req.Saved.portable() {
+	if s.req.Saved.hasManifest() {
 		s.source = s.req.Saved.plan.Source
 	}
-	s.recorded, s.run = true, run
+	s.hasJournal, s.run = true, run
 	s.past = past
 	s.mirror = s.mirrorTo(run)
 	sinks := s.openRunSinks(run, past)
@@ -99,7 +99,7 @@ func (s *session) setEngineHistory(cfg *engine.Config, past *event.History) {
 	cfg.Past = past
 	cfg.Edited = s.edited
 	cfg.OnDoubt = s.req.OnDoubt
-	cfg.Replay = s.replays
+	cfg.Replay = s.followsCrash
 	if cfg.Redial != nil && past != nil {
 		for host, address := range past.Addresses {
 			cfg.Redial.Reconnect(host, address)
@@ -120,8 +120,8 @@ func (s *session) openRunSinks(run *journal.Run, past *event.History) []event.Si
 	} else if s.req.Schedule != "" {
 		sinks = append(sinks, s.newCancelWatcher())
 	}
-	s.problems = runProblems{runbook: s.book.Name, hidden: map[string]module.Reading{}}
-	sinks = append(sinks, c.View.Report(run), &s.problems)
+	s.outcome = runOutcome{runbook: s.book.Name, hidden: map[string]module.Reading{}}
+	sinks = append(sinks, c.View.Report(run), &s.outcome)
 	if s.messages = s.notifier(run, past); s.messages != nil {
 		sinks = append(sinks, s.messages)
 	}

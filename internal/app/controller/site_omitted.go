@@ -56,8 +56,8 @@ func (c *Controller) warnOfOmittedFiles(r Request) {
 		return
 	}
 	text := "this command does not read " + strings.Join(files, ", ") + ". " + includeOmitted
-	if c.Loads != nil {
-		if _, shown := c.Loads.warnings.LoadOrStore(text, true); shown {
+	if c.LoadCache != nil {
+		if _, shown := c.LoadCache.warnings.LoadOrStore(text, true); shown {
 			return
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // policy is what the site and the command accept for a cluster now.
 func (m *Monitor) policy(s *monitoredSite, cluster string) checks.Policy {
-	return m.c.Accepts(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
+	return m.c.AcceptedProblems(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
 }
 
 // staleAcceptances returns a cluster's acceptances that have expired or whose problem is gone, judged by the latest

@@ -34,10 +34,10 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	// so that they cost no round trip: the list of open runs, the board and the guests that have policies.
 	var lookout records.Lookout
 	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
-		lookout.Also = append(lookout.Also, m.c.Board(s.doc, s.net, cluster.Name).Peek())
+		lookout.ExtraReads = append(lookout.ExtraReads, m.c.Board(s.doc, s.net, cluster.Name).Peek())
 	}
 	guestPolicyFindings := addGuestPolicyRead(&lookout, s.doc.GuestPolicies(cluster.Name))
-	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.Along(connect))
+	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.AttachTo(connect))
 	upkeep.Findings = append(upkeep.Findings, guestPolicyFindings(cluster.Nodes)...)
 	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)

@@ -7,9 +7,9 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// StatusOver reads a cluster's status over existing connections. It skips Report.Folded, so that the caller can apply
+// ReadStatusVia reads a cluster's status over existing connections. It skips Report.Folded, so that the caller can apply
 // other acceptances to the individual findings.
-func (c *Controller) StatusOver(ctx context.Context, net Network, doc *runbooks.Document, r Request) ClusterStatus {
+func (c *Controller) ReadStatusVia(ctx context.Context, net Network, doc *runbooks.Document, r Request) ClusterStatus {
 	cluster, err := ChooseCluster(doc, r.Cluster)
 	if err != nil {
 		return ClusterStatus{Err: err}

@@ -33,7 +33,7 @@ func (m *Monitor) readRecords(
 	m.addTemporaryChanges(ctx, s, cluster, lookout, status)
 	openRuns := lookout.Unsettled()
 	for _, id := range openRuns {
-		if question := m.c.Asks(id); question != "" {
+		if question := m.c.OpenQuestion(id); question != "" {
 			status.addWarning(pve.Finding{
 				Check: "question", Subject: id, Run: id, Saw: "run " + id + " is waiting: " + question, Look: "pxrun runs show " + id,
 				Remedy: "approve or reject the run: pxrun approve " + id + m.c.Hint(s.Request),
@@ -72,7 +72,7 @@ func (m *Monitor) addTemporaryChanges(
 	if err != nil || len(reachable) == 0 || callerUpdatesStore {
 		return
 	}
-	newerOnNodes := lookout.News(store)
+	newerOnNodes := lookout.RunsToFetch(store)
 	if len(newerOnNodes) == 0 && len(status.Left) == 0 {
 		return
 	}

@@ -54,7 +54,7 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 		Saw: fmt.Sprintf("%d due runs of schedule %s in a row %s (%s); %s", count.Lost, sch.Name, verdict, cause, last),
 	}
 	r.Cluster = sch.Cluster
-	excuse, _ := c.Accepts(doc, r).Excuses(f.Problem())
+	excuse, _ := c.AcceptedProblems(doc, r).Excuses(f.Problem())
 	f.Name = f.Problem().Name()
 	f.Accepted = excuse.Text
 	return f
@@ -117,7 +117,7 @@ func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch sch
 	r := s.Request
 	r.Runbook = sch.Runbook
 	r.Cluster = sch.Cluster
-	record, err := m.c.RecordOver(ctx, s.net, s.doc, r, id)
+	record, err := m.c.FetchRecordVia(ctx, s.net, s.doc, r, id)
 	if err != nil || record.State != journal.Over || len(record.Rollbacks) > 0 {
 		return
 	}

@@ -18,8 +18,8 @@ func (c *Controller) timestampOf(r Request) time.Time {
 	switch {
 	case !r.timestamp.IsZero():
 		return r.timestamp
-	case c.Loads != nil:
-		return c.Loads.Time
+	case c.LoadCache != nil:
+		return c.LoadCache.Time
 	case c.Now != nil:
 		return c.Now()
 	}

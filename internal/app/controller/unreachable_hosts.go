@@ -12,7 +12,7 @@ import (
 // showPlanWithAdvice shows a plan, followed by advice about unreachable hosts.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 	// PlanMany shows the plans of several clusters together. A run shows its own only if it is new or now blocked.
-	if s.req.inCombinedPlan && (!s.recorded || (s.req.Saved != nil && plan.Blocked() == nil)) {
+	if s.req.inCombinedPlan && (!s.hasJournal || (s.req.Saved != nil && plan.Blocked() == nil)) {
 		return nil
 	}
 	err := s.showPlan(plan)

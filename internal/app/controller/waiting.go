@@ -25,7 +25,7 @@ func (c *Controller) SiteToAnswer(ctx context.Context, r Request) (Request, *run
 		return r, doc
 	}
 	shared := len(doc.Site.Clusters) > 0 || len(doc.Schedules) > 0
-	if !shared || r.Lab != c.LabRuns(ctx, doc) { // somebody who works in a lab must not approve a real run by accident
+	if !shared || r.Lab != c.IsLabRunning(ctx, doc) { // somebody who works in a lab must not approve a real run by accident
 		return r, nil
 	}
 	r.Files = r.Paths()

@@ -33,7 +33,7 @@ func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m jour
 		isVar := strings.HasPrefix(entry, flagVar)
 		inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
 		switch {
-		case entry == secretWords:
+		case entry == secretScriptArgsEntry:
 			return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", m.ID)
 		case r.hasValueFor(entry), isVar && inEnviron:
 			continue

@@ -70,7 +70,7 @@ func TestOnlyWhatWasReadCanBeGone(t *testing.T) {
 	onHost := Difference{Place: Place{Task: "site/a", Module: "file", Host: "pve1"}, Kind: Missing, Object: "a"}
 	stray := Difference{Place: Place{Cluster: "lab", Module: "user"}, Kind: Undeclared, Object: "user/x"}
 	now := time.Unix(1, 0).UTC()
-	first, news := State{}.After(&Report{Differences: []Difference{onHost, stray}}, now)
+	first, news := State{}.Next(&Report{Differences: []Difference{onHost, stray}}, now)
 	require.Equal(t, News{New: []Difference{onHost, stray}}, news)
 	first, err := ParseState(first.Encode())
 	require.NoError(t, err)
@@ -84,7 +84,7 @@ func TestOnlyWhatWasReadCanBeGone(t *testing.T) {
 		{Cluster: "lab", Host: "pve1"}:   {onHost},
 		{Cluster: "lab", Module: "pool"}: {onHost, stray},
 	} {
-		next, news := first.After(&Report{Unknown: []Unknown{{Place: unread}}}, now.Add(time.Hour))
+		next, news := first.Next(&Report{Unknown: []Unknown{{Place: unread}}}, now.Add(time.Hour))
 		require.Equal(t, News{Gone: gone, Unreadable: true}, news, unread)
 		require.Equal(t, now, next.Complete)
 	}
@@ -97,13 +97,13 @@ func TestManyDifferencesAreEachReportedOnceAndStaySmall(t *testing.T) {
 		r.Differences = append(r.Differences, Difference{Kind: Changed, Object: fmt.Sprint(i), Field: "f", Found: long, Declared: long})
 	}
 	r.Differences[0].Found = "the content\nof a file"
-	state, news := State{}.After(&r, time.Unix(1, 0))
+	state, news := State{}.Next(&r, time.Unix(1, 0))
 	require.Len(t, news.New, maxKnown+maxMore)
 	require.Less(t, len(state.Encode()), 100<<10)
 	require.NotContains(t, state.Encode(), "content")
-	state, news = state.After(&r, time.Unix(2, 0))
+	state, news = state.Next(&r, time.Unix(2, 0))
 	require.Zero(t, news)
-	state, news = state.After(&Report{}, time.Unix(3, 0))
+	state, news = state.Next(&Report{}, time.Unix(3, 0))
 	require.Len(t, news.Gone, maxKnown)
 	require.Equal(t, maxMore, news.MoreGone)
 	require.Zero(t, state.Count())
@@ -120,7 +120,7 @@ func TestEachUnknownPartIsReportedOnce(t *testing.T) {
 		{[]Unknown{b}, News{}}, {nil, News{Readable: true}}, {nil, News{}},
 	} {
 		var news News
-		state, news = state.After(&Report{Unknown: step.unknown}, time.Unix(1, 0))
+		state, news = state.Next(&Report{Unknown: step.unknown}, time.Unix(1, 0))
 		require.Equal(t, step.want, news, i)
 	}
 }
@@ -129,16 +129,16 @@ func TestAFindingIsOneWhileItsTextChangesAndIsNotGoneWhileUnread(t *testing.T) {
 	old := finding.Finding{Subject: "job", Task: "site/job", State: finding.Failing, Text: "failed 2 times"}
 	now, later := time.Unix(1, 0), old
 	later.Text = "failed 3 times"
-	state, news := State{}.After(&Report{Findings: []finding.Finding{old}}, now)
+	state, news := State{}.Next(&Report{Findings: []finding.Finding{old}}, now)
 	require.Equal(t, News{NewFindings: []finding.Finding{old}}, news)
-	state, news = state.After(&Report{Findings: []finding.Finding{later}}, now)
+	state, news = state.Next(&Report{Findings: []finding.Finding{later}}, now)
 	require.Zero(t, news)
-	state, news = state.After(&Report{Unknown: []Unknown{{Place: Place{Task: "site/job", Module: "replication"}}}}, now)
+	state, news = state.Next(&Report{Unknown: []Unknown{{Place: Place{Task: "site/job", Module: "replication"}}}}, now)
 	require.Equal(t, News{Unreadable: true}, news)
 	state, err := ParseState(state.Encode())
 	require.NoError(t, err)
 	require.Equal(t, "1 finding, 1 unknown", state.Summary())
-	_, news = state.After(&Report{}, now)
+	_, news = state.Next(&Report{}, now)
 	require.Equal(t, []finding.Finding{later}, news.GoneFindings)
 }
 

@@ -85,9 +85,9 @@ func (d Difference) key() string {
 	return fmt.Sprintf("%.6x", sha256.Sum256([]byte(text)))
 }
 
-// After is the state after a comparison. A difference is gone only if its place was read. A report that has compared
+// Next is the state after a comparison. A difference is gone only if its place was read. A report that has compared
 // nothing has one Unknown, with the zero Place.
-func (s State) After(r *Report, now time.Time) (next State, news News) {
+func (s State) Next(r *Report, now time.Time) (next State, news News) {
 	next = State{Checked: now, Complete: s.Complete, Unknowns: len(r.Unknown)}
 	if next.Unknowns == 0 {
 		next.Complete = now

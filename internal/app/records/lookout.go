@@ -15,17 +15,17 @@ import (
 // Lookout finds the runs that may bear on temporary changes for a reader of the nodes, without a round trip of its own.
 // The zero value is ready, and serves one reading.
 type Lookout struct {
-	// Also are further reads that travel along. Answers has what each host has said to them.
-	Also    []transport.Command
-	Answers map[string][]transport.Result
+	// ExtraReads are further reads that travel along. Answers has what each host has said to them.
+	ExtraReads []transport.Command
+	Answers    map[string][]transport.Result
 
 	mu        sync.Mutex
 	asked     map[string]bool    // hosts
 	unsettled map[string]version // by run
 }
 
-// Along gives connections on which the first command for each host takes the question along.
-func (l *Lookout) Along(connect engine.Connect) engine.Connect {
+// AttachTo gives connections on which the first command for each host takes the question along.
+func (l *Lookout) AttachTo(connect engine.Connect) engine.Connect {
 	l.asked, l.unsettled, l.Answers = map[string]bool{}, map[string]version{}, map[string][]transport.Result{}
 	return func(ctx context.Context, host string) (transport.Conn, error) {
 		conn, err := connect(ctx, host)
@@ -39,8 +39,8 @@ func (l *Lookout) Along(connect engine.Connect) engine.Connect {
 	}
 }
 
-// News are the runs that were seen, and that the store lacks or has an outdated copy of.
-func (l *Lookout) News(store *journal.Store) (ids []string) {
+// RunsToFetch are the runs that were seen, and that the store lacks or has an outdated copy of.
+func (l *Lookout) RunsToFetch(store *journal.Store) (ids []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, v := range l.unsettled {
@@ -66,7 +66,7 @@ type looking struct {
 
 // Run runs one command.
 func (c looking) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
-	listed, results, err := behind(ctx, c.Conn, listUnsettled, append([]transport.Command{command}, c.l.Also...), command)
+	listed, results, err := behind(ctx, c.Conn, listUnsettled, append([]transport.Command{command}, c.l.ExtraReads...), command)
 	if err != nil {
 		return transport.Result{}, err
 	}

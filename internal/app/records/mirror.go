@@ -84,8 +84,8 @@ func NewMirror(cfg Config) *Mirror {
 	return m
 }
 
-// Cover makes hosts, and the other nodes of their clusters, candidates to keep the record.
-func (m *Mirror) Cover(hosts []string) {
+// AddCandidates makes hosts, and the other nodes of their clusters, candidates to keep the record.
+func (m *Mirror) AddCandidates(hosts []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cover(hosts...)

@@ -34,9 +34,9 @@ const (
 type Hold struct {
 	Cause  Cause
 	Reason string
-	// By is the schedule of the cluster that causes the hold. Of is the schedule that has to wait.
-	By, Of    Schedule
-	Incidents []incident.Incident
+	// Blocker is the schedule of the cluster that causes the hold. Of is the schedule that has to wait.
+	Blocker, Blocked Schedule
+	Incidents        []incident.Incident
 	// Accept are the problems of an unhealthy cluster, if accepting them ends the hold.
 	Accept []string
 }
@@ -46,9 +46,9 @@ func (m Member) Has(round int) bool {
 	return m.Round.Number > round || (m.Round.Number == round && m.Green != nil)
 }
 
-// Awaited reports whether another cluster of m's wave or a later wave still lacks the update of a round.
-func (r Rollout) Awaited(m Member, round int) bool {
-	return slices.ContainsFunc(r[len(r.Before(m)):], func(o Member) bool {
+// OthersLackUpdate reports whether another cluster of m's wave or a later wave still lacks the update of a round.
+func (r Rollout) OthersLackUpdate(m Member, round int) bool {
+	return slices.ContainsFunc(r[len(r.EarlierWaves(m)):], func(o Member) bool {
 		return o.Cluster != m.Cluster && !o.Has(round)
 	})
 }
@@ -58,7 +58,7 @@ func (r Rollout) Awaited(m Member, round int) bool {
 func (r Rollout) Hold(m Member, run []string) Hold { return r.holdInRound(r.Round(), m, run) }
 
 func (r Rollout) holdInRound(round int, m Member, run []string) Hold {
-	before := len(r.Before(m))
+	before := len(r.EarlierWaves(m))
 	for i, o := range r {
 		earlier := i < before
 		peer := o.Wave == m.Wave && o.Cluster != m.Cluster
@@ -70,7 +70,7 @@ func (r Rollout) holdInRound(round int, m Member, run []string) Hold {
 		if h.Cause == NoHold || (endsWithItsRun && slices.Contains(run, o.Cluster)) {
 			continue
 		}
-		h.By, h.Of = o.Schedule, m.Schedule
+		h.Blocker, h.Blocked = o.Schedule, m.Schedule
 		return h
 	}
 	return Hold{}
@@ -80,14 +80,14 @@ func (r Rollout) holdInRound(round int, m Member, run []string) Hold {
 // only problems that the update may have caused count.
 func (r Rollout) holdCausedBy(round int, o, m Member, earlier bool) Hold {
 	stage, cluster := r.stageIn(round, o), "cluster "+o.Cluster
-	incidents := o.Against(m)
-	nothingNew := o.Began != nil && (*o.Began == 0 || m.Has(*o.Began))
+	incidents := o.IncidentsBlocking(m)
+	nothingNew := o.BegunRound != nil && (*o.BegunRound == 0 || m.Has(*o.BegunRound))
 	switch {
 	case stage == Unknown && !earlier && nothingNew:
 	case stage == Unknown:
 		return UnreadableHold(o.Cluster)
 	case len(incidents) > 0:
-		return IncidentsOf(o.Cluster, incidents)
+		return IncidentHold(o.Cluster, incidents)
 	case stage == Failed && (earlier || m.Round.Number != round):
 		return Hold{Cause: HasFailed, Reason: "the upgrade of " + cluster + " has not succeeded"}
 	case !earlier:
@@ -95,8 +95,8 @@ func (r Rollout) holdCausedBy(round int, o, m Member, earlier bool) Hold {
 		return o.PauseHold()
 	case o.rejection() != "":
 		return Hold{Cause: Rejected, Reason: "the upgrade of " + cluster + " was " + o.rejection()}
-	case o.Unwell != "":
-		return Hold{Cause: Unhealthy, Reason: o.Unwell, Accept: o.Accept}
+	case o.HealthProblem != "":
+		return Hold{Cause: Unhealthy, Reason: o.HealthProblem, Accept: o.Accept}
 	case o.Stale != "":
 		return Hold{Cause: Changed, Reason: o.Stale}
 	case stage == Waiting && !o.Enabled:
@@ -105,19 +105,19 @@ func (r Rollout) holdCausedBy(round int, o, m Member, earlier bool) Hold {
 	return Hold{}
 }
 
-// Against returns the incidents of m that block another cluster. Incidents of the soak count only if the other cluster
+// IncidentsBlocking returns the incidents of m that block another cluster. Incidents of the soak count only if the other cluster
 // still lacks that update.
-func (m Member) Against(other Member) []incident.Incident {
-	if other.Has(m.Soak) {
-		return m.Stopped
+func (m Member) IncidentsBlocking(other Member) []incident.Incident {
+	if other.Has(m.SoakRound) {
+		return m.StoppingIncidents
 	}
-	return slices.Concat(m.Incidents, m.Stopped)
+	return slices.Concat(m.Incidents, m.StoppingIncidents)
 }
 
 // PauseHold is the hold of a paused cluster on itself.
 func (m Member) PauseHold() Hold {
 	reason := "cluster " + m.Cluster + " is " + m.Pause.Describe(m.Schedule)
-	return Hold{Cause: Paused, Reason: reason, By: m.Schedule, Of: m.Schedule}
+	return Hold{Cause: Paused, Reason: reason, Blocker: m.Schedule, Blocked: m.Schedule}
 }
 
 // UnreadableHold is the hold by a cluster that does not answer.
@@ -125,8 +125,8 @@ func UnreadableHold(cluster string) Hold {
 	return Hold{Cause: Unreadable, Reason: "cluster " + cluster + " cannot be read"}
 }
 
-// IncidentsOf returns the hold for a cluster's open incidents. The same incidents always give the same Reason.
-func IncidentsOf(cluster string, open []incident.Incident) Hold {
+// IncidentHold returns the hold for a cluster's open incidents. The same incidents always give the same Reason.
+func IncidentHold(cluster string, open []incident.Incident) Hold {
 	const named = 3
 	names := lists.Map(open, func(i incident.Incident) string { return i.Problem().Name() })
 	slices.Sort(names)
@@ -151,14 +151,14 @@ func (r Rollout) Held() Hold {
 // Absent reports whether a cluster cannot be upgraded now because it is unreachable, paused or disabled.
 func (r Rollout) Absent(m Member) bool {
 	resting := m.Pause.Covers(m.Now) || !m.Enabled
-	harmed := len(m.Incidents)+len(m.Stopped) > 0
-	return m.Unread != "" || (resting && !harmed && r.Stage(m) == Waiting)
+	harmed := len(m.Incidents)+len(m.StoppingIncidents) > 0
+	return m.ReadError != "" || (resting && !harmed && r.Stage(m) == Waiting)
 }
 
-// Without removes the absent clusters that are not in chosen. It never removes the whole first wave, because no
+// DropAbsentExcept removes the absent clusters that are not in chosen. It never removes the whole first wave, because no
 // cluster would then test the update.
-func (r Rollout) Without(chosen []string) Rollout {
+func (r Rollout) DropAbsentExcept(chosen []string) Rollout {
 	stays := func(m Member) bool { return slices.Contains(chosen, m.Cluster) || !r.Absent(m) }
-	led := slices.ContainsFunc(r, func(m Member) bool { return r.First(m) && stays(m) })
-	return lists.Filter(r, func(m Member) bool { return stays(m) || (r.First(m) && !led) })
+	led := slices.ContainsFunc(r, func(m Member) bool { return r.InFirstWave(m) && stays(m) })
+	return lists.Filter(r, func(m Member) bool { return stays(m) || (r.InFirstWave(m) && !led) })
 }

@@ -44,19 +44,19 @@ type Member struct {
 	Entry
 	Round Round
 	Now   time.Time
-	// Unread is why its board could not be read.
-	Unread string
-	// Unwell describes the cluster's health problem. Stale is why its package versions do not count as tested. Both are
+	// ReadError is why its board could not be read.
+	ReadError string
+	// HealthProblem describes the cluster's health problem. Stale is why its package versions do not count as tested. Both are
 	// set only for clusters that others wait for.
-	Unwell, Stale string
+	HealthProblem, Stale string
 	// Accept are the problems behind Unwell, if all of them can be accepted.
 	Accept []string
 	// Incidents occurred since the cluster's upgrade in round number Soak. Stopped lists the incidents that stopped an
 	// upgrade halfway.
-	Incidents, Stopped []incident.Incident
-	Soak               int
-	// Began is the last round that an unreadable cluster has begun, according to the first wave's record; nil if unknown.
-	Began *int
+	Incidents, StoppingIncidents []incident.Incident
+	SoakRound                    int
+	// BegunRound is the last round that an unreadable cluster has begun, according to the first wave's record; nil if unknown.
+	BegunRound *int
 	// Approved is from Board.Approved.
 	Approved map[string]string
 }
@@ -92,14 +92,14 @@ func (r Rollout) Round() (round int) {
 func (r Rollout) Next() Rollout {
 	next := slices.Clone(r)
 	for i := range next {
-		next[i].Unwell, next[i].Stale = "", ""
+		next[i].HealthProblem, next[i].Stale = "", ""
 	}
 	next[0].Round, next[0].Green = Round{Number: r.Round() + 1, Entered: r[0].Now}, nil
 	return next
 }
 
-// First reports whether a cluster is of the first wave.
-func (r Rollout) First(m Member) bool { return m.Wave == r[0].Wave }
+// InFirstWave reports whether a cluster is of the first wave.
+func (r Rollout) InFirstWave(m Member) bool { return m.Wave == r[0].Wave }
 
 // Stage returns the progress of a cluster in the current round.
 func (r Rollout) Stage(m Member) Stage { return r.stageIn(r.Round(), m) }
@@ -109,7 +109,7 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 	began := c != nil && (c.Run != "" || c.Token == m.Round.Token)
 	awaitsTakeover := began && c.StartedBy == "" && !c.Abandoned(m.Now)
 	switch {
-	case m.Unread != "":
+	case m.ReadError != "":
 		return Unknown
 	case began && c.Live(m.Now), awaitsTakeover:
 		return Running
@@ -117,9 +117,9 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 		return Waiting
 	case began && c.Run != "":
 		return Failed
-	case m.Green != nil && !r.First(m) && r.isRoundUncertain():
+	case m.Green != nil && !r.InFirstWave(m) && r.isRoundUncertain():
 		return Waiting
-	case m.Green != nil && m.Now.Before(m.Soaked()) && m.Wave != r[len(r)-1].Wave:
+	case m.Green != nil && m.Now.Before(m.SoakEnd()) && m.Wave != r[len(r)-1].Wave:
 		return Soaking
 	case m.Green != nil:
 		return Upgraded
@@ -132,7 +132,7 @@ func (r Rollout) stageIn(round int, m Member) Stage {
 // isRoundUncertain reports whether an unreadable cluster of the first wave may have begun a new round.
 func (r Rollout) isRoundUncertain() bool {
 	return slices.ContainsFunc(r, func(m Member) bool {
-		return m.Unread != "" && r.First(m) && (m.Began == nil || *m.Began > r.Round())
+		return m.ReadError != "" && r.InFirstWave(m) && (m.BegunRound == nil || *m.BegunRound > r.Round())
 	})
 }
 
@@ -146,8 +146,8 @@ func (m Member) failedInRound() bool {
 	return !last.Ended.Before(m.Round.Entered) && last.Status != Missed && last.Status != event.Skipped
 }
 
-// Soaked is the end of the soak of a cluster that is done.
-func (m Member) Soaked() time.Time { return m.Green.Since.Add(m.Wave.Soak) }
+// SoakEnd is the end of the soak of a cluster that is done.
+func (m Member) SoakEnd() time.Time { return m.Green.Since.Add(m.Wave.Soak) }
 
 // rejection returns the text "rejected by NAME" of the latest rejected run, or "" if a run has started since.
 func (e *Entry) rejection() string {
@@ -162,8 +162,8 @@ func (e *Entry) rejection() string {
 	return ""
 }
 
-// Before are the clusters of the waves before that of m.
-func (r Rollout) Before(m Member) Rollout {
+// EarlierWaves are the clusters of the waves before that of m.
+func (r Rollout) EarlierWaves(m Member) Rollout {
 	return r[:slices.IndexFunc(r, func(o Member) bool { return o.Wave == m.Wave })]
 }
 
@@ -174,9 +174,9 @@ type Admission struct {
 	// Round is the number of the round that the cluster would enter.
 	Round int
 	Hold  Hold
-	// Soon is true if the cluster only waits for runs in progress. Until is the end of the soak that it waits for.
-	Soon  bool
-	Until time.Time
+	// WaitsForRuns is true if the cluster only waits for runs in progress. Until is the end of the soak that it waits for.
+	WaitsForRuns bool
+	SoakEnd      time.Time
 }
 
 // Held reports whether a person must act.
@@ -186,15 +186,15 @@ func (t Admission) Held() bool { return t.Hold.Cause != NoHold }
 // scheduled run.
 func (r Rollout) Admission(m Member, chosen []string) Admission {
 	t := Admission{Round: r.Round()}
-	if r.First(m) && (t.Round == 0 || (r.Stage(m).Done() && r.Over(chosen))) {
+	if r.InFirstWave(m) && (t.Round == 0 || (r.Stage(m).Done() && r.Over(chosen))) {
 		t.Round++
 	}
 	switch stage, hold := r.stageIn(t.Round, m), r.holdInRound(t.Round, m, nil); {
-	case stage.Done() && r.First(m):
+	case stage.Done() && r.InFirstWave(m):
 		t.Reason = "the later waves have not installed this cluster's package versions yet"
 	case stage.Done():
 		t.Reason = "the cluster already has the package versions of wave " + r[0].Wave.Name
-	case stage == Failed && chosen == nil && !r.First(m):
+	case stage == Failed && chosen == nil && !r.InFirstWave(m):
 		t.Reason = "the cluster's upgrade did not succeed, and will not be retried before the next round"
 	case hold.Cause != NoHold:
 		t.Reason, t.Hold = hold.Reason, hold
@@ -207,7 +207,7 @@ func (r Rollout) Admission(m Member, chosen []string) Admission {
 // setWaitReason records in t the ordinary reasons to wait: an earlier wave, a soak, or the wave's limit of parallel
 // runs.
 func (r Rollout) setWaitReason(m Member, t *Admission) {
-	running, earlier := 0, r.Before(m)
+	running, earlier := 0, r.EarlierWaves(m)
 	for _, o := range r {
 		if r.stageIn(t.Round, o) == Running && o.Cluster != m.Cluster && o.Wave == m.Wave {
 			running++
@@ -216,15 +216,15 @@ func (r Rollout) setWaitReason(m Member, t *Admission) {
 	for _, o := range earlier {
 		switch stage := r.stageIn(t.Round, o); {
 		case !stage.Done():
-			t.Reason, t.Until = "wave "+o.Wave.Name+" must be upgraded first", time.Time{}
-			t.Soon = slices.ContainsFunc(earlier, func(o Member) bool { return r.stageIn(t.Round, o) == Running })
+			t.Reason, t.SoakEnd = "wave "+o.Wave.Name+" must be upgraded first", time.Time{}
+			t.WaitsForRuns = slices.ContainsFunc(earlier, func(o Member) bool { return r.stageIn(t.Round, o) == Running })
 			return
-		case stage == Soaking && o.Soaked().After(t.Until):
-			t.Reason, t.Until = fmt.Sprintf("wave %s soaks until %s", o.Wave.Name, m.Stamp(o.Soaked())), o.Soaked()
+		case stage == Soaking && o.SoakEnd().After(t.SoakEnd):
+			t.Reason, t.SoakEnd = fmt.Sprintf("wave %s soaks until %s", o.Wave.Name, m.Stamp(o.SoakEnd())), o.SoakEnd()
 		}
 	}
 	if t.Reason == "" && running >= m.Wave.MaxParallel {
-		t.Reason, t.Soon = "other clusters of wave "+m.Wave.Name+" are being upgraded", true
+		t.Reason, t.WaitsForRuns = "other clusters of wave "+m.Wave.Name+" are being upgraded", true
 	}
 }
 
@@ -236,7 +236,7 @@ func (r Rollout) Over(chosen []string) bool {
 		leftOut := chosen != nil && !slices.Contains(chosen, m.Cluster)
 		return leftOut || r.Stage(m).Done()
 	})
-	void := func(m Member) bool { return r.First(m) && r.Stage(m).Done() && m.rejection()+m.Stale != "" }
+	void := func(m Member) bool { return r.InFirstWave(m) && r.Stage(m).Done() && m.rejection()+m.Stale != "" }
 	stuck := func(m Member) bool {
 		stage := r.Stage(m)
 		return stage == Failed || stage == Unknown || m.Pause.Covers(m.Now) || !m.Enabled || r.Hold(m, nil).Cause != NoHold

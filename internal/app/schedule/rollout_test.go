@@ -27,12 +27,12 @@ func inRoundTwo(states string) (r Rollout) {
 				"soaking":  func() { m.Round.Number, m.Green.Since = 2, due },
 				"running":  func() { m.Take(Claim{Firing: Firing{Run: "r"}}, due, one) },
 				"failed":   func() { m.Round.Number, m.Green, m.History = 2, nil, []Outcome{{Status: event.Failed}} },
-				"silent":   func() { m.Unread, m.Round, m.Green = "timeout", Round{}, nil },
-				"began1":   func() { m.Began = new(1) },
-				"began2":   func() { m.Began = new(2) },
-				"incident": func() { m.Incidents, m.Soak = crash, m.Round.Number },
-				"stopped":  func() { m.Stopped = crash },
-				"unwell":   func() { m.Unwell = "unwell" },
+				"silent":   func() { m.ReadError, m.Round, m.Green = "timeout", Round{}, nil },
+				"began1":   func() { m.BegunRound = new(1) },
+				"began2":   func() { m.BegunRound = new(2) },
+				"incident": func() { m.Incidents, m.SoakRound = crash, m.Round.Number },
+				"stopped":  func() { m.StoppingIncidents = crash },
+				"unwell":   func() { m.HealthProblem = "unwell" },
 				"stale":    func() { m.Stale = "stale" },
 				"paused":   func() { m.Pause = &Pause{By: "ann"} },
 				"disabled": func() { m.Enabled = false },
@@ -76,11 +76,11 @@ func TestWhatHoldsACluster(t *testing.T) {
 
 func TestWhatAClusterWaitsFor(t *testing.T) {
 	for states, want := range map[string]Admission{ // for west
-		"done running":  {Reason: "wave first must be upgraded first", Soon: true},
-		"done, running": {Reason: "other clusters of wave second are being upgraded", Soon: true},
+		"done running":  {Reason: "wave first must be upgraded first", WaitsForRuns: true},
+		"done, running": {Reason: "other clusters of wave second are being upgraded", WaitsForRuns: true},
 		"done,, done":   {Reason: "the cluster already has the package versions of wave first"},
 		"soaking": {
-			Reason: "wave first soaks until " + due.Add(time.Hour).UTC().Format(TimeLayout), Until: due.Add(time.Hour),
+			Reason: "wave first soaks until " + due.Add(time.Hour).UTC().Format(TimeLayout), SoakEnd: due.Add(time.Hour),
 		},
 	} {
 		r := inRoundTwo(states)
@@ -104,8 +104,8 @@ func TestWhenARoundIsOver(t *testing.T) {
 }
 
 func TestAClusterThatFiresReportsTheHold(t *testing.T) {
-	require.Equal(t, "east", inRoundTwo("silent").Held().Of.Cluster)
-	require.Equal(t, "west", inRoundTwo("done incident, paused").Held().Of.Cluster)
+	require.Equal(t, "east", inRoundTwo("silent").Held().Blocked.Cluster)
+	require.Equal(t, "west", inRoundTwo("done incident, paused").Held().Blocked.Cluster)
 }
 
 func TestOnlyAbsentClustersCanBeLeftOut(t *testing.T) {
@@ -116,7 +116,7 @@ func TestOnlyAbsentClustersCanBeLeftOut(t *testing.T) {
 		"done, paused failed":  "staging east west last",
 		"silent":               "staging east west last",
 	} {
-		left := inRoundTwo(states).Without([]string{"last"})
+		left := inRoundTwo(states).DropAbsentExcept([]string{"last"})
 		require.Equal(t, strings.Fields(want), lists.Map(left, func(m Member) string { return m.Cluster }), states)
 	}
 }
@@ -124,17 +124,17 @@ func TestOnlyAbsentClustersCanBeLeftOut(t *testing.T) {
 func TestEveryWaitEnds(t *testing.T) {
 	silent := Admission{Hold: Hold{Cause: Unreadable}}
 	for name, c := range map[string]struct {
-		Patience
+		WaitPolicy
 		turn Admission
 		want time.Duration
 	}{
-		"a run that never ends":  {turn: Admission{Soon: true}, want: LongestWait},
-		"the same in a window":   {Patience{Window: due.Add(time.Hour)}, Admission{Soon: true}, time.Hour},
-		"no window, in a zone":   {Patience{Window: time.Time{}.Local()}, Admission{Soon: true}, LongestWait},
-		"a long soak":            {turn: Admission{Until: due.Add(2 * time.Hour)}},
-		"a node that may boot":   {Patience{Unattended: true}, silent, bootWithin},
+		"a run that never ends":  {turn: Admission{WaitsForRuns: true}, want: LongestWait},
+		"the same in a window":   {WaitPolicy{Window: due.Add(time.Hour)}, Admission{WaitsForRuns: true}, time.Hour},
+		"no window, in a zone":   {WaitPolicy{Window: time.Time{}.Local()}, Admission{WaitsForRuns: true}, LongestWait},
+		"a long soak":            {turn: Admission{SoakEnd: due.Add(2 * time.Hour)}},
+		"a node that may boot":   {WaitPolicy{Unattended: true}, silent, bootWithin},
 		"the same with a person": {turn: silent},
-		"an incident":            {Patience{Unattended: true}, Admission{Hold: Hold{Cause: HasIncidents}}, 0},
+		"an incident":            {WaitPolicy{Unattended: true}, Admission{Hold: Hold{Cause: HasIncidents}}, 0},
 	} {
 		c.Began = due
 		var waited time.Duration

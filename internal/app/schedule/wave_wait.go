@@ -16,8 +16,8 @@ const (
 	soakPollInterval = time.Minute
 )
 
-// Patience decides how long a cluster waits for the clusters that are ahead of it in the waves.
-type Patience struct {
+// WaitPolicy decides how long a cluster waits for the clusters that are ahead of it in the waves.
+type WaitPolicy struct {
 	Began time.Time
 	// Window is the end of the window; zero without one.
 	Window time.Time
@@ -28,8 +28,8 @@ type Patience struct {
 }
 
 // Pause returns the time until the next check. It returns 0 if waiting would not let the run start in time.
-func (p *Patience) Pause(t Admission, now time.Time) time.Duration {
-	if t.Soon {
+func (p *WaitPolicy) Pause(t Admission, now time.Time) time.Duration {
+	if t.WaitsForRuns {
 		p.busy = now
 	}
 	quiet := cmp.Or(p.busy, p.Began)
@@ -41,10 +41,10 @@ func (p *Patience) Pause(t Admission, now time.Time) time.Duration {
 	switch {
 	case !now.Before(limit):
 		return 0
-	case t.Soon, mayBoot && now.Sub(quiet) < bootWithin:
+	case t.WaitsForRuns, mayBoot && now.Sub(quiet) < bootWithin:
 		return wavePollInterval
-	case !t.Until.IsZero() && t.Until.Before(limit):
-		return max(time.Second, min(soakPollInterval, t.Until.Sub(now)))
+	case !t.SoakEnd.IsZero() && t.SoakEnd.Before(limit):
+		return max(time.Second, min(soakPollInterval, t.SoakEnd.Sub(now)))
 	}
 	return 0
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // This file tells the user how to end a hold. A hold (schedule.Hold) keeps a cluster from starting its upgrade until a
-// person acts, for example because a guest has crashed on a cluster of an earlier wave. Hold.By is the schedule of the
-// cluster that causes the hold, and Hold.Of is the schedule that has to wait. A schedule.Rollout has the state of all
+// person acts, for example because a guest has crashed on a cluster of an earlier wave. Hold.Blocker is the schedule of the
+// cluster that causes the hold, and Hold.Blocked is the schedule that has to wait. A schedule.Rollout has the state of all
 // clusters of the upgrade, one Member for each.
 //
 // A schedule block for several clusters yields one Schedule per cluster. Their Family is the name of that block.
@@ -26,14 +26,14 @@ func (s *Scheduler) Advice(rollout schedule.Rollout, hold schedule.Hold) []strin
 	case schedule.HasIncidents:
 		return s.incidentHoldAdvice(hold)
 	case schedule.Unreadable:
-		unreadable := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == hold.By.Cluster })
-		readError := unreadable.Unread
-		return []string{readError, "To see what to fix: " + s.command("status --cluster", hold.By.Cluster), s.skipClusterAdvice(rollout, hold)}
+		unreadable := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == hold.Blocker.Cluster })
+		readError := unreadable.ReadError
+		return []string{readError, "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster), s.skipClusterAdvice(rollout, hold)}
 	case schedule.Unhealthy:
-		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.By.Cluster)
-		return slices.Concat([]string{statusAdvice}, s.acceptanceAdvice(hold), []string{s.untestedUpgradeAdvice(hold.Of)})
+		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster)
+		return slices.Concat([]string{statusAdvice}, s.acceptanceAdvice(hold), []string{s.untestedUpgradeAdvice(hold.Blocked)})
 	case schedule.Paused:
-		return []string{"To end the pause: " + s.command("schedule resume", hold.By.Name), s.skipClusterAdvice(rollout, hold)}
+		return []string{"To end the pause: " + s.command("schedule resume", hold.Blocker.Name), s.skipClusterAdvice(rollout, hold)}
 	case schedule.Rejected, schedule.Changed:
 		return []string{"To start a new round now: " + s.continueCommand(hold)}
 	case schedule.HasFailed:
@@ -54,9 +54,9 @@ func (s *Scheduler) Advice(rollout schedule.Rollout, hold schedule.Hold) []strin
 func (s *Scheduler) incidentHoldAdvice(hold schedule.Hold) []string {
 	lines := append(soak.Details(hold.Incidents),
 		"If the update is the cause, install a fixed version on that cluster before you accept the incident: "+
-			s.applyCommand(hold.By, hold.By.Cluster))
+			s.applyCommand(hold.Blocker, hold.Blocker.Cluster))
 	if incident.CanRollBack(hold.Incidents) {
-		lines = append(lines, "Or roll back the update: "+s.rollbackCommand(hold.By))
+		lines = append(lines, "Or roll back the update: "+s.rollbackCommand(hold.Blocker))
 	}
 	return append(lines, explain.Acceptance("If the update is not the cause: "+s.continueCommand(hold), soak.Names(hold.Incidents))...)
 }
@@ -71,19 +71,19 @@ func (s *Scheduler) acceptanceAdvice(hold schedule.Hold) []string {
 		return lines
 	}
 	lines = append(lines, "For later runs, add this to the site:")
-	return append(lines, strings.Split(s.controller.AcceptBlocks(s.doc.Site, hold.By.Cluster, hold.Accept...), "\n")...)
+	return append(lines, strings.Split(s.controller.AcceptBlocks(s.doc.Site, hold.Blocker.Cluster, hold.Accept...), "\n")...)
 }
 
 // continueCommand returns the command that continues the round, including the cluster that causes the hold.
 func (s *Scheduler) continueCommand(hold schedule.Hold) string {
-	typedClusters := s.applying // those of `pxrun apply`; nil if a schedule has started the round
+	typedClusters := s.manualApplyClusters // those of `pxrun apply`; nil if a schedule has started the round
 	switch {
 	case typedClusters != nil:
-		return s.applyCommand(hold.Of, lists.AppendNew(slices.Clone(typedClusters), hold.By.Cluster)...)
-	case hold.Of.Wave == nil: // no waves: the schedule waits for another one, which its `after` block names
-		return s.commandWithOptions("schedule run", hold.Of.Name)
+		return s.applyCommand(hold.Blocked, lists.AppendNew(slices.Clone(typedClusters), hold.Blocker.Cluster)...)
+	case hold.Blocked.Wave == nil: // no waves: the schedule waits for another one, which its `after` block names
+		return s.commandWithOptions("schedule run", hold.Blocked.Name)
 	}
-	return s.commandWithOptions("schedule run", hold.Of.Family)
+	return s.commandWithOptions("schedule run", hold.Blocked.Family)
 }
 
 // skipClusterAdvice explains how to continue without the unreachable or paused cluster that causes a hold. If the round
@@ -91,21 +91,21 @@ func (s *Scheduler) continueCommand(hold schedule.Hold) string {
 func (s *Scheduler) skipClusterAdvice(rollout schedule.Rollout, hold schedule.Hold) string {
 	var others []string
 	for _, m := range rollout {
-		wanted := s.applying == nil || slices.Contains(s.applying, m.Cluster)
+		wanted := s.manualApplyClusters == nil || slices.Contains(s.manualApplyClusters, m.Cluster)
 		available := !rollout.Absent(m) // not unreachable, paused or disabled
-		if wanted && available && m.Cluster != hold.By.Cluster {
+		if wanted && available && m.Cluster != hold.Blocker.Cluster {
 			others = append(others, m.Cluster)
 		}
 	}
 	// Without keeps the given clusters, and drops the unavailable ones that it can spare. It cannot spare the whole first
 	// wave, which tests the update.
-	reducedRollout := rollout.Without(others)
-	needed := slices.ContainsFunc(reducedRollout, func(m schedule.Member) bool { return m.Cluster == hold.By.Cluster })
-	holdsItself := hold.By.Cluster == hold.Of.Cluster
+	reducedRollout := rollout.DropAbsentExcept(others)
+	needed := slices.ContainsFunc(reducedRollout, func(m schedule.Member) bool { return m.Cluster == hold.Blocker.Cluster })
+	holdsItself := hold.Blocker.Cluster == hold.Blocked.Cluster
 	if needed || len(others) == 0 || holdsItself {
-		return s.untestedUpgradeAdvice(hold.Of)
+		return s.untestedUpgradeAdvice(hold.Blocked)
 	}
-	return "To continue without that cluster: " + s.applyCommand(hold.Of, append(others, "!"+hold.By.Cluster)...)
+	return "To continue without that cluster: " + s.applyCommand(hold.Blocked, append(others, "!"+hold.Blocker.Cluster)...)
 }
 
 func (s *Scheduler) untestedUpgradeAdvice(sch schedule.Schedule) string {

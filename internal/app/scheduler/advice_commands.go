@@ -44,11 +44,11 @@ func (s *Scheduler) rollbackCommand(sch schedule.Schedule) string {
 // commandWithOptions formats a command with the current --var-file and --accept options. It omits --var, because
 // values are never printed.
 func (s *Scheduler) commandWithOptions(words ...string) string {
-	files, _ := controller.Absolute(s.site.VarFiles) // they were read
+	files, _ := controller.Absolute(s.siteRequest.VarFiles) // they were read
 	for _, file := range files {
 		words = append(words, "--var-file", shellescape.Quote(file))
 	}
-	for _, name := range s.site.Accept {
+	for _, name := range s.siteRequest.Accept {
 		words = append(words, permit.AcceptFlag, shellescape.Quote(name))
 	}
 	return s.command(words...)

@@ -33,8 +33,8 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	defer predecessor.board.Close()
 	state := predecessor.readMember(ctx)
 	switch {
-	case state.Unread != "": // its board cannot be read
-		return "schedule " + state.Name + ": " + state.Unread, event.MomentAttention
+	case state.ReadError != "": // its board cannot be read
+		return "schedule " + state.Name + ": " + state.ReadError, event.MomentAttention
 	case state.Claim != nil:
 		return "the last run of schedule " + state.Name + " has not finished", event.MomentAttention
 	case state.Green == nil:
@@ -79,10 +79,10 @@ func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state
 	policy := w.incidentPolicy(state.Cluster, w.sch)
 	found := predecessor.incidentsSinceUpgrade(ctx, state, current, readWrite)
 	const storeOnCluster = true
-	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().Holding(ctx, current, found, policy, storeOnCluster)
+	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, current, found, policy, storeOnCluster)
 	if open := slices.Concat(sinceUpgrade, duringUpgrade); len(open) > 0 {
-		w.afterHold = schedule.IncidentsOf(state.Cluster, open)
-		w.afterHold.By, w.afterHold.Of = predecessor.sch, w.sch
+		w.afterHold = schedule.IncidentHold(state.Cluster, open)
+		w.afterHold.Blocker, w.afterHold.Blocked = predecessor.sch, w.sch
 	}
 	return record, err
 }

@@ -16,8 +16,8 @@ import (
 //
 // A schedule.Rollout lists the clusters of all waves in order, with one Member for each.
 
-// inheritBlockedFromPredecessor copies the blocked versions from the cluster of the schedule in the after block.
-func (w *worker) inheritBlockedFromPredecessor(ctx context.Context) error {
+// inheritBlockedVersionsFromPredecessor copies the blocked versions from the cluster of the schedule in the after block.
+func (w *worker) inheritBlockedVersionsFromPredecessor(ctx context.Context) error {
 	for _, predecessor := range w.doc.Schedules {
 		if waitsForSoakOf(w.sch, predecessor.Schedule) && w.sch.Cluster != "" {
 			return w.inheritBlockedVersions(ctx, predecessor.Cluster)
@@ -26,8 +26,8 @@ func (w *worker) inheritBlockedFromPredecessor(ctx context.Context) error {
 	return nil
 }
 
-// inheritBlockedFromWaves copies the blocked versions from the clusters of the same and earlier waves.
-func (w *worker) inheritBlockedFromWaves(ctx context.Context) error {
+// inheritBlockedVersionsFromWaves copies the blocked versions from the clusters of the same and earlier waves.
+func (w *worker) inheritBlockedVersionsFromWaves(ctx context.Context) error {
 	if w.sch.Wave == nil || w.memberIndex() < 0 {
 		return nil
 	}
@@ -43,8 +43,8 @@ func (w *worker) inheritBlockedVersions(ctx context.Context, clusters ...string)
 // clustersAhead lists the other readable clusters of m's wave and of earlier waves.
 func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 	for i, o := range r {
-		notLater := i < len(r.Before(m)) || o.Wave == m.Wave
-		readable := o.Unread == ""
+		notLater := i < len(r.EarlierWaves(m)) || o.Wave == m.Wave
+		readable := o.ReadError == ""
 		if notLater && o.Cluster != m.Cluster && readable {
 			clusters = append(clusters, o.Cluster)
 		}
@@ -55,7 +55,7 @@ func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
 // propagateBlockedVersions copies blocked versions to the selected clusters of a manual upgrade, before they are
 // planned. With readOnly, or if the copy fails, the plan may show versions that the run will skip, so it warns of them.
 func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, mode accessMode) {
-	readable := lists.Filter(r, func(m schedule.Member) bool { return m.Unread == "" })
+	readable := lists.Filter(r, func(m schedule.Member) bool { return m.ReadError == "" })
 	blocked := u.scheduler.readBlockedVersions(ctx, lists.Map(readable, func(m schedule.Member) string { return m.Cluster }))
 	for _, m := range readable {
 		if u.isUnselected(m.Cluster) {

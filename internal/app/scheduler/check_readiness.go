@@ -23,7 +23,7 @@ import (
 // work, and an obstacle may be gone before the next run. explained lists the reported problems by cluster.
 func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cluster) (found []Finding, explained map[string][]string) {
 	answers := wait.All(clusters, checkAtOnce, func(cluster *inventory.Cluster) []readiness.Readiness {
-		r := s.site
+		r := s.siteRequest
 		r.Cluster = cluster.Name
 		return s.controller.Readiness(ctx, s.net, s.doc, r)
 	})
@@ -80,7 +80,7 @@ func (s *Scheduler) checkUnscheduled(ctx context.Context) (found []Finding) {
 	}
 	quiet := *s.controller
 	quiet.View = quietView{s.controller.View}
-	opened, err := Open(ctx, &quiet, s.site)
+	opened, err := Open(ctx, &quiet, s.siteRequest)
 	if err == nil {
 		found, _ = opened.checkReadiness(ctx, opened.doc.Site.Clusters)
 		err = opened.Close()

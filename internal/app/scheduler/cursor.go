@@ -35,8 +35,8 @@ type cursor struct {
 	Settings string `json:"settings,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
-	// Claimed says that the cluster had a scheduled run when the board was last read. That run may reboot the only node.
-	Claimed bool `json:"claimed,omitempty"`
+	// SawRunInProgress says that the cluster had a scheduled run when the board was last read. That run may reboot the only node.
+	SawRunInProgress bool `json:"claimed,omitempty"`
 	// Orphan is true if an earlier run may still need a takeover: the timing changed while a run was pending, or this
 	// machine first saw the schedule shortly after a due time.
 	Orphan bool `json:"orphan,omitempty"`
@@ -49,16 +49,16 @@ const firstLookBack = 90 * time.Second
 
 // createStateFolder creates and returns the local folder for the cursors, locks and logs of the site's schedules.
 func (s *Scheduler) createStateFolder() (string, error) {
-	dir, err := s.controller.ScheduleFolder(s.site)
+	dir, err := s.controller.ScheduleFolder(s.siteRequest)
 	if err != nil {
 		return "", err
 	}
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// loadCursor reads a schedule's cursor. If it is missing or no longer valid, loadCursor saves a new one that starts
+// loadOrCreateCursor reads a schedule's cursor. If it is missing or no longer valid, loadOrCreateCursor saves a new one that starts
 // now.
-func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error) {
+func loadOrCreateCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error) {
 	timing := fmt.Sprintf("%s %s %s %t", sch.Cron, sch.Location, sch.Cluster, sch.Enabled)
 	var c cursor
 	text, err := os.ReadFile(filepath.Join(dir, sch.Name+".json"))
@@ -87,7 +87,7 @@ func loadCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error
 // never started.
 func (c *cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
 	due, ok := sch.Pending(c.Settled, now)
-	if !ok && c.Orphan && !isDigest(sch) {
+	if !ok && c.Orphan && !isWeeklyDigestJob(sch) {
 		return time.Time{}, true
 	}
 	return due, ok

@@ -24,7 +24,7 @@ const (
 	digestPrefix = "digest@"
 )
 
-func isDigest(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, digestPrefix) }
+func isWeeklyDigestJob(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, digestPrefix) }
 
 // digestJobs returns a weekly job for each cluster with schedules, if a notify block subscribes to the digest.
 func (s *Scheduler) digestJobs() []schedule.Schedule {
@@ -60,7 +60,7 @@ func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decisi
 		var week []Status
 		for _, d := range w.doc.Schedules {
 			if d.Cluster == w.sch.Cluster {
-				count := d.CountLost(b, w.controller.ScheduleMemory(w.site, d.Name), now, schedule.SkipPlanned)
+				count := d.CountLost(b, w.controller.ScheduleMemory(w.siteRequest, d.Name), now, schedule.SkipPlanned)
 				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now, Success: count})
 			}
 		}

@@ -52,7 +52,7 @@ func (w *worker) storeDrift(b *schedule.Board, due, now time.Time, post postFunc
 	if err != nil {
 		before = drift.State{} // all is reported anew
 	}
-	state, changes := before.After(w.driftReport, now)
+	state, changes := before.Next(w.driftReport, now)
 	b.SetDrift(w.sch.Name, state.Encode())
 	see := "To see all differences: " + w.command("schedule plan", w.sch.Name)
 	postMessage := func(id, moment, what string, body ...string) {

@@ -88,7 +88,7 @@ func (w *worker) decideOnBoard(ctx context.Context, due time.Time) (decision sch
 				post(w.conflictMessage(due, *entry.Conflict))
 			}
 		}
-		w.loadSettings(ctx, entry)
+		w.loadApprovalSettings(ctx, entry)
 		decision = w.sch.Decide(b, due, now, w.claimant)
 		// A read-only drift check gives way to other runs. That is normal, and needs no message.
 		driftCheckYielded := w.sch.Drift && decision.Outcome.Status == schedule.LeftOut
@@ -97,7 +97,7 @@ func (w *worker) decideOnBoard(ctx context.Context, due time.Time) (decision sch
 		} else if decision.Action == schedule.Drop && !driftCheckYielded {
 			post(w.outcomeMessage(decision.Outcome, ""))
 		}
-		w.claimed = b.Busy(now) != "" // remembers that a run is in progress, in case the board becomes unreachable
+		w.sawRunInProgress = b.Busy(now) != "" // remembers that a run is in progress, in case the board becomes unreachable
 		return nil
 	})
 	return decision, err

@@ -38,7 +38,7 @@ func (w *worker) handleUnreachableBoard(ctx context.Context, due time.Time, caus
 
 	if onTime := mayStillStart && now.Before(w.sch.LatestStart(due)); onTime {
 		delayedFor := min(now.Sub(due), failingFor)
-		runWasInProgress := w.claimed // at the last contact; that run may be rebooting the only node
+		runWasInProgress := w.sawRunInProgress // at the last contact; that run may be rebooting the only node
 		if !runWasInProgress && delayedFor >= pollLimit {
 			w.reportUnknown(due, cause)
 		}

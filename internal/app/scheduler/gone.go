@@ -27,8 +27,8 @@ import (
 // reportGone sends one message for each schedule that was removed or disabled, unless it has a successor. Call it
 // before keepLastGood replaces the copy of the previous files, which sendGone may need.
 func (s *Scheduler) reportGone(ctx context.Context) (err error) {
-	for _, name := range s.controller.RememberedSchedules(s.site) {
-		memory := s.controller.ScheduleMemory(s.site, name)
+	for _, name := range s.controller.RememberedSchedules(s.siteRequest) {
+		memory := s.controller.ScheduleMemory(s.siteRequest, name)
 		present := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool {
 			return d.Name == name && d.Continues(memory, s.controller.Now())
 		})
@@ -41,7 +41,7 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 			failed = s.sendGone(ctx, name, memory, heirs)
 		} else { // the count continues under the new name
 			memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC() // the board may have an old count for that name
-			failed = s.controller.SaveScheduleMemory(s.site, next.Name, memory)
+			failed = s.controller.SaveScheduleMemory(s.siteRequest, next.Name, memory)
 		}
 		for _, heir := range heirs {
 			err = errors.Join(err, s.saveFormerName(heir, name, memory))
@@ -49,14 +49,14 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 		// After a failure the memory stays active for a while, so that the next ticks try again.
 		memory.Missing = cmp.Or(memory.Missing, s.controller.Now())
 		memory.Active = failed != nil && s.controller.Now().Sub(memory.Missing) < brokenRetry
-		err = errors.Join(err, failed, s.controller.SaveScheduleMemory(s.site, name, memory))
+		err = errors.Join(err, failed, s.controller.SaveScheduleMemory(s.siteRequest, name, memory))
 	}
 	return err
 }
 
 func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
 	return lists.Find(s.doc.Schedules, func(d runbooks.Schedule) bool {
-		return d.Replaces(old) && !s.controller.ScheduleMemory(s.site, d.Name).Active
+		return d.Replaces(old) && !s.controller.ScheduleMemory(s.siteRequest, d.Name).Active
 	})
 }
 
@@ -69,7 +69,7 @@ func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []s
 	_, keepsRunbook := s.successorOf(old)
 	for _, d := range s.doc.Schedules {
 		similar := d.Enabled && d.Cluster == old.Cluster && d.Drift == old.Drift
-		if !similar || s.controller.ScheduleMemory(s.site, d.Name).Active {
+		if !similar || s.controller.ScheduleMemory(s.siteRequest, d.Name).Active {
 			continue
 		}
 		if d.Replaces(old) || (!keepsRunbook && !s.replacesAnother(d)) {
@@ -81,22 +81,22 @@ func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []s
 
 // replacesAnother reports whether a schedule with the same runbook has just left the site.
 func (s *Scheduler) replacesAnother(d runbooks.Schedule) bool {
-	return slices.ContainsFunc(s.controller.RememberedSchedules(s.site), func(name string) bool {
-		old := s.controller.ScheduleMemory(s.site, name)
+	return slices.ContainsFunc(s.controller.RememberedSchedules(s.siteRequest), func(name string) bool {
+		old := s.controller.ScheduleMemory(s.siteRequest, name)
 		return old.Active && d.Replaces(old) && !s.hasSchedule(name, old.Cluster)
 	})
 }
 
 // saveFormerName adds name, and that schedule's own former names, to the memory of heir.
 func (s *Scheduler) saveFormerName(heir, name string, old schedule.Memory) error {
-	m := s.controller.ScheduleMemory(s.site, heir)
+	m := s.controller.ScheduleMemory(s.siteRequest, heir)
 	if m.Cluster != old.Cluster {
 		m = schedule.Memory{Cluster: old.Cluster}
 	}
 	names := strings.Fields(m.Formerly + " " + old.Formerly + " " + name)
 	slices.Sort(names)
 	m.Formerly = strings.Join(slices.Compact(names), " ")
-	return s.controller.SaveScheduleMemory(s.site, heir, m)
+	return s.controller.SaveScheduleMemory(s.siteRequest, heir, m)
 }
 
 // sendGone notifies that a schedule no longer runs. If the site has no notify blocks left, it uses those of the

@@ -26,7 +26,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 			continue
 		}
 		if rollouts[status.Family] == nil {
-			rollouts[status.Family], _ = s.Rollout(ctx, status.Family) // it exists
+			rollouts[status.Family], _ = s.ExamineRollout(ctx, status.Family) // it exists
 		}
 		rollout := rollouts[status.Family]
 		m := lists.First(rollout, func(m schedule.Member) bool { return m.Name == status.Name })
@@ -35,7 +35,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 			continue
 		}
 		firstHold := rollout.Held() // that of the first waiting cluster, whose schedule is firstHold.Of
-		repeatsFirst := hold.Reason == firstHold.Reason && m.Name != firstHold.Of.Name
+		repeatsFirst := hold.Reason == firstHold.Reason && m.Name != firstHold.Blocked.Name
 		listsAllClusters := len(all) >= len(rollout)
 		if repeatsFirst && listsAllClusters {
 			all[i].Held = hold.Reason
@@ -48,7 +48,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 // explainHold formats a hold and its advice for the terminal.
 func (s *Scheduler) explainHold(rollout schedule.Rollout, hold schedule.Hold) string {
 	lines := append([]string{hold.Reason}, s.Advice(rollout, hold)...)
-	if len(s.site.Vars) > 0 {
+	if len(s.siteRequest.Vars) > 0 {
 		lines = append(lines, "Add the same --var options that you used for this command.")
 	}
 	return strings.Join(lines, "\n")

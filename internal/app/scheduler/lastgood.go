@@ -45,7 +45,7 @@ func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
 			warning = s.keepLastGood()
 		}
 	} else if ctx.Err() == nil {
-		warning = (&Scheduler{controller: t.Controller, site: t.Site}).reportBroken(ctx, err)
+		warning = (&Scheduler{controller: t.Controller, siteRequest: t.Site}).reportBroken(ctx, err)
 	}
 	if warning != nil {
 		t.Controller.View.Warn(warning.Error())
@@ -99,7 +99,7 @@ func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 
 // notifyLastGood sends a message to the notify blocks that the site had.
 func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.Message) error {
-	r := s.site
+	r := s.siteRequest
 	r.Files, r.Unsaved, r.SecretsOf = slices.Sorted(maps.Keys(good.Files)), good.Files, []string{}
 	doc, _, err := s.controller.Read(ctx, r, true) // a calendar or a script may be what is broken: only the notify blocks matter
 	if err != nil {

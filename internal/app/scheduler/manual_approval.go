@@ -28,7 +28,7 @@ func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time,
 	}
 	// AskedSettings has fingerprints of the settings of the controller that asked. A difference from this process's
 	// settings is only a warning, because a person's shell often lacks the variables of the timer.
-	status.Settings = s.readSettings(ctx, status.Schedule)
+	status.Settings = s.readApprovalSettings(ctx, status.Schedule)
 	if changed := status.ChangedSettings(&status.Entry); len(changed) > 0 {
 		s.controller.View.Warn(fmt.Sprintf("the approval applies to the settings that %s had when it asked. Your settings differ: %s",
 			status.Question.AskedBy, strings.Join(changed, ", ")))

@@ -18,7 +18,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if err != nil {
 		return err
 	}
-	if !s.site.AutoApprove && s.controller.Prompter == nil && !sch.Drift {
+	if !s.siteRequest.AutoApprove && s.controller.Prompter == nil && !sch.Drift {
 		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
 	w := s.newWorker(sch, signals)

@@ -19,7 +19,7 @@ import (
 
 // command formats a pxrun command line with the flags that select the site.
 func (s *Scheduler) command(words ...string) string {
-	return "pxrun " + strings.Join(words, " ") + s.controller.Hint(s.site)
+	return "pxrun " + strings.Join(words, " ") + s.controller.Hint(s.siteRequest)
 }
 
 func onClusterSuffix(cluster string) string {

@@ -80,7 +80,7 @@ func (w *worker) postLocally(m notify.Message) {
 
 // outboxItems addresses a message to the notify blocks named in only, or else to those that subscribe to its event.
 func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
-	if w.site.Lab {
+	if w.siteRequest.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
 	if _, err := w.findSchedule(w.sch.Name); err == nil { // internal jobs and removed schedules have no web page to link to

@@ -31,7 +31,7 @@ func (s *Scheduler) outboxJobs() []schedule.Schedule {
 // dueOutboxes returns the outbox jobs that have messages to send now. It connects to no host.
 func (s *Scheduler) dueOutboxes() []schedule.Schedule {
 	return slices.DeleteFunc(s.outboxJobs(), func(sch schedule.Schedule) bool {
-		return !s.controller.Outbox(s.doc, s.site, sch.Cluster, nil).Due()
+		return !s.controller.Outbox(s.doc, s.siteRequest, sch.Cluster, nil).Due()
 	})
 }
 

@@ -21,7 +21,7 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 	if i < 0 || w.doc.Schedules[i].Ping == nil {
 		return
 	}
-	if w.site.Lab {
+	if w.siteRequest.Lab {
 		text = "[lab] " + text
 	}
 	if err := w.controller.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {

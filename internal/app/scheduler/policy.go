@@ -18,16 +18,16 @@ import (
 
 // policy returns the acceptances for a cluster from the site's files and the command line.
 func (s *Scheduler) policy(cluster string) checks.Policy {
-	r := s.site
+	r := s.siteRequest
 	r.Cluster = cluster
-	return s.controller.Accepts(s.doc, r)
+	return s.controller.AcceptedProblems(s.doc, r)
 }
 
 // incidentPolicy is policy plus the incidents, such as a crashed guest, that the argument accept_incidents names on
 // the command line or in the schedule.
 func (s *Scheduler) incidentPolicy(cluster string, sch schedule.Schedule) checks.Policy {
-	fromCommand, _ := soak.Accepted(s.site.Arguments) // Open has checked them
-	fromSchedule, _ := soak.Accepted(sch.Arguments)   // a wrong name accepts nothing, and the runbook reports it
+	fromCommand, _ := soak.ParseAccepted(s.siteRequest.Arguments) // Open has checked them
+	fromSchedule, _ := soak.ParseAccepted(sch.Arguments)          // a wrong name accepts nothing, and the runbook reports it
 	return s.policy(cluster).WithIncidents(append(fromCommand, fromSchedule...))
 }
 

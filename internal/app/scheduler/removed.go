@@ -40,7 +40,7 @@ func (s *Scheduler) sweepJobs() []schedule.Schedule {
 
 // requestSweep makes a cluster's sweep due by creating its cursor.
 func requestSweep(dir, cluster string, now time.Time) error {
-	_, err := loadCursor(dir, sweepJob(cluster), now)
+	_, err := loadOrCreateCursor(dir, sweepJob(cluster), now)
 	return err
 }
 
@@ -48,8 +48,8 @@ func (s *Scheduler) hasSchedule(name, cluster string) bool {
 	return slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == name && d.Cluster == cluster })
 }
 
-// dueSweeps replaces the cursors of removed schedules by sweeps, and lists all that are due. It connects to nothing.
-func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, error) {
+// updateSweeps replaces the cursors of removed schedules by sweeps, and lists all that are due. It connects to nothing.
+func (s *Scheduler) updateSweeps(dir string, now time.Time) ([]schedule.Schedule, error) {
 	files, err := os.ReadDir(dir)
 	for _, file := range files {
 		name, isCursor := strings.CutSuffix(file.Name(), ".json")
@@ -58,7 +58,7 @@ func (s *Scheduler) dueSweeps(dir string, now time.Time) ([]schedule.Schedule, e
 		}
 		var c cursor
 		path := filepath.Join(dir, file.Name())
-		text, _ := os.ReadFile(path) // loadCursor reports it if the schedule exists
+		text, _ := os.ReadFile(path) // loadOrCreateCursor reports it if the schedule exists
 		if json.Unmarshal(text, &c) != nil || s.hasSchedule(name, c.cluster()) {
 			continue
 		}

@@ -21,7 +21,7 @@ func (s *Scheduler) readUnfinishedRun(ctx context.Context, sch schedule.Schedule
 	if id == "" {
 		return nil
 	}
-	record, err := s.controller.RecordOver(ctx, s.net, s.doc, s.Request(sch), id)
+	record, err := s.controller.FetchRecordVia(ctx, s.net, s.doc, s.Request(sch), id)
 	if err != nil {
 		return nil
 	}

@@ -25,7 +25,7 @@ import (
 const (
 	// reviewPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 	reviewPrefix = "review@"
-	// reviewEvery is just under an hour, because loadCursor takes a time further in the future for a wrong clock.
+	// reviewEvery is just under an hour, because loadOrCreateCursor takes a time further in the future for a wrong clock.
 	reviewEvery = 59 * time.Minute
 	// outageGrace lets a single node reboot before a failed review is reported.
 	outageGrace = 15 * time.Minute
@@ -71,7 +71,7 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 
 // runReview runs a review job. If the cluster cannot be checked, it sends a notification instead of failing.
 func (w *worker) runReview(ctx context.Context, dir string) error {
-	progress, err := loadCursor(dir, w.sch, w.controller.Now())
+	progress, err := loadOrCreateCursor(dir, w.sch, w.controller.Now())
 	if err != nil {
 		return err
 	}

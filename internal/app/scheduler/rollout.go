@@ -26,8 +26,8 @@ func (s *Scheduler) Families() (names []string) {
 	return slices.Compact(names)
 }
 
-// Rollout reads how far the waves of a schedule block are, and examines the clusters that others wait for.
-func (s *Scheduler) Rollout(ctx context.Context, family string) (schedule.Rollout, error) {
+// ExamineRollout reads how far the waves of a schedule block are, and examines the clusters that others wait for.
+func (s *Scheduler) ExamineRollout(ctx context.Context, family string) (schedule.Rollout, error) {
 	members, err := s.Schedules(family)
 	if err != nil {
 		return nil, err
@@ -61,12 +61,12 @@ func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule)
 }
 
 // readMember reads the state of the worker's schedule from its board, and corrects it if a person has resumed the last
-// run. If the board cannot be read, Member.Unread has the reason.
+// run. If the board cannot be read, Member.ReadError has the reason.
 func (w *worker) readMember(ctx context.Context) schedule.Member {
 	m := schedule.Member{Schedule: w.sch, Now: w.controller.Now()}
 	b, now, err := w.board.Read(ctx)
 	if err != nil {
-		m.Unread = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
+		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
 		return m
 	}
 	e := b.Entry(w.sch.Name)
@@ -81,11 +81,11 @@ func (w *worker) readMember(ctx context.Context) schedule.Member {
 	return m
 }
 
-// readBegunRounds finds out which round an unreachable cluster has begun (Member.Began), because the update may be why
+// readBegunRounds finds out which round an unreachable cluster has begun (Member.BegunRound), because the update may be why
 // it is down. Each cluster records that number on the first wave's clusters before it starts.
 func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
-	anyUnreachable := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.Unread != "" })
-	first, found := lists.Find(r, func(m schedule.Member) bool { return r.First(m) && m.Unread == "" })
+	anyUnreachable := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.ReadError != "" })
+	first, found := lists.Find(r, func(m schedule.Member) bool { return r.InFirstWave(m) && m.ReadError == "" })
 	if !anyUnreachable || !found {
 		return
 	}
@@ -96,6 +96,6 @@ func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 		return
 	}
 	for i, m := range r {
-		r[i].Began = new(record.Began[m.Cluster])
+		r[i].BegunRound = new(record.Began[m.Cluster])
 	}
 }

@@ -20,7 +20,7 @@ import (
 // In an upgrade in waves, the boards only say which clusters are upgraded. Before another cluster follows, the
 // upgraded clusters are also examined: for incidents since their upgrade (such as a crashed guest), for their health,
 // and in the first wave for changed packages. The results go into each cluster's schedule.Member, from which package
-// schedule decides who may start. Member.Unread is the reason why a cluster could not be read.
+// schedule decides who may start. Member.ReadError is the reason why a cluster could not be read.
 
 // accessMode says whether a check of a cluster may store what it finds on that cluster.
 type accessMode int
@@ -46,7 +46,7 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mod
 	})
 	for i, found := range results {
 		r[i] = found.member
-		if r.First(found.member) {
+		if r.InFirstWave(found.member) {
 			firstWave = append(firstWave, firstWaveCluster{found.member.Cluster, found.nodes})
 		}
 	}
@@ -61,15 +61,15 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mod
 func (w *worker) examineCluster(
 	ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode,
 ) map[string]packages.State {
-	sameOrLaterWaves := r[len(r.Before(*m)):]
+	sameOrLaterWaves := r[len(r.EarlierWaves(*m)):]
 	needsUpgrade := func(other schedule.Member) bool { return other.Cluster != m.Cluster && !r.Stage(other).Done() }
 	// Incidents block the same and later waves, so they only matter while one of those clusters needs the upgrade.
-	if m.Unread != "" || !slices.ContainsFunc(sameOrLaterWaves, needsUpgrade) {
+	if m.ReadError != "" || !slices.ContainsFunc(sameOrLaterWaves, needsUpgrade) {
 		return nil
 	}
 	record, err := w.findIncidents(ctx, r, m, mode)
 	if err != nil {
-		m.Unread, m.Began = oneLine(w.controller.Secrets.Redact(transport.Explain(err))), nil
+		m.ReadError, m.BegunRound = oneLine(w.controller.Secrets.Redact(transport.Explain(err))), nil
 		return nil
 	}
 
@@ -78,15 +78,15 @@ func (w *worker) examineCluster(
 	if !r.Stage(*m).Done() || !slices.ContainsFunc(sameOrLaterWaves, waitsInLaterWave) {
 		return nil
 	}
-	m.Unwell, m.Accept = w.checkHealth(ctx, m.Schedule)
+	m.HealthProblem, m.Accept = w.checkHealth(ctx, m.Schedule)
 
 	// Only the first wave decides which versions the others install. Green describes its successful run.
-	if !r.First(*m) {
+	if !r.InFirstWave(*m) {
 		return nil
 	}
 	nodes, stale, err := w.readSoakedPackages(ctx, *m.Green, record)
 	if err != nil {
-		m.Unwell = cmp.Or(m.Unwell, "the packages of cluster "+m.Cluster+" cannot be read")
+		m.HealthProblem = cmp.Or(m.HealthProblem, "the packages of cluster "+m.Cluster+" cannot be read")
 		return nil
 	}
 	m.Stale = stale
@@ -103,11 +103,11 @@ func (w *worker) findIncidents(
 		return record, err
 	}
 	var found []incident.Incident
-	if r.Awaited(*m, record.Round) { // another cluster still lacks that update
+	if r.OthersLackUpdate(*m, record.Round) { // another cluster still lacks that update
 		found = w.incidentsSinceUpgrade(ctx, *m, record, mode)
 	}
-	m.Soak = record.Round
-	m.Incidents, m.Stopped, err = w.soakStore().Holding(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), mode == readWrite)
+	m.SoakRound = record.Round
+	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), mode == readWrite)
 	return record, err
 }
 
@@ -126,8 +126,8 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 	}
 	others := lists.Filter(r, func(m schedule.Member) bool { return m.Cluster != own.Cluster })
 	results := wait.All(others, maxConnections, func(m schedule.Member) result {
-		if m.Unread != "" {
-			return result{err: errors.New(m.Unread)}
+		if m.ReadError != "" {
+			return result{err: errors.New(m.ReadError)}
 		}
 		if m.Round.Number != own.Round.Number {
 			return result{}
@@ -135,7 +135,7 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 		other := w.newWorker(m.Schedule, nil)
 		defer other.board.Close()
 		_, err := other.findIncidents(ctx, r, &m, readWrite)
-		return result{m.Against(own), err} // the incidents that block the worker's cluster
+		return result{m.IncidentsBlocking(own), err} // the incidents that block the worker's cluster
 	})
 	var found []incident.Incident
 	errs := []error{w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)} // the remaining nodes skip versions that were rolled back meanwhile

@@ -20,7 +20,7 @@ import (
 // checkHealth returns the reason why pxrun status finds a cluster unhealthy, or "". The reason omits measured values,
 // so it stays the same while the problem lasts. accept lists the problems to accept, if that would end the hold.
 func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
-	status := s.controller.StatusOver(ctx, s.net, s.doc, s.Request(sch))
+	status := s.controller.ReadStatusVia(ctx, s.net, s.doc, s.Request(sch))
 	if status.Code() == engine.ExitDone {
 		return "", nil
 	}

@@ -47,7 +47,7 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 	}
 	// A manual command may have waited unwatched for a soak, until a hold ended the wait. There may be no timer that
 	// would send the message about it.
-	if w.skippedByWave != nil && w.skippedByWave.endedSoak {
+	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
 		w.outbox.Flush(ctx)
 	}
 	return err
@@ -61,7 +61,7 @@ func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome
 	if !isNewReason || hasMessage(b, soakAlertID(skip.Hold)) { // the soak monitor may have been quicker
 		return
 	}
-	unattended := startedByTimer(claim) || skip.endedSoak // nobody watches a command that waits for a soak
+	unattended := startedByTimer(claim) || skip.heldDuringSoakWait // nobody watches a command that waits for a soak
 	if skip.reportsHold && unattended {
 		post(w.heldMessage(outcome))
 	}

@@ -92,7 +92,7 @@ func (w *worker) applyClaimedRun(
 // resumeClaimedRun resumes the unfinished run that a claim names.
 func (w *worker) resumeClaimedRun(ctx context.Context, claim schedule.Claim, request controller.Request) (claimResult, error) {
 	result := unfinishedResult(claim)
-	if err := w.inheritBlockedFromWaves(ctx); err != nil {
+	if err := w.inheritBlockedVersionsFromWaves(ctx); err != nil {
 		return result, err
 	}
 	if startedByTimer(claim) {

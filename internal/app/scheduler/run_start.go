@@ -43,7 +43,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (claim
 		ctx = incident.WithElsewhere(ctx, w.incidentsElsewhere) // lets the run notice incidents on the other clusters
 	}
 	start := w.trackStart(&request, claim)
-	if err := w.inheritBlockedFromPredecessor(ctx); err != nil {
+	if err := w.inheritBlockedVersionsFromPredecessor(ctx); err != nil {
 		return unfinishedResult(claim), err
 	}
 	if claim.Run != "" {
@@ -76,7 +76,7 @@ func (w *worker) startNewRun(
 	if err := w.prepareNewRun(ctx, claim); err != nil {
 		return result, err
 	}
-	if err := w.inheritBlockedFromWaves(ctx); err != nil {
+	if err := w.inheritBlockedVersionsFromWaves(ctx); err != nil {
 		return result, err
 	}
 	if w.skippedByWave != nil { // set by prepareNewRun

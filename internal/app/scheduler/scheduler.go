@@ -21,14 +21,14 @@ import (
 
 // Scheduler works on the schedules of one site.
 type Scheduler struct {
-	controller *controller.Controller
-	site       controller.Request // the site's paths and the command's options
-	doc        *runbooks.Document // the loaded site
-	claimant   schedule.Holder    // identifies this process in claims
-	net        controller.Network // nil unless opened
-	// applying lists the clusters of a manual `pxrun apply`, which ignores the arguments of schedules. Otherwise it is
+	controller  *controller.Controller
+	siteRequest controller.Request // the site's paths and the command's options
+	doc         *runbooks.Document // the loaded site
+	claimant    schedule.Holder    // identifies this process in claims
+	net         controller.Network // nil unless opened
+	// manualApplyClusters lists the clusters of a manual `pxrun apply`, which ignores the arguments of schedules. Otherwise it is
 	// nil.
-	applying []string
+	manualApplyClusters []string
 }
 
 // Load reads a site, but no secrets. The scheduler cannot connect.
@@ -37,12 +37,12 @@ func Load(ctx context.Context, c *controller.Controller, site controller.Request
 	if err != nil {
 		return nil, err
 	}
-	return &Scheduler{controller: c, site: site, doc: doc}, nil
+	return &Scheduler{controller: c, siteRequest: site, doc: doc}, nil
 }
 
 // Open reads a site and prepares its connections. Close must be called.
 func Open(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
-	if _, err := soak.Accepted(site.Arguments); err != nil {
+	if _, err := soak.ParseAccepted(site.Arguments); err != nil {
 		return nil, controller.Invalid("--arg %w", err)
 	}
 	site.SecretsOf = []string{} // each run reads the secrets of its own runbook
@@ -53,14 +53,14 @@ func Open(ctx context.Context, c *controller.Controller, site controller.Request
 	for i, d := range doc.Schedules {
 		doc.Schedules[i].Formerly = strings.Fields(c.ScheduleMemory(site, d.Name).Formerly)
 	}
-	if site.Lab && !c.LabRuns(ctx, doc) {
+	if site.Lab && !c.IsLabRunning(ctx, doc) {
 		return nil, controller.Invalid("schedules keep their state on the cluster, so --lab needs a running lab.\nStart one with: pxrun lab up --detach")
 	}
 	network, err := c.Connect(ctx, doc, site, c.View.Warn)
 	if err != nil {
 		return nil, err
 	}
-	return &Scheduler{controller: c, site: site, doc: doc, net: network, claimant: schedule.Holder{Controller: c.Owner, Token: rand.Text()}}, nil
+	return &Scheduler{controller: c, siteRequest: site, doc: doc, net: network, claimant: schedule.Holder{Controller: c.Owner, Token: rand.Text()}}, nil
 }
 
 // Close closes the connections of an opened scheduler.
@@ -99,11 +99,11 @@ func (s *Scheduler) findSchedule(name string) (schedule.Schedule, error) {
 
 // Request builds the controller request for a schedule. Command-line arguments override the schedule's arguments.
 func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
-	r := s.site
+	r := s.siteRequest
 	r.Runbook, r.Cluster = sch.Runbook, sch.Cluster
-	if s.applying == nil {
+	if s.manualApplyClusters == nil {
 		r.Arguments, r.ArgumentsInFile = slices.Concat(sch.Arguments, r.Arguments), true
-		r.ArgumentsOf = sch.Name
+		r.ArgumentsSchedule = sch.Name
 	}
 	return r
 }

@@ -17,8 +17,8 @@ import (
 // setting), which are compared again before the run. With waves, only the first wave asks, and its approval covers the
 // settings of all waves.
 
-// readSettings reads what an approval of the schedule covers. It reads no secrets, and connects to nothing.
-func (s *Scheduler) readSettings(ctx context.Context, sch schedule.Schedule) *schedule.Settings {
+// readApprovalSettings reads what an approval of the schedule covers. It reads no secrets, and connects to nothing.
+func (s *Scheduler) readApprovalSettings(ctx context.Context, sch schedule.Schedule) *schedule.Settings {
 	settings := &schedule.Settings{Fingerprints: s.readFingerprints(ctx, sch)}
 	for _, other := range s.doc.Schedules {
 		laterWave := sch.Approval != nil && other.Approval == nil && other.Wave != nil
@@ -28,7 +28,7 @@ func (s *Scheduler) readSettings(ctx context.Context, sch schedule.Schedule) *sc
 			settings.Fingerprints["the settings of cluster "+other.Cluster] = hashOf(fingerprints)
 		}
 	}
-	for _, file := range slices.Concat(s.doc.Names, s.site.VarFiles) {
+	for _, file := range slices.Concat(s.doc.Names, s.siteRequest.VarFiles) {
 		if info, err := os.Stat(file); err == nil && info.ModTime().After(settings.Edited) {
 			settings.Edited = info.ModTime()
 		}
@@ -45,12 +45,12 @@ func (s *Scheduler) readFingerprints(ctx context.Context, sch schedule.Schedule)
 	return doc.ScheduleSettings(runbooks.Schedule{Schedule: sch})
 }
 
-// loadSettings sets w.sch.Settings if the schedule needs an approval, or if a controller with other files has
+// loadApprovalSettings sets w.sch.Settings if the schedule needs an approval, or if a controller with other files has
 // requested one.
-func (w *worker) loadSettings(ctx context.Context, e *schedule.Entry) {
+func (w *worker) loadApprovalSettings(ctx context.Context, e *schedule.Entry) {
 	needed := w.sch.Approval != nil || e.Question != nil
 	if needed && w.sch.Settings == nil {
-		w.sch.Settings = w.readSettings(ctx, w.sch)
+		w.sch.Settings = w.readApprovalSettings(ctx, w.sch)
 	}
 }
 

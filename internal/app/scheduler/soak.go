@@ -68,9 +68,9 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return err
 	}
 	if !w.othersLackUpdate(ctx, r, m, record) {
-		return w.soakStore().Update(ctx, (*soak.Record).End)
+		return w.soakStore().Update(ctx, (*soak.Record).ForgetIncidents)
 	}
-	unaccepted := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
+	unaccepted := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
 	const includeTemporary = true // the next baseline would treat these faults as older than the update
 	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(unaccepted, includeTemporary) })
 }
@@ -78,7 +78,7 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 // othersLackUpdate reports whether a cluster of the waves or a follower has yet to get the update in record.
 func (w *worker) othersLackUpdate(ctx context.Context, r schedule.Rollout, own schedule.Member, record soak.Record) bool {
 	// A cluster that was omitted from r, such as an unreachable one, may also still lack the update.
-	if w.sch.Wave != nil && (w.omitsClusters || r.Awaited(own, record.Round)) {
+	if w.sch.Wave != nil && (w.omitsClusters || r.OthersLackUpdate(own, record.Round)) {
 		return true
 	}
 	return slices.ContainsFunc(w.followers(), func(follower schedule.Schedule) bool { return !w.hasFollowed(ctx, follower, record) })

@@ -23,8 +23,8 @@ import (
 // updateSoakAlert notifies the first fault of a soak, and the first permanent fault. A crash loop thus sends one
 // message.
 func (w *worker) updateSoakAlert(ctx context.Context, soaking schedule.Member, state *soakMonitorState) {
-	alerted := state.Message != ""
-	becamePermanent := hasPermanentFault(soaking) && !state.Final
+	alerted := state.AlertID != ""
+	becamePermanent := hasPermanentFault(soaking) && !state.AlertIsPermanent
 	switch {
 	case !hasFault(soaking):
 		w.clearSoakAlert(ctx, state)
@@ -37,12 +37,12 @@ func (w *worker) updateSoakAlert(ctx context.Context, soaking schedule.Member, s
 func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, state *soakMonitorState) {
 	waiting := w.newWorker(w.awaitingSoak(w.sch)[0], nil)
 	defer waiting.board.Close()
-	hold := schedule.IncidentsOf(soaking.Cluster, soaking.Incidents)
-	if soaking.Unread != "" {
+	hold := schedule.IncidentHold(soaking.Cluster, soaking.Incidents)
+	if soaking.ReadError != "" {
 		hold = schedule.UnreadableHold(soaking.Cluster)
 	}
-	hold.By = w.sch
-	hold.Of = waiting.sch
+	hold.Blocker = w.sch
+	hold.Blocked = waiting.sch
 	message := waiting.soakAlert(soaking, hold)
 	message.ID = soakAlertID(hold)
 	err := waiting.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
@@ -56,9 +56,9 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 		waiting.postLocally(message)
 	}
 	waiting.outbox.Flush(ctx)
-	state.Message = message.ID
-	state.Board = waiting.sch.Name
-	state.Final = hasPermanentFault(soaking)
+	state.AlertID = message.ID
+	state.AlertSchedule = waiting.sch.Name
+	state.AlertIsPermanent = hasPermanentFault(soaking)
 }
 
 // soakAlert builds the message that the worker's schedule is on hold because of the soaking cluster.
@@ -75,24 +75,24 @@ func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.M
 // clearSoakAlert removes the alert of a fault that is over from the sent messages, so that the fault is notified again
 // if it returns.
 func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
-	if state.Message == "" {
+	if state.AlertID == "" {
 		return
 	}
-	if sch, err := w.findSchedule(state.Board); err == nil {
+	if sch, err := w.findSchedule(state.AlertSchedule); err == nil {
 		st := w.openBoard(sch.Cluster)
 		defer st.Close()
 		_ = st.Update(ctx, func(b *schedule.Board, _ time.Time) error { // an error only suppresses a second alert for the same fault
-			maps.DeleteFunc(b.Outbox.Sent, func(key string, _ time.Time) bool { return strings.HasPrefix(key, state.Message+" ") })
+			maps.DeleteFunc(b.Outbox.Sent, func(key string, _ time.Time) bool { return strings.HasPrefix(key, state.AlertID+" ") })
 			return nil
 		})
 	}
-	state.Message = ""
+	state.AlertID = ""
 }
 
 // soakAlertID returns the message ID for a hold. All controllers and later scheduled runs compute the same ID, so the
 // hold is notified once.
 func soakAlertID(h schedule.Hold) string {
-	return fmt.Sprintf("%s%s/%.8x", monitorPrefix, h.By.Name, sha256.Sum256([]byte(h.Reason)))
+	return fmt.Sprintf("%s%s/%.8x", monitorPrefix, h.Blocker.Name, sha256.Sum256([]byte(h.Reason)))
 }
 
 // hasMessage reports whether a message was delivered or waits in the board's outbox.

@@ -39,11 +39,11 @@ type soakMonitorState struct {
 	Until time.Time `json:"until,omitzero"`
 	// RoutineSince is since when every check has found a routine fault.
 	RoutineSince time.Time `json:"routine_since,omitzero"`
-	// Message is the ID of the last notification, and Board names the schedule whose board has it. Final is true if the
+	// AlertID is the ID of the last notification, and Board names the schedule whose board has it. Final is true if the
 	// notified fault is permanent.
-	Message string `json:"message,omitempty"`
-	Board   string `json:"board,omitempty"`
-	Final   bool   `json:"final,omitempty"`
+	AlertID          string `json:"message,omitempty"`
+	AlertSchedule    string `json:"board,omitempty"`
+	AlertIsPermanent bool   `json:"final,omitempty"`
 }
 
 // monitorSoak runs with every tick during a soak. Otherwise it runs hourly, for a soak that another machine has begun.
@@ -52,7 +52,7 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	if err != nil {
 		return err
 	}
-	progress, err := loadCursor(dir, job, s.controller.Now())
+	progress, err := loadOrCreateCursor(dir, job, s.controller.Now())
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	began := s.controller.Now()
 	cluster := w.checkSoak(ctx, &progress.Soak)
 	mayBeTemporary := hasFault(cluster) && !hasPermanentFault(cluster)
-	alreadyNotified := progress.Soak.Message != ""
+	alreadyNotified := progress.Soak.AlertID != ""
 	if mayBeTemporary && !alreadyNotified {
 		if err := wait.Sleep(ctx, confirmAfter-s.controller.Now().Sub(began)); err != nil {
 			return err
@@ -83,17 +83,17 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	return progress.save(dir, job.Name)
 }
 
-// checkSoak updates state, and returns the worker's cluster with its faults: Unread says why it is unreachable, and
+// checkSoak updates state, and returns the worker's cluster with its faults: ReadError says why it is unreachable, and
 // Incidents has the others. Outside a soak it reads only the board, and finds no fault.
 func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedule.Member {
 	m := w.readMember(ctx)
-	reachable := m.Unread == ""
+	reachable := m.ReadError == ""
 	if end := w.soakEnd(m); reachable && !end.Equal(state.Until) { // a soak has begun or was cut short
 		w.clearSoakAlert(ctx, state)
 		*state = soakMonitorState{Until: end}
 	}
 	if soaking := m.Now.Before(state.Until); !soaking {
-		m.Unread = "" // being unreachable is no fault now
+		m.ReadError = "" // being unreachable is no fault now
 		return m
 	}
 	if !reachable {
@@ -101,7 +101,7 @@ func (w *worker) checkSoak(ctx context.Context, state *soakMonitorState) schedul
 	}
 	open, err := w.openIncidents(ctx, m)
 	if err != nil {
-		m.Unread = oneLine(transport.Explain(err))
+		m.ReadError = oneLine(transport.Explain(err))
 		return m
 	}
 	m.Incidents = state.dropBriefFaults(open, m.Now)
@@ -126,7 +126,7 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 	if err != nil {
 		return nil, err
 	}
-	found := soak.Open(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(m.Cluster))
+	found := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(m.Cluster))
 	resolved := w.soakStore().Resolved(ctx, record.Open, found)
 	record.Open = incident.Without(record.Open, resolved)
 	if len(found)+len(resolved) > 0 {
@@ -139,10 +139,10 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 		})
 	}
 	firstWaiting := w.awaitingSoak(w.sch)[0] // this schedule may accept further incidents
-	return soak.Open(record.With(found), w.incidentPolicy(m.Cluster, firstWaiting)), err
+	return soak.Unaccepted(record.OpenIncidentsWith(found), w.incidentPolicy(m.Cluster, firstWaiting)), err
 }
 
-func hasFault(m schedule.Member) bool { return m.Unread != "" || len(m.Incidents) > 0 }
+func hasFault(m schedule.Member) bool { return m.ReadError != "" || len(m.Incidents) > 0 }
 
 func hasPermanentFault(m schedule.Member) bool {
 	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })

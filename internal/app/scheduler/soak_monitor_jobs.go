@@ -59,7 +59,7 @@ func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
 		if waitsForSoakOf(next, m.Schedule) {
 			ends = append(ends, next.Ready(*m.Green)) // the end of its after block's waiting period
 		} else {
-			ends = append(ends, m.Soaked()) // the end of the wave's soak
+			ends = append(ends, m.SoakEnd()) // the end of the wave's soak
 		}
 	}
 	return slices.MaxFunc(ends, time.Time.Compare)
@@ -75,7 +75,7 @@ func (w *worker) wakeMonitor() {
 		return // no tick works without that folder
 	}
 	job := soakMonitorJob(w.sch)
-	c, err := loadCursor(dir, job, w.controller.Now())
+	c, err := loadOrCreateCursor(dir, job, w.controller.Now())
 	c.NotBefore = time.Time{}
 	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
 		w.controller.View.Warn("the health checks during the soak may start an hour late: " + err.Error())

@@ -35,14 +35,14 @@ func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, mode acc
 	if upgrade.Installed, err = store.Installed(ctx); err != nil {
 		return record, err
 	}
-	record.Follow(upgrade) // advances the record to this upgrade
+	record.AdvanceTo(upgrade) // advances the record to this upgrade
 	allNodesRead := len(upgrade.Baseline.Nodes) == len(w.hosts(m.Cluster))
 	if mode == readOnly || !allNodesRead {
 		return record, nil
 	}
 	return record, store.Update(ctx, func(stored *soak.Record) {
 		if missesLastUpgrade(*stored, m) { // unless another controller was quicker
-			stored.Follow(upgrade)
+			stored.AdvanceTo(upgrade)
 		}
 	})
 }
@@ -60,5 +60,5 @@ func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, r
 	if lastRunSucceeded := m.Green != nil; !lastRunSucceeded {
 		return nil
 	}
-	return w.soakStore().Since(ctx, record, w.policy(m.Cluster), mode == readWrite)
+	return w.soakStore().FindIncidents(ctx, record, w.policy(m.Cluster), mode == readWrite)
 }

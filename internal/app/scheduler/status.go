@@ -61,7 +61,7 @@ func (s *Scheduler) readStatuses(ctx context.Context, cluster string, statuses [
 	if err != nil {
 		b = &schedule.Board{}
 	}
-	undelivered := s.controller.Outbox(s.doc, s.site, cluster, nil).Waiting(b.Outbox)
+	undelivered := s.controller.Outbox(s.doc, s.siteRequest, cluster, nil).Waiting(b.Outbox)
 	for _, status := range statuses {
 		status.Err, status.Undelivered = err, undelivered
 		if err != nil {
@@ -74,13 +74,13 @@ func (s *Scheduler) readStatuses(ctx context.Context, cluster string, statuses [
 
 // fillStatusFromMemory counts the runs since the last success (the "lost" runs) from this machine's state folder.
 func (s *Scheduler) fillStatusFromMemory(status *Status) {
-	memory := s.controller.ScheduleMemory(s.site, status.Name)
+	memory := s.controller.ScheduleMemory(s.siteRequest, status.Name)
 	status.Success = status.CountLost(memory.Board(status.Name), memory, status.Now, schedule.SkipPlanned)
 	status.Problem = s.stalledFinding(status.Schedule, status.Success, nil)
 }
 
 func (s *Scheduler) fillStatusFromBoard(ctx context.Context, status *Status, b *schedule.Board, now time.Time) {
-	memory := s.controller.ScheduleMemory(s.site, status.Name)
+	memory := s.controller.ScheduleMemory(s.siteRequest, status.Name)
 	status.Found = driftOf(b, status.Schedule)
 	entry := b.Entry(status.Name)
 
@@ -105,8 +105,8 @@ func (s *Scheduler) readOpenQuestion(ctx context.Context, sch schedule.Schedule,
 	if !claim.Live(now) || claim.Run == "" {
 		return ""
 	}
-	if _, err := s.controller.RecordOver(ctx, s.net, s.doc, s.Request(sch), claim.Run); err != nil {
+	if _, err := s.controller.FetchRecordVia(ctx, s.net, s.doc, s.Request(sch), claim.Run); err != nil {
 		return ""
 	}
-	return s.controller.Asks(claim.Run)
+	return s.controller.OpenQuestion(claim.Run)
 }

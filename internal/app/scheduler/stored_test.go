@@ -70,7 +70,7 @@ func TestStoredDrift(t *testing.T) {
 	require.NoError(t, err)
 	storedkit.Kept(t, text, state)
 	again := &drift.Report{Differences: []drift.Difference{state.Differences[0].Difference}}
-	_, news := state.After(again, state.Checked)
+	_, news := state.Next(again, state.Checked)
 	require.Empty(t, news.New, "the stored key still identifies the difference")
 }
 

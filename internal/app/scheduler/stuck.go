@@ -31,7 +31,7 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	if len(all) == 0 {
 		return nil
 	}
-	connected, err := OpenOrOffline(ctx, s.controller, s.site)
+	connected, err := OpenOrOffline(ctx, s.controller, s.siteRequest)
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, c
 	}
 	// CountLost counts each run once, and its last argument says how to count skipped runs. This worker only knows the
 	// cause of its own skip, so earlier runs are counted before the change, with their skips taken as planned.
-	memory := w.controller.ScheduleMemory(w.site, w.sch.Name)
+	memory := w.controller.ScheduleMemory(w.siteRequest, w.sch.Name)
 	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, memory, now, schedule.SkipPlanned))
 	if err := change(); err != nil {
 		return successCheck{}, err
@@ -58,7 +58,7 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 	if !count.Stalled() {
 		return nil
 	}
-	f := s.controller.StalledFinding(s.doc, s.site, sch, count, e)
+	f := s.controller.StalledFinding(s.doc, s.siteRequest, sch, count, e)
 	f.Saw = s.controller.Secrets.Redact(f.Saw)
 	return &f
 }
@@ -82,7 +82,7 @@ func (skip *waveSkip) classify(sch schedule.Schedule) schedule.Skip {
 	clusters := skip.rollout
 	waitsForPerson := !skip.heldUntilDate() && skip.Held()
 	if waitsForPerson {
-		inFirstWave := clusters.First(schedule.Member{Schedule: sch})
+		inFirstWave := clusters.InFirstWave(schedule.Member{Schedule: sch})
 		if inFirstWave {
 			return schedule.SkipLost
 		}
@@ -98,7 +98,7 @@ func (skip *waveSkip) classify(sch schedule.Schedule) schedule.Skip {
 // heldUntilDate reports whether the hold is a pause with an end.
 func (skip *waveSkip) heldUntilDate() bool {
 	return skip.Hold.Cause == schedule.Paused && slices.ContainsFunc(skip.rollout, func(m schedule.Member) bool {
-		return m.Name == skip.Hold.By.Name && !m.Pause.Endless()
+		return m.Name == skip.Hold.Blocker.Name && !m.Pause.Endless()
 	})
 }
 
@@ -110,7 +110,7 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 
 // rememberCheck copies the result to this machine, if a timer runs here.
 func (w *worker) rememberCheck(name string, check successCheck) {
-	memory := w.controller.ScheduleMemory(w.site, name)
+	memory := w.controller.ScheduleMemory(w.siteRequest, name)
 	timerRunsHere := memory.Timing != "" // a tick stores the cron expression and time zone
 	sameDueTimes := memory.Timing == check.count.Timing
 	if !timerRunsHere || !sameDueTimes {
@@ -118,7 +118,7 @@ func (w *worker) rememberCheck(name string, check successCheck) {
 	}
 	memory.Success = check.count
 	memory.Pause = check.pause
-	if err := w.controller.SaveScheduleMemory(w.site, name, memory); err != nil {
+	if err := w.controller.SaveScheduleMemory(w.siteRequest, name, memory); err != nil {
 		w.controller.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
 	}
 }
@@ -131,7 +131,7 @@ func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 		if !d.Enabled || d.Cluster != w.sch.Cluster {
 			continue
 		}
-		memory := w.controller.ScheduleMemory(w.site, d.Name)
+		memory := w.controller.ScheduleMemory(w.siteRequest, d.Name)
 		neverCounted := b.Success(d.Name).Timing == ""
 		if neverCounted {
 			b.SetSuccess(d.Name, d.CountLost(b, memory, now, schedule.SkipPlanned))

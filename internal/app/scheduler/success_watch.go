@@ -30,13 +30,13 @@ func watchJob(d runbooks.Schedule) schedule.Schedule {
 
 func (s *Scheduler) watchJobs() []schedule.Schedule { return lists.Map(s.doc.Schedules, watchJob) }
 
-// dueWatches updates this machine's memory of each schedule, and lists the jobs that are due. It connects to nothing.
-func (s *Scheduler) dueWatches(now time.Time) (due []schedule.Schedule, err error) {
+// updateWatches updates this machine's memory of each schedule, and lists the jobs that are due. It connects to nothing.
+func (s *Scheduler) updateWatches(now time.Time) (due []schedule.Schedule, err error) {
 	for _, d := range s.doc.Schedules {
-		old := s.controller.ScheduleMemory(s.site, d.Name)
+		old := s.controller.ScheduleMemory(s.siteRequest, d.Name)
 		memory := d.Remember(old, now.Add(-firstLookBack))
 		if memory != old {
-			err = errors.Join(err, s.controller.SaveScheduleMemory(s.site, d.Name, memory))
+			err = errors.Join(err, s.controller.SaveScheduleMemory(s.siteRequest, d.Name, memory))
 		}
 		if stalled := s.stalledFinding(d.Schedule, memory.Success, nil); stalled != nil && stalled.Accepted != "" {
 			memory.Notified = now // no reminder is due
@@ -58,7 +58,7 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	w := s.newWorker(sch, nil)
 	defer w.board.Close()
 	began := s.controller.Now()
-	closedDue := sch.LastEnded(s.controller.ScheduleMemory(s.site, sch.Name), began)
+	closedDue := sch.LastEnded(s.controller.ScheduleMemory(s.siteRequest, sch.Name), began)
 	boardErr := w.checkOnBoard(ctx, closedDue)
 	for boardErr != nil && s.controller.Now().Sub(began) < pollLimit { // this machine may have just started
 		if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
@@ -66,12 +66,12 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 		}
 		boardErr = w.checkOnBoard(ctx, closedDue)
 	}
-	memory := s.controller.ScheduleMemory(s.site, sch.Name)
+	memory := s.controller.ScheduleMemory(s.siteRequest, sch.Name)
 	if boardErr != nil {
 		memory.Success = w.checkFromMemory(memory, boardErr)
 	}
 	memory.Checked = began.UTC()
-	err = s.controller.SaveScheduleMemory(s.site, sch.Name, memory)
+	err = s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory)
 	if w.outbox.Due() {
 		w.outbox.Flush(ctx)
 	}

@@ -65,7 +65,7 @@ func (t Ticker) startDueJobs(ctx context.Context, s *Scheduler, running map[stri
 // refuseSensitiveVars keeps secrets out of the arguments of the processes, which inherit --var and may run for hours.
 func (s *Scheduler) refuseSensitiveVars() error {
 	for _, v := range s.doc.Variables {
-		if v.Sensitive && slices.ContainsFunc(s.site.Vars, func(text string) bool {
+		if v.Sensitive && slices.ContainsFunc(s.siteRequest.Vars, func(text string) bool {
 			given, err := runbooks.ParseAssignment(text)
 			return err == nil && given.Name == v.Name
 		}) {
@@ -79,11 +79,11 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // first, so that unreachable clusters do not delay others. Further ties go by due time, then by the order in the
 // files.
 func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, runningFromEarlier int, err error) {
-	sweeps, err := s.dueSweeps(dir, now)
-	watches, saveErr := s.dueWatches(now)
+	sweeps, err := s.updateSweeps(dir, now)
+	watches, saveErr := s.updateWatches(now)
 	err = errors.Join(err, saveErr)
 	for _, sch := range slices.Concat(s.timedJobs(), s.dueOutboxes(), sweeps, s.reviewJobs(), s.soakMonitorJobs(), watches) {
-		progress, failed := loadCursor(dir, sch, now)
+		progress, failed := loadOrCreateCursor(dir, sch, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
@@ -96,7 +96,7 @@ func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, runn
 			continue
 		}
 		if sch.Approval != nil && now.Before(due) { // edited settings need a new request for approval at once
-			if settings := hashOf(s.readSettings(ctx, sch).Fingerprints); settings != progress.Settings {
+			if settings := hashOf(s.readApprovalSettings(ctx, sch).Fingerprints); settings != progress.Settings {
 				progress.Settings, progress.NotBefore = settings, time.Time{}
 			}
 		}

@@ -61,7 +61,7 @@ func TestATickStartsOnlyWhatIsDueAndNotAtWork(t *testing.T) {
 	require.Empty(t, tickAt(t, ticker, time.Hour))
 	require.Equal(t, []string{"s0", "s1"}, tickAt(t, ticker, 2*time.Hour))
 
-	dir, err := (&Scheduler{controller: ticker.Controller, site: ticker.Site}).createStateFolder()
+	dir, err := (&Scheduler{controller: ticker.Controller, siteRequest: ticker.Site}).createStateFolder()
 	require.NoError(t, err)
 	atWork := workLock(dir, "s0")
 	require.NoError(t, atWork.Lock())
@@ -93,7 +93,7 @@ func TestTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
 			return func() error {
 				defer atWork.Add(-1)
 				sch := schedule.Schedule{Name: name, Cluster: "c" + name[1:], Cron: "0 2 * * SAT", Location: time.UTC, Enabled: true}
-				c, err := loadCursor(filepath.Dir(log), sch, time.Now())
+				c, err := loadOrCreateCursor(filepath.Dir(log), sch, time.Now())
 				c.Settled = time.Now()
 				if name == "s7" {
 					err = errors.New("exit 1")

@@ -35,8 +35,8 @@ type Upgrade struct {
 	holds []rolloutHold
 }
 
-// UpgradeOf prepares an upgrade of all clusters of the named schedule block. It returns nil if the block has no waves.
-func (s *Scheduler) UpgradeOf(family string) *Upgrade {
+// NewScheduleUpgrade prepares an upgrade of all clusters of the named schedule block. It returns nil if the block has no waves.
+func (s *Scheduler) NewScheduleUpgrade(family string) *Upgrade {
 	if !slices.Contains(s.Families(), family) {
 		return nil
 	}
@@ -48,17 +48,17 @@ func (s *Scheduler) UpgradeOf(family string) *Upgrade {
 	return u
 }
 
-// Upgrade prepares an upgrade of some clusters with a runbook. If a schedule block runs that runbook on these
+// NewRunbookUpgrade prepares an upgrade of some clusters with a runbook. If a schedule block runs that runbook on these
 // clusters, the upgrade shares its rounds. Otherwise it makes up a schedule for each cluster of the waves. allowed
 // lists the clusters that the runbook supports; nil means all.
-func (s *Scheduler) Upgrade(runbook string, clusters, allowed []string) (*Upgrade, error) {
-	if r := s.site; len(r.Limit)+len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
+func (s *Scheduler) NewRunbookUpgrade(runbook string, clusters, allowed []string) (*Upgrade, error) {
+	if r := s.siteRequest; len(r.Limit)+len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
 		return nil, controller.Invalid("an upgrade in waves always runs the whole runbook on whole clusters.\n" +
 			"To run only a part, select one cluster with --cluster")
 	}
-	s.applying = clusters
+	s.manualApplyClusters = clusters
 	for _, family := range s.Families() {
-		u := s.UpgradeOf(family)
+		u := s.NewScheduleUpgrade(family)
 		if u.members[0].Runbook == runbook && !slices.ContainsFunc(clusters, u.isUnselected) {
 			u.selectedClusters, u.scheduled = clusters, false
 			return u, nil
@@ -103,7 +103,7 @@ func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
 	i := slices.IndexFunc(u.holds, func(o rolloutHold) bool { return o.Reason == h.Reason })
 	if i < 0 {
 		u.holds = append(u.holds, rolloutHold{h, r})
-	} else if known := u.holds[i]; known.By.Cluster == known.Of.Cluster {
+	} else if known := u.holds[i]; known.Blocker.Cluster == known.Blocked.Cluster {
 		u.holds[i] = rolloutHold{h, r}
 	}
 }
@@ -111,9 +111,9 @@ func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
 // showHolds prints each hold that still blocks a cluster, with the commands that resolve it.
 func (u *Upgrade) showHolds() {
 	for _, h := range u.holds {
-		lasts := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.Held == h.Reason })
+		lasts := slices.ContainsFunc(u.parts, func(p *controller.Part) bool { return p.WhyNotRun == h.Reason })
 		if lasts { // else a run of this command has ended it
-			u.scheduler.controller.View.Warn(h.Of.Cluster + " is on hold: " + u.scheduler.explainHold(h.rollout, h.Hold))
+			u.scheduler.controller.View.Warn(h.Blocked.Cluster + " is on hold: " + u.scheduler.explainHold(h.rollout, h.Hold))
 		}
 	}
 }

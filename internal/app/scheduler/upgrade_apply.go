@@ -13,7 +13,7 @@ import (
 )
 
 // This file runs an Upgrade, which is an upgrade of several clusters in waves that a person has started. Each cluster
-// has a controller.Part with its plan and result. Part.Held is the reason why the cluster has to wait, such as an
+// has a controller.Part with its plan and result. Part.WhyNotRun is the reason why the cluster has to wait, such as an
 // incident in an earlier wave, or that wave's soak (the time for which it is watched after its upgrade).
 
 // Apply plans, asks once, and runs one wave after the other as far as the soaks allow.
@@ -22,7 +22,7 @@ func (u *Upgrade) Apply(ctx context.Context, signals *controller.Interrupts) err
 		return err
 	}
 	defer u.showHolds()
-	if err := u.scheduler.controller.AgreeMany(ctx, u.parts); err != nil {
+	if err := u.scheduler.controller.AskToApproveMany(ctx, u.parts); err != nil {
 		return err
 	}
 	runner := &waveRunner{upgrade: u, interrupts: signals.Fan()}
@@ -56,7 +56,7 @@ func (r *waveRunner) runGroup(ctx context.Context, group []*controller.Part, max
 // runPart upgrades one cluster, and stores the result in p.
 func (r *waveRunner) runPart(ctx context.Context, p *controller.Part) {
 	if r.stopped.Load() || r.interrupts.Interrupted() {
-		p.Held = "not started"
+		p.WhyNotRun = "not started"
 		return
 	}
 	p.Err = r.interrupts.Run(ctx, func(ctx context.Context, own *controller.Interrupts) error {
@@ -67,12 +67,12 @@ func (r *waveRunner) runPart(ctx context.Context, p *controller.Part) {
 	}
 }
 
-func partMustWait(p *controller.Part) bool { return p.Held != "" }
+func partMustWait(p *controller.Part) bool { return p.WhyNotRun != "" }
 
 // partsToRun returns the parts of a wave that need a run and may start.
 func (u *Upgrade) partsToRun(wave schedule.Wave) []*controller.Part {
 	return lists.Filter(u.parts, func(p *controller.Part) bool {
-		plannedNow, plannedWhenReached := !p.Skip, p.Later
+		plannedNow, plannedWhenReached := !p.Unplanned, p.PlansAtStart
 		needsRun := plannedNow || plannedWhenReached
 		mayStart := !partMustWait(p) && p.Code() == engine.ExitDone // its plan has no error or refusal
 		return needsRun && mayStart && slices.Contains(wave.Clusters, p.Request.Cluster)
@@ -106,10 +106,10 @@ func (u *Upgrade) updateReasons(ctx context.Context, waiting []*controller.Part)
 		switch verdict := rollout.Admission(m, u.selectedClusters); {
 		case m.Pause.Covers(m.Now): // the pause remains the reason
 		case verdict.Held(): // a person must resolve a problem; showHolds will print the advice
-			p.Held = verdict.Reason
+			p.WhyNotRun = verdict.Reason
 			u.noteHold(rollout, verdict.Hold)
-		case !verdict.Until.IsZero(): // the cluster waits for the end of a soak
-			p.Held = verdict.Reason
+		case !verdict.SoakEnd.IsZero(): // the cluster waits for the end of a soak
+			p.WhyNotRun = verdict.Reason
 		}
 	}
 }

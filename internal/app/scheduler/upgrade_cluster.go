@@ -26,9 +26,9 @@ func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals
 	w.members = u.members
 	w.selectedClusters = u.selectedClusters
 	w.omitsClusters = u.omitsClusters
-	if planWasShown := !part.Skip; planWasShown { // otherwise nothing is approved, and a new run asks
+	if planWasShown := !part.Unplanned; planWasShown { // otherwise nothing is approved, and a new run asks
 		w.approved = &part.Request
-		if part.Later { // the shown plan lacks the first wave's versions, so the cluster is planned again
+		if part.PlansAtStart { // the shown plan lacks the first wave's versions, so the cluster is planned again
 			part.Request.Saved = nil
 		}
 	}
@@ -45,11 +45,11 @@ func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals
 	if w.skippedByWave == nil {
 		return err
 	}
-	part.Held = w.skippedByWave.Reason
+	part.WhyNotRun = w.skippedByWave.Reason
 	if w.skippedByWave.Held() { // a person must act; the command ends with advice
 		u.noteHold(w.skippedByWave.rollout, w.skippedByWave.Hold)
 	} else {
-		w.controller.View.Warn("not started: " + part.Held)
+		w.controller.View.Warn("not started: " + part.WhyNotRun)
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 // controller.Part, and the first case that applies counts:
 //
 //  1. The cluster is already upgraded: it is skipped.
-//  2. It is paused, or on hold until a person resolves a problem: it is planned, but Part.Held says why it will not run.
+//  2. It is paused, or on hold until a person resolves a problem: it is planned, but Part.WhyNotRun says why it will not run.
 //  3. It has an unfinished run: that run is resumed, without a plan now.
 //  4. This command cannot get as far as its wave: as in case 2.
 //  5. Otherwise it is planned and will run.
@@ -29,11 +29,11 @@ func (u *Upgrade) newPart(
 	part := &controller.Part{
 		Request: u.scheduler.Request(member.Schedule),
 		Note:    "wave " + member.Wave.Name,
-		Wave:    len(rollout.Before(member)), // only used to order the parts
+		Wave:    len(rollout.EarlierWaves(member)), // only used to order the parts
 	}
 	stage := rollout.Stage(member)
 	if stage.Done() {
-		part.Skip, part.Note = true, "already upgraded in this round"
+		part.Unplanned, part.Note = true, "already upgraded in this round"
 		return part
 	}
 	u.begun[member.Cluster] = stage == schedule.Running || stage == schedule.Failed
@@ -43,22 +43,22 @@ func (u *Upgrade) newPart(
 	}
 	switch {
 	case hold.Cause != schedule.NoHold:
-		part.Held = hold.Reason
+		part.WhyNotRun = hold.Reason
 		u.noteHold(rollout, hold)
 	case u.begun[member.Cluster] && u.scheduler.unfinishedRunID(ctx, member) != "":
-		part.Skip = true  // not planned now,
-		part.Later = true // but it will run
+		part.Unplanned = true    // not planned now,
+		part.PlansAtStart = true // but it will run
 		part.Note = "resumes its unfinished run"
 		return part
 	default:
-		part.Held = u.whyNotReached(rollout, member)
+		part.WhyNotRun = u.whyNotReached(rollout, member)
 	}
-	if rollout.First(member) {
+	if rollout.InFirstWave(member) {
 		return part
 	}
 	part.Request.Tested = u.scheduler.testedFor(ctx, member.Cluster, firstWave)
-	if firstWave == nil && part.Held == "" { // the first wave has yet to determine the versions
-		part.Later = true
+	if firstWave == nil && part.WhyNotRun == "" { // the first wave has yet to determine the versions
+		part.PlansAtStart = true
 		part.Note += ", will be planned again with the versions of wave " + rollout[0].Wave.Name
 	}
 	return part
@@ -70,10 +70,10 @@ func (u *Upgrade) whyNotReached(rollout schedule.Rollout, member schedule.Member
 		return reason
 	}
 	// After its upgrade, a wave is watched for some time (its soak). The command waits at most ShortSoak for that.
-	for _, earlier := range rollout.Before(member) {
+	for _, earlier := range rollout.EarlierWaves(member) {
 		switch stage := rollout.Stage(earlier); {
-		case stage == schedule.Soaking && earlier.Soaked().Sub(earlier.Now) > schedule.ShortSoak:
-			return "wave " + earlier.Wave.Name + " soaks until " + member.Stamp(earlier.Soaked())
+		case stage == schedule.Soaking && earlier.SoakEnd().Sub(earlier.Now) > schedule.ShortSoak:
+			return "wave " + earlier.Wave.Name + " soaks until " + member.Stamp(earlier.SoakEnd())
 		case stage.Done(): // upgraded, with little or no soak left
 		case u.isUnselected(earlier.Cluster):
 			return "wave " + earlier.Wave.Name + " must be upgraded first: add " + earlier.Cluster + " to --cluster"
@@ -93,7 +93,7 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 	if id == "" {
 		return ""
 	}
-	record, err := s.controller.RecordOver(ctx, s.net, s.doc, s.Request(m.Schedule), id)
+	record, err := s.controller.FetchRecordVia(ctx, s.net, s.doc, s.Request(m.Schedule), id)
 	if err != nil { // a run without a record has changed nothing, and a live run's lease stops a new run
 		return ""
 	}

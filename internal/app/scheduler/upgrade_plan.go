@@ -29,7 +29,7 @@ func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*
 func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, mode accessMode) error {
 	rollout, firstWave := u.readClusters(ctx, mode)
 	u.propagateBlockedVersions(ctx, rollout, mode)
-	selectsFirstWave := slices.ContainsFunc(rollout, func(m schedule.Member) bool { return rollout.First(m) && !u.isUnselected(m.Cluster) })
+	selectsFirstWave := slices.ContainsFunc(rollout, func(m schedule.Member) bool { return rollout.InFirstWave(m) && !u.isUnselected(m.Cluster) })
 	if selectsFirstWave && rollout.Over(u.selectedClusters) { // the last round has ended, so this command starts a new one
 		for _, m := range rollout {
 			if m.Stale != "" { // the reason why its versions no longer count as tested
@@ -57,13 +57,13 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, mode
 func (u *Upgrade) readClusters(ctx context.Context, mode accessMode) (schedule.Rollout, []firstWaveCluster) {
 	all := u.scheduler.readRollout(ctx, u.members)
 	firstWave := u.scheduler.examineClusters(ctx, all, mode)
-	remaining := all.Without(u.selectedClusters) // the argument lists the clusters that must stay
+	remaining := all.DropAbsentExcept(u.selectedClusters) // the argument lists the clusters that must stay
 	if len(remaining) == len(all) {
 		return remaining, firstWave
 	}
 	for _, m := range all {
 		stays := slices.ContainsFunc(remaining, func(other schedule.Member) bool { return other.Cluster == m.Cluster })
-		unreadable := m.Unread != ""
+		unreadable := m.ReadError != ""
 		if !stays && unreadable {
 			u.scheduler.controller.View.Warn("cluster " + m.Cluster + " cannot be read. The round continues without this cluster")
 		}

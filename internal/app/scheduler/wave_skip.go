@@ -20,8 +20,8 @@ type waveSkip struct {
 	rollout schedule.Rollout
 	// reportsHold is true for the one cluster that notifies the hold.
 	reportsHold bool
-	// endedSoak says that the hold came while this process was waiting for a soak.
-	endedSoak bool
+	// heldDuringSoakWait says that the hold came while this process was waiting for a soak.
+	heldDuringSoakWait bool
 }
 
 // newWaveSkip describes a wait that the worker has given up. admission says what it waited for, and rollout has the
@@ -31,12 +31,12 @@ func (w *worker) newWaveSkip(rollout schedule.Rollout, admission schedule.Admiss
 	skip := &waveSkip{Admission: admission, rollout: rollout}
 	if admission.Held() {
 		// A cluster reports its own missing approval. Other holds may block several clusters, and the first reports them.
-		skip.reportsHold = admission.Hold.Cause == schedule.Unapproved || rollout.Held().Of.Cluster == own.Cluster
+		skip.reportsHold = admission.Hold.Cause == schedule.Unapproved || rollout.Held().Blocked.Cluster == own.Cluster
 		return skip
 	}
 	hasWindow := !windowEnd.IsZero()
-	waitsForOtherRuns := admission.Soon
-	firstWaveNotUpgraded := rollout.First(own) && !rollout.Stage(own).Done()
+	waitsForOtherRuns := admission.WaitsForRuns
+	firstWaveNotUpgraded := rollout.InFirstWave(own) && !rollout.Stage(own).Done()
 	switch {
 	case waitsForOtherRuns && !hasWindow:
 		skip.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + admission.Reason
@@ -45,7 +45,7 @@ func (w *worker) newWaveSkip(rollout schedule.Rollout, admission schedule.Admiss
 	default: // an ordinary wait, such as a long soak
 		return skip
 	}
-	skip.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: skip.Reason, By: own.Schedule, Of: own.Schedule}
+	skip.Hold = schedule.Hold{Cause: schedule.OutOfTime, Reason: skip.Reason, Blocker: own.Schedule, Blocked: own.Schedule}
 	skip.reportsHold = true
 	return skip
 }

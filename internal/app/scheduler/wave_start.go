@@ -11,8 +11,8 @@ import (
 
 // In an upgrade in waves, each cluster has its own worker, and nothing coordinates them centrally. A worker that has
 // claimed its run polls the boards of all clusters (a schedule.Rollout), and Rollout.Admission says whether it may start.
-// It may have to wait for running upgrades (Admission.Soon), for the end of the soak in which an earlier wave is
-// watched (Admission.Until), or for a person to resolve a problem (Admission.Hold).
+// It may have to wait for running upgrades (Admission.WaitsForRuns), for the end of the soak in which an earlier wave is
+// watched (Admission.SoakEnd), or for a person to resolve a problem (Admission.Hold).
 
 // memberIndex returns the index of the worker's cluster in a rollout.
 func (w *worker) memberIndex() int {
@@ -27,7 +27,7 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 			return err
 		}
 	}
-	patience := schedule.Patience{Began: w.controller.Now(), Window: claim.Deadline, Unattended: startedByTimer(claim)}
+	patience := schedule.WaitPolicy{Began: w.controller.Now(), Window: claim.Deadline, Unattended: startedByTimer(claim)}
 	// Each cluster polls at a different interval, so that two clusters that collided do not collide again.
 	offset := time.Duration(w.memberIndex()+1) * time.Second
 	lastReason := ""
@@ -41,10 +41,10 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 		pause := patience.Pause(admission, w.controller.Now())
 		if pause == 0 { // waiting would not let the run start in time
 			w.skippedByWave = w.newWaveSkip(rollout, admission, claim.Deadline)
-			w.skippedByWave.endedSoak = waitedForSoak && admission.Held()
+			w.skippedByWave.heldDuringSoakWait = waitedForSoak && admission.Held()
 			return nil
 		}
-		waitedForSoak = waitedForSoak || !admission.Until.IsZero()
+		waitedForSoak = waitedForSoak || !admission.SoakEnd.IsZero()
 		if admission.Reason != lastReason {
 			w.controller.View.Info(w.sch.Cluster + " is waiting: " + admission.Reason)
 			lastReason = admission.Reason
@@ -67,8 +67,8 @@ func (w *worker) tryWaveStart(
 	own := rollout[w.memberIndex()]
 	admission := rollout.Admission(own, w.selectedClusters)
 	// Examining the clusters costs far more than reading their boards, so it is omitted if the boards give a clear no.
-	alreadyUpgraded := !rollout.First(own) && rollout.Stage(own).Done() // only the first wave can begin a new round
-	waitsForRunsOrPerson := admission.Soon || admission.Held()
+	alreadyUpgraded := !rollout.InFirstWave(own) && rollout.Stage(own).Done() // only the first wave can begin a new round
+	waitsForRunsOrPerson := admission.WaitsForRuns || admission.Held()
 	if alreadyUpgraded || (waitsForRunsOrPerson && admission.Reason == lastReason) {
 		return admission, nil
 	}
@@ -90,12 +90,12 @@ func (w *worker) tryWaveStart(
 
 	// The first wave installs the newest packages, and later waves install the versions that it has tested.
 	w.tested = nil
-	if !rollout.First(own) {
+	if !rollout.InFirstWave(own) {
 		w.tested = w.testedFor(ctx, own.Cluster, firstWave)
 	}
 	entered, err := w.enterRound(ctx, rollout, admission.Round)
 	if !entered {
-		admission.Reason, admission.Soon = "the upgrade of another cluster started at the same time", true
+		admission.Reason, admission.WaitsForRuns = "the upgrade of another cluster started at the same time", true
 	}
 	return admission, err
 }

@@ -59,12 +59,12 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 // handleDueTimes handles the schedule's pending due times in order, until one has to wait for a later tick. It saves
 // its progress in the schedule's cursor, a file in dir that tells the next tick whether to start a process.
 func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
-	if w.controller.ScheduleMemory(w.site, w.sch.Name).Lost > 0 { // an earlier run did not succeed
+	if w.controller.ScheduleMemory(w.siteRequest, w.sch.Name).Lost > 0 { // an earlier run did not succeed
 		_ = w.refreshOutcome(ctx) // a person may have finished that run; handleDueRun reports an unreadable board
 	}
 	defer w.wakeMonitor()       // another controller may have done the run, and so begun a soak
 	began := w.controller.Now() // later scheduled runs are for later processes, which read the files anew
-	progress, err := loadCursor(dir, w.sch, began)
+	progress, err := loadOrCreateCursor(dir, w.sch, began)
 	for finished := true; finished && err == nil; {
 		due, ok := progress.pending(w.sch, began)
 		if !ok {
@@ -83,15 +83,15 @@ func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
 // later tick continues with it.
 func (w *worker) handleDueTime(ctx context.Context, due time.Time, progress *cursor) (finished bool, err error) {
 	handle := w.handleDueRun
-	if isDigest(w.sch) { // the job sends a summary instead of starting a run
+	if isWeeklyDigestJob(w.sch) { // the job sends a summary instead of starting a run
 		handle = w.sendDigest
 	}
 	// The handler tracks an unreachable board in these two fields. The cursor carries them from process to process.
-	w.failingSince, w.claimed = progress.Failing, progress.Claimed
+	w.failingSince, w.sawRunInProgress = progress.Failing, progress.SawRunInProgress
 	decision, err := handle(ctx, due)
 	finished = decision.Action == schedule.Done
 	progress.Failing = w.failingSince
-	progress.Claimed = w.claimed && !finished
+	progress.SawRunInProgress = w.sawRunInProgress && !finished
 
 	nextCheck := decision.Until
 	if w.restarting { // the run has ordered a reboot of this machine

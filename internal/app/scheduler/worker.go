@@ -22,8 +22,8 @@ type worker struct {
 	signals *controller.Interrupts
 
 	// These fields are saved between ticks.
-	failingSince time.Time // since when this machine cannot reach the board
-	claimed      bool      // the cluster had a scheduled run when the board was last read
+	failingSince     time.Time // since when this machine cannot reach the board
+	sawRunInProgress bool      // the cluster had a scheduled run when the board was last read
 
 	// These fields describe the current run.
 	tested      *module.TestedPackages // the versions to install, because earlier clusters have tested them
@@ -51,7 +51,7 @@ type worker struct {
 // newWorker returns a worker without connecting. The caller must close its board.
 func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interrupts) *worker {
 	st := s.openBoard(sch.Cluster)
-	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.controller.Outbox(s.doc, s.site, sch.Cluster, st), signals: signals}
+	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.controller.Outbox(s.doc, s.siteRequest, sch.Cluster, st), signals: signals}
 	if sch.Wave != nil {
 		w.members, _ = s.Schedules(sch.Family) // Upgrade sets those of waves that have no schedule
 	}

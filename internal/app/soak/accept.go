@@ -12,9 +12,9 @@ import (
 
 const argument = "accept_incidents"
 
-// Accepted reads the names of incidents from a runbook's arguments, which are NAME=VALUE. No name has a character that
+// ParseAccepted reads the names of incidents from a runbook's arguments, which are NAME=VALUE. No name has a character that
 // a list is written with.
-func Accepted(arguments []string) (names []string, err error) {
+func ParseAccepted(arguments []string) (names []string, err error) {
 	punctuation := func(r rune) bool { return strings.ContainsRune("[]\", \t\n", r) }
 	for _, a := range arguments {
 		if name, list, _ := strings.Cut(a, "="); strings.TrimSpace(name) == argument {
@@ -34,8 +34,8 @@ func Names(all []incident.Incident) []string {
 	return lists.Map(all, func(i incident.Incident) string { return i.Problem().Name() })
 }
 
-// Open leaves out the incidents that the policy excuses.
-func Open(all []incident.Incident, policy checks.Policy) []incident.Incident {
+// Unaccepted leaves out the incidents that the policy excuses.
+func Unaccepted(all []incident.Incident, policy checks.Policy) []incident.Incident {
 	return lists.Filter(all, func(i incident.Incident) bool { return !policy.Allows(i.Problem()) })
 }
 

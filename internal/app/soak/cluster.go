@@ -89,8 +89,8 @@ func (c Cluster) BaselineAt(ctx context.Context, at time.Time) (m incident.Basel
 	return m
 }
 
-// Since finds the incidents since the mark of a record. With keep, the stored record logs the dismissed events.
-func (c Cluster) Since(ctx context.Context, r Record, policy checks.Policy, keep bool) []incident.Incident {
+// FindIncidents finds the incidents since the mark of a record. With keep, the stored record logs the dismissed events.
+func (c Cluster) FindIncidents(ctx context.Context, r Record, policy checks.Policy, keep bool) []incident.Incident {
 	if r.Baseline.IsZero() {
 		return nil
 	}
@@ -173,15 +173,15 @@ func (c Cluster) Begin(ctx context.Context, u Upgrade) (stored Record, err error
 		return stored, err
 	}
 	err = c.Update(ctx, func(r *Record) {
-		r.Follow(u)
+		r.AdvanceTo(u)
 		stored = *r
 	})
 	return stored, err
 }
 
-// Holding lists the incidents of a record that hold other clusters, with those that were found since its mark and
+// BlockingIncidents lists the incidents of a record that hold other clusters, with those that were found since its mark and
 // those that have stopped a later update. With keep, the cluster remembers them and what the command accepts.
-func (c Cluster) Holding(
+func (c Cluster) BlockingIncidents(
 	ctx context.Context, r Record, found []incident.Incident, policy checks.Policy, keep bool,
 ) (ofSoak, stopped []incident.Incident, err error) {
 	if stopped, err = c.Stopped(ctx); err != nil {
@@ -189,7 +189,7 @@ func (c Cluster) Holding(
 	}
 	resolved := c.Resolved(ctx, slices.Concat(r.Open, stopped), found)
 	stopped = incident.Without(stopped, resolved)
-	ofSoak = incident.Without(r.With(found), resolved)
+	ofSoak = incident.Without(r.OpenIncidentsWith(found), resolved)
 	if all := slices.Concat(ofSoak, stopped); keep && len(all)+len(resolved) > 0 {
 		err = c.Update(ctx, func(stored *Record) {
 			stored.Open = incident.Without(stored.Open, resolved)
@@ -197,5 +197,5 @@ func (c Cluster) Holding(
 			stored.Accept(all, policy)
 		})
 	}
-	return Open(ofSoak, policy), Open(stopped, policy.WithIncidents(r.Accepted)), err
+	return Unaccepted(ofSoak, policy), Unaccepted(stopped, policy.WithIncidents(r.Accepted)), err
 }

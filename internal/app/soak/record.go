@@ -51,9 +51,9 @@ func (r *Record) logDismissed(events []incident.Dismissed) {
 	r.Dismissed = all[max(0, len(all)-maxDismissed):]
 }
 
-// Follow takes in the next upgrade. One that has changed nothing goes on with the soak. An open incident stays while
+// AdvanceTo takes in the next upgrade. One that has changed nothing goes on with the soak. An open incident stays while
 // any version that may have caused it does, or if none is known.
-func (r *Record) Follow(next Upgrade) {
+func (r *Record) AdvanceTo(next Upgrade) {
 	if len(r.Installed.Packages) == 0 || len(r.Installed.Changes(next.Installed)) > 0 {
 		r.Open = lists.Filter(r.Open, func(i incident.Incident) bool {
 			return len(i.Packages) == 0 || slices.ContainsFunc(i.Packages, next.Installed.runs)
@@ -72,11 +72,11 @@ func (r *Record) Follow(next Upgrade) {
 	r.Upgrade = next
 }
 
-// End forgets the incidents, once no cluster is left to protect.
-func (r *Record) End() { r.Baseline, r.Open, r.Accepted = incident.Baseline{}, nil, nil }
+// ForgetIncidents forgets the incidents, once no cluster is left to protect.
+func (r *Record) ForgetIncidents() { r.Baseline, r.Open, r.Accepted = incident.Baseline{}, nil, nil }
 
-// With lists the incidents that hold other clusters: the remembered ones and those found now, unless accepted.
-func (r *Record) With(found []incident.Incident) []incident.Incident {
+// OpenIncidentsWith lists the incidents that hold other clusters: the remembered ones and those found now, unless accepted.
+func (r *Record) OpenIncidentsWith(found []incident.Incident) []incident.Incident {
 	found = incident.Open(found, r.Accepted)
 	earlier := lists.Filter(r.Open, func(i incident.Incident) bool { return !slices.ContainsFunc(found, i.Repeats) })
 	return slices.Concat(earlier, found)
@@ -85,7 +85,7 @@ func (r *Record) With(found []incident.Incident) []incident.Incident {
 // Remember keeps the incidents that were found. States that may pass are kept only if last says that the mark is about
 // to be replaced: the next one would take them for old trouble.
 func (r *Record) Remember(found []incident.Incident, last bool) {
-	r.Open = r.With(lists.Filter(found, func(i incident.Incident) bool {
+	r.Open = r.OpenIncidentsWith(lists.Filter(found, func(i incident.Incident) bool {
 		return i.Kind != incident.Unread && (last || !i.MayPass())
 	}))
 }

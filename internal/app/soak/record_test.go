@@ -34,12 +34,12 @@ func TestWhatTheNextUpgradeLeavesOfASoak(t *testing.T) {
 		"all the suspects": {upgradeAt(2, "b", "6.2-pve", has{"qemu": "2"}), false, false, false},
 	} {
 		var r Record
-		r.Follow(first)
+		r.AdvanceTo(first)
 		r.Remember([]incident.Incident{{Name: "boot:pve1@1", Packages: []string{"qemu 1", image + " 6.1"}}}, false)
-		r.Follow(c.next)
+		r.AdvanceTo(c.next)
 		require.Equal(t, c.mark, r.Baseline.Nodes["pve1"].At.Equal(first.Ended), name)
 		require.Equal(t, c.soak, r.Fingerprint == first.Fingerprint, name)
-		require.Equal(t, c.incident, len(r.With(nil)) > 0, name)
+		require.Equal(t, c.incident, len(r.OpenIncidentsWith(nil)) > 0, name)
 	}
 }
 
@@ -49,10 +49,10 @@ func TestAnAcceptedIncidentHoldsAgainWhenItRepeats(t *testing.T) {
 	r.Remember(once, false)
 	r.Accept(once, checks.Policy{}.WithIncidents([]string{"boot:pve2"}))
 	r.Accept(once, checks.PolicyOf([]checks.Acceptance{{Name: "boot:pve1", Place: "site.hcl:1"}}, ""))
-	require.Equal(t, once, r.With(once))
+	require.Equal(t, once, r.OpenIncidentsWith(once))
 	r.Accept(once, checks.PolicyOf(checks.FromFlags([]string{"boot:pve1"}), ""))
-	require.Empty(t, r.With(once))
-	require.Equal(t, again, r.With(again))
+	require.Empty(t, r.OpenIncidentsWith(once))
+	require.Equal(t, again, r.OpenIncidentsWith(again))
 }
 
 func TestAStateIsRememberedOnlyBeforeTheMarkIsReplaced(t *testing.T) {
@@ -67,9 +67,9 @@ func TestAStateIsRememberedOnlyBeforeTheMarkIsReplaced(t *testing.T) {
 }
 
 func TestAcceptedNames(t *testing.T) {
-	names, err := Accepted([]string{"policy=shutdown", `accept_incidents=["boot:pve1@1", "nic:*"]`})
+	names, err := ParseAccepted([]string{"policy=shutdown", `accept_incidents=["boot:pve1@1", "nic:*"]`})
 	require.NoError(t, err)
 	require.Equal(t, []string{"boot:pve1@1", "nic:*"}, names)
-	_, err = Accepted([]string{`accept_incidents=["*"]`})
+	_, err = ParseAccepted([]string{`accept_incidents=["*"]`})
 	require.ErrorContains(t, err, "not the name of an incident")
 }

@@ -55,7 +55,7 @@ func Replay(t *testing.T, report doctor.Report, settings string) (result Result)
 	synctest.Test(t, func(t *testing.T) {
 		<-time.After(time.Until(report.Time))
 		c := controller.Controller{
-			Modules: module.NewRegistry(modules.All()...), Secrets: &secret.Redactor{}, Now: time.Now, View: view{t: t}, Sandboxed: true,
+			Modules: module.NewRegistry(modules.All()...), Secrets: &secret.Redactor{}, Now: time.Now, View: view{t: t}, InTest: true,
 			Connect: func(context.Context, *runbooks.Document, controller.Request, func(string)) (controller.Network, error) {
 				return noNetwork{}, nil
 			},

@@ -100,7 +100,7 @@ func (c comparison) after(site Site, found *drift.Report, failure string, now ti
 				Findings:    slices.DeleteFunc(slices.Clone(found.Findings), func(f finding.Finding) bool { return f.Cluster != name }),
 				Unknown:     slices.DeleteFunc(slices.Clone(found.Unknown), func(u drift.Unknown) bool { return u.Cluster != name }),
 			}
-			next.states[name], _ = c.states[name].After(&own, now)
+			next.states[name], _ = c.states[name].Next(&own, now)
 		}
 	}
 	return next

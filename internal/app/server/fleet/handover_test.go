@@ -39,7 +39,7 @@ notify "pager" { url = secret.pager }
 `)
 		require.NoError(t, os.WriteFile(filepath.Join(w.Dir, "pager"), []byte("generic://mail.invalid/pager"), 0o600))
 		sent := make(chan string, 10)
-		w.cfg.Controller.Sandboxed = false // it would send nothing
+		w.cfg.Controller.InTest = false // it would send nothing
 		w.cfg.Controller.Send = func(_ context.Context, _ secret.String, subject, _ string) error {
 			<-time.After(2 * time.Second)
 			sent <- must(w.Store.List())[0].Status() + ": " + subject

@@ -25,7 +25,7 @@ func TestAServerThatDoesNotTickSendsWhatWaitsInTheOutbox(t *testing.T) {
 			site := fleettest.Site + "secret \"hook\" { env = \"HOOK\" }\nnotify \"ops\" { url = secret.hook }\n"
 			require.NoError(t, os.WriteFile(filepath.Join(cfg.Sites.Files[0], "north", "site.hcl"), []byte(site), 0o600))
 			c = cfg.Controller
-			c.Sandboxed, c.View, c.Environ = false, silentView{}, []string{"HOOK=logger://"}
+			c.InTest, c.View, c.Environ = false, silentView{}, []string{"HOOK=logger://"}
 			c.Send = func(_ context.Context, _ secret.String, subject, _ string) error {
 				sent <- subject
 				return nil
@@ -51,7 +51,7 @@ func TestMessagesOfOtherProcessesLinkToTheServersPages(t *testing.T) {
 			config = *cfg
 		})
 		c := *config.Controller
-		c.Sandboxed, c.View = false, silentView{}
+		c.InTest, c.View = false, silentView{}
 		site := controller.Request{Files: []string{filepath.Join(w.Dir, "site.hcl")}}
 		bodyOf := func(m notify.Message) string {
 			box := c.Outbox(must(c.Load(t.Context(), site, false)), site, "prod", nil)

@@ -105,10 +105,10 @@ func (s *site) rolloutOf(state rolloutState, now time.Time) Rollout {
 
 func memberOf(r schedule.Rollout, m schedule.Member, status scheduler.Status, now time.Time) Member {
 	stage, turn := r.Stage(m), r.Admission(m, nil)
-	v := Member{Cluster: m.Cluster, Schedule: m.Name, Stage: string(stage), Problem: cmp.Or(m.Unread, m.Unwell, m.Stale)}
+	v := Member{Cluster: m.Cluster, Schedule: m.Name, Stage: string(stage), Problem: cmp.Or(m.ReadError, m.HealthProblem, m.Stale)}
 	v.State, _ = status.State()
-	if open := slices.Concat(m.Incidents, m.Stopped); len(open) > 0 {
-		v.Problem = schedule.IncidentsOf(m.Cluster, open).Reason
+	if open := slices.Concat(m.Incidents, m.StoppingIncidents); len(open) > 0 {
+		v.Problem = schedule.IncidentHold(m.Cluster, open).Reason
 	}
 	switch {
 	case stage == schedule.Unknown:
@@ -123,13 +123,13 @@ func memberOf(r schedule.Rollout, m schedule.Member, status scheduler.Status, no
 	case stage == schedule.Waiting:
 		v.Stage = "pending" // a schedule that is waiting needs an approval
 	case stage == schedule.Soaking:
-		v.Upgraded, v.Soaked = m.Green.Since, m.Soaked()
+		v.Upgraded, v.Soaked = m.Green.Since, m.SoakEnd()
 	case stage == schedule.Upgraded:
 		v.Upgraded = m.Green.Since
 	}
 	switch {
-	case turn.Reason == "" || !turn.Until.IsZero():
-		v.Next = nextStart(status, now, turn.Until)
+	case turn.Reason == "" || !turn.SoakEnd.IsZero():
+		v.Next = nextStart(status, now, turn.SoakEnd)
 	case stage.Done():
 		v.Waits = "in the next round"
 	default:
@@ -171,7 +171,7 @@ func (f *Fleet) readRollouts(ctx context.Context, s *site, open *scheduler.Sched
 	for _, family := range open.Families() {
 		state := rolloutState{read: f.now()}
 		err := within(ctx, 2*readWithin, func(ctx context.Context) (err error) {
-			state.members, err = open.Rollout(ctx, family)
+			state.members, err = open.ExamineRollout(ctx, family)
 			return err
 		})
 		if err != nil {

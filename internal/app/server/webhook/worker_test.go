@@ -92,7 +92,7 @@ func (w *world) configure(cfg *fleet.Config) {
 	w.sites = cfg.Sites.Files[0]
 	require.NoError(w.t, os.RemoveAll(w.sites))
 	w.git(w.origin, "clone", ".", w.sites)
-	cfg.Controller.Sandboxed = false
+	cfg.Controller.InTest = false
 	cfg.Controller.Environ = append(cfg.Controller.Environ, "HOOK=logger://")
 	cfg.Controller.Send = func(context.Context, secret.String, string, string) error {
 		w.messages.Add(1)

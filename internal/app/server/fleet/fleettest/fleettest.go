@@ -76,7 +76,7 @@ func New(t testing.TB, options ...func(*fleet.Config)) *World {
 		Sites: controller.Request{Files: []string{filepath.Dir(w.Dir)}}, Start: w.start,
 		Controller: &controller.Controller{
 			StateDir: func() (string, error) { return w.Store.Dir, nil }, Modules: registry(), Secrets: &secret.Redactor{},
-			Owner: "pxrun@server", Now: time.Now, Sandboxed: true,
+			Owner: "pxrun@server", Now: time.Now, InTest: true,
 			Labs: func() []string { return []string{"new"} },
 			Send: func(context.Context, secret.String, string, string) error { return nil },
 		},
