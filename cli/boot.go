@@ -42,7 +42,7 @@ func (b nextBoot) with(m journal.Meta, f func(service.Resume) error) error {
 	}
 	return f(service.Resume{
 		Run: m.ID, Argv: []string{program, "resume", m.ID, "--" + afterBootFlag, "--state-dir", state},
-		Environ: b.environ(), Folder: m.Folder, Needs: slices.Concat(m.Files, m.VarFiles, controller.ScriptOf(m), []string{state}),
+		Environ: b.environ(), Folder: m.Folder, Needs: slices.Concat(m.Files, m.VarFiles, controller.ScriptFiles(m), []string{state}),
 	})
 }
 

@@ -175,7 +175,8 @@ func (v *view) rolledBack(run string) bool {
 }
 
 func (v *view) Outcome(parts []*controller.Part) error {
-	if !v.global.json && !slices.ContainsFunc(parts, func(p *controller.Part) bool { return p.Plan == nil && !p.Unplanned || p.Began || p.Ready() }) {
+	hasNews := func(p *controller.Part) bool { return p.Plan == nil && !p.Unplanned || p.Began || p.Ready() }
+	if !v.global.json && !slices.ContainsFunc(parts, hasNews) {
 		return nil // the plan has said it all
 	}
 	var rows []report.Row

@@ -49,7 +49,8 @@ cleaned up manually, use --forget to discard the pending undos and hooks.
 			}
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
-			return a.controller(o.network).Revert(ctx, o.request(a), controller.Selection{RunsAndHosts: args, All: all, Unfinished: unfinished, Forget: forget})
+			selection := controller.Selection{RunsAndHosts: args, All: all, Unfinished: unfinished, Forget: forget}
+			return a.controller(o.network).Revert(ctx, o.request(a), selection)
 		},
 	}
 	f := cmd.Flags()

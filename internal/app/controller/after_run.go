@@ -20,7 +20,7 @@ import (
 //  1. A failed upgrade of a cluster blocks the later waves of clusters. A successful run clears that failure.
 //  2. A site can accept known problems, and set policies for guests. A review tells the user which of these are outdated.
 //
-// s.problems holds the run's status and what its checks have found. Errors are only warnings, because the run has ended.
+// Errors are only warnings, because the run has ended.
 func (s *session) afterRun() {
 	hasResult := slices.Contains([]event.Status{event.OK, event.Changed, event.Refused, event.Failed, event.Deferred}, s.outcome.status)
 	simulated := s.req.Rehearsal || s.c.InTest
@@ -31,7 +31,7 @@ func (s *session) afterRun() {
 	r := s.req
 	r.Cluster = s.book.Cluster.Name
 	isResumed := s.past != nil
-	s.outcome.ranWholeRunbook = s.coversWholeRunbook() && !isResumed
+	s.outcome.ranWholeRunbook = s.coversWholeRunbook() && !isResumed // only then can the review conclude that a problem is gone
 	if err := s.clearWaveFailure(context.Background()); err != nil {
 		s.c.View.Warn("an earlier failure of this cluster may still block its wave (group of clusters): " + transport.Explain(err))
 	}
@@ -49,8 +49,10 @@ func (s *session) clearWaveFailure(ctx context.Context) error {
 	cluster := s.book.Cluster.Name
 	o := schedule.Outcome{Firing: schedule.Firing{Run: s.run.ID(), StartedBy: s.c.Owner}, Status: s.outcome.status}
 	inWaves := slices.ContainsFunc(s.doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == s.book.Name && info.InWaves })
-	isScheduled := s.req.Superseded != nil // The scheduler records the outcome of its own runs.
-	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() || isScheduled {
+	if !inWaves || !o.Succeeded() || !s.coversWholeRunbook() {
+		return nil
+	}
+	if s.req.hasClaim() { // the scheduler records the outcome of its own runs
 		return nil
 	}
 	// The failure may be in the board's entry for the runbook, or in that of any schedule that runs it in a wave.
@@ -64,7 +66,7 @@ func (s *session) clearWaveFailure(ctx context.Context) error {
 	defer store.Close()
 	return store.Update(ctx, func(b *schedule.Board, now time.Time) error {
 		for _, name := range names {
-			b.Entry(name).Repair(o, now)
+			b.Entry(name).Repair(o, now) // records the success only if the entry's last run has failed
 		}
 		return nil
 	})
@@ -74,14 +76,15 @@ func (s *session) clearWaveFailure(ctx context.Context) error {
 func (s *session) needsReview() bool {
 	cluster := s.book.Cluster.Name
 	hasChecks := slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool {
-		return t.Module.Spec().Purpose == module.Check || t.Module.Spec().Purpose == module.Procedure
+		purpose := t.Module.Spec().Purpose
+		return purpose == module.Check || purpose == module.Procedure // a procedure, such as a drain, includes checks
 	})
-	// The run may have found problems, and the site has somebody to notify.
+	// The run may have found problems, and the site has somebody to notify. An override is an argument that disables a check.
 	overrideHasHiddenProblems := len(s.outcome.hidden) > 0
 	if len(s.doc.Notifies) > 0 && (hasChecks || overrideHasHiddenProblems) {
 		return true
 	}
-	// The command has accepted a problem with a guest policy.
+	// --accept names a problem of a guest policy, for example that the policy's ID now belongs to another guest.
 	if slices.ContainsFunc(s.req.Accept, func(name string) bool { return strings.HasPrefix(name, guestpolicy.Check) }) {
 		return true
 	}

@@ -21,41 +21,49 @@ func (c *Controller) Approve(ctx context.Context, r Request, word string, yes bo
 }
 
 // ApproveOnly is Approve, but answers only the question with the given ID; "" stands for any.
-func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, question string, yes bool) (id string, q journal.Question, err error) {
-	store, err := c.SiteStore(ctx, r)
+func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, questionID string, yes bool) (string, journal.Question, error) {
+	var q journal.Question
+	store, err := c.storeWithQuestions(ctx, r)
 	if err != nil {
-		return "", q, err
-	}
-	if err := store.AwaitAnnouncedQuestions(ctx); err != nil {
 		return "", q, err
 	}
 
 	// First try a run on this machine.
-	id, err = waitingRun(store, word)
-	if err == nil {
+	id, localErr := waitingRun(store, word)
+	if localErr == nil {
 		if err := c.rejectRealRunInLab(r, store, id); err != nil {
 			return id, q, err
 		}
-		if q, err = store.AnswerOnly(id, question, yes, c.Owner); err == nil {
+		if q, localErr = store.AnswerOnly(id, questionID, yes, c.Owner); localErr == nil {
 			return id, q, nil
 		}
 	}
 
 	// No local run took the answer. Another controller's run can be reached only through the nodes of its site.
 	if hasSite := len(r.Files) > 0; !hasSite {
-		foundLocalQuestion := q.Number != 0
+		foundLocalQuestion := q.Number != 0                              // AnswerOnly returns the question even if it cannot store the answer
 		if _, waits := store.Waiting(id); waits && !foundLocalQuestion { // The store has only a copy of the run's record.
 			return id, q, Invalid("run %s is waiting on another controller: specify its site with -i", id)
 		}
-		return id, q, c.explainMissingQuestion(r, store, err)
+		return id, q, c.explainMissingQuestion(r, store, localErr)
 	}
 	r.Lab = r.Lab || isLabRun(store, id)
-	// For a lab that is not running, withSession skips the function, so the local error stands.
+	answerErr := localErr // stands if withSession skips the function, as it does for a lab that is not running
 	sessionErr := c.withSession(ctx, r, func(s *session) error {
-		id, q, err = s.answerOnNodes(ctx, store, word, question, yes)
+		id, q, answerErr = s.answerOnNodes(ctx, store, word, questionID, yes)
 		return nil
 	})
-	return id, q, c.explainMissingQuestion(r, store, cmp.Or(sessionErr, err))
+	return id, q, c.explainMissingQuestion(r, store, cmp.Or(sessionErr, answerErr))
+}
+
+// storeWithQuestions returns the site's journals. It first waits briefly for runs that have printed a question but have
+// not stored it yet, because a program may answer that fast.
+func (c *Controller) storeWithQuestions(ctx context.Context, r Request) (*journal.Store, error) {
+	store, err := c.SiteStore(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return store, store.AwaitAnnouncedQuestions(ctx)
 }
 
 // waitingRun resolves a run ID that the user typed. If word is empty, it returns the only waiting run.
@@ -80,7 +88,9 @@ func waitingRun(store *journal.Store, word string) (string, error) {
 var errNobodyWaits = Invalid("no run is waiting for approval\nSee: pxrun runs")
 
 // answerOnNodes answers a run of another controller, which polls its run record on the nodes.
-func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word, question string, yes bool) (id string, q journal.Question, err error) {
+func (s *session) answerOnNodes(
+	ctx context.Context, store *journal.Store, word, questionID string, yes bool,
+) (id string, q journal.Question, err error) {
 	// Copy the records from the nodes into the local store, and look for the run again.
 	isNamedRun := func(id string) bool { return word != "" && matchPartialID(word)(id) }
 	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), isNamedRun)); err != nil {
@@ -95,7 +105,7 @@ func (s *session) answerOnNodes(ctx context.Context, store *journal.Store, word,
 	}
 	q, waits := store.Waiting(id)
 	waitsElsewhere := waits && run.Remote != nil && run.Lab == s.req.Lab
-	if !waitsElsewhere || (question != "" && question != q.ID()) {
+	if !waitsElsewhere || (questionID != "" && questionID != q.ID()) {
 		return id, q, &journal.NoQuestionError{ID: id}
 	}
 	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
@@ -128,7 +138,8 @@ func interruptedQuestionError(store *journal.Store, id, flags string) error {
 	if err != nil || record.State != journal.Interrupted {
 		return nil //nolint:nilerr // the caller has an error already
 	}
-	if _, open := record.History.Terms.Find(func(h event.HostTerms) bool { return h.Attempt.Question != nil }); !open {
+	hostAwaitsAnswer := func(host event.HostTerms) bool { return host.Attempt.Question != nil }
+	if _, wasWaiting := record.History.Terms.Find(hostAwaitsAnswer); !wasWaiting {
 		return nil
 	}
 	return Invalid("run %s was interrupted while it waited, so your answer was not recorded. The run will not continue without an answer.\n"+

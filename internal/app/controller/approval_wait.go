@@ -12,18 +12,28 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 )
 
+// A run pauses for one of four kinds of question (engine.PausePoint):
+//
+//  1. Is the manual work on a host done?
+//  2. A question that the runbook has worded, as in a pause task.
+//  3. A confirmation that pxrun itself requires. The report has already shown its text.
+//  4. May the next hosts start?
+
 // newApprovalWaiter returns the function that blocks a paused run until somebody answers: at the run's terminal, or
-// with `pxrun approve` on this or another controller.
+// with `pxrun approve` on this or another controller. That function returns who has approved.
 func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engine.PausePoint) (string, error) {
 	return func(ctx context.Context, p engine.PausePoint) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
-		replies := make(chan approvalReply, 4) // Only the first reply is read, and the other senders must not block.
+		const maxReplies = 4                            // one from each of the three sources, and an error of the terminal
+		replies := make(chan approvalReply, maxReplies) // Only the first reply is read, and the others must not block.
 		var asking conc.WaitGroup
 		defer asking.Wait()
 		defer cancel() // It runs before Wait, and ends the questions that are still open.
 		q := journal.Question{
 			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
-			Releases: p.Releases.Names(), Again: p.Again, Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
+			Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
+			Releases: p.Releases.Names(), // the hosts that a yes lets start
+			Again:    p.Again,            // an earlier process of the run has asked the same question
 		}
 		asking.Go(func() {
 			answer, err := s.mirror.Ask(ctx, q) // through the run record on the nodes
@@ -57,13 +67,13 @@ func (s *session) askAtRunTerminal(ctx context.Context, q journal.Question, p en
 		for _, line := range q.SoFar {
 			s.c.View.Info(line)
 		}
-		if p.Handover {
+		if awaitsManualWork := p.Handover; awaitsManualWork {
 			if s.c.Prompter.WorkDone(ctx, p.Host) { // without input, pxrun approve can still answer
 				replies <- approvalReply{answer: journal.Answer{Yes: true, By: s.c.Owner}}
 			}
 			return nil
 		}
-		yes, err := s.confirmAtTerminal(ctx, q, p.Prompt)
+		yes, err := s.confirmAtTerminal(ctx, q, p)
 		replies <- approvalReply{journal.Answer{Yes: yes, By: s.c.Owner}, err}
 		return nil
 	})
@@ -72,12 +82,12 @@ func (s *session) askAtRunTerminal(ctx context.Context, q journal.Question, p en
 	}
 }
 
-func (s *session) confirmAtTerminal(ctx context.Context, q journal.Question, prompt bool) (bool, error) {
+func (s *session) confirmAtTerminal(ctx context.Context, q journal.Question, p engine.PausePoint) (bool, error) {
 	const elsewhere = " (or in another terminal: pxrun approve)"
 	switch {
-	case prompt:
+	case p.Prompt: // the runbook's own question
 		return s.c.Prompter.Confirm(ctx, q.Asks)
-	case q.Asks != "":
+	case q.Asks != "": // pxrun's confirmation; ConfirmShown discards what was typed before the text appeared
 		return s.c.Prompter.ConfirmShown(ctx, "Do you confirm?"+elsewhere)
 	}
 	return s.c.Prompter.Confirm(ctx, "Start "+q.Hosts()+"?"+elsewhere)

@@ -19,10 +19,11 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	if past.Ended && past.Status != event.Cancelled {
 		return nil
 	}
-	// Look for a reboot among the changes that were cut off, and among those that had finished.
-	for _, u := range append(goesOn(past), past.Rebooted...) {
+	for _, u := range append(interruptedChanges(past), past.Rebooted...) {
 		if h, known := s.doc.Site.Host(u.Change.Host); known && h.Cluster != "" && u.Change.Action == module.Reboot {
-			limit := min(recoverWithin, u.Since.Add(restartWithin).Sub(s.c.Now()))
+			rebootDeadline := u.Since.Add(restartWithin)
+			limit := min(recoverWithin, rebootDeadline.Sub(s.c.Now())) // negative after an old reboot, which means no wait
+			// awaitNode polls until describeCephRecovery returns "", or the limit is reached.
 			return s.awaitNode(ctx, h, limit, "was rebooting", u.Since, s.describeCephRecovery)
 		}
 	}
@@ -38,8 +39,11 @@ func (s *session) describeCephRecovery(ctx context.Context, h inventory.Host) st
 	}
 	defer func() { _ = conn.Close() }() // it was only read
 	c, err := ceph.ReadCluster(ctx, h.Name, conn)
-	if err != nil || !c.Answers || c.Status.Clean() == "" {
+	if err != nil || !c.Answers {
 		return ""
 	}
-	return "Ceph has not recovered yet (" + c.Status.Clean() + ")"
+	if whyNotClean := c.Status.Clean(); whyNotClean != "" {
+		return "Ceph has not recovered yet (" + whyNotClean + ")"
+	}
+	return ""
 }

@@ -26,8 +26,8 @@ func (s *session) awaitController(ctx context.Context, m journal.Meta, past even
 	name, _, _ := strings.Cut(owner[strings.LastIndex(owner, "@")+1:], ".") // root@pve1.example.com gives pve1
 	h, known := s.doc.Site.Host(name)
 	// If the run itself has rebooted that node, awaitRecovery has already waited for it.
-	interruptedChanges := goesOn(past)
-	awaited := slices.ContainsFunc(interruptedChanges, func(u event.Unfinished) bool {
+	interrupted := interruptedChanges(past)
+	awaited := slices.ContainsFunc(interrupted, func(u event.Unfinished) bool {
 		return u.Change.Host == name && u.Change.Action == module.Reboot
 	})
 	ranOnNode := known && m.Cluster != "" && h.Cluster == m.Cluster

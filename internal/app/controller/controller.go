@@ -32,15 +32,15 @@ type Controller struct {
 	Version, Release string
 	// Owner names this controller in leases and records: user@host.
 	Owner string
-	// Flags follow the commands that messages suggest, such as " --state-dir /srv/pxrun".
+	// Flags is appended to each command that a message suggests. Example: " --state-dir /srv/pxrun".
 	Flags string
 	// InTest marks a controller inside a test: Connect never reaches real hosts, and nobody is notified.
 	InTest bool
 
 	// Connect prepares the connections to a site's hosts.
 	Connect func(ctx context.Context, doc *runbooks.Document, r Request, warn func(string)) (Network, error)
-	// ExpectKeyLogins names hosts that have accepted an SSH key before, so that no network asks for their password. It may be
-	// nil.
+	// ExpectKeyLogins is called with the hosts that have accepted an SSH key before. If such a host refuses the key while it
+	// boots, the user must not be asked for a password. It may be nil.
 	ExpectKeyLogins func(hosts []string)
 	// IsLabRunning reports whether the lab of a site is still there.
 	IsLabRunning func(ctx context.Context, doc *runbooks.Document) bool
@@ -51,7 +51,7 @@ type Controller struct {
 	Send notify.Sender
 
 	View View
-	// WarnAlways shows the warnings that a View for programs must not hide. If it is nil, the View gets them.
+	// WarnAlways shows a warning even if the View prints only JSON. If it is nil, View.Warn is used.
 	WarnAlways func(text string)
 	// ShowResume shows the decisions of a resume that has no plan to show. It may be nil.
 	ShowResume func(items []resume.Item) error
@@ -59,8 +59,8 @@ type Controller struct {
 	Prompter  Prompter
 	AskSecret func(ctx context.Context, question string) (string, error)
 
-	// Detach takes the process into the background once the work of a run begins; nil for runs in the foreground. No event is emitted
-	// while it runs. Afterwards Approve answers the run's questions, and Cancel stops it.
+	// Detach moves the process into the background when a run begins its work; nil for runs in the foreground. No event is
+	// emitted during the call. From then on, the user controls the run with other commands, such as `pxrun approve`.
 	Detach func(run *journal.Run) error
 
 	// Boot resumes a run that reboots this machine; nil if that is not possible. If Supervised is true, the service that
@@ -68,8 +68,9 @@ type Controller struct {
 	Boot       Boot
 	Supervised bool
 
-	// Now dates events and records. Clock paces the engine, and Jobs the detached jobs; their zero values use the system's time.
-	Now   func() time.Time
+	// Now gives the time for events and records.
+	Now func() time.Time
+	// Clock is the engine's clock. Jobs runs background jobs on hosts. The zero values of both use the system's time.
 	Clock engine.Clock
 	Jobs  detach.Runner
 
@@ -106,7 +107,7 @@ type View interface {
 // Prompter asks a person.
 type Prompter interface {
 	Confirm(ctx context.Context, question string) (bool, error)
-	// ConfirmShown asks about something that the person must have seen, such as a host key. What was typed earlier is no answer.
+	// ConfirmShown asks about something that the person must have seen, such as a host key. It discards earlier input.
 	ConfirmShown(ctx context.Context, question string) (bool, error)
 	// WorkDone waits until the person confirms that manual work on a host is done. It returns false if it cannot ask any more.
 	WorkDone(ctx context.Context, host string) bool

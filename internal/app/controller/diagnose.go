@@ -54,7 +54,7 @@ func (c *Controller) Diagnose(ctx context.Context, r Request, tap Tap) (d Diagno
 	fresh := *c
 	fresh.StateDir = func() (string, error) { return state, nil }
 	m := fresh.Monitor(Site{Request: r})
-	m.Readiness = true
+	m.Readiness = true // include the check whether an upgrade could run now
 	m.Timeout = diagnoseStatusWithin
 	defer func() { _ = m.Close() }() // it has only read
 	if _, err := m.Open(ctx); err != nil {
@@ -66,7 +66,7 @@ func (c *Controller) Diagnose(ctx context.Context, r Request, tap Tap) (d Diagno
 		return d, err
 	}
 	d.Nodes = lists.Filter(site.doc.Site.Hosts, func(h inventory.Host) bool { return slices.Contains(cluster.Nodes, h.Name) })
-	net := &dialingOnce{Network: site.net}
+	net := &dialingOnce{Network: site.net} // an unreachable node costs only one timeout
 	site.net = tappedNetwork{net, d.Nodes, PhaseStatus, tap}
 	d.Status = m.Read(ctx, nil)[0].Report
 	site.net = tappedNetwork{net, d.Nodes, PhasePlan, tap}
@@ -75,7 +75,7 @@ func (c *Controller) Diagnose(ctx context.Context, r Request, tap Tap) (d Diagno
 	return d, context.Cause(ctx)
 }
 
-// planPendingUpdates plans the built-in upgrade, with the arguments of its first schedule.
+// planPendingUpdates plans the built-in upgrade. If schedules run that upgrade, it uses the arguments of the first one.
 func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite, r Request) (*engine.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, diagnosePlanWithin)
 	defer cancel()
@@ -89,12 +89,14 @@ func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite
 	}
 	s.uncached = true
 	rewriter := upgradeRewriter{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
-	// Plan only the built-in tasks: no hook, no gate and no task from the site's files.
+	siteFiles := s.doc.Names
+	// The rewriter keeps the built-in tasks unchanged, and disables the site's own code.
 	rewriter.keeps = func(t engine.Task) bool {
-		return t.Point == nil && t.Module.Spec().Name != "gate" && !slices.Contains(s.doc.Names, t.Range.Filename)
+		isHook := t.Point != nil
+		return !isHook && t.Module.Spec().Name != "gate" && !slices.Contains(siteFiles, t.Range.Filename)
 	}
 	book := *s.book
-	book.Site = site.doc.Site
+	book.Site = site.doc.Site // the inventory to which the connections belong
 	book.Steps = rewriter.rewrite(book.Steps)
 	s.startOnConnections(site.net.Conn)
 	defer func() { _ = s.Close() }() // it has only read

@@ -76,8 +76,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	if r.Runbook != "" {
 		s.driftRunbooks = []string{r.Runbook} // Only the named runbook is compared, even if others are planned.
 	}
-	const withSecrets = true
-	if s.doc, err = c.Load(ctx, r, withSecrets); err != nil {
+	if s.doc, err = c.Load(ctx, r, WithSecrets); err != nil {
 		return nil, err
 	}
 	if err := s.selectGuests(ctx, toPlan...); err != nil {
@@ -124,7 +123,7 @@ func (s *session) compareRunbooks(ctx context.Context, toPlan []string, report *
 		if isForOtherCluster && !isPlanned {
 			continue
 		}
-		if isPart(s.doc, info) && info.Name != s.req.Runbook { // Another runbook calls it, and so covers its tasks.
+		if isComparedWithinAnother(s.doc, info) && info.Name != s.req.Runbook { // Another runbook calls it, and so covers its tasks.
 			continue
 		}
 		book, _ := s.doc.Runbook(info.Name)

@@ -16,12 +16,12 @@ import (
 //
 //   - By default, all runbooks that declare a desired state. Scripts, and procedures such as upgrades, do not declare one.
 //   - If the user names a runbook, or selects its tasks with --only, just that runbook.
-//   - With --undeclared as well, that runbook and then the others of its cluster, because they declare objects too.
+//   - --undeclared also lists the objects that no task declares. Beside a named runbook, it therefore needs the other
+//     runbooks of the same cluster.
 
 // driftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
 func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
-	const withSecrets = false
-	doc, problems, err := c.Read(ctx, r, withSecrets)
+	doc, problems, err := c.Read(ctx, r, WithoutSecrets)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -41,7 +41,7 @@ func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bo
 		}
 		cluster = book.Cluster.Name
 	}
-	others, leftOut, err := unnamedDriftRunbooks(doc, r, cluster)
+	others, leftOut, err := otherDriftRunbooks(doc, r, cluster)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -67,15 +67,18 @@ func (c *Controller) namedDriftRunbook(doc *runbooks.Document, r Request) (*engi
 	return book, requireSingleCluster(doc, book.Name, r.Cluster)
 }
 
-// unnamedDriftRunbooks lists the other runbooks that declare a state, either in the whole site or for one cluster.
+// otherDriftRunbooks lists the runbooks that declare a state, except the one that the user has named.
 //
-// doc has each runbook for only one of its clusters, info.Cluster. If another is needed, the result is a SeveralError. The
-// caller then repeats the request for each cluster, with splitByCluster set.
-func unnamedDriftRunbooks(doc *runbooks.Document, r Request, cluster string) (names, leftOut []string, err error) {
-	wholeSite := r.Runbook == "" && !r.splitByCluster
+// A runbook may be declared for several clusters (info.Clusters), but one load of the site builds it for only one of them
+// (info.Cluster). If that is not enough, the result is a SeveralError. It tells the command to split the request, and to
+// call again for each cluster.
+func otherDriftRunbooks(doc *runbooks.Document, r Request, cluster string) (names, leftOut []string, err error) {
+	checksAllClusters := r.Runbook == "" && !r.splitByCluster
 	for _, info := range doc.Runbooks {
-		forOtherCluster := !wholeSite && !slices.Contains(clustersOfRunbook(info), cluster)
-		if info.BuiltIn || info.Name == r.Runbook || forOtherCluster || isPart(doc, info) {
+		if !checksAllClusters && !slices.Contains(clustersOfRunbook(info), cluster) {
+			continue
+		}
+		if info.BuiltIn || info.Name == r.Runbook || isComparedWithinAnother(doc, info) {
 			continue
 		}
 		if why := whyExcludedFromDrift(doc, info); why != "" {
@@ -84,8 +87,8 @@ func unnamedDriftRunbooks(doc *runbooks.Document, r Request, cluster string) (na
 			}
 			continue
 		}
-		needsOtherClusters := wholeSite || info.Cluster != cluster
-		if len(info.Clusters) > 1 && needsOtherClusters {
+		needsAnotherLoad := checksAllClusters || info.Cluster != cluster
+		if len(info.Clusters) > 1 && needsAnotherLoad {
 			return nil, nil, Fail(engine.ExitInvalid, &SeveralError{info.Name, info.Clusters, doc})
 		}
 		names = append(names, info.Name)
@@ -93,9 +96,12 @@ func unnamedDriftRunbooks(doc *runbooks.Document, r Request, cluster string) (na
 	return names, leftOut, nil
 }
 
-// isPart reports whether a runbook is compared as a task of another one, so that its differences would be listed twice.
-func isPart(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
-	return len(part.Arguments) == 0 && part.Cluster != "" && slices.ContainsFunc(doc.Runbooks, func(whole runbooks.RunbookInfo) bool {
+// isComparedWithinAnother reports whether another runbook uses part as a task, so that its differences would be listed twice.
+func isComparedWithinAnother(doc *runbooks.Document, part runbooks.RunbookInfo) bool {
+	if len(part.Arguments) > 0 || part.Cluster == "" { // as a task, it may get other arguments or hosts
+		return false
+	}
+	return slices.ContainsFunc(doc.Runbooks, func(whole runbooks.RunbookInfo) bool {
 		return whole.Cluster == part.Cluster && slices.Contains(whole.Uses, part.Name) && whyExcludedFromDrift(doc, whole) == ""
 	})
 }

@@ -46,8 +46,8 @@ func (cache findingsCache) dropOtherLabs(id string) {
 
 // coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
 func (s *session) coversWholeRunbook() bool {
-	rollsBack := s.past != nil && s.past.Rollback.Last.State.Binds() // a resume that continues a rollback
-	return !rollsBack && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+	resumesRollback := s.past != nil && s.past.Rollback.Last.State.Binds()
+	return !resumesRollback && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 }
 
 // saveFindings caches the findings of a plan or a finished run, if it covered the whole runbook.
@@ -55,19 +55,22 @@ func (s *session) saveFindings(plan *engine.Plan, found []finding.Finding) {
 	if s.book.Cluster == nil || s.req.Rehearsal || !s.coversWholeRunbook() {
 		return
 	}
-	var r drift.Report
-	seen := *plan
-	seen.Findings = lists.Filter(found, func(f finding.Finding) bool { return f.State != finding.Outdated })
-	r.Compare(drift.Planned{Runbook: s.book, Plan: &seen}, s.c.Secrets.Redact)
+	// Status looks for outdated processes and kernels itself, so these findings are not stored.
+	toStore := *plan
+	toStore.Findings = lists.Filter(found, func(f finding.Finding) bool { return f.State != finding.Outdated })
+	// A drift report masks the secrets in the findings, and knows which tasks the plan could not read.
+	var report drift.Report
+	report.Compare(drift.Planned{Runbook: s.book, Plan: &toStore}, s.c.Secrets.Redact)
 	cache, save := s.c.loadFindingsCache(s.doc.Site, s.book.Cluster, s.req.Lab)
 	lab := labOf(s.net)
 	cache.dropOtherLabs(lab)
-	cache[s.book.Name] = cachedFindings{Time: s.c.Now(), Findings: r.FindingsAfter(cache[s.book.Name].Findings), LabID: lab}
+	findings := report.FindingsAfter(cache[s.book.Name].Findings) // a task that was not read keeps its earlier findings
+	cache[s.book.Name] = cachedFindings{Time: s.c.Now(), Findings: findings, LabID: lab}
 	save(cache)
 }
 
 // latestFindings merges the newest findings of each runbook, from the local cache or from a drift schedule on the
-// board. board may be nil.
+// board, into the report's section on the declared state. board may be nil.
 func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, board *schedule.Board) *health.Declared {
 	cache, _ := m.c.loadFindingsCache(s.doc.Site, cluster, s.Request.Lab)
 	cache.dropOtherLabs(labOf(s.net))
@@ -80,7 +83,7 @@ func (m *Monitor) latestFindings(s *monitoredSite, cluster *inventory.Cluster, b
 		}
 	}
 	all := maps.Clone(cache)
-	maps.DeleteFunc(cache, func(name string, entry cachedFindings) bool { return areFindingsOutdated(s.doc, all, name, entry.Time) })
+	maps.DeleteFunc(cache, func(name string, entry cachedFindings) bool { return isObsoleteEntry(s.doc, all, name, entry.Time) })
 	return cache.merge(m.c.Now)
 }
 
@@ -105,8 +108,11 @@ func (cache findingsCache) merge(now func() time.Time) *health.Declared {
 	return d
 }
 
-// areFindingsOutdated reports whether a runbook is gone from the files, is not compared, or was seen later as a part of another.
-func areFindingsOutdated(doc *runbooks.Document, cache findingsCache, name string, seen time.Time) bool {
+// isObsoleteEntry reports whether the findings that were cached for a runbook at the time seen no longer count:
+//
+//   - Another runbook, which uses this one as a task, has newer findings.
+//   - The runbook was deleted, or drift checks leave it out, so that nothing would refresh its findings.
+func isObsoleteEntry(doc *runbooks.Document, cache findingsCache, name string, seen time.Time) bool {
 	isCompared := false
 	for _, info := range doc.Runbooks {
 		if slices.Contains(info.Uses, name) && cache[info.Name].Time.After(seen) {

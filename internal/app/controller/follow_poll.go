@@ -19,8 +19,8 @@ import (
 // How often a follower reads the local journal, and the records on the nodes.
 const followLocal, followRemote = 150 * time.Millisecond, 3 * time.Second
 
-// containerWithin is how long a follower waits if pxrun runs in a container that the run itself migrates.
-const containerWithin = 5 * time.Minute
+// containerMigrationTimeout is how long a follower waits if pxrun runs in a container that the run itself migrates.
+const containerMigrationTimeout = 5 * time.Minute
 
 // follower is the state of one call of Follow.
 type follower struct {
@@ -38,9 +38,9 @@ type follower struct {
 
 func (f *follower) readsNodes() bool { return f.pull != nil }
 
-// follow runs the loop for the run that the user has named with word, and fills in f.Followed.
-func (f *follower) follow(ctx context.Context, word string) error {
-	run, err := currentRun(f.store, word)
+// follow runs the loop for the run whose ID, or a part of it, the user has typed, and fills in f.Followed.
+func (f *follower) follow(ctx context.Context, typedID string) error {
+	run, err := currentRun(f.store, typedID)
 	if err != nil {
 		return err
 	}
@@ -76,10 +76,13 @@ func (f *follower) follow(ctx context.Context, word string) error {
 	}
 }
 
-// onOtherController reports whether only the nodes can say how a run continues: the local journal is a copy
-// (Remote), its end has not been read (Closed), and no local resume has added to it (Diverged).
+// onOtherController reports whether only the nodes can say how a run continues.
 func onOtherController(run journal.Info) bool {
-	return run.Remote != nil && !run.Remote.Closed && !run.Remote.Diverged
+	if isCopyFromNodes := run.Remote != nil; !isCopyFromNodes {
+		return false
+	}
+	copyIsFinal, resumedHere := run.Remote.Closed, run.Remote.Diverged
+	return !copyIsFinal && !resumedHere
 }
 
 // forwardNewEvents sends the journal's new events to the sink, and returns the run's present state. A local journal only grows,
@@ -116,18 +119,24 @@ func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 	return tail.Info, nil
 }
 
-// awaitsRestart reports whether the run has recently restarted the machine that it runs on, and its next process will be seen
-// from here. Such a run marks its record as HandedOver in advance.
+// awaitsRestart reports whether the run has recently restarted the machine that it runs on, and this follower will see
+// its next process. Such a run first asks for a resume in its metadata, and then emits HandedOver as its last event.
 func (f *follower) awaitsRestart(run journal.Info) bool {
+	const rebootTimeout = restartWithin
 	silentFor := f.c.Now().Sub(f.last.Time)
-	announcement, wasAnnounced := f.last.Body.(event.HandedOver)
-	if !wasAnnounced { // A migrated container is stopped before the run can write that last event.
-		resumesAtBoot := run.HandedOver != nil && run.HandedOver.Unit
-		return run.Ended == nil && resumesAtBoot && silentFor < containerWithin
+	resumeRequest := run.HandedOver
+	lastEvent, hasLastEvent := f.last.Body.(event.HandedOver)
+	if !hasLastEvent { // A migrated container is stopped before the run can write that event.
+		resumesAtBoot := resumeRequest != nil && resumeRequest.Unit // through a systemd unit
+		return run.Ended == nil && resumesAtBoot && silentFor < containerMigrationTimeout
 	}
-	restartsOwnMachine := announcement.Restart != ""
-	resumesHere := run.HandedOver != nil && run.Remote == nil
-	mayResumeElsewhere := run.Schedule != "" || run.Remote != nil
-	willBeSeen := resumesHere || (mayResumeElsewhere && f.readsNodes())
-	return restartsOwnMachine && willBeSeen && silentFor < restartWithin
+	if restartsOwnMachine := lastEvent.Restart != ""; !restartsOwnMachine || silentFor >= rebootTimeout {
+		return false
+	}
+	isLocalRun := run.Remote == nil
+	if isLocalRun && resumeRequest != nil { // this machine will resume it, in the local journal
+		return true
+	}
+	mayResumeElsewhere := !isLocalRun || run.Schedule != "" // any controller may take over a scheduled run
+	return mayResumeElsewhere && f.readsNodes()
 }

@@ -13,11 +13,11 @@ import (
 // Before the controller's machine shuts down, its runs are handed over: each run stops without ending, so that another
 // controller, or this one after the reboot, resumes it.
 
-// handOverWithin bounds the wait for runs to hand over: the engine's grace, the lease, the record and the last messages.
+// handOverWithin gives a run the time to stop its tasks, release its lease, copy its journal and send its last messages.
 const handOverWithin = 150 * time.Second
 
-// HandOver makes all detached and scheduled runs of this state folder stop so that another process can go on with them, and waits
-// until they have. It returns their ids.
+// HandOver stops all background runs of this state folder, so that another process can resume them. It waits until they
+// have stopped, and returns their IDs.
 func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 	store, err := c.Store()
 	if err != nil {
@@ -29,8 +29,8 @@ func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 	}
 	for _, run := range runs {
 		switch {
-		case run.State != journal.Running || run.Remote != nil:
-		case !run.Detached:
+		case run.State != journal.Running || run.Remote != nil: // not running on this machine
+		case !run.Detached: // scheduled runs count as detached too
 			c.View.Warn(fmt.Sprintf("run %s of %s was not handed over, because it runs in a terminal or is still planning", run.ID, run.LastBy()))
 		default:
 			ids = append(ids, run.ID)
@@ -49,13 +49,21 @@ func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 	return ids, err
 }
 
-// noteHandover marks a run that a person started and that was handed over, so that the server finds it after the restart.
+// noteHandover asks for a resume in the metadata of a run that has stopped for a shutdown. When `pxrun serve` starts
+// again, it resumes the runs with such a request.
 func (s *session) noteHandover() {
-	h := s.run.History().HandedOver
-	if h == nil || s.req.Schedule != "" || s.run.Meta().HandedOver != nil { // a restart has marked it
+	stopEvent := s.run.History().HandedOver
+	if stopEvent == nil {
 		return
 	}
-	if err := s.run.Update(func(m *journal.Meta) { m.HandedOver = &journal.Handover{At: s.c.Now(), BeginBy: h.BeginBy} }); err != nil {
+	if s.req.Schedule != "" { // the scheduler finds the run through its claim on the board
+		return
+	}
+	if alreadyRequested := s.run.Meta().HandedOver != nil; alreadyRequested { // by a run that reboots this machine itself
+		return
+	}
+	err := s.run.Update(func(m *journal.Meta) { m.HandedOver = &journal.Handover{At: s.c.Now(), BeginBy: stopEvent.BeginBy} })
+	if err != nil {
 		s.c.View.Warn(err.Error())
 	}
 }

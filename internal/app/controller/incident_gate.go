@@ -64,8 +64,8 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 	if err != nil {
 		return nil, Invalid("--arg %w", err)
 	}
-	r.SecretsOf = []string{} // read no runbook's secrets
-	doc, err := c.For(r.Cluster).Load(ctx, r, true)
+	r.SecretsOf = NoRunbooks()
+	doc, err := c.For(r.Cluster).Load(ctx, r, WithSecrets)
 	if err != nil {
 		return nil, err
 	}

@@ -33,6 +33,7 @@ func findEarlierObligations(store *journal.Store, current journal.Meta, blocks [
 	all := make([]event.Inherited, len(blocks))
 	for i, b := range blocks {
 		candidates := runs
+		// Meta.Blocks gets its entry for a block only when the run has inherited for that block.
 		if inheritedBefore := current.Blocks[b.Name] != ""; inheritedBefore {
 			candidates = startedSincePreviousProcess(runs, current)
 		}
@@ -112,10 +113,12 @@ func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (
 			continue
 		}
 		o.Block = b.Name
-		o.Unclosed = awaitsWorkAfterHost(o) && hasWorkAfterHost(b) // the user may have removed that work from the block
-		needsApproval := o.First || o.RejectedBy != ""             // the run stopped after its first host, or a person rejected a host
+		// Unclosed means that the soak or the tasks between this host and the next are unfinished. That obligation ends if
+		// the user has since removed both from the block.
+		o.Unclosed = o.Unclosed && hasWorkAfterHost(b)
+		needsApproval := o.First || o.RejectedBy != "" // the run stopped after its first host, or a person rejected a host
 		soaking := !o.SoakSince.IsZero()
-		if needsApproval || soaking || awaitsWorkAfterHost(o) {
+		if needsApproval || soaking || o.Unclosed {
 			inherited = append(inherited, o)
 		}
 	}

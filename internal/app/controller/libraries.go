@@ -23,17 +23,22 @@ func (s *session) libraryOf(script *runbooks.Script) *library.Library {
 	if script.Code == nil {
 		return nil
 	}
-	return s.doc.Libraries.Holding(script.Code.Name)
+	return s.doc.Libraries.Holding(script.Code.Name) // the library whose folder contains that file
 }
 
 // resolveCall resolves the name that a script passes to task(). It returns the qualified name, and the modules and
 // runbooks that the script may call.
 func (s *session) resolveCall(script *runbooks.Script, written string) (name string, modules module.Registry, books []string) {
 	lib := s.libraryOf(script)
-	name = lib.Qualify(written)
-	if lib != nil && name == written {
-		return name, s.c.Modules, stock.Names()
+	name = written
+	if lib != nil {
+		name = lib.Qualify(written)                                   // "backup" becomes "base.backup" if the library base declares it
+		if declaredByLibrary := name != written; !declaredByLibrary { // a library must not depend on the site that uses it
+			builtInModules, builtInRunbooks := s.c.Modules, stock.Names()
+			return name, builtInModules, builtInRunbooks
+		}
 	}
+	// The site's, the built-in and the libraries' runbooks and modules are all available.
 	books = append(s.doc.RunbookNames(), stock.Names()...)
 	for _, info := range s.doc.LibraryRunbooks {
 		books = append(books, info.Name)

@@ -10,6 +10,12 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// The values for the last parameter of Load and Read. Reading a secret may run a program or prompt the user.
+const (
+	WithSecrets    = true
+	WithoutSecrets = false
+)
+
 // Load reads and checks a site, and shows its problems. Secrets are read only when they are going to be used.
 func (c *Controller) Load(ctx context.Context, r Request, secrets bool) (*runbooks.Document, error) {
 	doc, problems, err := c.Read(ctx, r, secrets)

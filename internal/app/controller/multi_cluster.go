@@ -21,7 +21,7 @@ type Part struct {
 	Note string
 	// Unplanned lists the cluster with its Note, but does not plan it.
 	Unplanned bool
-	// PlansAtStart means that a skipped cluster will still run, so the approval must cover it.
+	// PlansAtStart means that the cluster will run with a plan that is made when it starts. The approval must cover that.
 	PlansAtStart bool
 	// Wave is the number of the cluster's wave. A wave must finish before the next one starts.
 	Wave int

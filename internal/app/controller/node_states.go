@@ -28,10 +28,12 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	progress := s.run.History().Nodes
 	for _, cluster := range s.doc.Site.Clusters {
 		states := progress.List(cluster.Nodes)
-		if len(states) == 0 && !isSuccess(status) && s.beganBesideDrain(cluster.Nodes) {
+		if len(states) == 0 && !isSuccess(status) && s.beganWithDrainedNode(cluster.Nodes) {
+			// This run has drained nothing, but may have failed because of an earlier drain. The placeholders are read below.
 			states = lists.Map(cluster.Nodes, func(name string) nodestate.Node { return nodestate.Node{Name: name, State: nodestate.Unknown} })
 		}
-		unfinished := !isSuccess(status) || slices.ContainsFunc(states, func(n nodestate.Node) bool { return n.Run != "" })
+		hasUnfinishedRun := func(n nodestate.Node) bool { return n.Run != "" }
+		unfinished := !isSuccess(status) || slices.ContainsFunc(states, hasUnfinishedRun)
 		if len(states) > 0 && unfinished && ctx.Err() == nil {
 			states = s.refreshNodeStates(ctx, states)
 		}
@@ -40,8 +42,8 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	return all
 }
 
-// beganBesideDrain reports whether a rolling run has begun while another run has left one of the nodes drained.
-func (s *session) beganBesideDrain(nodes []string) bool {
+// beganWithDrainedNode reports whether a rolling run has begun while another run has left one of the nodes drained.
+func (s *session) beganWithDrainedNode(nodes []string) bool {
 	if !s.run.History().Began || len(s.run.Meta().Blocks) == 0 {
 		return false
 	}
@@ -62,10 +64,10 @@ func (s *session) refreshNodeStates(ctx context.Context, lastKnown nodestate.Nod
 }
 
 // lastKnownStates asks the journals about the drained nodes that cannot be read. The newest drain comes first.
-func (m *Monitor) lastKnownStates(read nodestate.Nodes, left []event.Pending) (known nodestate.Nodes) {
-	for _, p := range slices.Backward(left) {
+func (m *Monitor) lastKnownStates(fromNodes nodestate.Nodes, pendingUndos []event.Pending) (known nodestate.Nodes) {
+	for _, p := range slices.Backward(pendingUndos) {
 		node := p.Undo.Host
-		if p.ID != nodestate.DrainID(node) || read.Of(node).State != nodestate.Unknown {
+		if p.ID != nodestate.DrainID(node) || fromNodes.Of(node).State != nodestate.Unknown {
 			continue
 		}
 		store, err := m.c.Store()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/board"
@@ -19,6 +18,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 )
+
+// Notifications wait in an outbox until they are delivered. Each cluster's outbox has two parts. The shared part is on the
+// cluster's board, so that any controller can deliver its messages. The local part is a file in the state folder, which
+// also works while the cluster is unreachable. This file opens the board and the outbox.
 
 // Board is the store of a cluster's board. It uses network only when it is read. The caller closes it.
 func (c *Controller) Board(doc *runbooks.Document, network Network, cluster string) *board.Store {
@@ -41,9 +44,8 @@ func SchedulesOn(doc *runbooks.Document, cluster string) (all []schedule.Schedul
 	return all
 }
 
-// Outbox returns the notification queue of a cluster; "" stands for hosts without a cluster. Sending requires that doc
-// was loaded with its secrets. For hosts without a cluster, controllers share the queue only if a schedule provides a
-// board.
+// Outbox returns the notification queue of a cluster; "" stands for hosts without a cluster. shared is the cluster's
+// board. Sending requires that doc was loaded with its secrets.
 func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, shared *board.Store) *notify.Outbox {
 	box := &notify.Outbox{
 		Send: c.sender(), Owner: c.Owner, Now: c.Now, Redact: c.Secrets.Redact, Trouble: func(text string) { c.View.Warn(text) },
@@ -51,12 +53,14 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 	if c.InTest || len(doc.Notifies) == 0 {
 		return box
 	}
-	box.Targets, _ = notifyTargets(doc, nil) // cannot fail without names
+	box.Targets, _ = notifyTargets(doc, nil) // nil selects all targets; only an unknown name is an error
 	box.CommandFlags = c.CommandFlags(r) + ClusterFlag(cluster, len(doc.Site.Clusters))
 	box.Pages = c.readPages(doc)
 	box.Pages.Cluster = cluster
 	box.File = c.outboxFile(doc, r, cluster)
-	if cluster != "" || slices.ContainsFunc(doc.Schedules, func(s runbooks.Schedule) bool { return s.Cluster == "" }) {
+	// Hosts without a cluster have a board only if they have a schedule.
+	hasBoard := cluster != "" || len(SchedulesOn(doc, outsideClusters)) > 0
+	if hasBoard {
 		box.Shared = func(ctx context.Context, change func(*outbox.Box, time.Time)) error {
 			return shared.Update(ctx, func(b *schedule.Board, now time.Time) error {
 				change(&b.Outbox, now)
@@ -71,8 +75,8 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 // identifies the site, whether a command names the site's folder or its files.
 func (c *Controller) outboxFile(doc *runbooks.Document, r Request, cluster string) string {
 	state, err := c.StateDir()
-	site, unknown := filepath.Abs(doc.Notifies[0].Range.Filename)
-	if err != nil || unknown != nil {
+	site, pathErr := filepath.Abs(doc.Notifies[0].Range.Filename)
+	if err != nil || pathErr != nil {
 		return ""
 	}
 	name := fmt.Sprintf("%.8x-%s.json", sha256.Sum256(fmt.Append(nil, site, r.Lab)), url.PathEscape(cluster))
@@ -81,16 +85,17 @@ func (c *Controller) outboxFile(doc *runbooks.Document, r Request, cluster strin
 
 // PostAboutSite sends a message that concerns no single cluster, through this machine's outbox. It connects to no host.
 func (c *Controller) PostAboutSite(ctx context.Context, r Request, m notify.Message) error {
-	r.SecretsOf = []string{}
-	doc, problems, err := c.Read(ctx, r, true)
+	r.SecretsOf = NoRunbooks()
+	doc, problems, err := c.Read(ctx, r, WithSecrets)
 	if doc == nil || len(doc.Notifies) == 0 { // errors in other blocks do not matter
 		return cmp.Or(err, firstError(problems))
 	}
 	if r.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
-	box := c.Outbox(doc, r, "", nil)
-	box.Shared = nil
+	var noBoard *board.Store
+	box := c.Outbox(doc, r, outsideClusters, noBoard)
+	box.Shared = nil // use only the local part
 	box.Post(box.Items(m, notify.Recipients(box.Targets, m.Event))...)
 	box.Flush(ctx)
 	return nil

@@ -13,6 +13,7 @@ import (
 // saved plan and the tested versions of another cluster have fixed them already.
 func (s *session) listRefresher() *packages.Refresher {
 	r := s.req
+	// A mere `pxrun plan` changes nothing, not even the lists. It has no journal, and no apply follows it.
 	startedByPerson := r.beforeApply || (s.hasJournal && !r.unattended())
 	versionsFixed := s.past != nil || r.Saved != nil || r.Tested != nil
 	if !startedByPerson || versionsFixed || r.Rehearsal {
@@ -28,7 +29,7 @@ func (s *session) listRefresher() *packages.Refresher {
 	return &packages.Refresher{Warn: s.warn}
 }
 
-// PlanManyToApply is PlanMany for a command that goes on to apply the plans.
+// PlanManyToApply is PlanMany for a command that goes on to apply the plans, which may therefore refresh the package lists.
 func (c *Controller) PlanManyToApply(ctx context.Context, parts []*Part, signals *Interrupts) error {
 	for _, p := range parts {
 		p.Request.beforeApply = true

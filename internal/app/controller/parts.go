@@ -50,7 +50,7 @@ func (c *Controller) outline(ctx context.Context, r Request, known *SeveralError
 		return known.doc, nil, nil //nolint:nilerr // that error only carries the document
 	}
 	r.Runbook, r.Cluster, r.Arguments = "", "", nil
-	return c.Read(ctx, r, false)
+	return c.Read(ctx, r, WithoutSecrets)
 }
 
 // splitByCluster creates a part for each selected cluster, sorted by wave.

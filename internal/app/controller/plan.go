@@ -21,10 +21,11 @@ func (c *Controller) Plan(ctx context.Context, r Request, out string, signals *I
 		return c.planAndSave(ctx, r, signals, nil)
 	}
 	save := func(s *session, plan *engine.Plan) error { return s.savePlan(ctx, plan, out) }
-	return c.planAndSave(checkout.Collect(ctx), r, signals, save)
+	trackingInputs := checkout.Collect(ctx) // notes each file and variable that is read, for the saved plan's manifest
+	return c.planAndSave(trackingInputs, r, signals, save)
 }
 
-// PlanInMemory is Plan for a caller that keeps the saved plan itself. It also gets one that is blocked.
+// PlanInMemory is Plan for a caller that keeps the saved plan itself. saved is set even if the plan cannot be applied.
 func (c *Controller) PlanInMemory(ctx context.Context, r Request) (plan *engine.Plan, saved *SavedPlan, err error) {
 	plan, err = c.planAndSave(ctx, r, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
 		saved, err = s.inMemory(plan)
@@ -39,7 +40,7 @@ func (s *session) inMemory(plan *engine.Plan) (*SavedPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return saved, saved.Parse()
+	return saved, saved.Parse() // saved has the plan only as JSON, and Apply needs it decoded
 }
 
 // planAndSave loads the site, creates the plan and shows it. save may be nil.
@@ -95,16 +96,16 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if err := s.c.View.Suspend(func() error { return s.c.showProblems(problems) }); err != nil {
 		return nil, err
 	}
-	if err := s.refuseOlderUpgrade(plan); err != nil {
+	if err := s.refuseOlderUpgrade(plan); err != nil { // a rollback that would reverse the wrong upgrade
 		return nil, err
 	}
-	if err := s.refuseOmittedAccess(ctx, plan); err != nil {
+	if err := s.refuseOmittedAccess(ctx, plan); err != nil { // a plan that would revoke keys or users because -i omits their file
 		return nil, err
 	}
-	if !sitecode.Forbidden(ctx) { // status must not show the findings of a branch under review
+	if filesTrusted := !sitecode.Forbidden(ctx); filesTrusted { // status must not show findings of a plan with --no-site-code
 		s.saveFindings(plan, plan.Findings)
 	}
-	plan.Undeclared = s.undeclaredAccess(ctx, plan)
+	plan.Undeclared = s.undeclaredAccess(ctx, plan) // keys, users and the like that exist on the hosts but not in the site
 	return plan, nil
 }
 

@@ -118,7 +118,7 @@ func (c *Controller) planReadiness(
 // loadUpgrade loads an upgrade runbook without its secrets. A script must not be executed here, so for a Lua runbook it
 // finds the call task(NAME, ARGUMENTS) of the upgrade in the script's text, and loads that runbook instead.
 func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, error) {
-	doc, problems, err := c.Read(ctx, r, false)
+	doc, problems, err := c.Read(ctx, r, WithoutSecrets)
 	if err := cmp.Or(err, firstError(problems)); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,9 @@ import (
 const windowGate = "the window is too short"
 
 // addTimeReview compares the estimates of a plan with the schedule's window and the time limits. sch may be the zero value.
-func (a *upgradeRewriter) addTimeReview(answer *readiness.Readiness, plan *engine.Plan, sch schedule.Schedule, policy checks.Policy, now time.Time) {
+func (a *upgradeRewriter) addTimeReview(
+	answer *readiness.Readiness, plan *engine.Plan, sch schedule.Schedule, policy checks.Policy, now time.Time,
+) {
 	for _, planned := range plan.Blocks {
 		block := a.blocks[planned.Name]
 		if block == nil || planned.Showing == nil {

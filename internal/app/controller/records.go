@@ -43,7 +43,9 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 }
 
 // FetchRecordVia is Record for a caller that has loaded the site and connected to it.
-func (c *Controller) FetchRecordVia(ctx context.Context, net Network, doc *runbooks.Document, r Request, id string) (*journal.Record, error) {
+func (c *Controller) FetchRecordVia(
+	ctx context.Context, net Network, doc *runbooks.Document, r Request, id string,
+) (*journal.Record, error) {
 	store, err := c.Store()
 	if err != nil {
 		return nil, err
@@ -124,7 +126,7 @@ func matchPartialID(word string) func(string) bool {
 // withSession loads a site, connects to it, and calls f. A lab that is not running has no records, so f is not called then.
 func (c *Controller) withSession(ctx context.Context, r Request, f func(*session) error) (err error) {
 	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: []string{}, Lab: r.Lab}
-	doc, problems, err := c.Read(ctx, site, true)
+	doc, problems, err := c.Read(ctx, site, WithSecrets)
 	if err != nil {
 		return err
 	}

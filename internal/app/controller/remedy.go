@@ -33,11 +33,13 @@ func (s *session) acceptances() []checks.Acceptance {
 func (s *session) describeInvocation(command string) remedy.Invocation {
 	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now(), Script: s.script != nil, Risk: explain.Risk}
 	if s.past != nil {
-		in.Recorded = s.run.Meta().Accept
+		in.Recorded = s.run.Meta().Accept // the problems that the run had accepted before this resume
 	}
 	if s.book == nil {
 		return in
 	}
+
+	// A remedy may suggest an edit of the runbook's defaults block. It must know whether other clusters share that edit.
 	in.Runbook = s.book.Name
 	in.BuiltIn, in.HasDefaults = s.doc.TakesDefaults(in.Runbook)
 	if s.book.Cluster != nil && len(s.doc.Site.Clusters) > 1 {
@@ -49,10 +51,14 @@ func (s *session) describeInvocation(command string) remedy.Invocation {
 			return !known || host.Cluster == in.Cluster
 		})
 	}
+
+	// The same applies to the arguments of a schedule block. Family is the name of a block with several clusters.
 	sch := s.originSchedule()
 	in.Schedule = cmp.Or(sch.Family, sch.Name)
 	in.SharedSchedule = sch.Family != "" && in.Cluster != ""
-	in.ScheduleSets = lists.Map(sch.Arguments, assignedName)
+	in.ScheduleSets = lists.Map(sch.Arguments, assignedName) // the names of the arguments that the schedule sets
+
+	// A remedy may also suggest a command: the same one again, or a resume.
 	typed := lists.Filter(s.req.Arguments, func(argument string) bool { return !slices.Contains(sch.Arguments, argument) })
 	in.Arguments = lists.Filter(typed, func(argument string) bool { return !s.sensitiveArgument(argument) })
 	switch command {
@@ -84,6 +90,7 @@ func (s *session) repeatCommand(scheduleName string, typed []string) string {
 		verb, scheduleVerb = "apply", "run"
 	}
 	words := []string{"pxrun", verb, s.book.Name}
+	// No plan is saved here. The type only serves to format these options as flags.
 	given := SavedPlan{Cluster: r.Cluster, Limit: r.Limit, Tags: r.Tags, SkipTags: r.SkipTags, Only: r.Only}
 	switch {
 	case r.Script.File != "": // its words may hold secrets
@@ -93,17 +100,17 @@ func (s *session) repeatCommand(scheduleName string, typed []string) string {
 		given = SavedPlan{}
 	}
 	given.Vars = r.Vars
-	given.VarFiles, _ = Absolute(r.VarFiles) // they were read
+	given.VarFiles, _ = Absolute(r.VarFiles) // cannot fail, since the site was loaded from these paths
 	for _, argument := range lists.Filter(typed, s.sensitiveArgument) {
 		given.Args = append(given.Args, assignedName(argument)+"=...")
 	}
 	return strings.Join(append(lists.Map(words, shellescape.Quote), given.flags()...), " ") + s.c.Hint(r)
 }
 
-// CommandFlags returns the flags of Hint plus the variable options, for suggest.Complete. The value of a --var is
+// CommandFlags returns the flags that select the site (Hint) and its variables in a suggested command. A --var's value is
 // never printed.
 func (c *Controller) CommandFlags(r Request) string {
-	files, _ := Absolute(r.VarFiles) // they were read
+	files, _ := Absolute(r.VarFiles) // cannot fail, since the site was loaded from these paths
 	vars := lists.Map(r.Vars, func(v string) string { return assignedName(v) + "=..." })
 	return c.Hint(r) + remedy.Flags("--var-file", lists.AppendNew([]string{}, files...)) + remedy.Flags("--var", vars)
 }
@@ -113,10 +120,10 @@ func ClusterFlag(cluster string, clustersInSite int) string {
 	if clustersInSite < 2 {
 		return ""
 	}
-	return remedy.Flags("--cluster", strings.Fields(cluster))
+	return remedy.Flags("--cluster", strings.Fields(cluster)) // no flag for ""
 }
 
-// AcceptBlocks is the text for the site that accepts problems of a cluster.
+// AcceptBlocks returns the "accept" blocks that the user can paste into the site to accept the named problems of a cluster.
 func (c *Controller) AcceptBlocks(site *inventory.Site, cluster string, names ...string) string {
 	in := remedy.Invocation{Today: c.Now()}
 	if len(site.Clusters) > 1 {

@@ -27,9 +27,10 @@ type Request struct {
 	Vars, Arguments []string
 	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
 	ArgumentsInFile bool `json:"-"`
-	// ArgumentsSchedule names the schedule whose arguments come first in Arguments. Unlike Schedule, a plan has it too.
+	// ArgumentsSchedule names the schedule whose arguments come first in Arguments. It is also set if a person plans or
+	// starts that schedule.
 	ArgumentsSchedule string `json:"-"`
-	// SpareArguments are used when resuming, for arguments that the record withholds or cannot be trusted with.
+	// SpareArguments fill gaps in a resume: sensitive arguments, which are not recorded, and those that a node may have forged.
 	SpareArguments []string
 	// OnDoubt answers the questions of a resume.
 	OnDoubt resume.Choice `json:",omitempty"`
@@ -37,11 +38,12 @@ type Request struct {
 	Question string `json:",omitempty"`
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
-	// CheckUnused is passed on to runbooks.Options.
+	// CheckUnused also validates the hooks and gates that none of the loaded runbooks uses.
 	CheckUnused bool `json:"-"`
-	// SecretsOf are the runbooks whose secrets are read; nil means all.
+	// SecretsOf are the runbooks whose secrets are read; nil means all. See also NoRunbooks.
 	SecretsOf []string
-	// optionalNotify and withoutGates are passed on to runbooks.Options.
+	// optionalNotify tolerates notify blocks whose secret cannot be read. withoutGates keeps the site's gates from blocking
+	// the shutdown of a cluster.
 	optionalNotify, withoutGates bool
 	// guests are the guests that tags have selected. Selecting them reloads the site, and keptSecrets avoids a second
 	// prompt for secrets.
@@ -50,12 +52,12 @@ type Request struct {
 	// timestamp is the value of timestamp() in the run. It is zero until a new run is prepared.
 	timestamp time.Time
 
-	// Runbook may be "" if the site has only one, or one named site.
+	// Runbook may be "" if the site has only one, or one with the name "site".
 	Runbook               string
 	Limit, Tags, SkipTags []string
 	// Accept are the names of the problems that this command accepts, beside those of the site.
 	Accept []string
-	// Only are the selectors of engine.Runbook.Only.
+	// Only limits the run to these tasks, written as TASK or TASK[KEY], and to the tasks that they need.
 	Only        []string
 	Parallelism int
 	AutoApprove bool
@@ -69,7 +71,7 @@ type Request struct {
 	inCombinedPlan, combinedPlanApproved bool
 	// beforeApply says that the plan is made for a run that follows.
 	beforeApply bool
-	// Scripted tells Connect that a script decides on the commands.
+	// Scripted tells Connect that the runbook is a Lua script, so that a lab cannot know its commands in advance.
 	Scripted bool `json:"-"`
 	// splitByCluster is true if Parts created the request, which then covers only Cluster.
 	splitByCluster bool
@@ -78,7 +80,7 @@ type Request struct {
 	Cluster string
 	// Schedule names the schedule that starts the run; "" if a person does.
 	Schedule string
-	// Firing identifies the scheduled run in messages, and Claim is the token of this process's claim. FailedBefore is
+	// Firing begins the IDs of the scheduled run's messages, and Claim is the token of this process's claim. FailedBefore is
 	// true if the previous scheduled run did not succeed.
 	Firing, Claim string
 	FailedBefore  bool
@@ -86,7 +88,8 @@ type Request struct {
 	Takeover bool
 	// KeepSources refuses a resume if the site has changed since the approval; AcceptChanges lets AutoApprove cover that.
 	KeepSources, AcceptChanges bool
-	// BeginBy is the end of the schedule's window: see engine.Config. It is not recorded, so it does not bind a person who resumes.
+	// BeginBy is the end of the schedule's window. Work on a host starts only if it is expected to finish by then. The time is
+	// not recorded, so it does not bind a person who resumes.
 	BeginBy time.Time
 	// Tested binds a new run to the package versions of another cluster. The journal keeps them. May be nil.
 	Tested *module.TestedPackages `json:"-"`
@@ -100,7 +103,7 @@ type Request struct {
 
 	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
 	Lab bool
-	// Rehearsal records the run as a rehearsal.
+	// Rehearsal marks a run of `pxrun rehearse` on a simulated copy of the cluster. It sends nothing to the outside.
 	Rehearsal bool
 }
 
@@ -117,6 +120,12 @@ type Script struct {
 
 // unattended reports whether no person has started this process.
 func (r Request) unattended() bool { return r.Schedule != "" || r.Takeover }
+
+// hasClaim reports whether the scheduler runs the request under a claim on the board. Only the scheduler sets Superseded.
+func (r Request) hasClaim() bool { return r.Superseded != nil }
+
+// NoRunbooks is the SecretsOf for a load that needs only the secrets outside runbooks, such as those of the inventory.
+func NoRunbooks() []string { return []string{} }
 
 // Paths are the files and folders to read, each once.
 func (r Request) Paths() []string {
@@ -138,9 +147,10 @@ func (r Request) withRecordedSite(m journal.Meta) Request {
 
 // withRecordedRun returns the request of a recorded run, overridden by the values of r.
 func (r Request) withRecordedRun(m journal.Meta) Request {
-	beganElsewhere := m.Holder != ""
-	if len(r.Files) > 0 && (beganElsewhere || slices.ContainsFunc(m.Files, isMissingFile)) {
-		m.Files = nil // they only say where the site was when the record was read
+	// The user's -i normally adds to the recorded paths. It replaces them if the site has moved, or if the run began on
+	// another controller: its paths are then merely those of the command that first fetched its record.
+	if len(r.Files) > 0 && (!m.BeganHere() || slices.ContainsFunc(m.Files, isMissingFile)) {
+		m.Files = nil
 	}
 	r = r.withRecordedSite(m)
 	r.timestamp = recordedTimestamp(m)
@@ -149,9 +159,12 @@ func (r Request) withRecordedRun(m journal.Meta) Request {
 		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
 		return r
 	}
-	r.Script = Script{File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: slices.Concat(m.Arguments, r.Arguments), Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true"}
-	r.Script.Stepwise = true
-	r.Arguments = nil // they were withheld words
+	r.Script = Script{
+		File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: slices.Concat(m.Arguments, r.Arguments),
+		Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true",
+		Stepwise: true, // as in every `pxrun run`
+	}
+	r.Arguments = nil // a script file has no --arg; these values have just been added to its Words
 	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
 		r.Script.Timeout = d
 	}

@@ -38,8 +38,9 @@ type restarter struct {
 func (k *restarter) supervised() bool {
 	s := k.s
 	startedBySchedule := s.req.Schedule != ""
-	// The mere plan of a schedule has no run. It is recognised by arguments that come from a file other than a script.
-	plansSchedule := s.run == nil && s.req.ArgumentsInFile && s.req.Script.File == ""
+	// `pxrun schedule plan` must judge the reboot as the timer would. Arguments come from a file only for schedules and scripts.
+	hasScheduleArguments := s.req.ArgumentsInFile && s.req.Script.File == ""
+	plansSchedule := s.run == nil && hasScheduleArguments
 	return startedBySchedule || plansSchedule || s.c.Supervised
 }
 
@@ -67,8 +68,9 @@ func (k *restarter) Prepare(ctx context.Context) error {
 	}
 	s := k.s
 	needsUnit := !k.supervised()
-	// In a rehearsal, LeaveOut adds the text to the summary and returns true.
-	if rehearsal := s.engine.LeaveOut("", "the unit that continues the run after a reboot of this machine"); rehearsal {
+	// A rehearsal runs on a simulated cluster, and must not change this machine. LeaveOut then lists the unit in the summary.
+	const noHost = ""
+	if rehearsal := s.engine.LeaveOut(noHost, "the unit that continues the run after a reboot of this machine"); rehearsal {
 		return nil
 	}
 	k.prepared = true // so that finish removes what a failure leaves
@@ -95,7 +97,7 @@ func (k *restarter) finish() (awaitsReboot bool) {
 		return false
 	}
 	s := k.s
-	if stoppedForReboot := s.run.History().HandedOver != nil; stoppedForReboot {
+	if stoppedForReboot := s.run.History().HandedOver != nil; stoppedForReboot { // the event, unlike Prepare's mark in Meta
 		return true
 	}
 	err := s.c.removeUnit(s.run.Meta())
@@ -111,12 +113,4 @@ func (c *Controller) removeUnit(m journal.Meta) error {
 		return nil
 	}
 	return c.Boot.Remove(m.ID)
-}
-
-// ScriptOf lists the Lua runbook of a run, if it has one.
-func ScriptOf(m journal.Meta) []string {
-	if script := m.Extra[extraScript]; script != "" {
-		return []string{script}
-	}
-	return nil
 }

@@ -125,8 +125,7 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 	case run.State == journal.Running, rolledBack(run), run.OldLab: // OldLab: its simulated cluster no longer exists
 		return false
 	case run.Ended == nil: // its process was killed
-		fromNodes := run.Holder != ""
-		return hasPlan || fromNodes // nodes have only approved runs
+		return hasPlan || !run.BeganHere() // nodes have only approved runs
 	}
 	approved := run.Ended.Began || run.Waited // it began its tasks, or waited for its window or the lease
 	return approved && !isSuccess(run.Ended.Status)

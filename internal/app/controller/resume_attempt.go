@@ -92,8 +92,8 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	if err := s.recordResume(run); err != nil {
 		return err
 	}
-	s.followsCrash = directlyFollowsCrash(record.Events, s.req.unattended(), s.c.Now()) // whether the resume directly follows a crash
-	interrupted := goesOn(record.History)                                               // changes that may have continued on their own, such as a reboot
+	s.followsCrash = directlyFollowsCrash(record.Events, s.req.unattended(), s.c.Now())
+	interrupted := interruptedChanges(record.History)
 	powerCycleMessages, err := s.powerCycleHungNodes(ctx, run.ID(), interrupted)
 	if err != nil {
 		return err
@@ -111,11 +111,15 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	return nil
 }
 
+// interruptedChanges returns the changes that may have continued on their own after the run stopped, such as a reboot.
+func interruptedChanges(past event.History) []event.Unfinished { return goesOn(past) }
+
 // awaitRecovery waits for the nodes that were restarting, for the node on which the run's last process ran, and for Ceph.
 func (s *session) awaitRecovery(ctx context.Context, id string, record *journal.Record, interrupted []event.Unfinished) error {
 	if err := s.awaitNodes(ctx, []string{id}, interrupted, restartWithin); err != nil {
 		return err
 	}
+	// These nodes had finished their reboot, but may still be rejoining the cluster.
 	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
 		return err
 	}
@@ -127,7 +131,7 @@ func (s *session) awaitRecovery(ctx context.Context, id string, record *journal.
 
 // recordResume records who resumes the run. For a record from the nodes, it also stores the local paths and options.
 func (s *session) recordResume(run *journal.Run) error {
-	now, err := s.meta("resume")
+	local, err := s.meta("resume")
 	if err != nil {
 		return err
 	}
@@ -135,18 +139,20 @@ func (s *session) recordResume(run *journal.Run) error {
 	if err != nil {
 		return err
 	}
+	// A run that reboots its own controller has installed a systemd unit that resumes it. That unit is now needless.
 	if err := s.c.removeUnit(run.Meta()); err != nil {
-		s.c.View.Warn(err.Error()) // the unit will find nothing to do
+		s.c.View.Warn(err.Error()) // harmless, because the unit acts only while m.HandedOver is set
 	}
 	resumed := journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule, Automatic: s.req.Takeover}
 	return run.Update(func(m *journal.Meta) {
 		m.Resumed = append(slices.Clone(m.Resumed), resumed)
-		if s.req.Script.Stepwise { // it has no overall plan, at whose approval other runs record --accept
+		// Other runs record --accept when their plan is approved. A script file has no such approval.
+		if s.req.Script.Stepwise {
 			m.Accept = s.req.Accept
 		}
 		m.HandedOver = nil // the run no longer waits for a process
 		if fromNodes := m.Remote != nil; fromNodes {
-			adoptLocalOptions(m, now, script)
+			adoptLocalOptions(m, local, script)
 		}
 	})
 }

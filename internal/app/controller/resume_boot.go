@@ -103,7 +103,7 @@ func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Stor
 	if err == nil {
 		err = errors.Join(run.Update(func(m *journal.Meta) { m.HandedOver = nil }), run.Close())
 	}
-	if doc, problems, readErr := c.Read(ctx, r, true); readErr == nil && !problems.HasErrors() {
+	if doc, problems, readErr := c.Read(ctx, r, WithSecrets); readErr == nil && !problems.HasErrors() {
 		subject := fmt.Sprintf("pxrun: %s was not resumed after the boot", m.Runbook)
 		err = errors.Join(err, c.Notify(ctx, doc, notify.Message{Event: string(event.Failed), Subject: subject, Body: text}))
 	}

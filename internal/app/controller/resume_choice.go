@@ -24,20 +24,21 @@ func (c *Controller) fetchAndChooseRun(ctx context.Context, store *journal.Store
 	if err != nil {
 		return "", err
 	}
-	site := r
+	fetch := r // the request with which the records are fetched
 	if unfinished := unfinishedRuns(runs); len(unfinished) > 0 && (word == "" || word == "last") {
 		// The newest unfinished run is the likely choice, so connect as it did. That supplies its variables, and keeps a run
 		// of a lab away from real hosts.
 		if likely := unfinished[0]; c.refersToSiteOf(ctx, r, likely) {
-			site = r.withRecordedRun(likely.Meta)
-			site.Cluster = r.Cluster
+			fetch = r.withRecordedRun(likely.Meta)
+			fetch.Cluster = r.Cluster // other clusters may have unfinished runs too
 			c.expectKeyLogins(store, likely.ID)
 		}
 	}
-	if len(site.Files) == 0 && r.Schedule != "" {
-		site.Files = r.Paths() // the current folder: without files, Runs would not ask the nodes
+	// Without files, FetchRuns asks no node. A person may be outside any site, but a timer without -i is in the site's folder.
+	if len(fetch.Files) == 0 && r.Schedule != "" {
+		fetch.Files = r.Paths()
 	}
-	if _, err := c.FetchRuns(ctx, site, word); err != nil {
+	if _, err := c.FetchRuns(ctx, fetch, word); err != nil { // copies the records into the folder that store reads
 		return "", err
 	}
 	return c.chooseRun(ctx, store, word, r)
@@ -50,7 +51,7 @@ func (c *Controller) refersToSiteOf(ctx context.Context, r Request, run journal.
 
 // hasHosts reports whether the files of r are a site by themselves.
 func (c *Controller) hasHosts(ctx context.Context, r Request) bool {
-	doc, problems, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, false)
+	doc, problems, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, WithoutSecrets)
 	return err == nil && !problems.HasErrors() && len(doc.Site.Hosts) > 0
 }
 
@@ -61,7 +62,11 @@ func resumeCandidates(store *journal.Store, r Request) ([]journal.Info, error) {
 	runs = slices.DeleteFunc(runs, func(run journal.Info) bool {
 		neverResumed := run.Command == "release" || run.Command == replName
 		resumedOnlyByID := run.Urgent // an emergency shutdown
-		return neverResumed || resumedOnlyByID || (r.Lab && !run.Lab) || !store.InScope(run.ID)
+		outsideRequestedLab := r.Lab && !run.Lab
+		if neverResumed || resumedOnlyByID || outsideRequestedLab {
+			return true
+		}
+		return !store.InScope(run.ID) // the run belongs to another site
 	})
 	for i, run := range runs {
 		if ofOtherController := run.Remote != nil; ofOtherController && run.State == journal.Running {

@@ -48,26 +48,27 @@ func (c *Controller) Revert(ctx context.Context, r Request, selection Selection)
 	if err := rejectActiveRuns(store, chosen); err != nil {
 		return err
 	}
-	parts, err := c.groupUndosBySite(store, r, selection, chosen)
+	groups, err := c.groupUndosBySite(store, r, selection, chosen)
 	if err != nil {
 		return err
 	}
-	if len(parts) == 0 { // there is no site to connect to
+	if len(groups) == 0 { // there is no site to connect to
 		if err := selection.validateWords(store, store.PendingInScope(pending), nil); err != nil {
 			return err
 		}
 		c.nothingLeft(selection)
 		return nil
 	}
-	for _, part := range parts {
+	for _, group := range groups {
 		if ctx.Err() != nil {
 			break
 		}
-		site := r.withRecordedSite(part.site)
-		orphans, failed := c.revertOnSite(ctx, store, site, selection, pending, part.chosen)
+		siteRequest := r.withRecordedSite(group.site)
+		// Only the group's undos run. The list of all pending undos serves to detect mistyped arguments.
+		orphans, failed := c.revertOnSite(ctx, store, siteRequest, selection, pending, group.chosen)
 		err = errors.Join(err, failed)
 		for _, orphan := range orphans {
-			err = errors.Join(err, c.releaseOrphan(ctx, site, orphan))
+			err = errors.Join(err, c.releaseOrphan(ctx, siteRequest, orphan))
 		}
 	}
 	return cmp.Or(err, context.Cause(ctx))
@@ -85,14 +86,15 @@ func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, selectio
 		return nil, err
 	}
 	runs := runsOf(choosePending(store, pending, selection))
-	c.expectKeyLogins(store, runs...)
+	c.expectKeyLogins(store, runs...) // a booting node may refuse SSH keys, which must not cause a password prompt
 	for _, word := range slices.Concat(selection.RunsAndHosts, runs) {
 		r.Lab = r.Lab || isLabRun(store, word)
 	}
-	return c.FetchRuns(ctx, r, "")
+	const anyRun = ""
+	return c.FetchRuns(ctx, r, anyRun)
 }
 
-// isModuleUndo reports whether a module has made a temporary change, and no hook or script.
+// isModuleUndo reports whether a module has registered the undo. Only the undos of hooks and scripts have an Origin.
 func isModuleUndo(p event.Pending) bool { return p.Undo.Origin == nil }
 
 // subjectsOf lists the hosts that the temporary changes concern.

@@ -23,7 +23,9 @@ type releasePart struct {
 //  3. failing both, the site on the command line, where a node may be drained although no journal says so.
 //
 // A lab and the real hosts count as different sites, so a change in one is never reverted in the other.
-func (c *Controller) groupUndosBySite(store *journal.Store, req Request, selection Selection, chosen []event.Pending) ([]releasePart, error) {
+func (c *Controller) groupUndosBySite(
+	store *journal.Store, req Request, selection Selection, chosen []event.Pending,
+) ([]releasePart, error) {
 	runs, err := store.List()
 	if err != nil {
 		return nil, err

@@ -91,7 +91,7 @@ func (c *Controller) recordedHere(run string) bool {
 	if err != nil {
 		return false
 	}
-	isCopy, beganHere := info.Remote != nil, info.Holder == ""
+	isCopy, beganHere := info.Remote != nil, info.BeganHere()
 	return beganHere && !isCopy
 }
 

@@ -11,24 +11,26 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// `pxrun release` must start the guests that went down with a drained node. Most have their own undo in a journal. This
-// file derives undos for the others from the node's drain record, in two cases. The node may be unfit for service, so
-// that its last undo does not run. Or a stopped guest is a server, such as for storage, that other guests need first.
+// `pxrun release` must start the guests that went down with a drained node. Most have their own undo in a journal, but
+// guests with the policy "leave" and those of a lost journal have none. Normally the node's last undo, which returns it to
+// service, starts them. That is not enough in two cases, for which this file derives undos from the node's drain record:
+//
+//  1. The node is unfit for service, so its last undo does not run.
+//  2. Such a guest is a server, for example for storage, and must start before the guests that have their own undos.
 
-// addMissingGuestStarts returns the scope's undos, plus starts for stopped guests that no journal would start: guests
-// with the policy "leave", and guests of a lost journal. On a healthy node the last undo starts them anyway, which is
-// too late only for a storage server.
+// addMissingGuestStarts returns the scope's undos, plus the derived starts.
 func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope, unfit unfitNodes) []event.Pending {
 	undos := scope.undos
 	for _, f := range scope.drained {
 		n, isUnfit := lists.Find(unfit, func(n unfitNode) bool { return n.name == f.Node })
+		mayRunOnUnfitNode := n.permits // a filter for undos
 		serverIsDown := slices.ContainsFunc(f.Record.Servers(), drainrecord.Guest.DownWithNode)
 		serverMustStartFirst := serverIsDown && slices.ContainsFunc(undos, startsGuestOn(f.Node))
 		switch {
-		case isUnfit && n.permits == nil: // no undo may run for this node
+		case isUnfit && mayRunOnUnfitNode == nil: // no undo may run for this node
 		case isUnfit:
 			starts, order := s.readStarts(ctx, f.Node)
-			undos = mergeStarts(undos, lists.Filter(starts, n.permits), f.Node, order)
+			undos = mergeStarts(undos, lists.Filter(starts, mayRunOnUnfitNode), f.Node, order)
 		case serverMustStartFirst:
 			starts, order := s.readStarts(ctx, f.Node)
 			undos = mergeStarts(undos, starts, f.Node, order)
@@ -37,7 +39,7 @@ func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope,
 	return undos
 }
 
-// startsGuest selects the undos that start a guest where it was shut down. A failed start makes nothing worse.
+// startsGuest reports whether an undo starts a guest. An undo whose From and To nodes differ migrates the guest instead.
 func startsGuest(p event.Pending) bool {
 	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
 }
@@ -61,7 +63,7 @@ func (s *session) readStarts(ctx context.Context, node string) (starts []event.P
 	for _, start := range upgrade.StartUndos(f, site) {
 		starts = append(starts, event.Pending{ID: node + "/start/" + start.Guest.Guest, Undo: start})
 	}
-	drainrecord.OrderServers(site, nil, f.Record)
+	drainrecord.OrderServers(site, nil, f.Record) // edits the start order in site, so that the record's servers come first
 	return starts, lists.Map(slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder), guest.Guest.String)
 }
 

@@ -24,10 +24,10 @@ import (
 func (c *Controller) revertOnSite(
 	ctx context.Context, store *journal.Store, r Request, selection Selection, allPending, chosen []event.Pending,
 ) (_ []orphanedDrain, err error) {
-	r.SecretsOf = []string{} // only the inventory's secrets are required
+	r.SecretsOf = NoRunbooks() // only the inventory's secrets are required
 	site := r
 	site.Arguments, site.Script = nil, Script{} // they are for the runbooks that declare undos
-	doc, err := c.Load(ctx, site, true)
+	doc, err := c.Load(ctx, site, WithSecrets)
 	if err != nil {
 		return nil, err
 	}

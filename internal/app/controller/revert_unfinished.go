@@ -10,8 +10,8 @@ import (
 // `pxrun release` must not return a half-upgraded node to service. If the node does not answer, only the journals can
 // tell how far its upgrade has come. Both functions take the events of the runs concerned, in the order of time.
 
-// findUntestedInstall is the last run that has installed packages on a node, if the node
-// has not returned to service since; else "".
+// findUntestedInstall returns the last run that has installed packages on a node, or "" if the node has passed its checks
+// and returned to service since.
 func findUntestedInstall(events []event.Event, node string) (run string) {
 	for _, e := range events {
 		switch b := e.Body.(type) {
@@ -20,7 +20,7 @@ func findUntestedInstall(events []event.Event, node string) (run string) {
 				run = e.Run
 			}
 		case event.UndoDone:
-			if b.ID == nodestate.DrainID(node) && b.Error == "" {
+			if drainReverted := b.ID == nodestate.DrainID(node) && b.Error == ""; drainReverted {
 				run = ""
 			}
 		}
@@ -29,25 +29,35 @@ func findUntestedInstall(events []event.Event, node string) (run string) {
 }
 
 // findUnfinishedInstall returns the ID of the run whose package installation on node has begun, if none has succeeded
-// since; otherwise "". A major upgrade is finished only at the reboot, before which the boot setup is checked.
+// since; otherwise "". A reboot also counts as a success, because pxrun checks the node before it reboots it.
 func findUnfinishedInstall(events []event.Event, node string) (run string) {
-	var before string // the value of run before the latest change began
-	var begun module.Change
+	var latest module.Change // the node's latest installation or reboot
+	var runBeforeLatest string
 	for _, e := range events {
 		switch b := e.Body.(type) {
 		case event.ChangeStarted:
-			switch c := b.Change; {
-			case c.ID == node+"/"+upgrade.Job, c.ID == node+"/configure":
-				before, run, begun = run, e.Run, c
-			case c.Host == node && c.Action == module.Reboot:
-				before, run, begun = run, "", c
+			c := b.Change
+			installs := c.ID == node+"/"+upgrade.Job || c.ID == node+"/configure" // apt, or dpkg --configure after an interruption
+			reboots := c.Host == node && c.Action == module.Reboot
+			if !installs && !reboots {
+				continue
+			}
+			latest = c
+			runBeforeLatest = run
+			if installs {
+				run = e.Run
+			} else {
+				run = ""
 			}
 		case event.ChangeDone:
+			if b.ID != latest.ID {
+				continue
+			}
+			isMajorUpgrade := latest.Final != "" // marked as irreversible; it is finished only at the reboot
 			switch {
-			case b.ID != begun.ID:
 			case b.Untouched: // the change failed without any effect
-				run = before
-			case b.Error == "" && begun.Final == "": // Final marks an irreversible change, here a major upgrade
+				run = runBeforeLatest
+			case b.Error == "" && !isMajorUpgrade:
 				run = ""
 			}
 		}

@@ -90,7 +90,7 @@ func (c *Controller) releaseOrphan(ctx context.Context, site Request, orphan orp
 		Files: site.Files, VarFiles: site.VarFiles, Vars: site.Vars, Lab: site.Lab, Accept: site.Accept,
 		Runbook: releaseRunbook, Cluster: orphan.node.Cluster, Limit: []string{name}, AutoApprove: true,
 	}
-	doc, err := c.Load(ctx, r, true)
+	doc, err := c.Load(ctx, r, WithSecrets)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,8 @@ import (
 
 // An acceptance is an "accept" block of the site, which lets runs continue despite one named problem. A forgotten
 // acceptance would hide a future fault. The periodic review therefore notifies the user when an acceptance expires or
-// its problem is gone. The results are schedule.Conditions, whose News is sent when Holds changes.
+// its problem is gone. The results are schedule.Conditions, such as "the problem is gone". A condition's News is
+// sent when its Holds changes, except that a flapping condition must first be stable for the period Calm.
 
 // acceptanceQuietPeriod suppresses notifications about a problem that comes and goes. It exceeds the cycle of a server
 // that runs once a month.
@@ -70,29 +71,34 @@ func expiryNotice(a checks.Acceptance) schedule.Condition {
 	}
 }
 
-// judgeAcceptance returns a condition that holds if the acceptance has expired or its problem is gone, and does not
-// hold if the problem is present. known is false if the cluster's status cannot decide that.
+// judgeAcceptance returns the condition "the acceptance has expired" if that holds, and otherwise "its problem is gone".
+// known is false if the cluster's status cannot decide that.
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
-	stale := health.StaleAcceptance{Acceptance: a, Expired: a.Expired(v.c.Now())}
-	c = schedule.Condition{Name: "expired " + a.Name + " " + a.Until, Holds: true, News: stale.String() + "\nTo do: " + stale.Remedy()}
-	if stale.Expired {
-		return c, true
+	if a.Expired(v.c.Now()) {
+		news := staleAcceptanceNews(health.StaleAcceptance{Acceptance: a, Expired: true})
+		return schedule.Condition{Name: "expired " + a.Name + " " + a.Until, Holds: true, News: news}, true
 	}
 	if a.Intermittent || !a.SeenByStatus() { // absence proves nothing if the problem comes and goes, or is not looked for
-		return c, false
+		return schedule.Condition{}, false
 	}
-	c.Name = fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
-	c.Calm = acceptanceQuietPeriod
+	gone := fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
 	cluster, mayExist := lists.Find(clustersOf(v.doc.Site, a), func(cluster string) bool { return !v.isGone(ctx, a.Name, cluster) })
 	if !mayExist {
-		return c, true
+		news := staleAcceptanceNews(health.StaleAcceptance{Acceptance: a})
+		return schedule.Condition{Name: gone, Holds: true, News: news, Calm: acceptanceQuietPeriod}, true
 	}
-	// The problem is present, or the report cannot tell. This text is sent only if the problem was gone before.
 	report := v.report(ctx, cluster)
 	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
-	c.Holds = false
-	c.News = fmt.Sprintf("the problem %s is back, and is still accepted (%s)\n%s\n"+
+	if !present || len(report.OutOfService) > 0 { // a run causes problems while it restarts a node
+		return schedule.Condition{}, false
+	}
+	// This text is sent only if the problem was gone before.
+	news := fmt.Sprintf("the problem %s is back, and is still accepted (%s)\n%s\n"+
 		"To do: if this is a new fault, fix it and remove the \"accept\" block at %s.\n"+
 		"You will not be notified again if the problem keeps recurring.", f.Problem().Name(), a.Reason, f.Saw, a.Place)
-	return c, present && len(report.OutOfService) == 0 // a run causes problems while it restarts a node
+	return schedule.Condition{Name: gone, Holds: false, News: news, Calm: acceptanceQuietPeriod}, true
+}
+
+func staleAcceptanceNews(stale health.StaleAcceptance) string {
+	return stale.String() + "\nTo do: " + stale.Remedy()
 }

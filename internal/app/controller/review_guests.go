@@ -24,7 +24,8 @@ import (
 // change. `pxrun status` shows the same problems (addGuestPolicyRead), and the readiness check warns of needless
 // policies (addPolicyReview).
 
-// trackPolicyGuests records which guest each policy is for, and returns the policies whose guest is gone or replaced.
+// trackPolicyGuests records which guest each policy is for. It returns a condition that holds for each policy whose guest
+// is gone or replaced; its News is sent once. The conditions are valid even if the record cannot be saved.
 func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, error) {
 	entries := v.doc.GuestPolicies(v.req.Cluster)
 	file := board.File[guestpolicy.Owners]{Store: v.store, Name: guest.PolicyOwnersFile}
@@ -39,25 +40,25 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 		return nil, err
 	}
 	state := guestpolicy.Parse(answer.Stdout, ids)
-	policy := v.c.AcceptedProblems(v.doc, v.req)
-	err = file.Update(ctx, func(stored *guestpolicy.Owners) {
-		state.Recorded = *stored
-		state.Recorded = state.Next(entries, policy)
-		*stored = state.Recorded
+	accepted := v.c.AcceptedProblems(v.doc, v.req)
+	saveErr := file.Update(ctx, func(stored *guestpolicy.Owners) {
+		state.Recorded = *stored                // another controller may have written since the read above
+		*stored = state.Next(entries, accepted) // adds the guests of new policies, and accepted replacements
+		state.Recorded = *stored                // the findings below compare with the new record
 	})
 	var conditions []schedule.Condition
 	for _, f := range state.Findings(entries) {
 		name := f.Problem().Name()
-		if !policy.Allows(f.Problem()) {
+		if !accepted.Allows(f.Problem()) {
 			conditions = append(conditions, schedule.Condition{Name: name, Holds: true, News: f.Saw + "\nProblem: " + name + "\nTo do: " + f.Remedy})
 		}
 	}
-	for id, now := range state.Present {
-		if exists := now.ID == id; exists { // clear the condition, so that the next deletion is notified
+	for id, found := range state.Present { // has the zero value for an ID without a guest
+		if exists := found.ID == id; exists { // clear the condition, so that the next deletion is notified
 			conditions = append(conditions, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
 		}
 	}
-	return conditions, err
+	return conditions, saveErr
 }
 
 func policyIDs(entries []guestrule.Entry) (ids []int) {
@@ -84,7 +85,8 @@ func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) fun
 	}
 }
 
-// addPolicyReview adds what the plan's drains have found out about guest policies.
+// addPolicyReview adds two results of the plan's drains to a readiness check: the guests that need a policy only for now,
+// for example while a node is off, and warnings about policies that no guest needs.
 func addPolicyReview(answer *readiness.Readiness, plan *engine.Plan) {
 	for _, block := range plan.Blocks {
 		if block.Showing == nil { // the rolling block has no analysis of its drains

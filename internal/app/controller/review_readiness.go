@@ -17,7 +17,8 @@ import (
 // obstacle is a problem that would make that upgrade refuse. This file turns the check's answers into
 // schedule.Conditions. A condition's News is sent when its Holds changes, so the user hears of each obstacle once.
 
-// obstacleQuietPeriod exceeds a day, so that a guest or a server that is switched on daily is not reported daily.
+// obstacleQuietPeriod is how long an obstacle that comes and goes must be stable before it is notified again. It exceeds a
+// day, so that a guest or a server that is switched on daily is not reported daily.
 const obstacleQuietPeriod = 26 * time.Hour
 
 // upgradeConditions are the obstacles of the scheduled upgrades, and the security updates that they leave out.
@@ -29,7 +30,7 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (condition
 	for _, answer := range v.readiness(ctx) {
 		answer = v.nextRun(ctx).withoutIntendedPause(answer)
 		conditions = slices.Concat(conditions, obstacleConditions(answer, v.known), incompleteCheckConditions(answer))
-		heldPackages = append(heldPackages, answer.Holds...)
+		heldPackages = append(heldPackages, answer.Holds...) // as in `apt-mark hold`
 	}
 	return append(conditions, v.heldBackConditions(ctx, heldPackages, now)...)
 }
@@ -41,10 +42,13 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 
 // nextRun collects the facts outside a plan that can stop the next scheduled run, such as a pause.
 func (v review) nextRun(ctx context.Context) nextRun {
-	return nextRun{doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board, policy: v.c.AcceptedProblems(v.doc, v.req), now: v.c.Now(), onTimer: true}
+	return nextRun{
+		doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board,
+		policy: v.c.AcceptedProblems(v.doc, v.req), now: v.c.Now(), onTimer: true,
+	}
 }
 
-// planUpgrades plans the cluster's upgrades between two readings of its state, since a run may begin meanwhile.
+// planUpgrades plans the cluster's upgrades, unless its state rules that out, for example during another run.
 func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	requests := upgradeRequests(v.doc, v.req)
 	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
@@ -54,7 +58,8 @@ func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	defer cancel()
 	answers, _ := v.c.planReadiness(planning, v.net.Conn, v.doc.Site, requests)
 	if slices.ContainsFunc(answers, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }) {
-		delete(v.reports, v.req.Cluster) // forces the second reading
+		// A run that began during planning would cause false obstacles. Drop the cached status, so that v.report reads again.
+		delete(v.reports, v.req.Cluster)
 	}
 	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
 		return unknownReadiness(requests, reason)
@@ -73,7 +78,7 @@ func (n nextRun) withoutIntendedPause(answer readiness.Readiness) readiness.Read
 	return answer
 }
 
-// incompleteCheckConditions returns the condition that reports a readiness check which could not be completed.
+// incompleteCheckConditions returns the condition "the readiness check has failed". answer.Reason says why it has.
 func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition {
 	if answer.Postponed { // the cause is temporary, such as another active run
 		return nil
@@ -95,7 +100,7 @@ func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (
 	for _, name := range names {
 		conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleQuietPeriod})
 	}
-	if !answer.Complete() { // a partial check cannot show that an earlier obstacle is gone
+	if !answer.Complete() { // some nodes were not planned, so an obstacle that is not listed may still exist
 		return conditions
 	}
 	// Clear the obstacles that are gone. An empty text sends nothing.

@@ -13,11 +13,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
-// Older override arguments switch a whole check off, so they also hide problems that appear later. runOutcome collects
-// such hidden problems during a run. The review after the run turns them into schedule.Conditions, whose News is sent
-// once, when the condition starts to hold.
+// An override is an older runbook argument that switches a whole check off, such as the check of storages. Unlike an
+// acceptance, it also hides problems that appear later. runOutcome collects such hidden problems during a run.
+//
+// After the run, a review (the check of a cluster for things to notify) turns them into schedule.Conditions. A condition's
+// News is sent once, when it starts to hold. A condition that does not hold is cleared, and can be notified again.
 
-// runOutcome is a sink that collects the problems of a run.
+// runOutcome is a sink that collects the status and the problems of a run.
 type runOutcome struct {
 	runbook string
 	// hidden are those that an old override argument has excused, by name.
@@ -62,19 +64,20 @@ func (v review) hiddenProblems(ctx context.Context, run runOutcome) (conditions 
 		}
 		conditions = append(conditions, c)
 	}
-	for _, name := range run.refused { // the run has reported these
+	for _, name := range run.refused { // the run has notified these itself, so they are recorded without News
 		conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: true})
 	}
 	for _, name := range v.activeConditions(prefix) {
 		if _, hidden := run.hidden[name]; hidden || slices.Contains(run.refused, name) {
 			continue
 		}
-		// For a problem that the status does not look for, only a run can show that it is gone. A partial run, or one
+		// For a problem that `pxrun status` does not look for, only a run can show that it is gone. A partial run, or one
 		// with nothing to do, may have skipped the check.
 		ranAllChecks := run.ranWholeRunbook && run.status == event.Changed
-		checkedByRun := ranAllChecks && !checks.Acceptance{Name: name}.SeenByStatus()
+		seenByStatusCommand := checks.Acceptance{Name: name}.SeenByStatus()
+		checkedByRun := ranAllChecks && !seenByStatusCommand
 		if checkedByRun || v.isGone(ctx, name, v.req.Cluster) {
-			conditions = append(conditions, schedule.Condition{Name: prefix + name})
+			conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: false})
 		}
 	}
 	return conditions

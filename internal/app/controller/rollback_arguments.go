@@ -12,11 +12,18 @@ import (
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
 
+// A rollback drains the same nodes as its upgrade, so it needs the same guest policies and overrides. stock.Advised lists
+// these arguments. Their values have two sources in the upgrade's journal, of which the second wins:
+//
+//  1. The rollback command that the run's summary suggests. It includes the values that a site's own runbook has passed
+//     to the built-in upgrade. An interrupted run has no summary.
+//  2. The recorded --arg values, if the user has started the built-in upgrade directly.
+
 // RollbackArguments returns the --arg values for the command that rolls an upgrade back: the upgrade's run ID, its
 // guest policies and its overrides.
 func RollbackArguments(upgrade *journal.Record) []string {
-	given := advisedArguments(upgrade)
-	if upgrade.Runbook == rollbacks.Upgrade { // an interrupted run has no summary
+	given := suggestedArguments(upgrade)
+	if upgrade.Runbook == rollbacks.Upgrade { // the arguments of another runbook may mean something else
 		given = append(given, upgrade.Arguments...)
 	}
 	byName := map[string]string{}
@@ -28,23 +35,22 @@ func RollbackArguments(upgrade *journal.Record) []string {
 	return append([]string{"run=" + upgrade.ID}, slices.Sorted(maps.Values(byName))...)
 }
 
-// advisedArguments reads the command in a run's summary. It also has the policies that a site's own runbook has set.
-func advisedArguments(upgrade *journal.Record) (arguments []string) {
+// suggestedArguments returns the --arg values of the rollback command in the upgrade's last summary.
+func suggestedArguments(upgrade *journal.Record) (arguments []string) {
 	flags := ""
 	for _, e := range upgrade.Events {
 		if done, ok := e.Body.(event.RunDone); ok && done.Summary.Rollback != nil {
 			flags = done.Summary.Rollback.Flags
 		}
 	}
-	for _, found := range advisedArgument.FindAllStringSubmatch(flags, -1) {
+	for _, found := range suggestedArgument.FindAllStringSubmatch(flags, -1) {
 		argument := found[1] + strings.ReplaceAll(found[2], `'\''`, "'") + found[3]
-		beganHere := upgrade.Holder == ""
-		if beganHere || !unsafeValue.MatchString(argument) { // a record from the nodes is not trusted
+		if upgrade.BeganHere() || !unsafeValue.MatchString(argument) { // a record from the nodes is not trusted
 			arguments = append(arguments, argument)
 		}
 	}
 	return arguments
 }
 
-// advisedArgument matches " --arg NAME=VALUE". Its groups are "NAME=", a shell-quoted value, and a bare value.
-var advisedArgument = lazy.Compile(` --arg (\w+=)(?:'((?:'\\''|[^'])*)'|(\S+))`)
+// suggestedArgument matches " --arg NAME=VALUE". Its groups are "NAME=", a shell-quoted value, and a bare value.
+var suggestedArgument = lazy.Compile(` --arg (\w+=)(?:'((?:'\\''|[^'])*)'|(\S+))`)

@@ -30,18 +30,18 @@ func (s *session) manifest(file string) (*checkout.Manifest, error) {
 		return nil, err
 	}
 	m := s.reads.Manifest(at, s.c.Secrets.Redact)
-	m.Fix(slices.Concat(s.req.Paths(), s.req.VarFiles))
+	m.Fix(slices.Concat(s.req.Paths(), s.req.VarFiles)) // pins the absolute paths outside the checkout, so that they never move
 	m.File, err = filepath.Abs(file)
 	return m, err
 }
 
-// hasManifest reports whether the plan has a manifest of its inputs, so that another checkout can apply it. Other plans
-// need the key in the state folder. p may be nil.
+// hasManifest reports whether another checkout can apply the plan. Older plans lack the manifest (Checkout). They have at
+// most digests of their arguments (Inputs), made with a secret key that only their own state folder has. p may be nil.
 func (p *SavedPlan) hasManifest() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
 
 // checkCheckout refuses a saved plan whose inputs differ here. It is called before anything is dialled, and again for
 // what planning has read.
-func (s *session) checkCheckout(planned bool) error {
+func (s *session) checkCheckout(afterPlanning bool) error {
 	if !s.req.Saved.hasManifest() {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (s *session) checkCheckout(planned bool) error {
 		return err
 	}
 	m := s.req.Saved.Checkout
-	differences := m.Differences(s.reads, at, planned)
+	differences := m.Differences(s.reads, at, afterPlanning)
 	if len(differences) == 0 {
 		return nil
 	}
@@ -84,7 +84,9 @@ func (p *SavedPlan) Locate(file string, r Request) error {
 	if len(r.Files) == 0 && isMissingFile(p.Paths[0]) {
 		return Invalid("the site of %s is not at %s.\nFix: change to the site's folder, or specify the folder with -i", file, p.Paths[0])
 	}
-	if len(r.VarFiles) > 0 { // they may replace a temporary file; the values are compared
+	// A CI job may write its variables to a new temporary file each time. The user's --var-file then replaces the missing
+	// file. That is safe, because checkCheckout compares the values.
+	if len(r.VarFiles) > 0 {
 		p.VarFiles = slices.DeleteFunc(p.VarFiles, isMissingFile)
 	}
 	return nil
@@ -97,7 +99,7 @@ func (p *SavedPlan) locateByManifest(dir, file string, given []string) {
 	var root string
 	switch {
 	case len(given) == 0:
-		root = m.Find(dir, file)
+		root = m.Find(dir, file) // never ""
 	case len(given) == 1 && isFolder(given[0]):
 		root = m.RootIn(given[0])
 	}
@@ -116,18 +118,20 @@ func (p *SavedPlan) locateOld(dir string, given []string) {
 	if len(given) == 0 && !isMissingFile(p.Paths[0]) {
 		return
 	}
-	m := &checkout.Manifest{Place: checkout.Place{Root: p.Paths[0]}}
-	if filepath.Ext(m.Root) == ".hcl" {
-		m.Root = filepath.Dir(m.Root)
+	oldRoot, newRoot := p.Paths[0], dir
+	if filepath.Ext(oldRoot) == ".hcl" {
+		oldRoot = filepath.Dir(oldRoot)
 	}
-	m.Fix(slices.Concat(p.Paths, p.VarFiles))
 	if len(given) > 0 {
-		dir = siteRoot(given)
+		newRoot = siteRoot(given)
 	}
-	p.Paths = m.Move(dir, p.Paths)
-	p.VarFiles = m.Move(dir, p.VarFiles)
-	if slices.ContainsFunc(given, func(path string) bool { return path != dir }) { // -i names something other than the site's folder
+	mover := &checkout.Manifest{Place: checkout.Place{Root: oldRoot}} // serves only to move paths from oldRoot
+	mover.Fix(slices.Concat(p.Paths, p.VarFiles))                     // pins the paths outside oldRoot
+	p.VarFiles = mover.Move(newRoot, p.VarFiles)
+	if slices.ContainsFunc(given, func(path string) bool { return path != newRoot }) { // -i names more than the site's folder
 		p.Paths = given
+	} else {
+		p.Paths = mover.Move(newRoot, p.Paths)
 	}
 }
 

@@ -15,18 +15,18 @@ import (
 // them to the user, without sensitive values, and checks that they are the same when the plan is applied.
 
 // checkInputs shows what a saved plan was made with, and refuses other arguments or another environment. Comparing the changes would not
-// find that: a window or a pause alters none of them.
+// find that: an argument such as the time window alters no change.
 func (s *session) checkInputs(saved SavedPlan) error {
 	c := s.c
 	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
 		c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
-	if saved.hasManifest() {
-		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir {
+	if saved.hasManifest() { // fingerprints of its inputs, with which any copy (checkout) of the site can be compared
+		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir { // the site is not in the working directory
 			c.View.Info("Using the site in " + at.Root)
 		}
-		const planned = false
-		return s.checkCheckout(planned)
+		const afterPlanning = false // this process has only loaded the site so far
+		return s.checkCheckout(afterPlanning)
 	}
 	return s.checkInputDigests(saved)
 }

@@ -28,17 +28,18 @@ func (c *Controller) Check(ctx context.Context, r Request, signals *Interrupts) 
 	if err != nil {
 		return err
 	}
-	plan.Incomplete = nil
+	plan.Incomplete = nil // a place where the script's run may differ from its plan does not count as a change
+	const signalChanges = true
 	if err := plan.Blocked(); err != nil {
-		return Fail(plan.ExitCode(true), &ScriptError{err})
+		return Fail(plan.ExitCode(signalChanges), &ScriptError{err})
 	}
-	return Exit(plan.ExitCode(true))
+	return Exit(plan.ExitCode(signalChanges))
 }
 
 // prepareFile makes a runbook of a script that the site does not declare.
 func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, error) {
 	for _, word := range r.Script.Words {
-		c.Secrets.Add(secretOfWord(word))
+		c.Secrets.Add(secretOfWord(word)) // only a value with a name such as password= is a secret
 	}
 	src, err := input.ReadFile(r.Script.File, lua.MaxSource)
 	if err != nil {
@@ -60,11 +61,11 @@ func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, erro
 	return s, nil
 }
 
-// prepareSite loads the site and chooses the cluster. name is that of the runbook that it will be for.
+// prepareSite loads the site and chooses the cluster. The session gets an empty runbook with the given name.
 func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*session, error) {
-	r.SecretsOf = []string{} // only the inventory's secrets are required; the script asks for others
+	r.SecretsOf = NoRunbooks() // only the inventory's secrets are required; the script asks for others
 	r.keptSecrets = &runbooks.KeptSecrets{}
-	doc, err := c.Load(ctx, r, true)
+	doc, err := c.Load(ctx, r, WithSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func (c *Controller) prepareSite(ctx context.Context, r Request, name string) (*
 	if err := s.selectGuests(ctx); err != nil {
 		return nil, err
 	}
-	book.Site = s.doc.Site
+	book.Site = s.doc.Site // selectGuests may have reloaded the site, with the tagged guests as hosts
 	return s, s.limitTo(r.Limit)
 }
 
@@ -89,6 +90,14 @@ const (
 	extraTime   = "timeout"
 	extraDigest = "digest"
 )
+
+// ScriptFiles lists the files that a run needs beside its site: the script of `pxrun run`, or none.
+func ScriptFiles(m journal.Meta) []string {
+	if script := m.Extra[extraScript]; script != "" {
+		return []string{script}
+	}
+	return nil
+}
 
 // fileMeta is what resume needs to know of this invocation.
 func (s *session) fileMeta() (journal.Meta, error) {

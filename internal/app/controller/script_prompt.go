@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/modules/scripts"
 )
 
-// replName stands for the file's name in the journal.
+// replName is the name of the command `pxrun repl`. It also serves as the name of the runbook and its script.
 const replName = "repl"
 
 // Prompt is a runbook in Lua that is typed line by line.
@@ -21,18 +21,21 @@ type Prompt struct {
 	run *scriptRun
 }
 
-// Interact opens a prompt for the time of loop. Without changes it only plans.
-func (c *Controller) Interact(ctx context.Context, r Request, changes bool, signals *Interrupts, loop func(*Prompt) error) (err error) {
+// Interact opens a Lua prompt, passes it to loop, and closes it when loop returns. Unless allowChanges is set, the
+// prompt's tasks are only planned.
+func (c *Controller) Interact(
+	ctx context.Context, r Request, allowChanges bool, signals *Interrupts, loop func(*Prompt) error,
+) (err error) {
 	s, err := c.prepareSite(ctx, r, replName)
 	if err != nil {
 		return err
 	}
 	defer func() { err = closeSession(s, err) }()
-	if err := s.openPrompt(ctx, changes, signals); err != nil {
+	if err := s.openPrompt(ctx, allowChanges, signals); err != nil {
 		return err
 	}
 	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
-	run.previews = !changes
+	run.previews = !allowChanges
 	call := run.call()
 	p := &Prompt{Book: s.book, API: call.API, run: run}
 	p.Lua, err = lua.New(scripts.Modules(replName)).Prompt(call)
@@ -40,21 +43,22 @@ func (c *Controller) Interact(ctx context.Context, r Request, changes bool, sign
 		err = loop(p)
 	}
 	interrupted := p.Context().Err() != nil
-	summary, ended := run.series.End(ctx, err)
-	if code := engine.ExitCode(summary, ended); code == engine.ExitInterrupted && interrupted {
-		return exitAfterReport(code, ended)
+	// The user has seen each task's error at the prompt. Only an interrupt or a failure to record the run fails the command.
+	summary, endErr := run.series.End(ctx, err)
+	if code := engine.ExitCode(summary, endErr); code == engine.ExitInterrupted && interrupted {
+		return exitAfterReport(code, endErr)
 	}
-	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](ended); ok && err == nil {
+	if unrecorded, ok := errors.AsType[*engine.UnrecordedError](endErr); ok && err == nil {
 		return unrecorded
 	}
 	return err
 }
 
-func (s *session) openPrompt(ctx context.Context, changes bool, signals *Interrupts) error {
+func (s *session) openPrompt(ctx context.Context, allowChanges bool, signals *Interrupts) error {
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
-	if !changes {
+	if !allowChanges {
 		s.startPlanEngine(signals)
 		return nil
 	}
@@ -81,7 +85,7 @@ func (p *Prompt) Eval(ctx context.Context, text string) ([]lua.Value, error) {
 		}
 	}
 	if err == nil {
-		err = s.verdict(result.Verdict)
+		err = s.verdict(result.Verdict) // a line that calls fail() or retry() is an error
 	}
 	return result.Values, err
 }

@@ -43,14 +43,14 @@ func (s *scriptRun) saveReport(ctx context.Context, path, text string) error {
 	})
 }
 
-// sendMessage is a script's notify.
-func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, only []string) error {
-	to, err := notifyTargets(s.doc, only)
+// sendMessage is a script's notify. targetNames selects notify blocks; the default is those that subscribe to "attention".
+func (s *scriptRun) sendMessage(ctx context.Context, subject, body string, targetNames []string) error {
+	to, err := notifyTargets(s.doc, targetNames)
 	if err != nil {
 		return errors.New(err.Error()) // without the exit code for invalid input: the run has begun
 	}
 	subject = strings.Join(strings.Fields(s.c.Secrets.Redact(subject)), " ")
-	if len(only) == 0 {
+	if len(targetNames) == 0 {
 		to = notify.Recipients(to, event.MomentAttention)
 	}
 	if len(to) == 0 && !s.c.InTest {
@@ -95,8 +95,8 @@ func writeReport(dir, path, text string) (err error) {
 	return safefile.SyncDir(filepath.Join(dir, filepath.Dir(path)))
 }
 
-// reportFolder is the working directory for a file of the command line. A runbook of the site is also run by services, which
-// can write only to the state folder, and on several clusters at once.
+// reportFolder returns the folder for a script's reports. For `pxrun run FILE.lua` it is the working directory. For a runbook
+// of the site it is STATE/reports/CLUSTER, because services can write only to the state folder, and clusters run in parallel.
 func (s *session) reportFolder() (string, error) {
 	if fromCommandLine := s.script.Args == cty.NilVal; fromCommandLine {
 		return ".", nil
@@ -124,15 +124,16 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 	return ctx.Err()
 }
 
-// deliver sends a result out of the run. A test prints it instead.
+// deliver saves a report or sends a message by calling send. Where `pxrun test` would call send, it prints content instead.
 func (s *scriptRun) deliver(ctx context.Context, a outside.Action, content string, send func(context.Context) error) error {
-	if s.c.InTest && !s.previews && !s.req.Rehearsal {
+	wouldSend := !s.previews && !s.req.Rehearsal
+	if s.c.InTest && wouldSend {
 		s.print(a.Summary + "\n" + content)
 		return nil
 	}
-	a.To = "controller"
+	a.To = "controller" // shown in place of a host
 	err := s.runExternalAction(ctx, a, send)
-	if _, leftOut := errors.AsType[*outside.LeftOutError](err); leftOut {
+	if _, leftOut := errors.AsType[*outside.LeftOutError](err); leftOut { // a plan or a rehearsal omits the action, and the script goes on
 		return nil
 	}
 	return err

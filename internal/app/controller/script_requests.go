@@ -20,6 +20,7 @@ import (
 func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send func(context.Context) error) error {
 	a := outside.HTTP(r.Method, r.Server, r.Changes)
 	if r.Changes && s.previews {
+		// A preview gives the script an empty response. If the script then fails, a hint names the last skipped call.
 		s.updateNotes(func(n *scriptNotes) { n.skipped = "http." + a.Name + " to " + a.To })
 	}
 	return s.runExternalAction(ctx, a, send)
@@ -32,10 +33,10 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
 	}
 	path := s.path(ctx, a.Name)
-	call := replay.CallOf(ctx) // the entry in the log that a resume replays; Begin marks it as a change
-	const imperative = true    // like a command, the action cannot tell whether it is needed
-	if !a.Kind.Informs() && s.previews {
-		s.noteCall(ctx, call, path)
+	call := replay.CallOf(ctx)           // the entry in the log that a resume replays; Begin marks it as a change
+	const imperative = true              // like a command, the action cannot tell whether it is needed
+	if !a.Kind.Informs() && s.previews { // a preview never calls beforeSending, so the call is marked here
+		s.noteCall(ctx, call, path)     // lets the run match this call with its approved task
 		_ = call.Begin(ctx, imperative) // cannot fail, since a preview writes no journal
 	}
 	beforeSending := func(ctx context.Context, p *engine.Plan) error {
@@ -49,6 +50,7 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 		if err := call.Begin(ctx, imperative); err != nil {
 			return err
 		}
+		// No other machine takes over `pxrun run FILE.lua`, and a repeated report or message does no harm.
 		if fromCommandLine := !s.declared(); fromCommandLine || a.Kind.Informs() {
 			return nil
 		}
@@ -64,18 +66,19 @@ func (s *scriptRun) recordOnHosts(ctx context.Context) error {
 	if s.book.Cluster == nil && s.script.Hosts != nil {
 		hosts = s.script.Hosts
 	}
-	s.mirror.AddCandidates(hosts)
+	s.mirror.AddCandidates(hosts) // the hosts that may keep the record
 	return s.mirror.Start(ctx)
 }
 
-// approveSending asks for approval of an external action, as for any task. Without a plan or a terminal it allows the
-// action, because cron jobs that change no host do not pass --auto-approve.
+// approveSending asks for approval of an external action, as for any task. p is the plan of just this action. If the script
+// has neither an approved plan nor a terminal, the action is allowed with one warning for the whole run, because cron jobs
+// that change no host do not pass --auto-approve.
 func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) (err error) {
-	planned := s.approvedPlan != nil
-	if planned && a.Kind.Informs() { // a report or message depends on results that the plan may lack
+	scriptApproved := s.approvedPlan != nil
+	if scriptApproved && a.Kind.Informs() { // a report or message depends on results that the plan may lack
 		return nil
 	}
-	if planned || s.c.Prompter != nil || s.req.AutoApprove {
+	if scriptApproved || s.c.Prompter != nil || s.req.AutoApprove {
 		return s.approveChanges(ctx, p, replay.CallOf(ctx))
 	}
 	if !a.Kind.Informs() {

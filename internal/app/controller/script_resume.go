@@ -14,9 +14,11 @@ import (
 )
 
 // Before a script is resumed, pxrun checks whether its finished work is still valid, because the script or the hosts
-// may have changed. Package replay decides that from trials: silent passes through the script that change nothing.
-// During a trial it may probe a finished task, which means planning the task again to see whether its state is still in
-// place.
+// may have changed. Package replay decides that from trials. Three terms build on each other:
+//
+//   - A preview executes a script, but only plans its tasks.
+//   - A trial (a dry run, in package replay) is a silent preview that does not even plan them. It reveals the script's calls.
+//   - A probe is the exception: a finished task that a trial does plan, to see whether its state is still in place.
 
 // stopReadTime bounds the reads that are repeated when a script has stopped.
 const stopReadTime = 30 * time.Second
@@ -42,7 +44,8 @@ func (s *session) reviewScript(ctx context.Context) error {
 	return doubtError(&engine.Plan{Resume: s.scriptReview.Items})
 }
 
-// recordAnswers repeats the reads of a script that has stopped, so that its resume can recognise other people's changes.
+// recordAnswers repeats the reads of a script that has stopped, and stores their output (the answers). Its resume can then
+// recognise other people's changes.
 func (s *session) recordAnswers(series *engine.Series) {
 	ctx, cancel := context.WithTimeout(series.Context(), stopReadTime)
 	defer cancel()
@@ -53,11 +56,10 @@ func (s *session) recordAnswers(series *engine.Series) {
 	_ = replay.RecordAnswers(ctx, cfg, s.newTrialRunner(ctx, series)) // without them, the resume compares with the first answers
 }
 
-// newTrialRunner returns a function that runs a trial: a silent pass through the script that changes nothing. A resume
-// uses trials to compare the script's calls with the recorded calls.
+// newTrialRunner returns a function that runs one trial.
 func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) replay.DryRunFunc {
 	began := module.WallTime(series.Target())
-	identities := &identity.Digester{Store: s.run}
+	identities := &identity.Digester{Store: s.run} // fingerprints the arguments of probed tasks
 	return func(root *replay.Scope) error {
 		pass := s.newScriptRun(series)
 		pass.previews = true
@@ -66,16 +68,18 @@ func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) rep
 		pass.identities = identities
 		tracker := &preview.Tracker{}
 		pass.clock = preview.NewClock(tracker, began)
+		// Tasks with the same name are numbered (file, file-2). A skipped task counts too, so that later ones keep their numbers.
 		root.OnSkip(func(stem string) { pass.countTask(stem) })
 		return pass.interpret(root.In(tracker.In(ctx)))
 	}
 }
 
-// trySteps stands for runSteps in a trial. Only a probe is planned; any other task is assumed to make a change.
+// trySteps handles a task that the script calls in a trial. Only a probe is planned; any other task is assumed to make a change.
 func (s *scriptRun) trySteps(ctx context.Context, steps []engine.Step) (result engine.TaskResult, err error) {
 	call := replay.CallOf(ctx)
 	if call.IsProbe() {
-		s.probing <- struct{}{} // a probe must not build on the plan of another probe
+		// A probe must not assume the changes that another probe has planned. So probes run one at a time, and forget those.
+		s.probing <- struct{}{}
 		defer func() { <-s.probing }()
 		s.series.Forget()
 		earlier := len(s.series.Planned().Tasks)
@@ -85,11 +89,12 @@ func (s *scriptRun) trySteps(ctx context.Context, steps []engine.Step) (result e
 		}
 	} else {
 		result.Changed = true
-		preview.Skip(ctx, preview.Effect{})
+		preview.Skip(ctx, preview.Effect{}) // notes that the call was not executed
 	}
 	if result.Changed {
 		s.changed.Add(1)
-		_ = call.Begin(ctx, false) // a trial writes nothing
+		const imperative = false
+		_ = call.Begin(ctx, imperative) // marks the call as a change; cannot fail, since a trial writes no journal
 	}
 	return result, err
 }

@@ -23,7 +23,8 @@ type calledUndos struct {
 	run *scriptRun
 }
 
-// Register gives the steps the names that the journal has for them.
+// Register refuses an undo that is a Lua function. It passes other undos on, with the Lua steps that enclose them named
+// as in the journal: the called script's steps get its prefix, and the enclosing steps of its callers are added.
 func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
 	if u.Function != "" {
 		return errors.New("cannot register an undo function in a runbook that a script calls. The arguments of that runbook are not " +
@@ -34,19 +35,19 @@ func (c calledUndos) Register(ctx context.Context, u lua.Undo) error {
 	return c.Undos.Register(ctx, u)
 }
 
-// undoBook wraps the session's script in a runbook, so that the engine can run the script's undos. The only task has
+// undoBook wraps the session's script in a runbook, so that the engine can run the script's undos on host. The only task has
 // no path, which matches the origin recorded in those undos.
 func (s *session) undoBook(host string) (*engine.Runbook, error) {
 	m, known := s.c.Modules.Get("lua")
 	if !known || s.script == nil || s.script.Code == nil {
 		return nil, fmt.Errorf("%s is no longer a script", s.book.Name)
 	}
-	run := s.newScriptRun(nil)
+	run := s.newScriptRun(nil) // without an engine.Series, since it only supplies the script's globals and hosts
 	body := scripts.Body{Script: s.script.Code, HTTP: s.script.HTTP, Secret: s.secret, Globals: run.globals()}
 	if lib := s.libraryOf(s.script); lib != nil {
 		body.Library, body.Secret = lib.Root, library.NoSecret
 	}
-	if run.declared() {
+	if isRunbookOfSite := run.declared(); isRunbookOfSite { // the script's hosts() lists only the runbook's own hosts
 		body.Own = func(h lua.Host) bool { return run.targetsHost(h.Name()) }
 	}
 	task := &engine.Task{

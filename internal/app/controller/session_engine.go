@@ -22,11 +22,11 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.Bus = s.bus
 	cfg.Interrupts = s.signals.C
 	cfg.Shutdown = s.signals.shutdown
-	cfg.Source = s.source
-	cfg.PlanKey = s.planKey
+	cfg.Source = s.source   // the digest of the site's files, which reveals edits after a plan
+	cfg.PlanKey = s.planKey // the secret key of that digest
 	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates
-	cfg.Declaring = s.loadUndoRunbook
+	cfg.Declaring = s.loadUndoRunbook // finds the runbook that declares another run's undo
 	cfg.RecordedHere = s.c.recordedHere
 	cfg.OutputsOfRun = s.c.outputsOfRun
 	s.restarter = &restarter{s: s}
@@ -39,8 +39,8 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.FindOffline = presence.FindOffline
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
 	cfg.Clock = s.c.Clock
-	cfg.Detach = s.c.Jobs.Run
-	cfg.AtWork = s.c.Jobs.AtWork
+	cfg.Detach = s.c.Jobs.Run    // runs a background job on a host
+	cfg.AtWork = s.c.Jobs.AtWork // lists the background jobs that are still running
 }
 
 // setEngineOptions passes the options of the request on to the engine.
@@ -53,15 +53,15 @@ func (s *session) setEngineOptions(cfg *engine.Config) {
 	if s.req.Saved != nil {
 		cfg.Saved = s.req.Saved.plan
 	}
-	cfg.FinishBegun = s.req.unattended()
+	cfg.FinishBegun = s.req.unattended() // an automatic resume finishes the interrupted hosts even after the time window
 	cfg.Limit = s.req.Limit
 	cfg.Tags = s.req.Tags
 	cfg.SkipTags = s.req.SkipTags
 	cfg.Parallelism = s.req.Parallelism
 	if s.promptWouldBlockProgram() {
-		cfg.Approve = refusePrompt
+		cfg.Approve = refusePrompt // a CI job should fail, rather than wait for an answer that nobody gives
 	}
-	cfg.Unreviewed = s.req.approvesAnyPlan()
+	cfg.Unreviewed = s.req.approvesAnyPlan() // nobody reads the plan before it is applied
 }
 
 // trackConnections wraps cfg.Dial so that each connection is stored in s.dialed and, unless s.uncached is set, caches

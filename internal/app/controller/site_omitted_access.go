@@ -34,7 +34,7 @@ func (s *session) refuseOmittedAccess(ctx context.Context, plan *engine.Plan) er
 	// Load the site again with the omitted files, and compare what each task would revoke with and without them.
 	r := s.req
 	r.Files = slices.Concat(r.Files, files)
-	doc, problems, err := s.c.Read(ctx, r, false)
+	doc, problems, err := s.c.Read(ctx, r, WithoutSecrets)
 	if err != nil {
 		return err
 	}

@@ -37,13 +37,20 @@ func (c *Controller) SiteStore(ctx context.Context, r Request) (*journal.Store, 
 	}), nil
 }
 
-// siteMatcher returns the test for the runs of the site that the user means.
+// siteMatcher returns the test for the runs of the site that the user means. A run belongs to that site if
+//
+//  1. it has used one of the same paths;
+//  2. its files are gone, and the site declares its cluster (the site was moved); or
+//  3. the site declares all of its hosts (the site is a copy).
+//
+// Rules 2 and 3 apply only to a site that the user has specified with -i.
 func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Meta) bool {
-	paths := lists.Filter(r.Files, func(path string) bool { return readOutline(path).hasInventory() })
-	named := len(paths) > 0
-	if !named { // any files of r only add to a site
+	declaresHosts := func(path string) bool { return readOutline(path).hasInventory() }
+	paths := lists.Filter(r.Files, declaresHosts)
+	siteSpecified := len(paths) > 0
+	if !siteSpecified { // -i names at most additions, such as hooks, so the site is the current folder
 		if _, isSite := runbooks.Peek([]string{"."}); !isSite {
-			return func(journal.Meta) bool { return true }
+			return func(journal.Meta) bool { return true } // outside any site
 		}
 		paths = append([]string{"."}, r.Files...)
 	}
@@ -52,9 +59,9 @@ func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Me
 		switch {
 		case shareFiles(paths, lists.Map(m.Files, realPath)):
 			return true
-		case !named: // a moved or copied site counts only if the user has specified it
+		case !siteSpecified:
 			return false
-		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, isMissingFile): // the site may have moved
+		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, isMissingFile): // rule 2; an outline lists the blocks of files
 			return m.Cluster == "" || slices.Contains(readOutline(paths...).names, "cluster."+m.Cluster)
 		}
 		return c.isCopyOfSite(ctx, r, m)
@@ -64,7 +71,7 @@ func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Me
 // isCopyOfSite reports whether r declares all hosts of a run's site, as another checkout of that site does.
 func (c *Controller) isCopyOfSite(ctx context.Context, r Request, m journal.Meta) bool {
 	hostsOf := func(r Request) []string {
-		doc, _, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, false)
+		doc, _, err := c.Read(ctx, Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars}, WithoutSecrets)
 		if err != nil || doc == nil || doc.Site == nil {
 			return nil
 		}
@@ -79,7 +86,7 @@ func realPath(path string) string {
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
 	}
-	folder := siteRoot([]string{path})
+	folder := siteRoot([]string{path}) // path itself if it is a folder, else its parent
 	resolved, err := filepath.EvalSymlinks(folder)
 	if err != nil {
 		return path

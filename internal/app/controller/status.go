@@ -79,7 +79,7 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	}
 	r, name := s.Request, s.Request.Cluster
 	r.Cluster, r.SecretsOf = "", []string{} // only the inventory's secrets are needed
-	doc, problems, err := m.c.Read(ctx, r, true)
+	doc, problems, err := m.c.Read(ctx, r, WithSecrets)
 	if err != nil {
 		return err
 	}

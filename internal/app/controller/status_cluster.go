@@ -34,16 +34,18 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	// so that they cost no round trip: the list of open runs, the board and the guests that have policies.
 	var lookout records.Lookout
 	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
-		lookout.ExtraReads = append(lookout.ExtraReads, m.c.Board(s.doc, s.net, cluster.Name).Peek())
+		lookout.ExtraReads = append(lookout.ExtraReads, m.c.Board(s.doc, s.net, cluster.Name).Peek()) // Peek is the command that reads the board
 	}
-	guestPolicyFindings := addGuestPolicyRead(&lookout, s.doc.GuestPolicies(cluster.Name))
+	parseGuestPolicyRead := addGuestPolicyRead(&lookout, s.doc.GuestPolicies(cluster.Name))
 	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.AttachTo(connect))
-	upkeep.Findings = append(upkeep.Findings, guestPolicyFindings(cluster.Nodes)...)
-	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
+	upkeep.Findings = append(upkeep.Findings, parseGuestPolicyRead(cluster.Nodes)...)
+	lastUpdate := snapshot.UpdateRecord() // the cluster's file about its last update, with the incidents
+	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, lastUpdate, connect)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
 
-	// 2. Add what pxrun itself has stored. Both calls append findings to status.Report.
+	// 2. Add what pxrun itself has stored. Both calls append findings to status.Report. These are set aside, because step 3
+	// may replace the health report.
 	status := ClusterStatus{Site: s.Name, Report: report}
 	m.readRecords(ctx, s, cluster, &lookout, &status)
 	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
@@ -57,7 +59,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 		report = health.Judge(snapshot, wanted)
 	}
 	report.Findings = slices.Concat(report.Findings, storedFindings)
-	report.FitRemedies(upkeep.Findings) // advise no manual fix where an unfinished run will do the work
+	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
+	report.FitRemedies(upkeep.Findings)
 	report.Upkeep = upkeep
 
 	// 4. Remember the results, and prepare the report for display.
@@ -67,7 +70,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	status.Report = withAcceptedMarked.Folded() // groups consequences under their cause
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 	s.boards.Store(cluster.Name, peekedBoard(s, cluster, &lookout))
-	status.Report.Declared = m.latestFindings(s, cluster, peekedBoard(s, cluster, &lookout)) // of the last drift checks
+	// Declared is the report's section for the findings of the last plans and drift checks.
+	status.Report.Declared = m.latestFindings(s, cluster, peekedBoard(s, cluster, &lookout))
 	return status
 }
 
@@ -99,6 +103,7 @@ func (s ClusterStatus) Code() int {
 	findings := lists.Filter(s.Report.Findings, func(f pve.Finding) bool { return f.Accepted == "" })
 	reachable := slices.ContainsFunc(s.Report.Nodes, func(n pve.NodeReport) bool { return n.Error == "" })
 	critical := slices.ContainsFunc(findings, func(f pve.Finding) bool { return f.Severity == pve.Critical })
+	// The check "service" finds a drained node, and "maintenance" one in HA's maintenance mode.
 	nodeOutOfService := slices.ContainsFunc(findings, func(f pve.Finding) bool { return f.Check == "service" || f.Check == "maintenance" })
 	switch {
 	case s.Err != nil:

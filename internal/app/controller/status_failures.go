@@ -25,7 +25,7 @@ import (
 
 // `pxrun status` predicts what the loss of one node, location, corosync link or storage server would do to a cluster.
 // Package failure computes that forecast. This file collects its input: the members, the guests, Ceph, and the
-// locations of the nodes.
+// locations of the nodes, such as rooms.
 
 // predictFailures predicts the effect of each single failure. Call it after reading the cluster's health. It reuses
 // the results cached in reads.
@@ -34,14 +34,14 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	defer cancel()
 	stored, _ := s.states.Load(cluster.Name)
 	members, _ := stored.([]pve.NodeState)
-	if !pve.Standalone(members) {
+	if !pve.Standalone(members) { // leave out the declared nodes that have not joined the cluster
 		members = pve.MembersOf(members, pve.WantedCluster(cluster, s.doc.Site).Cluster)
 	}
 	c, err := reads.readCluster(ctx, cluster, members)
 	if err != nil {
 		return failure.Forecast{FailuresUnknown: err.Error()}
 	}
-	c.SetLocations(declaredBuckets(s.doc, cluster), siteVariables(s.doc.Site, cluster))
+	c.SetLocations(declaredBuckets(s.doc, cluster), groupBySiteVariable(s.doc.Site, cluster))
 	return c.Forecast()
 }
 
@@ -53,40 +53,41 @@ func (r *sharedReads) readCluster(ctx context.Context, cluster *inventory.Cluste
 		return failure.Cluster{}, errors.New("no reachable member has quorum")
 	}
 	nodes := wait.All(hosts, 64, func(host string) nodeReading { return r.readNode(ctx, host, host == hosts[0]) })
-	site, err := r.readGuests(ctx, hosts[0])
+	guests, err := r.readGuests(ctx, hosts[0])
 	if err != nil {
 		return failure.Cluster{}, err
 	}
-	var locations []infra.Location
+	var services []infra.Location
 	for i, n := range nodes {
 		if n.err != nil {
 			return failure.Cluster{}, fmt.Errorf("%s: %w", hosts[i], n.err)
 		}
-		site.Nodes[quorate[i].Hostname] = n.node
-		locations = append(locations, n.locations...)
+		guests.Nodes[quorate[i].Hostname] = n.node
+		services = append(services, n.services...)
 	}
-	own, err := r.readCeph(ctx, hosts)
+	cephCluster, err := r.readCeph(ctx, hosts)
 	if err != nil {
 		return failure.Cluster{}, err
 	}
-	c := failure.Observed(members, site, own)
-	// Add the guests and servers on which the cluster itself depends, for example for storage.
-	c.Roles = infra.Find(site, locations, false)
+	c := failure.Observed(members, guests, cephCluster)
+	// Add what the cluster itself depends on. First the guests that provide a service, as detected or as declared.
+	const connectsByHostName = false // whether pxrun itself needs DNS does not matter to the cluster
+	c.Roles = infra.Find(guests, services, connectsByHostName)
 	for id, declared := range cluster.Infrastructure {
 		c.Roles.Add(id, lists.Map(declared, func(role string) infra.Role { return infra.Role(role) })...)
 	}
-	servers := infra.FindHosts(site, locations)
+	servers := infra.FindHosts(guests, services) // the storage servers that are nodes or other machines
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
 		c.AddServer(name, servers[name]...)
 	}
-	c.AddExternalServers()
+	c.AddExternalServers() // one for each storage whose server is still unknown
 	return c, nil
 }
 
 type nodeReading struct {
-	node      *guest.Node
-	locations []infra.Location
-	err       error
+	node     *guest.Node
+	services []infra.Location // the addresses of the storage, DNS and other services that the node uses
+	err      error
 }
 
 // readNode takes one round trip at most. The first node is also asked for what all nodes have alike.
@@ -107,8 +108,8 @@ func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nod
 		return nodeReading{err: err}
 	}
 	located, _ := r.answer(host, infra.Probe)
-	locations, err := infra.Parse(host, located)
-	return nodeReading{node: guest.ReadNode(ctx, host, conn), locations: locations, err: err}
+	services, err := infra.Parse(host, located)
+	return nodeReading{node: guest.ReadNode(ctx, host, conn), services: services, err: err}
 }
 
 func (r *sharedReads) readGuests(ctx context.Context, host string) (*guest.Site, error) {
@@ -116,25 +117,25 @@ func (r *sharedReads) readGuests(ctx context.Context, host string) (*guest.Site,
 	if err != nil {
 		return nil, err
 	}
-	site, err := guest.Read(ctx, host, conn)
-	if err == nil && len(site.Unread) > 0 {
-		what := slices.Min(slices.Collect(maps.Keys(site.Unread)))
-		err = fmt.Errorf("cannot read the %s on %s: %s", what, host, site.Unread[what])
+	guests, err := guest.Read(ctx, host, conn)
+	if err == nil && len(guests.Unread) > 0 {
+		what := slices.Min(slices.Collect(maps.Keys(guests.Unread)))
+		err = fmt.Errorf("cannot read the %s on %s: %s", what, host, guests.Unread[what])
 	}
-	return site, err
+	return guests, err
 }
 
 // readCeph returns nil for a cluster without Ceph.
-func (r *sharedReads) readCeph(ctx context.Context, hosts []string) (own *ceph.Cluster, err error) {
+func (r *sharedReads) readCeph(ctx context.Context, hosts []string) (found *ceph.Cluster, err error) {
 	c, err := ceph.ReadAny(ctx, hosts, r.connectCached)
 	switch {
 	case err != nil:
 	case c.Answers: // Ceph has responded
-		own = c
+		found = c
 	case len(c.Unread) > 0, c.Conf != nil && len(c.Conf.MonHosts) > 0: // a read has failed, or Ceph is configured but silent
-		err = errors.New("cannot read the state of Ceph: " + c.Silence)
+		err = errors.New("cannot read the state of Ceph: " + c.Silence) // why Ceph has not responded
 	}
-	return own, err
+	return found, err
 }
 
 // declaredBuckets groups the nodes by the CRUSH locations in the runbooks. The CRUSH map lacks nodes without OSDs.
@@ -162,8 +163,8 @@ func declaredBuckets(doc *runbooks.Document, cluster *inventory.Cluster) map[str
 	return groups
 }
 
-// siteVariables groups the nodes by their variable "site".
-func siteVariables(site *inventory.Site, cluster *inventory.Cluster) map[string][]string {
+// groupBySiteVariable groups the nodes by their host variable "site", with which users name a physical location.
+func groupBySiteVariable(site *inventory.Site, cluster *inventory.Cluster) map[string][]string {
 	groups := map[string][]string{}
 	for _, node := range cluster.Nodes {
 		host, _ := site.Host(node)

@@ -18,8 +18,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// `pxrun status` includes the readiness check, which plans a hypothetical upgrade to see whether it would be refused,
-// and the forecast of single failures. Both are slow, so a Monitor that reads repeatedly caches them for a few minutes.
+// `pxrun status` includes the readiness check, which plans a hypothetical upgrade to see whether it would be refused. It
+// also predicts what the loss of one node, link or server would do (a failure.Forecast). Both are slow, so a Monitor that
+// reads repeatedly caches them for a few minutes.
 
 const (
 	// readinessWithin bounds the plans of one reading, unless the monitor has a timeout.
@@ -55,28 +56,29 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 		}
 		return status
 	}
-	addFreshObstacles := func(status ClusterStatus) ClusterStatus {
-		stored, _ := s.boards.Load(cluster.Name)
-		board, _ := stored.(*schedule.Board)
-		next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
-		status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
-		return status
-	}
-	return addFreshObstacles(m.readWithPlans(ctx, planner, s, cluster, addFreshObstacles))
+	return m.withFreshObstacles(s, cluster, m.readWithPlans(ctx, planner, s, cluster))
+}
+
+// withFreshObstacles adds the obstacles that need no plan, such as a paused schedule. They are never cached.
+func (m *Monitor) withFreshObstacles(s *monitoredSite, cluster *inventory.Cluster, status ClusterStatus) ClusterStatus {
+	stored, _ := s.boards.Load(cluster.Name)
+	board, _ := stored.(*schedule.Board)
+	next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
+	status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
+	return status
 }
 
 // readWithPlans reads the cluster's health, and then plans its upgrades with the same connections and read results.
 // planner loads the site for the plans.
-func (m *Monitor) readWithPlans(
-	ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster, addFreshObstacles func(ClusterStatus) ClusterStatus,
-) ClusterStatus {
+func (m *Monitor) readWithPlans(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	r := s.Request
 	r.Cluster = cluster.Name
 	requests := upgradeRequests(s.doc, r)
-	connect := (&dialingOnce{Network: s.net}).Conn
-	reads := &sharedReads{dial: connect}
-	ctx = frame.Once(ctx, readsOfHealthAndPlan())
+	connect := (&dialingOnce{Network: s.net}).Conn // an unreachable node costs only one timeout
+	reads := &sharedReads{dial: connect}           // the forecast reuses what the plans have read
+	ctx = frame.Once(ctx, readsOfHealthAndPlan())  // the plans reuse what the health check has read
 
+	// Read the health, and use the cached answers if they are still valid.
 	stored, _ := s.readiness.LoadOrStore(cluster.Name, &cachedReadiness{})
 	cached, _ := stored.(*cachedReadiness)
 	expired := !m.c.Now().Before(cached.until)
@@ -88,28 +90,28 @@ func (m *Monitor) readWithPlans(
 		return status
 	}
 	if m.BeforeReadiness != nil && ctx.Err() == nil {
-		m.BeforeReadiness(addFreshObstacles(status))
+		m.BeforeReadiness(m.withFreshObstacles(s, cluster, status)) // lets the caller show the health during the slow part
 	}
-	// The forecast reuses the reads of a completed readiness check. Without those, it is made only on request.
-	predict := func(checked bool) failure.Forecast {
-		if !checked && !m.Failures {
-			return failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
-		}
-		return m.predictFailures(ctx, s, cluster, reads)
-	}
+
+	// The forecast needs the reads of a completed readiness check. Without those, it is made only on request (m.Failures).
+	status.Report.Forecast = failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
 	if reason := whyUnplannable(status.Report); reason != nil {
-		status.Report.Forecast = predict(false)
+		if m.Failures {
+			status.Report.Forecast = m.predictFailures(ctx, s, cluster, reads)
+		}
 		status.Report.Readiness = unknownReadiness(requests, reason)
 	} else {
 		planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
 		defer cancel()
-		borrow := func(_ context.Context, host string) (transport.Conn, error) {
-			return reads.connectRecording(planning, host)
+		connectForPlans := func(_ context.Context, host string) (transport.Conn, error) {
+			return reads.connectRecording(planning, host) // the connection is shared, so it must not depend on one plan's context
 		}
-		planned, runActive := planner.planReadiness(planning, borrow, s.doc.Site, requests)
+		planned, runActive := planner.planReadiness(planning, connectForPlans, s.doc.Site, requests)
 		status.Report.Readiness = planned
-		status.Report.Forecast = predict(!runActive && planning.Err() == nil)
-		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes)
+		if completed := !runActive && planning.Err() == nil; completed || m.Failures {
+			status.Report.Forecast = m.predictFailures(ctx, s, cluster, reads)
+		}
+		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes) // a backup may have unlocked its guest during planning
 		if runActive {
 			// A run has taken the lease since the report was read. The fingerprint would not change when that run ends,
 			// so the answer is stored as expired.

@@ -51,7 +51,7 @@ func recordedGuests(m journal.Meta) (g taggedGuests) {
 // LoadForHosts is Load for a command on the hosts that patterns name. Those may be guests that a tag selects.
 func (c *Controller) LoadForHosts(ctx context.Context, r Request, patterns []string) (*runbooks.Document, error) {
 	r.keptSecrets = &runbooks.KeptSecrets{}
-	doc, err := c.Load(ctx, r, true)
+	doc, err := c.Load(ctx, r, WithSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (s *session) selectTags(ctx context.Context, tags map[string][]string) (err
 	if r.guests, err = s.readTaggedGuests(ctx, tags); err != nil {
 		return err
 	}
-	doc, problems, err := s.c.Read(ctx, r, true)
+	doc, problems, err := s.c.Read(ctx, r, WithSecrets)
 	if err != nil {
 		return err
 	}

@@ -26,15 +26,16 @@ import (
 type GateRequest struct {
 	// Gate is the name of a gate of the site, a Lua file, or pxrun:NAME.
 	Gate, Host string
-	// Args are NAME=VALUE: those of a script, or those of the runbook that has the gate of the site.
+	// Args are NAME=VALUE. They go to the script, or, for a gate inside a runbook, to that runbook.
 	Args []string
+	// HTTP allows a script file to send HTTP requests.
 	HTTP bool
 }
 
 // TryGate runs one gate once on one host. There are several results if the gate has for_each. They are not redacted.
 func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]tryout.Result, error) {
-	r.SecretsOf = []string{}
-	doc, problems, err := c.Read(ctx, r, false)
+	r.SecretsOf = NoRunbooks()
+	doc, problems, err := c.Read(ctx, r, WithoutSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +62,8 @@ func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]t
 	if err != nil {
 		return nil, err
 	}
-	results, err := c.tryRunbook(ctx, r, wanted, nil)
+	var noCallers []string
+	results, err := c.tryRunbook(ctx, r, wanted, noCallers)
 	if err == nil && len(results) == 0 {
 		return nil, Invalid("the gate %q does not apply to %s", g.Gate, host.Name)
 	}
@@ -88,7 +90,8 @@ func (r Request) withSiteGate(g GateRequest, host inventory.Host, all []SiteGate
 	wanted := func(s tryout.Subject) bool {
 		return slices.ContainsFunc(found, func(gate SiteGate) bool { return gate.matches(s) })
 	}
-	if r.Runbook = found[0].Runbook; r.Runbook != "" {
+	r.Runbook = found[0].Runbook
+	if insideRunbook := r.Runbook != ""; insideRunbook {
 		r.Arguments = g.Args
 		return r, wanted, nil
 	}
@@ -98,7 +101,8 @@ func (r Request) withSiteGate(g GateRequest, host inventory.Host, all []SiteGate
 	case host.Cluster == "":
 		return r, nil, Invalid("the gate %q applies only to cluster nodes, and %s is not a cluster node", g.Gate, host.Name)
 	}
-	r, err := r.withTask(host, hclwrite.NewBlock("task", []string{"drain", "gates"})) // a drain has all gate blocks
+	// A top-level gate block guards every drain, so a drain task is generated. Only its gates run; nothing is drained.
+	r, err := r.withTask(host, hclwrite.NewBlock("task", []string{"drain", "gates"}))
 	return r, wanted, err
 }
 

@@ -11,9 +11,12 @@ import (
 
 // showPlanWithAdvice shows a plan, followed by advice about unreachable hosts.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
-	// PlanMany shows the plans of several clusters together. A run shows its own only if it is new or now blocked.
-	if s.req.inCombinedPlan && (!s.hasJournal || (s.req.Saved != nil && plan.Blocked() == nil)) {
-		return nil
+	if s.req.inCombinedPlan { // PlanMany shows the plans of several clusters together
+		onlyPlanning := !s.hasJournal
+		alreadyShown := s.req.Saved != nil // the run follows its part of that combined plan
+		if onlyPlanning || (alreadyShown && plan.Blocked() == nil) {
+			return nil
+		}
 	}
 	err := s.showPlan(plan)
 	if advice := s.unreachableHostsAdvice(plan); advice != "" {
@@ -32,7 +35,9 @@ func (s *session) unreachableHostsAdvice(plan *engine.Plan) string {
 	blockFailed := slices.ContainsFunc(plan.Blocks, func(b engine.BlockPlan) bool { return b.Error != "" })
 	anyReachable := slices.ContainsFunc(plan.Tasks, func(t engine.TaskPlan) bool { return slices.ContainsFunc(t.On, isReachable) })
 	switch {
-	case len(unreachable) == 0, clusterChosenByUser, !anyReachable:
+	case len(unreachable) == 0, !anyReachable:
+		return ""
+	case clusterChosenByUser: // the user has already narrowed the command to these hosts
 		return ""
 	case blockFailed: // the gates of the rolling block give their own advice
 		return ""

@@ -14,18 +14,21 @@ const defaultUpgradeRunbook = "rolling_upgrade"
 // UpgradeSchedules are the enabled schedules that install updates on a cluster.
 func UpgradeSchedules(doc *runbooks.Document, cluster string) []runbooks.Schedule {
 	return lists.Filter(doc.Schedules, func(sch runbooks.Schedule) bool {
-		if !sch.Enabled || sch.Drift || sch.Cluster != cluster {
+		onlyCompares := sch.Drift
+		if !sch.Enabled || onlyCompares || sch.Cluster != cluster {
 			return false
 		}
-		_, calls := upgradeCall(doc, sch.Runbook)
-		return calls || isRollingUpgrade(doc, sch.Runbook)
+		_, scriptCallsUpgrade := upgradeCall(doc, sch.Runbook)
+		return scriptCallsUpgrade || isRollingUpgrade(doc, sch.Runbook)
 	})
 }
 
 // isRollingUpgrade reports whether the tasks of a runbook drain nodes and upgrade them.
 func isRollingUpgrade(doc *runbooks.Document, name string) bool {
 	book, _ := doc.Runbook(name)
-	if book == nil { // it is built only when it is named
+	// Some runbooks, such as the built-in ones, get their tasks only when a command selects them. Until then, only their
+	// names and the runbooks that they use are known.
+	if book == nil {
 		return name == defaultUpgradeRunbook || slices.Contains(runbookInfo(doc, name).Uses, defaultUpgradeRunbook)
 	}
 	modules := lists.Map(book.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name })

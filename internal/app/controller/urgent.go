@@ -82,7 +82,7 @@ func checkWritable(dir string) error {
 // loadToRun is like Load, but an urgent runbook continues without the notify blocks whose secrets are missing, and if
 // necessary without the gate blocks. A UPS daemon passes no environment variables.
 func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Document, error) {
-	doc, problems, err := c.Read(ctx, r, true)
+	doc, problems, err := c.Read(ctx, r, WithSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 
 // loadUrgent is nil unless the files have no error and the runbook is urgent.
 func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Document {
-	doc, problems, err := c.Read(ctx, r, true)
+	doc, problems, err := c.Read(ctx, r, WithSecrets)
 	if err != nil || problems.HasErrors() {
 		return nil
 	}

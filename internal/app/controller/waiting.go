@@ -10,13 +10,13 @@ import (
 // These functions help `pxrun approve` to find the runs that wait for an answer, on this controller or on another one.
 
 // SiteToAnswer returns the site whose hosts may have open questions: the one that r names, or else the one in the current
-// folder. The document is nil if there is no such site. It reads no secret.
+// folder. The document is nil if there is no such site. The returned request is r with that site's paths. No secret is read.
 func (c *Controller) SiteToAnswer(ctx context.Context, r Request) (Request, *runbooks.Document) {
 	named := len(r.Files) > 0
 	if _, isSite := runbooks.Peek(r.Paths()); !named && !isSite {
 		return r, nil
 	}
-	doc, problems, err := c.Read(ctx, r, false)
+	doc, problems, err := c.Read(ctx, r, WithoutSecrets)
 	if err != nil || problems.HasErrors() {
 		c.View.Warn("the site cannot be loaded, so its schedules and hosts were not checked for questions. See: pxrun validate")
 		return r, nil
@@ -24,8 +24,11 @@ func (c *Controller) SiteToAnswer(ctx context.Context, r Request) (Request, *run
 	if named {
 		return r, doc
 	}
-	shared := len(doc.Site.Clusters) > 0 || len(doc.Schedules) > 0
-	if !shared || r.Lab != c.IsLabRunning(ctx, doc) { // somebody who works in a lab must not approve a real run by accident
+	mayHaveOtherControllers := len(doc.Site.Clusters) > 0 || len(doc.Schedules) > 0
+	if !mayHaveOtherControllers { // the hosts are not worth a login that the user has not asked for
+		return r, nil
+	}
+	if r.Lab != c.IsLabRunning(ctx, doc) { // somebody who works in a lab must not approve a real run by accident
 		return r, nil
 	}
 	r.Files = r.Paths()
@@ -34,11 +37,8 @@ func (c *Controller) SiteToAnswer(ctx context.Context, r Request) (Request, *run
 
 // WaitingRuns lists the site's runs with an open question, as far as the state folder knows.
 func (c *Controller) WaitingRuns(ctx context.Context, r Request) ([]string, error) {
-	store, err := c.SiteStore(ctx, r)
+	store, err := c.storeWithQuestions(ctx, r)
 	if err != nil {
-		return nil, err
-	}
-	if err := store.AwaitAnnouncedQuestions(ctx); err != nil {
 		return nil, err
 	}
 	return waitingRuns(store)
@@ -47,14 +47,15 @@ func (c *Controller) WaitingRuns(ctx context.Context, r Request) ([]string, erro
 // PullOpenRuns copies the unfinished runs of other controllers into the state folder.
 func (c *Controller) PullOpenRuns(ctx context.Context, r Request) error {
 	return c.withSession(ctx, r, func(s *session) error {
-		return c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), func(string) bool { return false }))
+		noFurtherRuns := matchRunIDs() // pullRecords always copies the unfinished runs
+		return c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), noFurtherRuns))
 	})
 }
 
 func waitingRuns(store *journal.Store) (waiting []string, err error) {
 	runs, err := store.List()
 	for _, r := range runs {
-		if _, waits := store.Waiting(r.ID); waits && store.InScope(r.ID) {
+		if _, waits := store.Waiting(r.ID); waits && store.InScope(r.ID) { // the scope excludes other sites' runs
 			waiting = append(waiting, r.ID)
 		}
 	}

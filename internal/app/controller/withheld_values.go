@@ -14,44 +14,59 @@ import (
 // A resume repeats the recorded command line of its run, but the user must supply two kinds of options again.
 // journal.Meta.Withheld lists sensitive options whose values were never stored, such as "--var password".
 // Meta.Unconfirmed lists options that came from a node and could read files or run programs on this machine.
+// An entry is a flag and its value. The constants such as flagVar include the space between the two.
 
-// askForWithheldValues asks for the sensitive values that the record of a run lacks, and refuses if r lacks anything else that only the user can give.
-func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (Request, error) {
-	// Arguments from a schedule (SpareArguments) or the environment only fill gaps, and never replace recorded values.
-	missing := slices.Concat(m.Withheld, m.Unconfirmed)
+// askForWithheldValues completes r with the options that the record of a run cannot supply, or fails if one stays missing.
+func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (_ Request, err error) {
+	r = c.withSpareArguments(r, slices.Concat(m.Withheld, m.Unconfirmed))
+	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.hasValueFor); len(open) > 0 {
+		return r, unconfirmedOptionsError(m, open)
+	}
+	for _, entry := range m.Withheld {
+		if r, err = c.askForWithheldValue(ctx, r, m.ID, entry); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+// withSpareArguments fills the missing entries from a schedule's arguments or the environment. It replaces no recorded value.
+func (c *Controller) withSpareArguments(r Request, missing []string) Request {
 	for _, arg := range slices.Concat(r.SpareArguments, c.environmentArguments()) {
 		onlyThisArg := Request{Arguments: []string{arg}}
 		if slices.ContainsFunc(missing, onlyThisArg.hasValueFor) {
 			r.Arguments = append([]string{arg}, r.Arguments...)
 		}
 	}
-	if open := slices.DeleteFunc(slices.Clone(m.Unconfirmed), r.hasValueFor); len(open) > 0 {
-		return r, unconfirmedOptionsError(m, open)
+	return r
+}
+
+// askForWithheldValue prompts for one sensitive value and adds it to r, unless the value has another source.
+func (c *Controller) askForWithheldValue(ctx context.Context, r Request, run, entry string) (Request, error) {
+	_, name, _ := strings.Cut(entry, " ")
+	isVar := strings.HasPrefix(entry, flagVar)
+	inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
+	canAsk := c.AskSecret != nil
+	switch {
+	case entry == secretScriptArgsEntry: // an argument of `pxrun run` that has no name to ask for
+		return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", run)
+	case r.hasValueFor(entry), isVar && inEnviron:
+		return r, nil
+	case isVar && (len(r.VarFiles) > 0 || !canAsk): // a file or a default may have the value; if not, loading the site fails
+		c.View.Warn(fmt.Sprintf(
+			"run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", run, entry))
+		return r, nil
+	case !canAsk:
+		return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nSpecify the argument again: %s=...", run, entry)
 	}
-	for _, entry := range m.Withheld {
-		_, name, _ := strings.Cut(entry, " ")
-		isVar := strings.HasPrefix(entry, flagVar)
-		inEnviron := slices.ContainsFunc(c.Environ, func(v string) bool { return assignedName(v) == "PXRUN_VAR_"+name })
-		switch {
-		case entry == secretScriptArgsEntry:
-			return r, Invalid("the script of run %s was given a secret, which is not recorded: start the script again instead of resuming", m.ID)
-		case r.hasValueFor(entry), isVar && inEnviron:
-			continue
-		case isVar && (len(r.VarFiles) > 0 || c.AskSecret == nil): // loading reports a variable without a value
-			c.View.Warn(fmt.Sprintf("run %s was given %s, which is sensitive and not recorded: its value now comes from a variable file or its default", m.ID, entry))
-			continue
-		case c.AskSecret == nil:
-			return r, Invalid("run %s was given a sensitive argument, which is not recorded.\nSpecify the argument again: %s=...", m.ID, entry)
-		}
-		value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not recorded): ", entry))
-		if err != nil {
-			return r, err
-		}
-		if isVar {
-			r.Vars = append(slices.Clone(r.Vars), name+"="+value)
-		} else {
-			r.Arguments = append(slices.Clone(r.Arguments), name+"="+value)
-		}
+	value, err := c.AskSecret(ctx, fmt.Sprintf("Value of %s (sensitive, not recorded): ", entry))
+	if err != nil {
+		return r, err
+	}
+	if isVar {
+		r.Vars = append(slices.Clone(r.Vars), name+"="+value)
+	} else {
+		r.Arguments = append(slices.Clone(r.Arguments), name+"="+value)
 	}
 	return r, nil
 }

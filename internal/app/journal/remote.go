@@ -88,3 +88,6 @@ func (s *Store) Import(m Meta, lines []byte, h event.History) (err error) {
 	}
 	return s.writeMeta(m)
 }
+
+// BeganHere reports whether the run was started with this state folder. The record of any other run came from the nodes.
+func (m Meta) BeganHere() bool { return m.Holder == "" }

@@ -34,12 +34,15 @@ const (
 type Hold struct {
 	Cause  Cause
 	Reason string
-	// Blocker is the schedule of the cluster that causes the hold. Of is the schedule that has to wait.
+	// Blocker is the schedule of the cluster that causes the hold. Blocked is the schedule that has to wait.
 	Blocker, Blocked Schedule
 	Incidents        []incident.Incident
 	// Accept are the problems of an unhealthy cluster, if accepting them ends the hold.
 	Accept []string
 }
+
+// Exists reports whether h is a hold, and not the zero value.
+func (h Hold) Exists() bool { return h.Cause != NoHold }
 
 // Has reports whether the cluster has already installed the update of a round.
 func (m Member) Has(round int) bool {

@@ -49,9 +49,9 @@ type Member struct {
 	// HealthProblem describes the cluster's health problem. Stale is why its package versions do not count as tested. Both are
 	// set only for clusters that others wait for.
 	HealthProblem, Stale string
-	// Accept are the problems behind Unwell, if all of them can be accepted.
+	// Accept are the problems behind HealthProblem, if all of them can be accepted.
 	Accept []string
-	// Incidents occurred since the cluster's upgrade in round number Soak. Stopped lists the incidents that stopped an
+	// Incidents occurred since the cluster's upgrade in round number SoakRound. StoppingIncidents lists the incidents that stopped an
 	// upgrade halfway.
 	Incidents, StoppingIncidents []incident.Incident
 	SoakRound                    int
@@ -60,6 +60,9 @@ type Member struct {
 	// Approved is from Board.Approved.
 	Approved map[string]string
 }
+
+// LastRunSucceeded reports whether the cluster has had a successful run, and no failure or new round since.
+func (m Member) LastRunSucceeded() bool { return m.Green != nil }
 
 // Rollout has the clusters of one upgrade, in the order of their waves.
 type Rollout []Member
@@ -174,10 +177,13 @@ type Admission struct {
 	// Round is the number of the round that the cluster would enter.
 	Round int
 	Hold  Hold
-	// WaitsForRuns is true if the cluster only waits for runs in progress. Until is the end of the soak that it waits for.
+	// WaitsForRuns is true if the cluster only waits for runs in progress. SoakEnd is the end of the soak that it waits for.
 	WaitsForRuns bool
 	SoakEnd      time.Time
 }
+
+// Admitted reports whether the cluster may start now.
+func (t Admission) Admitted() bool { return t.Reason == "" }
 
 // Held reports whether a person must act.
 func (t Admission) Held() bool { return t.Hold.Cause != NoHold }

@@ -28,7 +28,8 @@ func (s *Scheduler) Advice(rollout schedule.Rollout, hold schedule.Hold) []strin
 	case schedule.Unreadable:
 		unreadable := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == hold.Blocker.Cluster })
 		readError := unreadable.ReadError
-		return []string{readError, "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster), s.skipClusterAdvice(rollout, hold)}
+		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster)
+		return []string{readError, statusAdvice, s.skipClusterAdvice(rollout, hold)}
 	case schedule.Unhealthy:
 		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster)
 		return slices.Concat([]string{statusAdvice}, s.acceptanceAdvice(hold), []string{s.untestedUpgradeAdvice(hold.Blocked)})

@@ -11,7 +11,7 @@ import (
 )
 
 // An after block makes a schedule follow another schedule, its predecessor. For example, production is upgraded only
-// when the test cluster's last upgrade has succeeded (Entry.Green is set), a waiting period has passed, and the test
+// when the test cluster's last upgrade has succeeded, a waiting period has passed, and the test
 // cluster has had no incident, such as a crashed guest. This file checks these conditions before a run.
 
 // checkAfterBlock returns the reason why the schedule's after block prevents a run, or "", and the notification event
@@ -33,29 +33,31 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	defer predecessor.board.Close()
 	state := predecessor.readMember(ctx)
 	switch {
-	case state.ReadError != "": // its board cannot be read
+	case state.ReadError != "":
 		return "schedule " + state.Name + ": " + state.ReadError, event.MomentAttention
 	case state.Claim != nil:
 		return "the last run of schedule " + state.Name + " has not finished", event.MomentAttention
-	case state.Green == nil:
+	case !state.LastRunSucceeded():
 		return "schedule " + state.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
 	}
+	successes := *state.Green // since when the predecessor's runs have succeeded, and with which package versions
+	waitingPeriodEnd := w.sch.Ready(successes)
 	record, err := w.holdOnIncidents(ctx, predecessor, state)
 	switch {
 	case err != nil:
 		return "schedule " + state.Name + ": " + err.Error(), event.MomentAttention
-	case w.afterHold.Cause != schedule.NoHold:
+	case w.afterHold.Exists():
 		return w.afterHold.Reason, event.MomentAttention
-	case state.Now.Before(w.sch.Ready(*state.Green)):
+	case state.Now.Before(waitingPeriodEnd):
 		w.inWaitingPeriod = true
 		return fmt.Sprintf("the waiting period after schedule %s has not ended; it started %s",
-			state.Name, w.sch.Stamp(state.Green.Since)), event.MomentSkipped
+			state.Name, w.sch.Stamp(successes.Since)), event.MomentSkipped
 	case !w.sch.After.SameVersions: // any versions may be installed
-	case state.Green.Versions == "":
+	case successes.Versions == "":
 		return "the last run of schedule " + state.Name + " recorded no package versions; its next run will record them",
 			event.MomentAttention
 	default:
-		if w.tested, err = w.testedVersions(ctx, predecessor, *state.Green, record); err != nil {
+		if w.tested, err = w.testedVersions(ctx, predecessor, successes, record); err != nil {
 			return err.Error(), event.MomentAttention
 		}
 	}
@@ -65,21 +67,24 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 // holdOnIncidents sets w.afterHold if the predecessor's cluster has had incidents with an update that the worker's
 // cluster still lacks. It returns the record of the predecessor's last upgrade.
 func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state schedule.Member) (soak.Record, error) {
-	if !waitsForSoakOf(w.sch, predecessor.sch) {
+	if !waitsForSoakOf(w.sch, predecessor.sch) { // both use the same cluster, or one only checks for drift
 		return soak.Record{}, nil
 	}
+	// With readWrite, the reads also store what they find on the predecessor's cluster, for later checks.
 	record, err := predecessor.readSoakRecord(ctx, state, readWrite)
 	if err != nil {
 		return record, err
 	}
-	current := record
-	if w.hasFollowed(ctx, w.sch, record) { // this cluster already has that update, so its incidents no longer block
-		current = soak.Record{Accepted: record.Accepted}
+	blocking := record
+	if w.hasFollowed(ctx, w.sch, record) {
+		// This cluster already has that update, so its incidents no longer block. Those that have stopped a newer upgrade
+		// of the predecessor halfway still do, unless they are accepted.
+		blocking = soak.Record{Accepted: record.Accepted}
 	}
 	policy := w.incidentPolicy(state.Cluster, w.sch)
-	found := predecessor.incidentsSinceUpgrade(ctx, state, current, readWrite)
+	found := predecessor.incidentsSinceUpgrade(ctx, state, blocking, readWrite)
 	const storeOnCluster = true
-	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, current, found, policy, storeOnCluster)
+	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, blocking, found, policy, storeOnCluster)
 	if open := slices.Concat(sinceUpgrade, duringUpgrade); len(open) > 0 {
 		w.afterHold = schedule.IncidentHold(state.Cluster, open)
 		w.afterHold.Blocker, w.afterHold.Blocked = predecessor.sch, w.sch

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -38,7 +39,7 @@ func (w *worker) testedVersions(
 
 // installsExactly reports whether the schedule's runbook upgrades with a module that keeps to the tested versions.
 func (w *worker) installsExactly(ctx context.Context) bool {
-	doc, problems, err := w.controller.Read(ctx, w.Request(w.sch), false)
+	doc, problems, err := w.controller.Read(ctx, w.Request(w.sch), controller.WithoutSecrets)
 	if err != nil || problems.HasErrors() {
 		return false
 	}

@@ -72,7 +72,7 @@ func Check(ctx context.Context, c *controller.Controller, site controller.Reques
 	for _, sch := range enabled {
 		withSecrets.SecretsOf = append(withSecrets.SecretsOf, sch.Runbook)
 	}
-	if _, err := c.Load(ctx, withSecrets, true); err != nil {
+	if _, err := c.Load(ctx, withSecrets, controller.WithSecrets); err != nil {
 		return append(all, Finding{CheckFailed, "secrets", "a scheduled run on this machine cannot read some secrets; the error below has the cause",
 			"each controller needs every secret in a file that this user can read. Copy a missing file to this machine, " +
 				"or keep it in /etc/pve/priv, which all nodes share. For a secret from a prompt or an environment variable, " +

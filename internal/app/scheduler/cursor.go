@@ -27,15 +27,16 @@ type cursor struct {
 	Settled time.Time `json:"settled"`
 	// NotBefore is the time of the next check of the pending run.
 	NotBefore time.Time `json:"not_before,omitzero"`
-	// Description is the runbook, cluster and arguments at the last check. A change needs a new approval, and so
-	// causes a check at once.
+	// Description is the runbook, cluster and arguments (Schedule.Terms) at the last check. A change needs a new approval,
+	// and so causes a check at once.
 	Description string `json:"terms,omitempty"`
-	// Settings is a hash of the settings at the last tick that awaited an approved run. A change also causes
-	// a check at once.
+	// Settings is a hash of the site's settings that an approval covers. It is updated between the request for approval and
+	// the due time. A change also causes a check at once.
 	Settings string `json:"settings,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
-	// SawRunInProgress says that the cluster had a scheduled run when the board was last read. That run may reboot the only node.
+	// SawRunInProgress says that the cluster had a scheduled run when the board was last read. That run may reboot the only
+	// node, so an unreachable board is not reported at once.
 	SawRunInProgress bool `json:"claimed,omitempty"`
 	// Orphan is true if an earlier run may still need a takeover: the timing changed while a run was pending, or this
 	// machine first saw the schedule shortly after a due time.
@@ -65,8 +66,8 @@ func loadOrCreateCursor(dir string, sch schedule.Schedule, now time.Time) (curso
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return c, err
 	}
-	maxAhead := time.Hour // a cursor further in the future was written while the clock was wrong
-	if sch.Approval != nil {
+	maxAhead := time.Hour    // a cursor further in the future was written while the clock was wrong
+	if sch.Approval != nil { // a run can be rejected, and thus settled, that long before it is due
 		maxAhead += sch.Approval.Before
 	}
 	parsed := json.Unmarshal(text, &c) == nil
@@ -87,7 +88,7 @@ func loadOrCreateCursor(dir string, sch schedule.Schedule, now time.Time) (curso
 // never started.
 func (c *cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
 	due, ok := sch.Pending(c.Settled, now)
-	if !ok && c.Orphan && !isWeeklyDigestJob(sch) {
+	if !ok && c.Orphan && !isWeeklyDigestJob(sch) { // the weekly summary message has no run to take over
 		return time.Time{}, true
 	}
 	return due, ok

@@ -17,9 +17,9 @@ import (
 // continues.
 func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Decision, error) {
 	done, later := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
-	// A claim also expires if its holder is alive but cannot write the board, for example without quorum. So a takeover
-	// first waits once while the board is reachable, unless the holder has given the claim up.
-	holderCouldRenew := false
+	// A claim also expires if its holder is alive but cannot write the board, for example without quorum. So the holder gets
+	// a chance to renew it: a takeover needs two successful reads in a row, unless the holder has given the claim up.
+	successfulReads := 0
 	began := w.controller.Now()
 	for {
 		decision, err := w.decideOnBoard(ctx, due)
@@ -34,9 +34,10 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 					return later, err
 				}
 			}
-			holderCouldRenew = false
+			successfulReads = 0
 			continue
 		}
+		successfulReads++
 		w.failingSince = time.Time{} // the board is reachable
 
 		pause := pollInterval
@@ -45,7 +46,7 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 			return decision, nil
 		case schedule.Drop: // the run is recorded as skipped or missed
 			return done, nil
-		case schedule.Ask: // an approval was requested
+		case schedule.Ask: // the schedule needs a person's approval for each run, which was just requested
 			w.outbox.ReportUnreadable() // warns of notify blocks that get no message, because their secret cannot be read
 			return decision, nil
 		case schedule.Start: // this process has the claim
@@ -53,17 +54,18 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 			return later, w.runClaim(ctx, decision.Claim) // the next tick reads on the board whether the run has an outcome
 		case schedule.Watch: // another process's claim may expire soon
 		case schedule.Recover: // another process's claim has expired
-			if holderCouldRenew || decision.Claim.HandedOver {
-				claim, err := w.takeOver(ctx, decision.Claim)
-				if claim != nil {
-					return later, w.runClaim(ctx, *claim)
-				}
-				if err != nil {
-					return later, err
-				}
-			} else {
+			if successfulReads < 2 && !decision.Claim.HandedOver {
 				pause = schedule.RenewEvery
+				break
 			}
+			claim, err := w.takeOver(ctx, decision.Claim)
+			if claim != nil {
+				return later, w.runClaim(ctx, *claim)
+			}
+			if err != nil {
+				return later, err
+			}
+			// The run is still alive, has ended, or went to another controller. The next decision shows which.
 		}
 
 		if w.controller.Now().Sub(began) > pollLimit {
@@ -72,7 +74,6 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 		if err := wait.Sleep(ctx, pause); err != nil {
 			return later, err
 		}
-		holderCouldRenew = true
 	}
 }
 
@@ -93,11 +94,12 @@ func (w *worker) decideOnBoard(ctx context.Context, due time.Time) (decision sch
 		// A read-only drift check gives way to other runs. That is normal, and needs no message.
 		driftCheckYielded := w.sch.Drift && decision.Outcome.Status == schedule.LeftOut
 		if decision.Action == schedule.Ask {
-			w.requestApproval(entry, decision.Changed, post)
+			editedSinceLastRequest := decision.Changed
+			w.requestApproval(entry, editedSinceLastRequest, post)
 		} else if decision.Action == schedule.Drop && !driftCheckYielded {
-			post(w.outcomeMessage(decision.Outcome, ""))
+			post(w.outcomeMessage(decision.Outcome, eventByStatus))
 		}
-		w.sawRunInProgress = b.Busy(now) != "" // remembers that a run is in progress, in case the board becomes unreachable
+		w.sawRunInProgress = b.Busy(now) != "" // in case the board becomes unreachable
 		return nil
 	})
 	return decision, err

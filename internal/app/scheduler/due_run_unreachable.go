@@ -7,10 +7,13 @@ import (
 
 // A due run cannot be claimed while its cluster's board is unreachable. This file decides what happens then:
 //
-//  1. While the run can still start on time, each tick of the timer tries again. After a delay of pollLimit, the user
+//  1. While the run can still start on time, each tick of the timer tries again. After a delay of unreachableGrace, the user
 //     is notified that the run's state is unknown (reportUnknown).
 //  2. If the run is late but the failure is new, this process keeps trying, because its machine may have just booted.
 //  3. Otherwise the user is notified, and the run is given up, unless the schedule catches up on late runs.
+
+// unreachableGrace is the few minutes for which an unreachable board may be due to a reboot.
+const unreachableGrace = pollLimit
 
 // boardRetry says when to try an unreachable board again for one due run.
 type boardRetry int
@@ -34,20 +37,19 @@ func (w *worker) handleUnreachableBoard(ctx context.Context, due time.Time, caus
 		return boardRetryNextTick
 	}
 	failingFor := now.Sub(w.failingSince)
-	mayStillStart := !w.sch.TooLate(due, now)
+	mayStillStart := !w.sch.TooLate(due, now) // for a schedule that catches up, this stays true after LatestStart
 
-	if onTime := mayStillStart && now.Before(w.sch.LatestStart(due)); onTime {
+	if onTime := mayStillStart && now.Before(w.sch.LatestStart(due)); onTime { // case 1
 		delayedFor := min(now.Sub(due), failingFor)
-		runWasInProgress := w.sawRunInProgress // at the last contact; that run may be rebooting the only node
-		if !runWasInProgress && delayedFor >= pollLimit {
+		if !w.sawRunInProgress && delayedFor >= unreachableGrace { // a run in progress may be rebooting the only node
 			w.reportUnknown(due, cause)
 		}
 		return boardRetryNextTick
 	}
-	if failingFor < pollLimit {
+	if failingFor < unreachableGrace { // case 2
 		return boardRetrySoon
 	}
-	w.reportUnknown(due, cause)
+	w.reportUnknown(due, cause) // case 3
 	if mayStillStart {
 		return boardRetryNextTick
 	}

@@ -20,9 +20,10 @@ import (
 // the schedules that this machine remembers (a schedule.Memory for each, which is Active if the schedule had an
 // upcoming run at the last tick).
 //
-// A schedule that has disappeared may only have been renamed. Its successor, a new schedule that does the same work,
-// then continues its count of unsuccessful runs. New schedules that may be the renamed one are its heirs: they record
-// the former name, so that a pause under that name still applies.
+// A schedule that has disappeared may only have been renamed. Two things then pass to new schedules:
+//
+//   - The count of unsuccessful runs goes to its successor: the first new schedule with the same runbook and cluster.
+//   - A pause goes to all of its heirs: every new schedule that might be the renamed one. Heirs record the former name.
 
 // reportGone sends one message for each schedule that was removed or disabled, unless it has a successor. Call it
 // before keepLastGood replaces the copy of the previous files, which sendGone may need.
@@ -30,24 +31,25 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 	for _, name := range s.controller.RememberedSchedules(s.siteRequest) {
 		memory := s.controller.ScheduleMemory(s.siteRequest, name)
 		present := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool {
-			return d.Name == name && d.Continues(memory, s.controller.Now())
+			return d.Name == name && d.Continues(memory, s.controller.Now()) // still enabled, on the same cluster
 		})
 		if present || !memory.Active {
 			continue
 		}
-		heirs := s.pauseInheritors(name, memory)
+		heirs := s.heirsOf(name, memory)
 		var failed error
-		if next, renamed := s.successorOf(memory); !renamed {
+		if next, hasSuccessor := s.successorOf(memory); !hasSuccessor {
 			failed = s.sendGone(ctx, name, memory, heirs)
 		} else { // the count continues under the new name
-			memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC() // the board may have an old count for that name
+			// Runs count only from the time Enabled, so that an old entry of the new name on the board adds no lost runs.
+			memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC()
 			failed = s.controller.SaveScheduleMemory(s.siteRequest, next.Name, memory)
 		}
 		for _, heir := range heirs {
 			err = errors.Join(err, s.saveFormerName(heir, name, memory))
 		}
 		// After a failure the memory stays active for a while, so that the next ticks try again.
-		memory.Missing = cmp.Or(memory.Missing, s.controller.Now())
+		memory.Missing = cmp.Or(memory.Missing, s.controller.Now()) // the time when it was first found missing
 		memory.Active = failed != nil && s.controller.Now().Sub(memory.Missing) < brokenRetry
 		err = errors.Join(err, failed, s.controller.SaveScheduleMemory(s.siteRequest, name, memory))
 	}
@@ -56,23 +58,28 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 
 func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
 	return lists.Find(s.doc.Schedules, func(d runbooks.Schedule) bool {
-		return d.Replaces(old) && !s.controller.ScheduleMemory(s.siteRequest, d.Name).Active
+		return d.Replaces(old) && s.isNewSchedule(d.Name) // Replaces compares the work, and ignores the names
 	})
 }
 
-// pauseInheritors returns the heirs of a schedule that has just left the site. If no new schedule has the same
+// isNewSchedule reports whether the last tick knew no active schedule with this name.
+func (s *Scheduler) isNewSchedule(name string) bool {
+	return !s.controller.ScheduleMemory(s.siteRequest, name).Active
+}
+
+// heirsOf returns the heirs of a schedule that has just left the site. If no new schedule has the same
 // runbook, the runbook may have been renamed too, so all new schedules of the cluster count.
-func (s *Scheduler) pauseInheritors(name string, old schedule.Memory) (heirs []string) {
+func (s *Scheduler) heirsOf(name string, old schedule.Memory) (heirs []string) {
 	if s.hasSchedule(name, old.Cluster) {
 		return nil
 	}
-	_, keepsRunbook := s.successorOf(old)
+	_, hasSuccessor := s.successorOf(old)
 	for _, d := range s.doc.Schedules {
 		similar := d.Enabled && d.Cluster == old.Cluster && d.Drift == old.Drift
-		if !similar || s.controller.ScheduleMemory(s.siteRequest, d.Name).Active {
+		if !similar || !s.isNewSchedule(d.Name) {
 			continue
 		}
-		if d.Replaces(old) || (!keepsRunbook && !s.replacesAnother(d)) {
+		if d.Replaces(old) || (!hasSuccessor && !s.replacesAnother(d)) {
 			heirs = append(heirs, d.Name)
 		}
 	}
@@ -117,11 +124,13 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, memory schedule.M
 		m.Body += "\nIf the schedule was paused, the pause now applies to: " + strings.Join(heirs, ", ")
 	}
 	if len(s.doc.Notifies) > 0 {
-		box := schedule.Schedule{Name: name}
-		if len(s.hosts(memory.Cluster)) > 0 {
-			box.Cluster = memory.Cluster
+		// A worker for the removed schedule provides its cluster's outbox. If the cluster was removed too, nothing would
+		// flush that outbox, so the one for hosts without a cluster is used.
+		removed := schedule.Schedule{Name: name}
+		if clusterExists := len(s.hosts(memory.Cluster)) > 0; clusterExists {
+			removed.Cluster = memory.Cluster
 		}
-		s.newWorker(box, nil).postLocally(m)
+		s.newWorker(removed, nil).postLocally(m)
 		return nil
 	}
 	dir, err := s.createStateFolder()

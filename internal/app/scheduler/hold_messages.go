@@ -54,12 +54,11 @@ func (s *Scheduler) explainHold(rollout schedule.Rollout, hold schedule.Hold) st
 	return strings.Join(lines, "\n")
 }
 
-// heldMessage builds the notification that this wave and all later waves are on hold. w.skippedByWave has the hold that
-// has kept the worker's run from starting.
-func (w *worker) heldMessage(o schedule.Outcome) notify.Message {
+// heldMessage builds the notification that this wave and all later waves are on hold.
+func (w *worker) heldMessage(o schedule.Outcome, rollout schedule.Rollout, hold schedule.Hold) notify.Message {
 	lines := slices.Concat(
 		[]string{"Wave " + w.sch.Wave.Name + " and all later waves are on hold: " + o.Reason + "."},
-		w.Advice(w.skippedByWave.rollout, w.skippedByWave.Hold),
+		w.Advice(rollout, hold),
 	)
 	name := w.sch.Family
 	if hasScheduleBlock := slices.Contains(w.Families(), name); hasScheduleBlock { // `pxrun apply` runs waves without one

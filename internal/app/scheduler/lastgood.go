@@ -101,7 +101,7 @@ func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.Message) error {
 	r := s.siteRequest
 	r.Files, r.Unsaved, r.SecretsOf = slices.Sorted(maps.Keys(good.Files)), good.Files, []string{}
-	doc, _, err := s.controller.Read(ctx, r, true) // a calendar or a script may be what is broken: only the notify blocks matter
+	doc, _, err := s.controller.Read(ctx, r, controller.WithSecrets) // only the notify blocks need to be valid
 	if err != nil {
 		return err
 	}

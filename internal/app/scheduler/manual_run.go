@@ -18,7 +18,8 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 	if err != nil {
 		return err
 	}
-	if !s.siteRequest.AutoApprove && s.controller.Prompter == nil && !sch.Drift {
+	isDriftCheck := sch.Drift // it only plans, and reports the differences
+	if !s.siteRequest.AutoApprove && s.controller.Prompter == nil && !isDriftCheck {
 		return controller.Invalid("no terminal to ask for approval.\nUse --auto-approve")
 	}
 	w := s.newWorker(sch, signals)
@@ -28,14 +29,7 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		return refused("schedule %s may not start: %s\nOverride: --force", name, reason)
 	}
 	if !force {
-		if sch.After != nil {
-			s.refreshOutcomeOf(ctx, sch.After.Schedule)
-		}
-		reason, _ := w.checkAfterBlock(ctx)
-		if w.afterHold.Cause != schedule.NoHold {
-			reason = s.explainHold(nil, w.afterHold)
-		}
-		if reason != "" {
+		if reason := w.whyPredecessorBlocks(ctx); reason != "" {
 			return refuseStart(reason)
 		}
 	}
@@ -48,25 +42,44 @@ func (s *Scheduler) Run(ctx context.Context, name string, force bool, signals *c
 		if reason := sch.Blocked(entry, now); reason != "" && !force {
 			return refuseStart(reason)
 		}
-		if expired := entry.Claim; expired != nil {
+		if expired := entry.Claim; expired != nil { // a live claim would have made the board busy
 			entry.Settle(schedule.Outcome{Firing: expired.Firing, Ended: now, Status: schedule.Interrupted, Reason: expired.Controller + " stopped"})
 		}
-		claim = entry.Take(schedule.Claim{Firing: schedule.Firing{Due: now, StartedBy: s.controller.Owner}, Deadline: sch.Deadline(now, now)}, now, s.claimant)
+		due := now
+		manualRun := schedule.Firing{Due: due, StartedBy: s.controller.Owner}
+		claim = entry.Take(schedule.Claim{Firing: manualRun, Deadline: sch.Deadline(due, now)}, now, s.claimant)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if sch.Drift { // a run sends its own messages; those of a comparison would wait for a tick
+	if isDriftCheck { // unlike a run, it only queues its messages, and there may be no timer to send them
 		defer w.outbox.Flush(ctx)
 	}
-	switch err := w.runClaim(ctx, claim); {
-	case err != nil || w.skippedByWave == nil:
+	if err := w.runClaim(ctx, claim); err != nil {
 		return err
-	case w.skippedByWave.Held():
-		return refuseStart(s.explainHold(w.skippedByWave.rollout, w.skippedByWave.Hold))
 	}
-	return refuseStart(w.skippedByWave.Reason)
+	skip := w.skippedByWave // runClaim sets it if the waves did not let the run start
+	if skip == nil {
+		return nil
+	}
+	if skip.Held() { // a person must act, so add advice
+		return refuseStart(s.explainHold(skip.rollout, skip.Hold))
+	}
+	return refuseStart(skip.Reason)
+}
+
+// whyPredecessorBlocks returns the reason why the schedule's `after` block prevents a run, or "".
+func (w *worker) whyPredecessorBlocks(ctx context.Context) string {
+	if w.sch.After != nil {
+		w.refreshOutcomeOf(ctx, w.sch.After.Schedule)
+	}
+	reason, _ := w.checkAfterBlock(ctx) // also sets w.afterHold if the reason is an incident
+	if w.afterHold.Exists() {
+		var noWaves schedule.Rollout
+		return w.explainHold(noWaves, w.afterHold) // the same reason, with advice
+	}
+	return reason
 }
 
 func refused(format string, args ...any) error {

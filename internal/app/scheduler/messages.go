@@ -63,6 +63,9 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 	}
 }
 
+// eventByStatus makes outcomeMessage choose the notification event from the outcome's status.
+const eventByStatus = ""
+
 // outcomeMessage builds the notification for an outcome that no run has reported. moment is the notification event; ""
 // selects it by the status.
 func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.Message {
@@ -95,7 +98,7 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 
 // adviceToStart ends the sentence about a run that has not started, and says how to start it.
 func (w *worker) adviceToStart(outcome schedule.Outcome, moment string) string {
-	heldByOtherCluster := w.afterHold.Cause != schedule.NoHold // the schedule follows a cluster that has incidents
+	heldByOtherCluster := w.afterHold.Exists() // the schedule follows a cluster that has incidents
 	stillInSite := w.removalReason == ""
 	switch {
 	case moment == event.MomentAttention && heldByOtherCluster:

@@ -16,12 +16,13 @@ func OpenOrOffline(ctx context.Context, c *controller.Controller, site controlle
 	if cause == nil || ctx.Err() != nil {
 		return s, cause
 	}
-	s, err := Load(ctx, c, site)
-	if err != nil { // the tick reports broken files
+	s, err := Load(ctx, c, site) // unlike Open, it needs neither secrets nor connections
+	if err != nil {              // the files are broken, which the timer's own process reports
 		return nil, cause
 	}
-	site.SecretsOf = []string{}
-	if doc, _, err := c.Read(ctx, site, true); err == nil && doc != nil { // with the secrets that can be read
+	// The notify blocks need their secrets, such as URLs. Read the site again for those, and ignore the secrets that fail.
+	site.SecretsOf = controller.NoRunbooks()
+	if doc, _, err := c.Read(ctx, site, controller.WithSecrets); err == nil && doc != nil {
 		s.doc.Notifies = doc.Notifies
 	}
 	s.net, s.claimant = offline{cause}, schedule.Holder{Controller: c.Owner}

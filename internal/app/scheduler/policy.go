@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -39,7 +40,7 @@ type healthOverrides interface{ HealthOverrides() checks.Overrides }
 // runbook tolerates thus does not block the later waves.
 func (s *Scheduler) healthPolicy(ctx context.Context, sch schedule.Schedule) checks.Policy {
 	policy := s.policy(sch.Cluster)
-	doc, problems, err := s.controller.Read(ctx, s.Request(sch), false)
+	doc, problems, err := s.controller.Read(ctx, s.Request(sch), controller.WithoutSecrets)
 	if err != nil || problems.HasErrors() {
 		return policy
 	}

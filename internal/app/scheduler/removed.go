@@ -34,6 +34,7 @@ func sweepJob(cluster string) schedule.Schedule {
 	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
 }
 
+// sweepJobs returns a sweep for each board. Like outboxes, there is one per cluster, and one for hosts without a cluster.
 func (s *Scheduler) sweepJobs() []schedule.Schedule {
 	return lists.Map(s.outboxJobs(), func(box schedule.Schedule) schedule.Schedule { return sweepJob(box.Cluster) })
 }
@@ -62,15 +63,16 @@ func (s *Scheduler) updateSweeps(dir string, now time.Time) ([]schedule.Schedule
 		if json.Unmarshal(text, &c) != nil || s.hasSchedule(name, c.cluster()) {
 			continue
 		}
-		failed := requestSweep(dir, c.cluster(), now)
-		if failed == nil {
-			failed = removeCursor(dir, name)
+		sweepErr := requestSweep(dir, c.cluster(), now)
+		if sweepErr == nil {
+			sweepErr = removeCursor(dir, name)
 		}
-		err = errors.Join(err, failed)
+		err = errors.Join(err, sweepErr)
 	}
 	return slices.DeleteFunc(s.sweepJobs(), func(sch schedule.Schedule) bool {
-		_, missing := os.Stat(filepath.Join(dir, sch.Name+".json"))
-		return missing != nil || len(s.hosts(sch.Cluster)) == 0
+		_, statErr := os.Stat(filepath.Join(dir, sch.Name+".json"))
+		requested := statErr == nil
+		return !requested || len(s.hosts(sch.Cluster)) == 0
 	}), err
 }
 
@@ -98,12 +100,15 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 		if claim := b.Entry(name).Claim; claim.Abandoned(now) {
 			gone := *w // acts for the removed schedule; with a removalReason, takeOver only records the outcome
 			gone.sch.Name, gone.removalReason = name, "the site of "+w.controller.Owner+" does not have this schedule any more"
-			_, failed := gone.takeOver(ctx, *claim)
-			err = errors.Join(err, failed)
+			_, takeoverErr := gone.takeOver(ctx, *claim)
+			err = errors.Join(err, takeoverErr)
 		}
 	}
-	onlyLocalOutbox := w.outbox.Shared == nil // a flush would not see the messages on the board
-	if onlyLocalOutbox && len(names)+len(b.Outbox.Waiting) > 0 {
+	// Hosts without a cluster use their board only while they have a schedule. Once the last one is removed, a flush no longer
+	// sees the messages on that board.
+	boardIsUnused := w.outbox.Shared == nil
+	mayHaveMessages := len(b.Outbox.Waiting) > 0 || len(names) > 0 // takeOver may have just posted some
+	if boardIsUnused && mayHaveMessages {
 		err = errors.Join(err, w.collectMessages(ctx))
 	}
 	if err != nil || len(names) > 0 {
@@ -112,8 +117,7 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	return removeCursor(dir, w.sch.Name)
 }
 
-// collectMessages moves the board's messages to this machine. Nothing else reads the board of hosts that have lost their
-// last schedule.
+// collectMessages moves the board's messages to this machine's local outbox.
 func (w *worker) collectMessages(ctx context.Context) error {
 	var items []outbox.Item
 	err := w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {

@@ -26,7 +26,7 @@ func (s *Scheduler) Families() (names []string) {
 	return slices.Compact(names)
 }
 
-// ExamineRollout reads how far the waves of a schedule block are, and examines the clusters that others wait for.
+// ExamineRollout is readRollout for a status view. It also checks the upgraded clusters for incidents and health problems.
 func (s *Scheduler) ExamineRollout(ctx context.Context, family string) (schedule.Rollout, error) {
 	members, err := s.Schedules(family)
 	if err != nil {
@@ -44,13 +44,14 @@ func (s *Scheduler) ExamineRollout(ctx context.Context, family string) (schedule
 	return r, nil
 }
 
-// readRollout reads the boards of all clusters in parallel. A manually resumed run counts with its final outcome.
+// readRollout reads the progress of all clusters, including what is known about the unreachable ones.
 func (s *Scheduler) readRollout(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	r := s.readBoards(ctx, members)
 	s.readBegunRounds(ctx, r)
 	return r
 }
 
+// readBoards calls readMember for all clusters in parallel.
 func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	return wait.All(members, maxConnections, func(sch schedule.Schedule) schedule.Member {
 		w := s.newWorker(sch, nil)
@@ -69,11 +70,11 @@ func (w *worker) readMember(ctx context.Context) schedule.Member {
 		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
 		return m
 	}
-	e := b.Entry(w.sch.Name)
+	e := b.Entry(w.sch.Name) // the corrections below change only this copy, not the stored board
 	record := w.readUnfinishedRun(ctx, w.sch, e, now)
 	if o, ok := w.resumedOutcomeWithVersions(ctx, record); ok {
 		e.Amend(o)
-	} else if record != nil && record.State == journal.Running { // its claim may have ended long ago
+	} else if record != nil && record.State == journal.Running { // show it as claimed, although a manual resume has no claim
 		e.Take(schedule.Claim{Firing: schedule.Firing{Run: record.ID}}, now, schedule.Holder{Controller: record.LastBy()})
 	}
 	m.Entry, m.Round, m.Now = *e, b.Round(w.sch.Name), now
@@ -82,7 +83,7 @@ func (w *worker) readMember(ctx context.Context) schedule.Member {
 }
 
 // readBegunRounds finds out which round an unreachable cluster has begun (Member.BegunRound), because the update may be why
-// it is down. Each cluster records that number on the first wave's clusters before it starts.
+// it is down. Each cluster records that number in the first wave's soak records before it starts.
 func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	anyUnreachable := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.ReadError != "" })
 	first, found := lists.Find(r, func(m schedule.Member) bool { return r.InFirstWave(m) && m.ReadError == "" })

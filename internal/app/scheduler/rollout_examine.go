@@ -61,7 +61,7 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mod
 func (w *worker) examineCluster(
 	ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode,
 ) map[string]packages.State {
-	sameOrLaterWaves := r[len(r.EarlierWaves(*m)):]
+	sameOrLaterWaves := r[len(r.EarlierWaves(*m)):] // r is sorted by wave
 	needsUpgrade := func(other schedule.Member) bool { return other.Cluster != m.Cluster && !r.Stage(other).Done() }
 	// Incidents block the same and later waves, so they only matter while one of those clusters needs the upgrade.
 	if m.ReadError != "" || !slices.ContainsFunc(sameOrLaterWaves, needsUpgrade) {
@@ -69,7 +69,8 @@ func (w *worker) examineCluster(
 	}
 	record, err := w.findIncidents(ctx, r, m, mode)
 	if err != nil {
-		m.ReadError, m.BegunRound = oneLine(w.controller.Secrets.Redact(transport.Explain(err))), nil
+		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
+		m.BegunRound = nil // unknown, so the cluster counts as one that may have the update
 		return nil
 	}
 
@@ -84,7 +85,7 @@ func (w *worker) examineCluster(
 	if !r.InFirstWave(*m) {
 		return nil
 	}
-	nodes, stale, err := w.readSoakedPackages(ctx, *m.Green, record)
+	nodes, stale, err := w.readSoakedPackages(ctx, *m.Green, record) // if the packages have changed, nodes is nil and stale says why
 	if err != nil {
 		m.HealthProblem = cmp.Or(m.HealthProblem, "the packages of cluster "+m.Cluster+" cannot be read")
 		return nil
@@ -103,11 +104,14 @@ func (w *worker) findIncidents(
 		return record, err
 	}
 	var found []incident.Incident
-	if r.OthersLackUpdate(*m, record.Round) { // another cluster still lacks that update
+	if r.OthersLackUpdate(*m, record.Round) {
 		found = w.incidentsSinceUpgrade(ctx, *m, record, mode)
 	}
 	m.SoakRound = record.Round
-	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, record, found, w.incidentPolicy(m.Cluster, m.Schedule), mode == readWrite)
+	accepted := w.incidentPolicy(m.Cluster, m.Schedule)
+	storeOnCluster := mode == readWrite
+	// The first list has the incidents since the upgrade, and the second those that have stopped an upgrade halfway.
+	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, record, found, accepted, storeOnCluster)
 	return record, err
 }
 
@@ -115,6 +119,7 @@ func (w *worker) findIncidents(
 const otherClustersTimeout = 2 * time.Minute
 
 // incidentsElsewhere returns the incidents of the other clusters in the same round. A running upgrade calls it.
+// It also blocks the package versions that other clusters have rolled back meanwhile, so that the remaining nodes skip them.
 func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, error) {
 	ctx, cancel := context.WithTimeout(ctx, otherClustersTimeout)
 	defer cancel()
@@ -135,10 +140,11 @@ func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, e
 		other := w.newWorker(m.Schedule, nil)
 		defer other.board.Close()
 		_, err := other.findIncidents(ctx, r, &m, readWrite)
-		return result{m.IncidentsBlocking(own), err} // the incidents that block the worker's cluster
+		return result{m.IncidentsBlocking(own), err}
 	})
 	var found []incident.Incident
-	errs := []error{w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)} // the remaining nodes skip versions that were rolled back meanwhile
+	blockErr := w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)
+	errs := []error{blockErr}
 	for i, checked := range results {
 		found = append(found, checked.found...)
 		if checked.err != nil {

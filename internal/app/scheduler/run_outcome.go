@@ -11,14 +11,16 @@ import (
 // This file writes the end of a claimed run to the board. Three kinds of run need more than their outcome:
 //
 //   - A successful upgrade starts its soak.
-//   - A run that had to wait for other clusters (worker.skippedByWave) may have a problem there to notify.
+//   - A run that was skipped to wait for other clusters (worker.skippedByWave) notifies a hold, which is a wait that only
+//     a person can end, for example after an incident.
 //   - A drift check, which only plans, stores the differences that it has found (worker.driftReport).
 
 // recordOutcome replaces the claim on the board with the outcome of its run (Entry.Settle). notifyEvent is the event to
 // notify, or "" for none. A run that a person has started is not notified, because that person sees the result.
 func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcome schedule.Outcome, notifyEvent string) error {
 	if outcome.Succeeded() && !w.sch.Drift {
-		outcome.Versions = w.beginSoak(ctx, outcome.Run)
+		installedFingerprint := w.beginSoak(ctx, outcome.Run) // of the packages that the soak tests
+		outcome.Versions = installedFingerprint
 		defer w.wakeMonitor() // the job that watches the soak needs the outcome on the board
 	}
 	outcome.Reason = w.controller.Secrets.Redact(outcome.Reason)
@@ -45,16 +47,16 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 	if shouldNotify && err != nil && !errors.Is(err, errClaimLost) { // the board has not stored the message
 		w.postLocally(w.outcomeMessage(outcome, notifyEvent))
 	}
-	// A manual command may have waited unwatched for a soak, until a hold ended the wait. There may be no timer that
-	// would send the message about it.
+	// A manual command that waits for a soak is probably unattended, so recordWaveSkip has posted its hold. Send that message
+	// now, because the site may have no timer.
 	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
 		w.outbox.Flush(ctx)
 	}
 	return err
 }
 
-// recordWaveSkip records that the run was skipped because it had to wait for other clusters. If a person must end
-// that wait (a hold), one cluster notifies it, once for each reason.
+// recordWaveSkip records that the run was skipped because it had to wait for other clusters. A hold may block many
+// clusters, but only the one with reportsHold notifies it, once for each reason.
 func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome schedule.Outcome, post postFunc) {
 	skip := w.skippedByWave
 	isNewReason := b.Entry(w.sch.Name).SettleSkip(outcome)
@@ -63,6 +65,6 @@ func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome
 	}
 	unattended := startedByTimer(claim) || skip.heldDuringSoakWait // nobody watches a command that waits for a soak
 	if skip.reportsHold && unattended {
-		post(w.heldMessage(outcome))
+		post(w.heldMessage(outcome, skip.rollout, skip.Hold))
 	}
 }

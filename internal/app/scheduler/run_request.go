@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// This file hands a claimed run to the controller. startOrResume builds the request with requestForClaim and
+// This file hands a claimed run to the controller. startOrResume (run_start.go) builds the request with requestForClaim and
 // trackStart, and passes it to applyClaimedRun or resumeClaimedRun. These return a claimResult: the outcome for the
 // board, and an event to notify if the run could not do so itself.
 
@@ -27,7 +27,7 @@ func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 	if startedByTimer(claim) {
 		r.Schedule = w.sch.Name
 		r.AutoApprove = true
-		r.Firing = w.messageIDPrefix(claim.Due)
+		r.Firing = w.messageIDPrefix(claim.Due) // all controllers give this run's messages the same IDs, which prevents duplicates
 		r.FailedBefore = claim.AfterFailure
 		r.Claim = claim.Token
 	}
@@ -37,10 +37,10 @@ func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 // startProgress is what the controller's callbacks have reported about the start of a run.
 type startProgress struct {
 	started    bool                // the plan was approved in time
-	otherLease *engine.LockedError // set if another run took the lease while this one was planned
+	otherLease *engine.LockedError // another run took the lease during planning; set by a callback that startNewRun adds
 }
 
-// trackStart sets the callbacks that tie a run to its claim. They fill in the result while the controller works.
+// trackStart sets the callbacks that tie a run to its claim. They use the result while the controller works.
 func (w *worker) trackStart(request *controller.Request, claim schedule.Claim) *startProgress {
 	start := &startProgress{}
 	// The controller calls Starting once the plan is approved. The claim then gets the ID that a takeover would resume.

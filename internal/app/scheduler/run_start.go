@@ -42,7 +42,7 @@ func (w *worker) startOrResume(ctx context.Context, claim schedule.Claim) (claim
 	if w.obeysWaves() {
 		ctx = incident.WithElsewhere(ctx, w.incidentsElsewhere) // lets the run notice incidents on the other clusters
 	}
-	start := w.trackStart(&request, claim)
+	start := w.trackStart(&request, claim) // the controller's callbacks record in start whether the run has begun
 	if err := w.inheritBlockedVersionsFromPredecessor(ctx); err != nil {
 		return unfinishedResult(claim), err
 	}
@@ -61,11 +61,13 @@ func (w *worker) startNewRun(
 ) (claimResult, error) {
 	result := unfinishedResult(claim)
 	if startedByTimer(claim) {
+		// Check 1: the lease.
 		if other := w.findOtherLease(ctx, claim); other != nil {
 			return result, &leaseHeldError{other}
 		}
 		request.Locked = func(other *engine.LockedError) { start.otherLease = other } // it may still be taken during the plan
 
+		// Check 2: the predecessor.
 		w.refreshEarlierOutcomes(ctx, claim, &request)
 		if whyWait, notifyEvent := w.checkAfterBlock(ctx); whyWait != "" {
 			result.Status, result.Reason = event.Skipped, whyWait
@@ -73,6 +75,7 @@ func (w *worker) startNewRun(
 			return result, nil
 		}
 	}
+	// Check 3: the waves. Even a cluster that has to wait inherits their blocked versions.
 	if err := w.prepareNewRun(ctx, claim); err != nil {
 		return result, err
 	}
@@ -85,13 +88,14 @@ func (w *worker) startNewRun(
 	}
 
 	if startedByTimer(claim) {
-		w.ping(ctx, notify.PingStart, w.sch.Terms()) // tells the monitoring service what starts
+		runbookAndArguments := w.sch.Terms()
+		w.ping(ctx, notify.PingStart, runbookAndArguments) // tells the monitoring service what starts
 	}
 	if w.sch.Drift { // the schedule only plans, and reports the differences
 		outcome, err := w.checkDrift(ctx, claim)
 		return claimResult{Outcome: outcome}, err
 	}
-	request.Tested = w.tested // the package versions that the predecessor or the first wave has tested
+	request.Tested = w.tested // from check 2 or 3: the package versions that the predecessor or the first wave has tested
 	return w.applyClaimedRun(ctx, claim, request, start)
 }
 
@@ -100,7 +104,7 @@ func (w *worker) startNewRun(
 func (w *worker) refreshEarlierOutcomes(ctx context.Context, claim schedule.Claim, request *controller.Request) {
 	if claim.AfterFailure {
 		if err := w.refreshOutcome(ctx); err == nil {
-			// This only reads the corrected claim. A lost claim is reported when the run starts.
+			// updateClaimedEntry is used only to read our own, corrected claim. A lost claim is reported when the run starts.
 			_ = w.updateClaimedEntry(ctx, func(e *schedule.Entry, _ time.Time) { request.FailedBefore = e.Claim.AfterFailure })
 		}
 	}
@@ -109,7 +113,8 @@ func (w *worker) refreshEarlierOutcomes(ctx context.Context, claim schedule.Clai
 	}
 }
 
-// prepareNewRun waits until the waves let the cluster start, and closes the soak of its previous upgrade.
+// prepareNewRun closes the soak of the cluster's previous upgrade. With waves, awaitWaveStart does that once the cluster
+// may start, or else sets w.skippedByWave.
 func (w *worker) prepareNewRun(ctx context.Context, claim schedule.Claim) error {
 	if w.obeysWaves() {
 		return w.awaitWaveStart(ctx, claim)

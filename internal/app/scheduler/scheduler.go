@@ -33,7 +33,7 @@ type Scheduler struct {
 
 // Load reads a site, but no secrets. The scheduler cannot connect.
 func Load(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
-	doc, err := c.Load(ctx, site, false)
+	doc, err := c.Load(ctx, site, controller.WithoutSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -42,15 +42,15 @@ func Load(ctx context.Context, c *controller.Controller, site controller.Request
 
 // Open reads a site and prepares its connections. Close must be called.
 func Open(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
-	if _, err := soak.ParseAccepted(site.Arguments); err != nil {
+	if _, err := soak.ParseAccepted(site.Arguments); err != nil { // reject an invalid accept_incidents before anything connects
 		return nil, controller.Invalid("--arg %w", err)
 	}
-	site.SecretsOf = []string{} // each run reads the secrets of its own runbook
-	doc, err := c.Load(ctx, site, true)
+	site.SecretsOf = controller.NoRunbooks() // each run reads the secrets of its own runbook
+	doc, err := c.Load(ctx, site, controller.WithSecrets)
 	if err != nil {
 		return nil, err
 	}
-	for i, d := range doc.Schedules {
+	for i, d := range doc.Schedules { // a renamed schedule needs its former names, under which it may be paused
 		doc.Schedules[i].Formerly = strings.Fields(c.ScheduleMemory(site, d.Name).Formerly)
 	}
 	if site.Lab && !c.IsLabRunning(ctx, doc) {
@@ -60,7 +60,8 @@ func Open(ctx context.Context, c *controller.Controller, site controller.Request
 	if err != nil {
 		return nil, err
 	}
-	return &Scheduler{controller: c, siteRequest: site, doc: doc, net: network, claimant: schedule.Holder{Controller: c.Owner, Token: rand.Text()}}, nil
+	claimant := schedule.Holder{Controller: c.Owner, Token: rand.Text()}
+	return &Scheduler{controller: c, siteRequest: site, doc: doc, net: network, claimant: claimant}, nil
 }
 
 // Close closes the connections of an opened scheduler.
@@ -102,6 +103,7 @@ func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r := s.siteRequest
 	r.Runbook, r.Cluster = sch.Runbook, sch.Cluster
 	if s.manualApplyClusters == nil {
+		// Errors and advice about these arguments must point to the schedule block, not to --arg.
 		r.Arguments, r.ArgumentsInFile = slices.Concat(sch.Arguments, r.Arguments), true
 		r.ArgumentsSchedule = sch.Name
 	}

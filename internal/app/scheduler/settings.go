@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -16,19 +17,26 @@ import (
 // site, such as another hook or argument. The request for approval therefore stores fingerprints (a hash for each
 // setting), which are compared again before the run. With waves, only the first wave asks, and its approval covers the
 // settings of all waves.
+//
+// The board has two forms of them:
+//
+//   - The request has each fingerprint (readApprovalSettings), so that a message can name the edited setting.
+//   - When the first wave starts, one hash per cluster (readSettingsHash) is stored for the later waves.
 
 // readApprovalSettings reads what an approval of the schedule covers. It reads no secrets, and connects to nothing.
 func (s *Scheduler) readApprovalSettings(ctx context.Context, sch schedule.Schedule) *schedule.Settings {
 	settings := &schedule.Settings{Fingerprints: s.readFingerprints(ctx, sch)}
 	for _, other := range s.doc.Schedules {
-		laterWave := sch.Approval != nil && other.Approval == nil && other.Wave != nil
-		if laterWave && other.Family == sch.Family { // the approval of the first wave covers this cluster too
+		laterWave := sch.Approval != nil && other.Approval == nil && other.Wave != nil // only the first wave's schedules have an Approval
+		if laterWave && other.Family == sch.Family {                                   // the approval of the first wave covers this cluster too
 			fingerprints := s.doc.ScheduleSettings(other)
-			fingerprints["arguments"] = other.Terms()
+			fingerprints["arguments"] = other.Terms() // the runbook, cluster and arguments as a text
 			settings.Fingerprints["the settings of cluster "+other.Cluster] = hashOf(fingerprints)
 		}
 	}
-	for _, file := range slices.Concat(s.doc.Names, s.siteRequest.VarFiles) {
+	// A request of an older release has no fingerprints. It is valid only if it is newer than the last edit.
+	siteFiles := s.doc.Names
+	for _, file := range slices.Concat(siteFiles, s.siteRequest.VarFiles) {
 		if info, err := os.Stat(file); err == nil && info.ModTime().After(settings.Edited) {
 			settings.Edited = info.ModTime()
 		}
@@ -38,7 +46,7 @@ func (s *Scheduler) readApprovalSettings(ctx context.Context, sch schedule.Sched
 
 // readFingerprints loads the site as the run would, because only that evaluates the hooks and the arguments.
 func (s *Scheduler) readFingerprints(ctx context.Context, sch schedule.Schedule) map[string]string {
-	doc, problems, err := s.controller.Read(ctx, s.Request(sch), false)
+	doc, problems, err := s.controller.Read(ctx, s.Request(sch), controller.WithoutSecrets)
 	if err != nil || problems.HasErrors() { // the run fails for the same reason, and reports it
 		doc = s.doc
 	}
@@ -76,7 +84,8 @@ func (w *worker) saveApproval(ctx context.Context) error {
 // checkApproval returns a hold, which blocks the run, if the worker's settings differ from the approved ones. A manual
 // start needs no approval.
 func (w *worker) checkApproval(ctx context.Context, r schedule.Rollout) schedule.Hold {
-	if w.selectedClusters != nil || r[0].Approval == nil {
+	startedByPerson := w.selectedClusters != nil
+	if startedByPerson || r[0].Approval == nil {
 		return schedule.Hold{}
 	}
 	return r.ApprovalHold(r[w.memberIndex()], w.readSettingsHash(ctx, w.sch))

@@ -14,12 +14,11 @@ import (
 // The cluster stores a soak.Record, with its state right after the upgrade (the baseline) and the incidents since, such
 // as a crashed guest. beginSoak writes the baseline after a run, and closeSoak deals with the incidents before the next.
 
-// waitsForSoakOf reports whether sch has an after block for first, such that incidents on the cluster of first block
-// sch.
-func waitsForSoakOf(sch, first schedule.Schedule) bool {
-	follows := sch.After != nil && sch.After.Schedule == first.Name
-	bothMakeChanges := !first.Drift && !sch.Drift // a drift check only plans
-	onOtherCluster := first.Cluster != "" && first.Cluster != sch.Cluster
+// waitsForSoakOf reports whether incidents on the cluster of predecessor keep sch from running.
+func waitsForSoakOf(sch, predecessor schedule.Schedule) bool {
+	follows := sch.After != nil && sch.After.Schedule == predecessor.Name
+	bothMakeChanges := !predecessor.Drift && !sch.Drift // a drift check only plans
+	onOtherCluster := predecessor.Cluster != "" && predecessor.Cluster != sch.Cluster
 	return follows && bothMakeChanges && onOtherCluster
 }
 
@@ -71,7 +70,9 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return w.soakStore().Update(ctx, (*soak.Record).ForgetIncidents)
 	}
 	unaccepted := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
-	const includeTemporary = true // the next baseline would treat these faults as older than the update
+	// Faults that may be temporary, such as a silent guest agent, are normally not stored, because each check finds them
+	// again. After the next baseline they would look older than the update, so they are stored now.
+	const includeTemporary = true
 	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(unaccepted, includeTemporary) })
 }
 

@@ -43,7 +43,7 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 	}
 	hold.Blocker = w.sch
 	hold.Blocked = waiting.sch
-	message := waiting.soakAlert(soaking, hold)
+	message := soakAlert(waiting, soaking, hold)
 	message.ID = soakAlertID(hold)
 	err := waiting.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
 		history := b.Entry(waiting.sch.Name).History
@@ -61,15 +61,17 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 	state.AlertIsPermanent = hasPermanentFault(soaking)
 }
 
-// soakAlert builds the message that the worker's schedule is on hold because of the soaking cluster.
-func (w *worker) soakAlert(soaking schedule.Member, hold schedule.Hold) notify.Message {
+// soakAlert builds the message that the schedule of waiting is on hold because of the soaking cluster.
+func soakAlert(waiting *worker, soaking schedule.Member, hold schedule.Hold) notify.Message {
 	r := schedule.Rollout{soaking}
-	if w.sch.Wave != nil {
-		w.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: r} // the input of heldMessage
-		return w.heldMessage(schedule.Outcome{Reason: hold.Reason})
+	if waiting.sch.Wave != nil {
+		// The board update that follows counts skipped runs by this field; see classifySkip.
+		waiting.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: r}
+		return waiting.heldMessage(schedule.Outcome{Reason: hold.Reason}, r, hold)
 	}
-	lines := append([]string{"Schedule " + w.sch.Name + " is on hold: " + hold.Reason + "."}, w.Advice(r, hold)...)
-	return notify.Message{Event: event.MomentAttention, Subject: w.subject("is on hold"), Body: w.controller.Secrets.Redact(strings.Join(lines, "\n"))}
+	lines := append([]string{"Schedule " + waiting.sch.Name + " is on hold: " + hold.Reason + "."}, waiting.Advice(r, hold)...)
+	body := waiting.controller.Secrets.Redact(strings.Join(lines, "\n"))
+	return notify.Message{Event: event.MomentAttention, Subject: waiting.subject("is on hold"), Body: body}
 }
 
 // clearSoakAlert removes the alert of a fault that is over from the sent messages, so that the fault is notified again
@@ -82,6 +84,7 @@ func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
 		st := w.openBoard(sch.Cluster)
 		defer st.Close()
 		_ = st.Update(ctx, func(b *schedule.Board, _ time.Time) error { // an error only suppresses a second alert for the same fault
+			// Sent has a key "ID TARGET" for each target that has received a message.
 			maps.DeleteFunc(b.Outbox.Sent, func(key string, _ time.Time) bool { return strings.HasPrefix(key, state.AlertID+" ") })
 			return nil
 		})

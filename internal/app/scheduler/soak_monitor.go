@@ -39,8 +39,7 @@ type soakMonitorState struct {
 	Until time.Time `json:"until,omitzero"`
 	// RoutineSince is since when every check has found a routine fault.
 	RoutineSince time.Time `json:"routine_since,omitzero"`
-	// AlertID is the ID of the last notification, and Board names the schedule whose board has it. Final is true if the
-	// notified fault is permanent.
+	// These fields describe the last notification. AlertSchedule names the schedule whose board has it.
 	AlertID          string `json:"message,omitempty"`
 	AlertSchedule    string `json:"board,omitempty"`
 	AlertIsPermanent bool   `json:"final,omitempty"`
@@ -75,7 +74,7 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 	if soaking {
 		w.updateSoakAlert(ctx, cluster, &progress.Soak)
 	}
-	pause := reviewEvery
+	pause := reviewEvery // about an hour
 	if upgrading := cluster.Claim.Live(cluster.Now); soaking || upgrading {
 		pause = pollInterval // the next tick
 	}
@@ -119,13 +118,14 @@ func (state *soakMonitorState) dropBriefFaults(open []incident.Incident, now tim
 	return lists.Filter(open, func(i incident.Incident) bool { return lasted || !i.Routine() })
 }
 
-// openIncidents returns the incidents that are neither resolved nor accepted by the user (soak.Open drops the accepted
-// ones). It also stores them on the cluster, so that other clusters keep waiting after a fault that leaves no trace.
+// openIncidents returns the incidents that are neither resolved nor accepted by the user. It also stores the permanent ones
+// on the cluster (Record.Open), so that other clusters keep waiting even if a crashed guest has been restarted.
 func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incident.Incident, error) {
 	record, err := w.readSoakRecord(ctx, m, readWrite)
 	if err != nil {
 		return nil, err
 	}
+	// Look for incidents now, and find out which of the stored ones are over.
 	found := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(m.Cluster))
 	resolved := w.soakStore().Resolved(ctx, record.Open, found)
 	record.Open = incident.Without(record.Open, resolved)
@@ -133,17 +133,18 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
 			if stored.Run == record.Run { // else a newer upgrade has replaced the record meanwhile
 				stored.Open = incident.Without(stored.Open, resolved)
-				const includeTemporary = false
+				const includeTemporary = false // a temporary fault blocks only while checks still find it
 				stored.Remember(found, includeTemporary)
 			}
 		})
 	}
-	firstWaiting := w.awaitingSoak(w.sch)[0] // this schedule may accept further incidents
+	firstWaiting := w.awaitingSoak(w.sch)[0] // its arguments may accept incidents beyond those that the site accepts
 	return soak.Unaccepted(record.OpenIncidentsWith(found), w.incidentPolicy(m.Cluster, firstWaiting)), err
 }
 
 func hasFault(m schedule.Member) bool { return m.ReadError != "" || len(m.Incidents) > 0 }
 
 func hasPermanentFault(m schedule.Member) bool {
-	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayPass() })
+	mayBeTemporary := incident.Incident.MayPass
+	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !mayBeTemporary(i) })
 }

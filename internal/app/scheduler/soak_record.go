@@ -35,7 +35,7 @@ func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, mode acc
 	if upgrade.Installed, err = store.Installed(ctx); err != nil {
 		return record, err
 	}
-	record.AdvanceTo(upgrade) // advances the record to this upgrade
+	record.AdvanceTo(upgrade)
 	allNodesRead := len(upgrade.Baseline.Nodes) == len(w.hosts(m.Cluster))
 	if mode == readOnly || !allNodesRead {
 		return record, nil
@@ -57,7 +57,7 @@ func missesLastUpgrade(record soak.Record, m schedule.Member) bool {
 // incidentsSinceUpgrade returns the incidents since the record's baseline. It returns nil once another run has begun,
 // because that run causes expected changes and watches for incidents itself.
 func (w *worker) incidentsSinceUpgrade(ctx context.Context, m schedule.Member, record soak.Record, mode accessMode) []incident.Incident {
-	if lastRunSucceeded := m.Green != nil; !lastRunSucceeded {
+	if !m.LastRunSucceeded() {
 		return nil
 	}
 	return w.soakStore().FindIncidents(ctx, record, w.policy(m.Cluster), mode == readWrite)

@@ -13,8 +13,9 @@ import (
 // Normally, the process that a tick starts for a schedule reports a missed run. If the tick cannot start processes,
 // for example because the disk is full, nobody would hear of it. The tick then reports the missed runs itself.
 
-// stuckFor is how long after the end of a window reportStuck reports a run. A tick that cannot write files cannot
-// remember its reports, so the board drops the duplicates. Without a board, only the first tick reports.
+// stuckFor is the period after the end of a run's window during which every tick reports the run, since a tick that cannot
+// write files cannot remember having done so. The board's outbox recognises the repeated message, and sends it once. If
+// the board is unreachable too, only the first tick reports.
 const stuckFor = 10 * time.Minute
 
 // reportStuck reports the scheduled runs whose time window has just ended, unless another controller has run them.
@@ -22,11 +23,12 @@ const stuckFor = 10 * time.Minute
 func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	now := s.controller.Now()
 	justEnded := func(sch schedule.Schedule) (due time.Time, ok bool) {
-		window := sch.LatestStart(now).Sub(now)
-		due = sch.Next(now.Add(-stuckFor - window))
+		// With a window of 2 hours, the tick at 04:05 looks for a run that was due from 01:55 to 02:05.
+		windowLength := sch.LatestStart(now).Sub(now)
+		due = sch.Next(now.Add(-stuckFor - windowLength))
 		return due, sch.Enabled && !due.IsZero() && !now.Before(sch.LatestStart(due))
 	}
-	all, _ := s.Schedules() // cannot fail without names
+	all, _ := s.Schedules() // only an unknown name is an error
 	all = slices.DeleteFunc(all, func(sch schedule.Schedule) bool { _, ok := justEnded(sch); return !ok })
 	if len(all) == 0 {
 		return nil
@@ -64,7 +66,10 @@ func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason
 	mayStillRun := e.Claim != nil || !w.sch.TooLate(due, now) // by a takeover, or by catching up
 	if mayStillRun {
 		post(w.lateMessage(due, reason))
-	} else if d := w.sch.Decide(b, due, now, w.claimant); d.Action == schedule.Drop {
-		post(w.outcomeMessage(d.Outcome, ""))
+		return
+	}
+	// For a run that is too late, Decide records the outcome on the board, and returns Drop.
+	if d := w.sch.Decide(b, due, now, w.claimant); d.Action == schedule.Drop {
+		post(w.outcomeMessage(d.Outcome, eventByStatus))
 	}
 }

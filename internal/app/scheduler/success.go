@@ -15,11 +15,19 @@ import (
 // therefore counts each schedule's lost runs: those that were due since its last success (schedule.Success). With too
 // many, the schedule is stalled, and the user is notified every week. Each machine keeps a copy of the count
 // (schedule.Memory), in case the board cannot be read.
+//
+// Whether a skipped run is lost depends on its schedule.Skip:
+//
+//   - SkipLost counts, and SkipPlanned does not.
+//   - SkipWaiting counts once the wait has lasted a day longer than the schedule declares.
+//   - SkipUpToDate resets the count, because there was nothing to do.
 
 // successCheck is the result of the check of a schedule's last success.
 type successCheck struct {
-	count schedule.Success // the last success, and the lost runs since
-	pause *schedule.Pause  // the schedule's pause on the board, or nil
+	// count has the time of the last success, and the number of runs lost since. Its Timing is the cron expression and time
+	// zone for which they were counted, and is empty until the count has been started.
+	count schedule.Success
+	pause *schedule.Pause // the schedule's pause on the board, or nil
 	// problem describes the lost runs; "" if there is no problem, or if it is accepted.
 	problem string
 	// notified says that this check has posted the problem.
@@ -32,8 +40,8 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, c
 	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled { // internal jobs, removed and disabled schedules have no count
 		return successCheck{}, change()
 	}
-	// CountLost counts each run once, and its last argument says how to count skipped runs. This worker only knows the
-	// cause of its own skip, so earlier runs are counted before the change, with their skips taken as planned.
+	// CountLost adds the runs that are not counted yet. The first call catches up on earlier runs. Why those were skipped
+	// is unknown, so their skips do not count. The second call then adds only the run that change has recorded.
 	memory := w.controller.ScheduleMemory(w.siteRequest, w.sch.Name)
 	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, memory, now, schedule.SkipPlanned))
 	if err := change(); err != nil {
@@ -80,13 +88,14 @@ func (w *worker) classifySkip() schedule.Skip {
 // classify decides how to count a run of sch that the waves of an upgrade did not let start.
 func (skip *waveSkip) classify(sch schedule.Schedule) schedule.Skip {
 	clusters := skip.rollout
-	waitsForPerson := !skip.heldUntilDate() && skip.Held()
+	waitsForPerson := !skip.heldUntilDate() && skip.Held() // a hold, such as an incident, without a known end
 	if waitsForPerson {
 		inFirstWave := clusters.InFirstWave(schedule.Member{Schedule: sch})
 		if inFirstWave {
 			return schedule.SkipLost
 		}
-		return schedule.SkipWaiting // a later wave may have many start times on one day, which must not all count
+		// A later wave may try to start every hour. If each try counted, it would be stalled after two hours.
+		return schedule.SkipWaiting
 	}
 	alreadyUpgraded := slices.ContainsFunc(clusters, func(m schedule.Member) bool { return m.Name == sch.Name && clusters.Stage(m).Done() })
 	if alreadyUpgraded {
@@ -111,7 +120,7 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 // rememberCheck copies the result to this machine, if a timer runs here.
 func (w *worker) rememberCheck(name string, check successCheck) {
 	memory := w.controller.ScheduleMemory(w.siteRequest, name)
-	timerRunsHere := memory.Timing != "" // a tick stores the cron expression and time zone
+	timerRunsHere := memory.Timing != "" // only a timer starts the local count
 	sameDueTimes := memory.Timing == check.count.Timing
 	if !timerRunsHere || !sameDueTimes {
 		return

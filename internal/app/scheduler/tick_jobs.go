@@ -19,6 +19,15 @@ import (
 // This file decides for which jobs a tick starts a process. A job is a schedule of the site, or an internal job with a
 // name such as "outbox@CLUSTER". The decision needs only two local files for each job: its cursor, which says how far
 // it has been processed and when to try next, and a lock that its running process holds.
+//
+// The internal jobs are:
+//
+//   - digest: sends the weekly summary;
+//   - outbox: sends the waiting notifications;
+//   - sweep: reports the dead runs of schedules that were removed from the site;
+//   - review: checks a cluster hourly for problems to notify;
+//   - soak monitor: checks an upgraded cluster while others wait for it;
+//   - watch: reports a schedule that hangs or keeps failing.
 
 // job is a schedule or an internal job that needs a process now.
 type job struct {
@@ -80,8 +89,8 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // files.
 func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, runningFromEarlier int, err error) {
 	sweeps, err := s.updateSweeps(dir, now)
-	watches, saveErr := s.updateWatches(now)
-	err = errors.Join(err, saveErr)
+	watches, watchErr := s.updateWatches(now)
+	err = errors.Join(err, watchErr)
 	for _, sch := range slices.Concat(s.timedJobs(), s.dueOutboxes(), sweeps, s.reviewJobs(), s.soakMonitorJobs(), watches) {
 		progress, failed := loadOrCreateCursor(dir, sch, now)
 		if failed != nil {
@@ -95,7 +104,8 @@ func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, runn
 		if !isDue || running[sch.Name] {
 			continue
 		}
-		if sch.Approval != nil && now.Before(due) { // edited settings need a new request for approval at once
+		// A run that needs an approval is pending before its due time. If its settings are edited meanwhile, it must ask again.
+		if sch.Approval != nil && now.Before(due) {
 			if settings := hashOf(s.readApprovalSettings(ctx, sch).Fingerprints); settings != progress.Settings {
 				progress.Settings, progress.NotBefore = settings, time.Time{}
 			}
@@ -111,11 +121,12 @@ func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, runn
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b job) int {
-		return cmp.Or(a.cursor.NotBefore.Compare(b.cursor.NotBefore), a.due.Compare(b.due))
+		return cmp.Or(a.cursor.NotBefore.Compare(b.cursor.NotBefore), a.due.Compare(b.due)) // NotBefore is zero for an untried job
 	})
 	return jobs, runningFromEarlier, err
 }
 
+// hasDueTimes reports whether a job is one of timedJobs. Any other job is due whenever it is listed.
 func hasDueTimes(sch schedule.Schedule) bool {
 	isCheck := isReview(sch) || isMonitor(sch) || isWatch(sch)
 	return !isCheck && !isOutbox(sch) && !isSweep(sch)

@@ -14,7 +14,8 @@ import (
 // time (their soak). Upgrade uses the same claims and rounds as a schedule, so manual and scheduled runs can continue
 // each other's work.
 //
-// Create an Upgrade with Scheduler.Upgrade or Scheduler.UpgradeOf, and then call Plan or Apply.
+// Create an Upgrade with NewRunbookUpgrade or NewScheduleUpgrade, and then call Plan or Apply. A schedule block with
+// waves expands to a family of schedules, one for each cluster. The family has the block's name.
 type Upgrade struct {
 	scheduler *Scheduler
 	// members has one schedule for each cluster of the waves, in the order of the waves.
@@ -56,10 +57,11 @@ func (s *Scheduler) NewRunbookUpgrade(runbook string, clusters, allowed []string
 		return nil, controller.Invalid("an upgrade in waves always runs the whole runbook on whole clusters.\n" +
 			"To run only a part, select one cluster with --cluster")
 	}
-	s.manualApplyClusters = clusters
+	s.manualApplyClusters = clusters // from now on, requests omit the arguments of schedules
 	for _, family := range s.Families() {
 		u := s.NewScheduleUpgrade(family)
-		if u.members[0].Runbook == runbook && !slices.ContainsFunc(clusters, u.isUnselected) {
+		lacksSomeCluster := slices.ContainsFunc(clusters, u.isUnselected)
+		if u.members[0].Runbook == runbook && !lacksSomeCluster {
 			u.selectedClusters, u.scheduled = clusters, false
 			return u, nil
 		}
@@ -95,6 +97,8 @@ type rolloutHold struct {
 	rollout schedule.Rollout
 }
 
+func (h rolloutHold) blocksOnlyItself() bool { return h.Blocker.Cluster == h.Blocked.Cluster }
+
 // noteHold saves a hold, whose advice is shown at the end of the command. Of two holds with the same reason, it
 // prefers the one that blocks another cluster.
 func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
@@ -103,7 +107,7 @@ func (u *Upgrade) noteHold(r schedule.Rollout, h schedule.Hold) {
 	i := slices.IndexFunc(u.holds, func(o rolloutHold) bool { return o.Reason == h.Reason })
 	if i < 0 {
 		u.holds = append(u.holds, rolloutHold{h, r})
-	} else if known := u.holds[i]; known.Blocker.Cluster == known.Blocked.Cluster {
+	} else if u.holds[i].blocksOnlyItself() {
 		u.holds[i] = rolloutHold{h, r}
 	}
 }

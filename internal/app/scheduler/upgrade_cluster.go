@@ -26,11 +26,12 @@ func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals
 	w.members = u.members
 	w.selectedClusters = u.selectedClusters
 	w.omitsClusters = u.omitsClusters
-	if planWasShown := !part.Unplanned; planWasShown { // otherwise nothing is approved, and a new run asks
-		w.approved = &part.Request
-		if part.PlansAtStart { // the shown plan lacks the first wave's versions, so the cluster is planned again
+	// An unplanned part resumes its unfinished run. Should it need a new run after all, that run asks for approval itself.
+	if !part.Unplanned {
+		if part.PlansAtStart { // the shown plan lacks the first wave's versions, so the run must not be bound to it
 			part.Request.Saved = nil
 		}
+		w.approved = &part.Request
 	}
 	member, err := w.awaitOtherClaim(ctx)
 	if err != nil {
@@ -40,14 +41,15 @@ func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals
 	if claim != nil {
 		err = w.runClaim(ctx, *claim)
 	}
-	part.Began = w.skippedByWave == nil
+	skip := w.skippedByWave // runClaim sets it if the waves did not let the run start
+	part.Began = skip == nil
 	part.Run = w.lastRunID
-	if w.skippedByWave == nil {
+	if skip == nil {
 		return err
 	}
-	part.WhyNotRun = w.skippedByWave.Reason
-	if w.skippedByWave.Held() { // a person must act; the command ends with advice
-		u.noteHold(w.skippedByWave.rollout, w.skippedByWave.Hold)
+	part.WhyNotRun = skip.Reason
+	if skip.Held() { // a person must act; the command ends with advice
+		u.noteHold(skip.rollout, skip.Hold)
 	} else {
 		w.controller.View.Warn("not started: " + part.WhyNotRun)
 	}
@@ -93,8 +95,8 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member
 		if entry.Claim != nil && !entry.Claim.Live(now) {
 			entry.Settle(outcomeOfExpiredClaim(entry.Claim, lastRun, versions, now))
 		}
-		// Green records a success until a later run fails. Settle updates it, and must therefore come first.
-		lastRunSucceeded := entry.Green != nil || m.Green != nil
+		// The board knows of a success (Green), perhaps from Settle above. Only m knows of one through a manual resume.
+		lastRunSucceeded := entry.Green != nil || m.LastRunSucceeded()
 		alreadyUpgraded = begunInRound && lastRunSucceeded
 		if alreadyUpgraded {
 			return nil
@@ -104,7 +106,7 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member
 		}
 		claim.Due = now
 		if u.scheduled {
-			claim.Deadline = w.sch.Deadline(now, now)
+			claim.Deadline = w.sch.Deadline(claim.Due, now)
 		}
 		claim = entry.Take(claim, now, w.claimant)
 		return nil

@@ -23,13 +23,14 @@ import (
 // Later waves are planned with the package versions that the first wave has tested.
 
 // newPart returns the part for one cluster. firstWave has the packages that the first wave has tested, or is nil.
+// It also notes in u whether the cluster has begun its upgrade, and its hold.
 func (u *Upgrade) newPart(
 	ctx context.Context, rollout schedule.Rollout, member schedule.Member, firstWave []firstWaveCluster,
 ) *controller.Part {
 	part := &controller.Part{
 		Request: u.scheduler.Request(member.Schedule),
 		Note:    "wave " + member.Wave.Name,
-		Wave:    len(rollout.EarlierWaves(member)), // only used to order the parts
+		Wave:    len(rollout.EarlierWaves(member)), // the number of clusters ahead, which sorts like the wave's number
 	}
 	stage := rollout.Stage(member)
 	if stage.Done() {
@@ -42,12 +43,12 @@ func (u *Upgrade) newPart(
 		hold = member.PauseHold()
 	}
 	switch {
-	case hold.Cause != schedule.NoHold:
+	case hold.Exists():
 		part.WhyNotRun = hold.Reason
 		u.noteHold(rollout, hold)
 	case u.begun[member.Cluster] && u.scheduler.unfinishedRunID(ctx, member) != "":
-		part.Unplanned = true    // not planned now,
-		part.PlansAtStart = true // but it will run
+		part.Unplanned = true
+		part.PlansAtStart = true
 		part.Note = "resumes its unfinished run"
 		return part
 	default:
@@ -94,10 +95,11 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 		return ""
 	}
 	record, err := s.controller.FetchRecordVia(ctx, s.net, s.doc, s.Request(m.Schedule), id)
-	if err != nil { // a run without a record has changed nothing, and a live run's lease stops a new run
+	// A new run is safe in that case: a run without a record has changed nothing, and one that is alive still has the lease.
+	if err != nil {
 		return ""
 	}
-	const hasPlan = true
+	const hasPlan = true                                // the board gets a run's ID only when its plan is approved
 	deferred := record.History.Status == event.Deferred // it has postponed some nodes on purpose
 	incomplete := !deferred && controller.Incomplete(record.Info, hasPlan)
 	halfway := incomplete && s.describeReplacement(record) == "" // no later run has done its work

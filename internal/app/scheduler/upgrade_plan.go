@@ -29,7 +29,9 @@ func (u *Upgrade) Plan(ctx context.Context, signals *controller.Interrupts) ([]*
 func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, mode accessMode) error {
 	rollout, firstWave := u.readClusters(ctx, mode)
 	u.propagateBlockedVersions(ctx, rollout, mode)
-	selectsFirstWave := slices.ContainsFunc(rollout, func(m schedule.Member) bool { return rollout.InFirstWave(m) && !u.isUnselected(m.Cluster) })
+	selectsFirstWave := slices.ContainsFunc(rollout, func(m schedule.Member) bool {
+		return rollout.InFirstWave(m) && !u.isUnselected(m.Cluster)
+	})
 	if selectsFirstWave && rollout.Over(u.selectedClusters) { // the last round has ended, so this command starts a new one
 		for _, m := range rollout {
 			if m.Stale != "" { // the reason why its versions no longer count as tested

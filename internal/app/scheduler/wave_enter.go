@@ -26,7 +26,7 @@ func (w *worker) enterRound(ctx context.Context, rollout schedule.Rollout, round
 	}
 	again := w.readRollout(ctx, w.members)
 	admission := again.Admission(again[w.memberIndex()], w.selectedClusters)
-	if admitsCluster(admission) && admission.Round == round {
+	if admission.Admitted() && admission.Round == round {
 		return true, nil
 	}
 	const withdrawn = ""

@@ -27,7 +27,7 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 			return err
 		}
 	}
-	patience := schedule.WaitPolicy{Began: w.controller.Now(), Window: claim.Deadline, Unattended: startedByTimer(claim)}
+	waitPolicy := schedule.WaitPolicy{Began: w.controller.Now(), Window: claim.Deadline, Unattended: startedByTimer(claim)}
 	// Each cluster polls at a different interval, so that two clusters that collided do not collide again.
 	offset := time.Duration(w.memberIndex()+1) * time.Second
 	lastReason := ""
@@ -35,13 +35,13 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 	for {
 		rollout := w.readRollout(ctx, w.members)
 		admission, err := w.tryWaveStart(ctx, rollout, claim.Deadline, lastReason)
-		if err != nil || admitsCluster(admission) {
+		if err != nil || admission.Admitted() {
 			return err
 		}
-		pause := patience.Pause(admission, w.controller.Now())
+		pause := waitPolicy.Pause(admission, w.controller.Now())
 		if pause == 0 { // waiting would not let the run start in time
 			w.skippedByWave = w.newWaveSkip(rollout, admission, claim.Deadline)
-			w.skippedByWave.heldDuringSoakWait = waitedForSoak && admission.Held()
+			w.skippedByWave.heldDuringSoakWait = waitedForSoak && admission.Held() // notified even for a manual command
 			return nil
 		}
 		waitedForSoak = waitedForSoak || !admission.SoakEnd.IsZero()
@@ -55,9 +55,6 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 	}
 }
 
-// admitsCluster reports whether the cluster may start now.
-func admitsCluster(a schedule.Admission) bool { return a.Reason == "" }
-
 // tryWaveStart enters the round if nothing objects. Otherwise the result's Reason has the first objection. It checks
 // the boards, the clusters' health, the time window, the approval, and last whether another cluster starts at the same
 // moment. lastReason is the objection of the previous try.
@@ -66,16 +63,18 @@ func (w *worker) tryWaveStart(
 ) (schedule.Admission, error) {
 	own := rollout[w.memberIndex()]
 	admission := rollout.Admission(own, w.selectedClusters)
-	// Examining the clusters costs far more than reading their boards, so it is omitted if the boards give a clear no.
-	alreadyUpgraded := !rollout.InFirstWave(own) && rollout.Stage(own).Done() // only the first wave can begin a new round
+	// Examining the clusters costs far more than reading their boards, so it is omitted in two cases of a refused admission.
+	if !rollout.InFirstWave(own) && rollout.Stage(own).Done() { // already upgraded; only the first wave can begin a new round
+		return admission, nil
+	}
 	waitsForRunsOrPerson := admission.WaitsForRuns || admission.Held()
-	if alreadyUpgraded || (waitsForRunsOrPerson && admission.Reason == lastReason) {
+	if waitsForRunsOrPerson && admission.Reason == lastReason { // the clusters were examined when this reason first appeared
 		return admission, nil
 	}
 	// examineClusters adds incidents and health problems to rollout, which can change the admission.
-	firstWave := w.examineClusters(ctx, rollout, readWrite)
+	firstWavePackages := w.examineClusters(ctx, rollout, readWrite)
 	admission = rollout.Admission(own, w.selectedClusters)
-	if !admitsCluster(admission) {
+	if !admission.Admitted() {
 		return admission, nil
 	}
 	if !windowEnd.IsZero() && !w.controller.Now().Before(windowEnd) {
@@ -91,7 +90,7 @@ func (w *worker) tryWaveStart(
 	// The first wave installs the newest packages, and later waves install the versions that it has tested.
 	w.tested = nil
 	if !rollout.InFirstWave(own) {
-		w.tested = w.testedFor(ctx, own.Cluster, firstWave)
+		w.tested = w.testedFor(ctx, own.Cluster, firstWavePackages)
 	}
 	entered, err := w.enterRound(ctx, rollout, admission.Round)
 	if !entered {

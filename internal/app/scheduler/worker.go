@@ -23,7 +23,7 @@ type worker struct {
 
 	// These fields are saved between ticks.
 	failingSince     time.Time // since when this machine cannot reach the board
-	sawRunInProgress bool      // the cluster had a scheduled run when the board was last read
+	sawRunInProgress bool      // at the last contact; that run may be rebooting the only node
 
 	// These fields describe the current run.
 	tested      *module.TestedPackages // the versions to install, because earlier clusters have tested them
@@ -31,9 +31,9 @@ type worker struct {
 	restarting  bool          // the run has ordered a reboot of this machine
 	driftReport *drift.Report // nil unless the run is a drift check
 
-	// These fields say why the schedule's after block, which makes it follow another schedule, prevents the run.
+	// A schedule with an `after` block follows another schedule. These fields say why it cannot run yet.
 	afterHold       schedule.Hold // the other schedule's cluster has incidents
-	inWaitingPeriod bool          // only the waiting period has yet to end
+	inWaitingPeriod bool          // the block's `days` since the other schedule's success have not passed
 
 	// These fields are for an upgrade of several clusters in waves.
 	members          []schedule.Schedule // the schedules of all these clusters, including sch; nil without waves
@@ -53,7 +53,7 @@ func (s *Scheduler) newWorker(sch schedule.Schedule, signals *controller.Interru
 	st := s.openBoard(sch.Cluster)
 	w := &worker{Scheduler: s, sch: sch, board: st, outbox: s.controller.Outbox(s.doc, s.siteRequest, sch.Cluster, st), signals: signals}
 	if sch.Wave != nil {
-		w.members, _ = s.Schedules(sch.Family) // Upgrade sets those of waves that have no schedule
+		w.members, _ = s.Schedules(sch.Family) // fails for `pxrun apply` without a schedule block; the caller then sets members
 	}
 	return w
 }
