@@ -87,7 +87,7 @@ func writeLedger(ctx context.Context, t module.Target, l ledger) error {
 	data = append(data, '\n')
 	script := withBaseline(claimLedgerScript + safefile.WriteRecord(data))
 	return runOn(ctx, t, l.Node, "write the drain record", transport.Command{
-		Script: script, Argv: []string{ledgerFile, l.Claim()}, Stdin: data, Mutates: true, Timeout: 30 * time.Second,
+		Script: script, Argv: []string{ledgerFile, l.Claim()}, Stdin: data, Mutates: true, Timeout: (10 + 2*baselineSeconds) * time.Second,
 	})
 }
 

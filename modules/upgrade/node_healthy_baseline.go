@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -19,12 +18,14 @@ import (
 // exists.
 const baselineFile = notesDir + "/baseline"
 
+const baselineSeconds = 20
+
 // withBaseline extends the script that writes the drain record, so that the first write also records the baseline in
 // the same round trip. Later writes must keep the baseline, or damage from the upgrade would count as an old problem.
 func withBaseline(script string) string {
 	return `first=; [ -e ` + ledgerFile + ` ] || { first=1; rm -f ` + baselineFile + `; }
 ` + script + ` || exit
-[ -z "$first" ] || timeout -s KILL 20 sh -c ` + shellescape.Quote(gates.BaselineScript) + ` >` + baselineFile + ` 2>/dev/null || :`
+[ -z "$first" ] || ` + frame.Store(gates.BaselineScript, baselineFile, baselineSeconds)
 }
 
 // baselineRead prints the baseline. It fails if the node is not drained.

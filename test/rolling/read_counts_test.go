@@ -30,7 +30,10 @@ func TestScenarioAnUndrainedUpgradeKeepsItsBudgetOfReads(t *testing.T) {
 		}{
 			{"the state of the packages", "exposure", 9},
 			{"the gates", "workers", 9},
-			{"the guests and the capacity", "cpu", 11},
+			{"the guests and the capacity", "cpu", 5},
+			{"corosync's votes", "quorum", 12},
+			{"corosync's links", "links", 18},
+			{"corosync's statistics", "stats", 4},
 			{"incidents", "i_boots", 7},
 			{"the complete health", "h_cert", 2},
 		} {

@@ -95,7 +95,7 @@ func (p *printer) log(at int, text string, fields ...string) {
 		name, value, _ := strings.Cut(field, "=")
 		line += fmt.Sprintf(",%q:%q", name, value)
 	}
-	for _, s := range combined.queries() {
+	for _, s := range append(combined.queries(), eventSelections()...) {
 		if slices.Contains(s.fields, fields[0]) && (s.pattern == nil || s.pattern.MatchString(text)) {
 			p.text[s.name] = line + "}\n" + p.text[s.name]
 		}
