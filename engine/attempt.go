@@ -119,7 +119,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		ctx, cancel = n.timeout(unbounded)
 		defer cancel()
 		if err == nil {
-			err = r.convergeAgain(ctx, unbounded, c, look, act, o)
+			err = r.finishDrain(ctx, unbounded, c, look, act, o)
 		}
 	}
 	if err != nil {
@@ -196,7 +196,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	if err := r.undos.requireAfterHook(ctx, act, c); err != nil {
 		return err
 	}
-	before := r.undos.baseline(c.Host)
+	before := r.undos.countersOf(c.Host)
 	r.undos.recordChange(n, c)
 	if !n.onlyWaits(c) {
 		r.records[n.index].acted.Store(true)
@@ -215,7 +215,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	start := r.e.cfg.Clock.Now()
 	over := r.e.links.calm.change()
 	if r.b.findings != nil {
-		r.b.findings.changes.Add(1)
+		r.b.findings.changesBegun.Add(1)
 	}
 	err = cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.Apply(ctx, act)) }))
 	if err != nil || !c.Setting || c.Action == module.Delete {
@@ -227,7 +227,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	if err != nil {
 		done.Error, done.GoesOn = err.Error(), ctx.Err() != nil || errors.Is(err, ErrInterrupted)
 		if _, untouched := errors.AsType[*module.UntouchedError](err); untouched && c.Undo == nil {
-			r.undos.restoreBaseline(c.Host, before)
+			r.undos.restoreCounters(c.Host, before)
 			done.Untouched = !done.GoesOn
 		} else {
 			r.undos.recordFailure(c.Host)

@@ -82,7 +82,7 @@ func (h *HostPlan) markUnlessBlockFails(block *flow.Block) {
 	}
 	// The task may be skipped, so later tasks must not rely on its result. found keeps the result as a guess.
 	if isCertain := h.result != nil && !h.result.Forecast; isCertain {
-		h.found = h.result
+		h.resultInCurrentState = h.result
 		h.result = nil
 	}
 }

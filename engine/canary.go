@@ -16,7 +16,7 @@ import (
 //  1. When the second host starts, startCanaryTest attaches the test to the drain task, and begins to check for incidents.
 //  2. The drain moves guests away from the second host. The task then finds the test with pendingCanaryTest.
 //  3. await waits while the canary runs guests. An incident fails the test.
-//  4. convergeAgain finishes the drain.
+//  4. finishDrain finishes the drain.
 
 // canaryTestBefore returns the canary test that a host must wait for, or the zero value.
 func canaryTestBefore(trials []module.Trial, host string) module.Trial {
@@ -113,12 +113,12 @@ func (t *activeCanaryTest) sleep(ctx context.Context, readOnly *target, until st
 	return err
 }
 
-// convergeAgain plans the drain task again after a canary test, and applies the postponed and newly needed changes.
+// finishDrain plans the drain task again after a canary test, and applies the postponed and newly needed changes.
 // unbounded is the context without the task's timeout.
-func (r *run) convergeAgain(ctx, unbounded context.Context, c *call, readOnly, writable *target, o *outcome) error {
+func (r *run) finishDrain(ctx, unbounded context.Context, c *call, readOnly, writable *target, o *outcome) error {
 	changes, err := readOnly.n.plan(ctx, readOnly, c)
 	if err != nil || len(changes) == 0 {
 		return err
 	}
-	return r.convergeLate(ctx, unbounded, c, readOnly, writable, changes, o)
+	return r.applyExtraDrainChanges(ctx, unbounded, c, readOnly, writable, changes, o)
 }

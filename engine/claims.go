@@ -28,7 +28,7 @@ type hostObject struct{ host, id string }
 func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 	if p.owners.claims == nil {
 		p.owners.claims = map[string][]ownedClaim{}
-		p.owners.changing = map[claimOwner]bool{}
+		p.owners.ownersWithWork = map[claimOwner]bool{}
 	}
 	shared := conflictRefusals{}
 	for i := range plans {
@@ -41,7 +41,7 @@ func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 		owner := claimOwner{n, h.Host, h.Item}
 		conflicts := p.owners.addClaims(owner, sheet)
 		p.reportClaimConflicts(ctx, n, h, conflicts, shared)
-		p.owners.changing[owner] = len(h.Changes) > 0 || h.Deferred != ""
+		p.owners.ownersWithWork[owner] = len(h.Changes) > 0 || h.Deferred != ""
 	}
 }
 
@@ -89,7 +89,7 @@ func (p *planner) wasConditional(first, second *node) bool {
 // allowOverride warns that the task planned in h overrides the claim of an earlier task.
 func (p *planner) allowOverride(ctx context.Context, h *HostPlan, was, now ownedClaim) {
 	p.warn(ctx, now.owner, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.owner))
-	earlierTaskWillChange := p.owners.changing[was.owner] && !p.e.cfg.Compare // A drift comparison changes nothing.
+	earlierTaskWillChange := p.owners.ownersWithWork[was.owner] && !p.e.cfg.Compare // A drift comparison changes nothing.
 	if earlierTaskWillChange {
 		h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.owner.node.task.Name))
 	}

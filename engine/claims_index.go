@@ -40,10 +40,10 @@ type claimConflict struct{ earlier, later ownedClaim }
 // claimIndex holds the claims that no later task has overridden, by object ID. naturals are the created or changed
 // objects with their natural keys: values besides the ID that should be unique.
 type claimIndex struct {
-	claims        map[string][]ownedClaim
-	changing      map[claimOwner]bool // the owners whose plans have changes, or are deferred
-	naturals      []claim.Natural
-	naturalOwners []claimOwner // the owner of each entry in naturals
+	claims         map[string][]ownedClaim
+	ownersWithWork map[claimOwner]bool // the owners whose plans have changes, or are deferred
+	naturals       []claim.Natural
+	naturalOwners  []claimOwner // the owner of each entry in naturals
 }
 
 // addClaims adds all claims of one owner. It returns one conflict for each object and earlier owner.

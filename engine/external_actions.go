@@ -24,7 +24,7 @@ type outsideLog struct {
 	begun atomic.Int64 // numbers the actions, to make their change IDs unique
 
 	mu            sync.Mutex
-	sent, leftOut []outside.Entry
+	sent, skipped []outside.Entry
 }
 
 // add counts an entry in one of the two lists.
@@ -42,14 +42,14 @@ func (l *outsideLog) add(list *[]outside.Entry, entry outside.Entry) {
 func (l *outsideLog) lists() (sent, leftOut []outside.Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.sent), slices.Clone(l.leftOut)
+	return slices.Clone(l.sent), slices.Clone(l.skipped)
 }
 
 // LeaveOut reports whether an external action must be skipped because the run is a rehearsal. If so, it adds the
 // description what to the run's summary. step is "" if the action belongs to no task.
 func (e *Engine) LeaveOut(step, what string) bool {
 	if e.cfg.Rehearsal {
-		e.outside.add(&e.outside.leftOut, outside.Entry{Step: step, What: what})
+		e.outside.add(&e.outside.skipped, outside.Entry{Step: step, What: what})
 	}
 	return e.cfg.Rehearsal
 }

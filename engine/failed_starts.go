@@ -32,8 +32,8 @@ func (f *failedStarts) update(r gueststart.Report) bool {
 	return previous != r
 }
 
-// observe forgets a guest whose outage a module has ended with a record of its own.
-func (f *failedStarts) observe(r module.Record) {
+// forgetIfOutageEnded forgets a guest whose outage a module has ended with a record of its own.
+func (f *failedStarts) forgetIfOutageEnded(r module.Record) {
 	if d, ok := r.(module.Downtime); ok && !d.Least {
 		f.update(gueststart.Report{Guest: d.Guest})
 	}

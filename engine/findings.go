@@ -27,12 +27,12 @@ import (
 // findings collects the problems that tasks report without stopping the run. It keeps those from the latest plan of
 // each task, host and item. A script (Series) shows no list of findings, so it has no collector and emits warnings.
 type findings struct {
-	changes atomic.Int64 // counts the changes that the run has begun
+	changesBegun atomic.Int64 // counts the changes that the run has begun
 
-	mu       sync.Mutex
-	last     map[approvedKey]taskFindings
-	intended map[findingObject]bool
-	due      []followUpFinding
+	mu               sync.Mutex
+	last             map[approvedKey]taskFindings
+	intended         map[findingObject]bool
+	pendingFollowUps []followUpFinding
 }
 
 func newFindings() *findings {
@@ -68,7 +68,7 @@ func (t *target) collectFindings(evaluated *call, planTask func() error) error {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if len(t.found) > 0 {
-		all.last[t.key] = taskFindings{t.n, evaluated, t.hosts, all.changes.Load(), t.found}
+		all.last[t.key] = taskFindings{t.n, evaluated, t.hosts, all.changesBegun.Load(), t.found}
 	} else if err == nil {
 		delete(all.last, t.key)
 	}
@@ -127,7 +127,7 @@ func (r *run) recheckFindings(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
 	defer cancel()
 	for _, key := range all.keys() {
-		if s := all.last[key]; s.changes < all.changes.Load() && ctx.Err() == nil {
+		if s := all.last[key]; s.changes < all.changesBegun.Load() && ctx.Err() == nil {
 			readOnly := &target{e: r.e, b: r.b, n: s.node, hosts: s.hosts, run: r, key: key}
 			r.warm(ctx, s.node, s.evaluated, s.hosts)      // Prefetch the task's reads.
 			_, _ = s.node.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.

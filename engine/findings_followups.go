@@ -33,7 +33,7 @@ func (t *target) reportPendingFollowUps(hasChanges bool) {
 		}, listed)
 		if listed {
 			all.mu.Lock()
-			all.due = append(all.due, followUpFinding{f, completion{change.Token, path, host, t.key.item}})
+			all.pendingFollowUps = append(all.pendingFollowUps, followUpFinding{f, completion{change.Token, path, host, t.key.item}})
 			all.mu.Unlock()
 		}
 	}
@@ -41,7 +41,7 @@ func (t *target) reportPendingFollowUps(hasChanges bool) {
 
 // pendingFollowUpFindings returns the findings of the follow-ups that have not completed since they were reported.
 func (b *book) pendingFollowUpFindings() (pending []finding.Finding) {
-	for _, reported := range b.findings.due {
+	for _, reported := range b.findings.pendingFollowUps {
 		if !b.followUps.completed[reported.completion] {
 			pending = append(pending, reported.Finding)
 		}

@@ -31,18 +31,18 @@ type pendingFollowUps struct {
 	// earlier are the changes that other processes have recorded, and own are the changes of this process.
 	earlier, own []followup.Note
 	completions  []followup.Note // of other processes
-	// completed has the completions of all processes, and completedNow those of this one.
-	completed, completedNow map[completion]bool
-	sequence                int                          // the highest in completions
-	tokens                  map[string]string            // this process's, by the path of their task
-	tokensByHost            map[string][]string          // the tokens of which a host has a file
-	limitAllows             func(host string) bool       // set when notes are read
-	outputsOfRun            func(run, key string) []byte // set when notes are read; may be nil
-	due                     *dueFollowUps                // nil until it is needed, and after more notes have been read
+	// completed has the completions of all processes, and completedByThisProcess those of this one.
+	completed, completedByThisProcess map[completion]bool
+	lastSequence                      int                          // the highest in completions
+	tokens                            map[string]string            // this process's, by the path of their task
+	tokensByHost                      map[string][]string          // the tokens of which a host has a file
+	limitAllows                       func(host string) bool       // set when notes are read
+	outputsOfRun                      func(run, key string) []byte // set when notes are read; may be nil
+	due                               *dueFollowUps                // nil until it is needed, and after more notes have been read
 }
 
 // completion records that the follow-up task with the path by has handled a token's changes for one host and item.
-type completion struct{ token, by, host, item string }
+type completion struct{ token, followUp, host, item string }
 
 func completionKeyOf(n followup.Note) completion {
 	return completion{n.Token, n.FollowUp, n.Host, n.Item}
@@ -52,7 +52,7 @@ func completionKeyOf(n followup.Note) completion {
 func (b *book) linkFollowUps() {
 	b.followUps = &pendingFollowUps{
 		followers: map[string][]*node{}, declared: map[*node]*Task{}, tokens: map[string]string{}, tokensByHost: map[string][]string{},
-		completed: map[completion]bool{}, completedNow: map[completion]bool{},
+		completed: map[completion]bool{}, completedByThisProcess: map[completion]bool{},
 	}
 	for _, n := range b.nodes {
 		for _, path := range n.followedPaths() {
@@ -98,7 +98,7 @@ func (b *book) pendingChanges(n *node, host, item string) (pending []followup.No
 			continue
 		}
 		isCompleted := followUps.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]
-		if !isCompleted || n.isBuiltInAfter(source) { // A built-in runbook runs whole, including its completed tasks.
+		if !isCompleted || n.isInBuiltInFollowUpOf(source) { // A built-in runbook runs whole, including its completed tasks.
 			pending = append(pending, change)
 		}
 	}

@@ -85,13 +85,13 @@ func (r *run) tokensFollowedUp() (tokens []string) {
 // hasSucceededWithFollowUps checks a source, its follow-ups, and the follow-ups that depend on those.
 func (r *run) hasSucceededWithFollowUps(source *node) bool {
 	for _, n := range r.b.withDependents(r.b.followUps.followers[source.task.Path]) {
-		if n != source && !r.hasSucceeded(n) {
+		if n != source && !r.hasSucceededEverywhere(n) {
 			return false
 		}
 	}
 	// The source has made its change, so this run may leave it out, unless it has an after hook to run.
 	isExcused := !source.isSelectedForRun() && source.task.After == nil
-	return isExcused || r.hasSucceeded(source)
+	return isExcused || r.hasSucceededEverywhere(source)
 }
 
 // orphanedTokens returns the tokens of case 2. The caller holds followUps.mu.
@@ -109,8 +109,8 @@ func (r *run) orphanedTokens() (tokens []string) {
 	return tokens
 }
 
-// hasSucceeded reports whether a task has succeeded on all of its hosts, with none of its items excluded.
-func (r *run) hasSucceeded(n *node) bool {
+// hasSucceededEverywhere reports whether a task has succeeded on all of its hosts, with none of its items excluded.
+func (r *run) hasSucceededEverywhere(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts
 	n.mu.Unlock()

@@ -64,7 +64,7 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 		wasIncluded := n.isWhollySelected() && n.includes(host)
 		if wasIncluded && r.followUpSawChanges(n, source, changes, host) && r.followUpEndedWell(n, host) {
 			note := first.Finish(n.task.Path, n.followUpHost(host))
-			note.Sequence = r.b.followUps.sequence + 1 // after all notes of earlier processes
+			note.Sequence = r.b.followUps.lastSequence + 1 // after all notes of earlier processes
 			notes = append(notes, note)
 		}
 	}
@@ -77,7 +77,7 @@ func (r *run) followUpSawChanges(n, source *node, changes []followup.Note, host 
 		if concernsHost := n.isConcernedByChange(source, change, host); !concernsHost {
 			continue
 		}
-		sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceeded(source)
+		sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceededEverywhere(source)
 		if !sourceSucceeded || !change.Within(r.e.cfg.Limit) {
 			return false
 		}
@@ -89,7 +89,7 @@ func (r *run) followUpSawChanges(n, source *node, changes []followup.Note, host 
 func (r *run) followUpEndedWell(n *node, host string) bool {
 	succeeded := r.hasSucceededOn(n, host)
 	if n.runsForAllHosts() {
-		succeeded = r.hasSucceeded(n)
+		succeeded = r.hasSucceededEverywhere(n)
 	}
 	return succeeded || r.blockIgnoredFailure(n, host)
 }
@@ -102,6 +102,6 @@ func (r *run) blockIgnoredFailure(n *node, host string) bool {
 	}
 	return slices.ContainsFunc(r.b.nodes, func(other *node) bool {
 		o := r.records[other.index].outcomeOf(host)
-		return o != nil && o.status == event.Changed && n.runsTogetherWith(other)
+		return o != nil && o.status == event.Changed && n.sharesGroupWith(other)
 	})
 }

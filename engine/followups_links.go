@@ -20,12 +20,12 @@ func (b *book) needsFollowUp(n, other *node) bool {
 	if !n.hasFollowUpSources() || !other.hasFollowUpSources() {
 		return false
 	}
-	return n.runsTogetherWith(other) || b.usesOutputOf(n, other) || b.needsEarlierRead(n, other)
+	return n.sharesGroupWith(other) || b.usesOutputOf(n, other) || b.needsEarlierRead(n, other)
 }
 
-// runsTogetherWith is rule 1. A group is a block, a rolling block, or a runbook that is called as a follow-up. Within a
+// sharesGroupWith is rule 1. A group is a block, a rolling block, or a runbook that is called as a follow-up. Within a
 // built-in runbook, which runs as a whole anyway, only blocks count.
-func (n *node) runsTogetherWith(other *node) bool {
+func (n *node) sharesGroupWith(other *node) bool {
 	if n == other || !n.hasFollowUpSources() || !other.hasFollowUpSources() {
 		return false
 	}
@@ -67,7 +67,7 @@ func (b *book) needsEarlierRead(n, other *node) bool {
 	}
 	// A read in the middle of another group may be valid only there, for example while a service is stopped.
 	for _, later := range b.nodes[other.index:] {
-		if other.runsTogetherWith(later) && !b.onlyReads(later) {
+		if other.sharesGroupWith(later) && !b.onlyReads(later) {
 			return false
 		}
 	}
@@ -108,8 +108,8 @@ func (b *book) withDependents(tasks []*node) []*node {
 	return all
 }
 
-// isBuiltInAfter reports whether a task is in a built-in runbook that is called as a follow-up of source. All tasks of that
+// isInBuiltInFollowUpOf reports whether a task is in a built-in runbook that is called as a follow-up of source. All tasks of that
 // runbook are due until all have succeeded.
-func (n *node) isBuiltInAfter(source *node) bool {
+func (n *node) isInBuiltInFollowUpOf(source *node) bool {
 	return n.task.Procedure != "" && n.task.Procedure != source.task.Procedure
 }

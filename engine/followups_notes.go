@@ -128,12 +128,12 @@ func (r *run) addCompletionNotes(n *node, c *call) (completions []followup.Note)
 	for _, change := range followUps.allChanges() {
 		note := change.Completion(n.task.Path, n.hostKey(c.host), c.item)
 		key := completionKeyOf(note)
-		if !slices.Contains(n.followedPaths(), change.Step) || followUps.completedNow[key] {
+		if !slices.Contains(n.followedPaths(), change.Step) || followUps.completedByThisProcess[key] {
 			continue
 		}
-		followUps.completed[key] = true        // by any process
-		followUps.completedNow[key] = true     // by this process
-		note.Sequence = followUps.sequence + 1 // after all notes of earlier processes
+		followUps.completed[key] = true              // by any process
+		followUps.completedByThisProcess[key] = true // by this process
+		note.Sequence = followUps.lastSequence + 1   // after all notes of earlier processes
 		note.Digest = itemDigest(note.Token, itemValue)
 		note.Length = listLength
 		note.LoopItem = itemDigest(note.Token, c.loopItem)

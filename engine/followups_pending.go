@@ -39,7 +39,7 @@ func (d *dueFollowUps) markPendingHosts(n *node) {
 func (d *dueFollowUps) markIfPending(f followUpOn, assumed Scope) {
 	changes := d.changesFor(f.node, f.host)
 	for _, change := range changes {
-		if f.node.isBuiltInAfter(d.book.byPath(change.Step)) { // rule 1
+		if f.node.isInBuiltInFollowUpOf(d.book.byPath(change.Step)) { // rule 1
 			d.pending[f] = true
 			d.repeated[f] = true // Its completed items run too.
 			return
@@ -126,7 +126,7 @@ func (d *dueFollowUps) hasBlockRerunSince(f followUpOn) bool {
 	for _, earlier := range d.book.nodes[:f.node.index] {
 		for _, host := range d.hostsByTask[earlier] {
 			ranAgain := hostsOverlap(host, f.host) && slices.ContainsFunc(d.completions[followUpOn{earlier, host}], isLater)
-			if ranAgain && f.node.runsTogetherWith(earlier) && !d.book.onlyReads(earlier) {
+			if ranAgain && f.node.sharesGroupWith(earlier) && !d.book.onlyReads(earlier) {
 				return true
 			}
 		}

@@ -75,7 +75,7 @@ func (e *Engine) warnOfRenamedSources(ctx context.Context, b *book, k *link, not
 
 // addNote stores a note that was read from a host. The caller holds f.mu.
 func (f *pendingFollowUps) addNote(note followup.Note) {
-	isOfThisProcess := note.Token == f.tokens[note.Step] || f.completedNow[completionKeyOf(note)]
+	isOfThisProcess := note.Token == f.tokens[note.Step] || f.completedByThisProcess[completionKeyOf(note)]
 	if isOfThisProcess { // a host is read again after a checkpoint
 		return
 	}
@@ -84,7 +84,7 @@ func (f *pendingFollowUps) addNote(note followup.Note) {
 	} else {
 		f.completed[completionKeyOf(note)] = true
 		f.completions = append(f.completions, note)
-		f.sequence = max(f.sequence, note.Sequence)
+		f.lastSequence = max(f.lastSequence, note.Sequence)
 	}
 	f.due = nil // The due follow-ups must be computed again.
 }

@@ -37,7 +37,7 @@ func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, extent repeatExten
 	}
 	visited[f] = extent
 	for other := range d.hostsByTask { // d.hosts has the hosts on which each follow-up may run.
-		onlySharesBlock := f.node.runsTogetherWith(other) && !d.book.usesOutputOf(f.node, other)
+		onlySharesBlock := f.node.sharesGroupWith(other) && !d.book.usesOutputOf(f.node, other)
 		if (extent == repeatWithoutBlock && onlySharesBlock) || !d.book.needsFollowUp(f.node, other) {
 			continue
 		}
@@ -64,7 +64,7 @@ func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string
 
 // extentOfRepeat applies rule 2 to a task that n needs.
 func (d *dueFollowUps) extentOfRepeat(n, needed *node) repeatExtent {
-	usedOutsideBlock := d.book.usesOutputOf(n, needed) && !n.runsTogetherWith(needed)
+	usedOutsideBlock := d.book.usesOutputOf(n, needed) && !n.sharesGroupWith(needed)
 	if d.book.onlyReads(needed) && !usedOutsideBlock {
 		return repeatWithoutBlock
 	}

@@ -16,10 +16,10 @@ import (
 // that drains and orders the block's hosts (its module.Roller). Refusals refer to the arguments of that task.
 type blockWatch struct {
 	watch.Watch
-	node  *node
-	hosts []string
-	// changing has the hosts whose work has begun.
-	changing sync.Map
+	drainTask *node
+	hosts     []string
+	// hostsInWork has the hosts whose work has begun.
+	hostsInWork sync.Map
 }
 
 // newBlockWatch creates the incident watch for a rolling block. It returns nil if the block is not watched.
@@ -40,19 +40,19 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 	if w == nil {
 		return nil
 	}
-	return &blockWatch{Watch: w, node: n, hosts: hosts}
+	return &blockWatch{Watch: w, drainTask: n, hosts: hosts}
 }
 
 // runCheck calls a method of the watch on behalf of the Roller's task, and converts a panic to an error.
 func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.Target) error) error {
-	t.n, t.hosts = w.node, t.b.inventory(w.hosts)
-	return cause(ctx, w.node.rewriteAdvice(guard(w.node.spec.Name, func() error { return check(t) })))
+	t.n, t.hosts = w.drainTask, t.b.inventory(w.hosts)
+	return cause(ctx, w.drainTask.rewriteAdvice(guard(w.drainTask.spec.Name, func() error { return check(t) })))
 }
 
 // watchTarget returns the target on which the watch runs for one host. The target may write, so that the watch can
 // store its record.
 func (r *run) watchTarget(w *blockWatch, host string) *target {
-	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.node.block, host)}
+	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.drainTask.block, host)}
 }
 
 // checkIncidentsBeforeWork checks for incidents before the first change after a host's drain, and before any package
@@ -67,8 +67,8 @@ func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string
 	if w == nil {
 		return nil
 	}
-	_, begun := w.changing.Load(host)
-	drain := w.node
+	_, begun := w.hostsInWork.Load(host)
+	drain := w.drainTask
 	isFirstAfterDrain := !begun && n.index > drain.index
 	installsPackages := n.spec.PinsPackages
 	if !isFirstAfterDrain && !installsPackages {
@@ -76,7 +76,7 @@ func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string
 	}
 	err := r.checkWatchBeforeChange(ctx, w, host)
 	if err == nil && isFirstAfterDrain {
-		w.changing.Store(host, true)
+		w.hostsInWork.Store(host, true)
 	}
 	return err
 }

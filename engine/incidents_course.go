@@ -37,7 +37,7 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *Bl
 	if bp.Error != "" {
 		bp.Error += "\n"
 	}
-	bp.Step = w.node.task.Path
+	bp.Step = w.drainTask.task.Path
 	bp.Error += err.Error()
 	bp.Refused = append(bp.Refused, refusals(err)...)
 }

@@ -128,7 +128,7 @@ func (r *run) setbackError() *RunError {
 		return nil
 	}
 	status := event.Refused
-	if r.b.findings.changes.Load() > 0 || slices.ContainsFunc(all, func(s salvage.Setback) bool { return s.Failed }) {
+	if r.b.findings.changesBegun.Load() > 0 || slices.ContainsFunc(all, func(s salvage.Setback) bool { return s.Failed }) {
 		status = event.Failed
 	}
 	var subjects []string

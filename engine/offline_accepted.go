@@ -62,7 +62,7 @@ func (b *book) hasWorkOnlyFor(silent []string, name string) bool {
 	return hasNodeAndOnlySilentOnes(b.hosts, name, silent) || slices.ContainsFunc(b.selectedTasks(), func(n *node) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return n.doesMoreThanDeclare() && hasNodeAndOnlySilentOnes(n.hosts, name, silent)
+		return n.cannotBePostponed() && hasNodeAndOnlySilentOnes(n.hosts, name, silent)
 	})
 }
 
@@ -72,8 +72,8 @@ func hasNodeAndOnlySilentOnes(hosts []string, name string, silent []string) bool
 	return slices.Contains(hosts, name) && !slices.ContainsFunc(hosts, responds)
 }
 
-// doesMoreThanDeclare reports whether a task does more than declare a state.
-func (n *node) doesMoreThanDeclare() bool {
+// cannotBePostponed reports whether a task does more than declare a state.
+func (n *node) cannotBePostponed() bool {
 	worksOnSilentHosts := n.spec.MayBeAway
 	runsArbitraryCode := traits.Of(n.task.Module).Effects&traits.Opaque != 0
 	return n.spec.Purpose != module.State || worksOnSilentHosts || runsArbitraryCode

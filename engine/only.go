@@ -122,8 +122,8 @@ func (s *selection) items(n *node) (items []Item, known bool) {
 	return items, unknown == nil && !problems.HasErrors()
 }
 
-// parts yields what a task consists of: its items where they are known, or else itself with a nil item.
-func (s *selection) parts(n *node) iter.Seq2[Ref, *Item] {
+// itemRefs yields what a task consists of: its items where they are known, or else itself with a nil item.
+func (s *selection) itemRefs(n *node) iter.Seq2[Ref, *Item] {
 	return func(yield func(Ref, *Item) bool) {
 		items, _ := s.items(n)
 		if len(items) == 0 {

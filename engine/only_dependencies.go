@@ -33,7 +33,7 @@ func (s *selection) addDependencies() {
 // can happen because a reference in try() may name any key.
 func (s *selection) addTasksUsedBy(n *node) {
 	hasSelectedPart := false
-	for part, item := range s.parts(n) {
+	for part, item := range s.itemRefs(n) {
 		if isWholeTask := item == nil; isWholeTask || s.covers(part) {
 			hasSelectedPart = true
 			for _, used := range n.task.refers(item) {

@@ -52,7 +52,7 @@ func (p *planner) unselectedUpTo(n *node) (all []unplannedTask) {
 		return nil
 	}
 	for _, o := range s.fullBook.nodes[:n.index+1] {
-		for part, item := range s.parts(o) {
+		for part, item := range s.itemRefs(o) {
 			if isTaskItself := o.index == n.index && item == nil; s.covers(part) || isTaskItself {
 				continue
 			}

@@ -44,7 +44,7 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 			continue
 		}
 		withAllItems := selected.fullBook.nodes[n.index] // n itself has only the selected items.
-		for part, item := range selected.parts(withAllItems) {
+		for part, item := range selected.itemRefs(withAllItems) {
 			switch {
 			case slices.Contains(selected.requested, part): // It is already in summary.Only.
 			case selected.has[part]:

@@ -62,11 +62,11 @@ func (e *Engine) pinVersions(ctx context.Context, sets map[event.TaskHost][]modu
 // packageSetKey returns the key of a host's pinned versions. It names the next task that uses the module installer, or
 // the current task if there is none.
 func (t *target) packageSetKey(installer, host string) event.TaskHost {
-	return event.TaskHost{Task: cmp.Or(t.nextOf(host, installer), t.n).task.Path, Host: host}
+	return event.TaskHost{Task: cmp.Or(t.nextTaskUsing(host, installer), t.n).task.Path, Host: host}
 }
 
-// nextOf finds the first task on a host, from this one on, that has one of the modules. It is nil if there is none.
-func (t *target) nextOf(host string, modules ...string) *node {
+// nextTaskUsing finds the first task on a host, from this one on, that has one of the modules. It is nil if there is none.
+func (t *target) nextTaskUsing(host string, modules ...string) *node {
 	for _, n := range t.b.nodes[t.n.index:] {
 		n.mu.Lock()
 		on := n.hosts == nil || slices.Contains(n.hosts, host)
@@ -80,7 +80,7 @@ func (t *target) nextOf(host string, modules ...string) *node {
 
 // NextModule implements module.PackageKeeper.
 func (t *target) NextModule(host string, among ...string) string {
-	if n := t.nextOf(host, among...); n != nil {
+	if n := t.nextTaskUsing(host, among...); n != nil {
 		return n.spec.Name
 	}
 	return ""

@@ -36,7 +36,7 @@ func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidenc
 		p.predictOutputs(ctx, t, c, hp)
 	}
 	if certainty.Decide(evidence) == certainty.Conditional && hp.Error == "" { // Rule 3.
-		hp.found = hp.result
+		hp.resultInCurrentState = hp.result
 		if evidence.Cause != nil {
 			p.makeConditional(n, hp, evidence.Cause)
 		}

@@ -28,8 +28,10 @@ func (n *node) ownConditionText() string {
 	return "if " + n.task.Condition
 }
 
-// assumption is the condition of changes that were planned from likely results.
-func (n *node) assumption() string { return "based on the expected result of " + n.describeUsedTasks() }
+// describeAssumption is the condition of changes that were planned from likely results.
+func (n *node) describeAssumption() string {
+	return "based on the expected result of " + n.describeUsedTasks()
+}
 
 // describeUsedTasks names the tasks whose results the task uses.
 func (n *node) describeUsedTasks() string {

@@ -49,7 +49,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 		if n.handlingBlocks.RescueOf() != nil && assumed.unknown != "" { // In a rescue section, also say why the task may not run at all.
 			deferred.Deferred = c.unknown + ", and " + assumed.unknown
 		}
-		guess.Condition = cmp.Or(guess.Condition, n.assumption())
+		guess.Condition = cmp.Or(guess.Condition, n.describeAssumption())
 		assumed = n.evaluate(likely, nil)
 	}
 	if !assumed.known() {
@@ -93,7 +93,7 @@ func (p *planner) guessItems(n *node, s *subject) []*Item {
 	if !p.showsLikelyChanges() {
 		return nil
 	}
-	s.assumption = n.assumption()
+	s.assumption = n.describeAssumption()
 	items, _, _ := p.e.itemsOf(p.b, n, s.name, p.likely.view()) // the run reports what is wrong with them
 	return items
 }
@@ -111,7 +111,7 @@ func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Plan
 	hosts, _, _ := p.e.selectHosts(p.b, n, Scope{Results: p.likely.view()}) // the run reports what is wrong with them
 	var plans []HostPlan
 	if len(hosts) > 0 {
-		plans = lists.Filter(p.hosts(ctx, n, hosts, planned, n.assumption()), func(h HostPlan) bool { return h.guessed && h.Error == "" })
+		plans = lists.Filter(p.hosts(ctx, n, hosts, planned, n.describeAssumption()), func(h HostPlan) bool { return h.guessed && h.Error == "" })
 	}
 	if len(p.b.hosts) == 0 {
 		return plans

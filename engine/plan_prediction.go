@@ -14,14 +14,14 @@ type prediction struct {
 	whatItReads certainty.Reader
 	// result holds the certain parts of the task's result, and is nil if there are none. found is the result that a
 	// conditional task would have in the host's current state.
-	result, found *HostResult
+	result, resultInCurrentState *HostResult
 	// guessed says that the task's condition, hosts, items or arguments are not known, so that later tasks must not build on
 	// its changes. argumentsUnknown says that the approval therefore covers the task as a whole.
 	guessed, argumentsUnknown bool
 	// plannedArgs are the arguments with which the changes of a general task were planned.
 	plannedArgs any
-	// varies says that the changes use a volatile read, so that a saved plan does not compare their values.
-	varies bool
+	// usesVolatileRead says that the changes use a volatile read, so that a saved plan does not compare their values.
+	usesVolatileRead bool
 	// hiddenChanges are the changes that a deferred task would make with the current outputs of earlier reads. They are not
 	// shown, and are used only to compare with a saved plan.
 	hiddenChanges []module.Change

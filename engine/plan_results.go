@@ -136,8 +136,8 @@ func (h HostPlan) likelyResult(certain HostResult) HostResult {
 		return HostResult{Status: event.Changed, Changed: true, Outputs: certain.Outputs}
 	case h.Skipped != "":
 		return HostResult{Status: event.Skipped}
-	case h.found != nil && !h.found.Forecast: // A conditional task probably finds what it finds now.
-		return *h.found
+	case h.resultInCurrentState != nil && !h.resultInCurrentState.Forecast: // A conditional task probably finds what it finds now.
+		return *h.resultInCurrentState
 	}
 	return HostResult{Status: event.OK, Outputs: certain.Outputs}
 }

@@ -55,11 +55,11 @@ func (r *run) redrain(ctx context.Context, n *node, host string, on []inventory.
 		return false, err
 	}
 	r.e.tell(ctx, n.task.Path, host, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
-	return true, cause(ctx, r.convergeLate(ctx, unbounded, c, look, act, changes, o))
+	return true, cause(ctx, r.applyExtraDrainChanges(ctx, unbounded, c, look, act, changes, o))
 }
 
-// convergeLate checks and applies the additional changes of a drain task that has already run once.
-func (r *run) convergeLate(
+// applyExtraDrainChanges checks and applies the additional changes of a drain task that has already run once.
+func (r *run) applyExtraDrainChanges(
 	ctx, unbounded context.Context, c *call, look, act *target, changes []module.Change, o *outcome,
 ) error {
 	n, host := look.n, look.key.host

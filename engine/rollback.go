@@ -26,8 +26,8 @@ type rollback struct {
 	run *run // the run that this value belongs to
 	// secondRun is set in the upgrade's run. It is the second run, once that has begun.
 	secondRun *run
-	// blockDone is set in the second run, when its rolling block is complete.
-	blockDone bool
+	// allHostsDone is set in the second run, when its rolling block is complete.
+	allHostsDone bool
 }
 
 // startForFailedHosts starts a rollback of the hosts that this run has upgraded and that have failed or had an incident.

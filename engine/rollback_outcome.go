@@ -30,7 +30,7 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 	}
 	report := r.e.rollbacks.read().Last
 	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) } // Idle lists the hosts without work.
-	isIncomplete := failure != nil && !k.blockDone && slices.ContainsFunc(r.plan.Blocks, hasWork)
+	isIncomplete := failure != nil && !k.allHostsDone && slices.ContainsFunc(r.plan.Blocks, hasWork)
 	if failure == nil {
 		failure = k.checkHealth(ctx)
 	}

@@ -54,7 +54,7 @@ func (r *run) rolling(ctx context.Context, b *Rolling, only []string) bool {
 	}
 	w := roll.w
 	if r.b.rb.rescue {
-		r.rollback.blockDone = len(w.done) == len(order)
+		r.rollback.allHostsDone = len(w.done) == len(order)
 	}
 	if w.reason == "" {
 		return true

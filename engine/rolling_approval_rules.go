@@ -38,9 +38,9 @@ func (p rollingSnapshot) rejection() (event.HostTerms, bool) {
 
 // approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
 func (p rollingSnapshot) approvalQuestion() event.Paused {
-	releases := []string{p.host}
+	releases := []string{p.candidate}
 	if p.block.Pause != BeforeHost {
-		releases = append(releases, without(p.notStarted, p.host)...)
+		releases = append(releases, without(p.notStarted, p.candidate)...)
 	}
 	until := WithinWindow(p.now.Add(p.block.pauseLimit()), p.beginBy)
 	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: until}
@@ -56,7 +56,7 @@ func (p rollingSnapshot) approvalQuestion() event.Paused {
 func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
 	q := h.Attempt.Question
 	isAboutStart := q != nil && !q.Handover // Handover asks whether manual work on a host is done.
-	return isAboutStart && slices.Contains(q.Releases.Names(), p.host) && (p.isTakeover() || p.now.Before(q.Until))
+	return isAboutStart && slices.Contains(q.Releases.Names(), p.candidate) && (p.isTakeover() || p.now.Before(q.Until))
 }
 
 // repeatedQuestion returns the open question about h, to be asked again.

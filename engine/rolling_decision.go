@@ -40,13 +40,13 @@ type rollingSnapshot struct {
 	// notStarted are the hosts with work that this process has not begun, idle are the hosts without work, and inProgress
 	// are the hosts being worked on.
 	notStarted, idle, inProgress []string
-	// host is the candidate to start next, and estimate is its expected duration. If host is "", decide returns what must
+	// candidate is the candidate to start next, and estimate is its expected duration. If host is "", decide returns what must
 	// happen before a candidate is chosen.
-	host       string
+	candidate  string
 	estimate   time.Duration
 	canaryTest module.Trial // the canary test that the candidate must wait for
-	// incident says that an incident has ended the soaks. Only hosts that have the update are candidates then.
-	incident bool
+	// soaksEndedByIncident says that an incident has ended the soaks. Only hosts that have the update are candidates then.
+	soaksEndedByIncident bool
 }
 
 // action is what a block does next.
@@ -78,8 +78,8 @@ type rollingDecision struct {
 
 // decide applies the rules. The HostTerms of a host are its saved progress, and Open means started but not finished.
 func (p rollingSnapshot) decide() rollingDecision {
-	hasCandidate := p.host != ""
-	candidate := p.terms.Of(p.block.Name, p.host)
+	hasCandidate := p.candidate != ""
+	candidate := p.terms.Of(p.block.Name, p.candidate)
 	if _, found := p.terms.Find(p.mustFinishFirst); found && (!hasCandidate || p.mustFinishFirst(candidate)) { // rule 1
 		return rollingDecision{action: proceed}
 	}
@@ -99,7 +99,7 @@ func (p rollingSnapshot) decide() rollingDecision {
 }
 
 func (p rollingSnapshot) decideOnCandidate(candidate event.HostTerms) rollingDecision {
-	if h, found := p.terms.Find(p.hasSoakLeft); found && !p.incident { // rule 5
+	if h, found := p.terms.Find(p.hasSoakLeft); found && !p.soaksEndedByIncident { // rule 5
 		return rollingDecision{action: awaitSoak, host: h.Host}
 	}
 	if h, found := p.terms.Find(p.hasOpenQuestion); found && p.needsApproval(candidate) { // rule 6
@@ -110,7 +110,7 @@ func (p rollingSnapshot) decideOnCandidate(candidate event.HostTerms) rollingDec
 		return decision
 	}
 	if p.needsApproval(candidate) { // rule 8
-		return rollingDecision{action: askApproval, host: p.host, ask: p.approvalQuestion()}
+		return rollingDecision{action: askApproval, host: p.candidate, ask: p.approvalQuestion()}
 	}
 	// If the block pauses after its first host, only that host gets here without an approval.
 	decision.first = p.block.Pause == AfterFirst && !candidate.Approved && !candidate.Started
@@ -130,7 +130,7 @@ func (p rollingSnapshot) hasUncountedFailure(h event.HostTerms) bool {
 
 // hasSoakLeft reports whether another host has soak time left that this process is not already waiting for.
 func (p rollingSnapshot) hasSoakLeft(h event.HostTerms) bool {
-	awaitedElsewhere := h.Host == p.host || slices.Contains(p.inProgress, h.Host) || p.canaryCoversSoak(h.Host)
+	awaitedElsewhere := h.Host == p.candidate || slices.Contains(p.inProgress, h.Host) || p.canaryCoversSoak(h.Host)
 	return !h.SoakSince.IsZero() && !awaitedElsewhere && p.now.Before(h.SoakSince.Add(p.block.Soak))
 }
 

@@ -40,7 +40,7 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 }
 
 func (p rollingSnapshot) postponef(format string, args ...any) rollingDecision {
-	return rollingDecision{action: postponeRest, reason: p.host + " was not started: " + fmt.Sprintf(format, args...)}
+	return rollingDecision{action: postponeRest, reason: p.candidate + " was not started: " + fmt.Sprintf(format, args...)}
 }
 
 // firstStart returns the time from which stop_after counts. After a takeover, that may be before this process began.

@@ -40,18 +40,18 @@ func (p *Plan) wordedLike(saved *Plan) *Plan {
 	return p.alignedWith(saved).mergedWith(saved, legacy.WithReleasedPhrases).mergedWith(saved, legacy.WithSavedWording)
 }
 
-func factsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
+func changeFactsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
 
 // digestWithoutWording returns the plan's digest that ignores the wording of messages, or "" if a saved plan has none.
 func (p *Plan) digestWithoutWording() string {
 	if isFromFile := p.digest != ""; isFromFile {
 		return p.factsDigest
 	}
-	return p.withHosts((*HostPlan).keepComparedValues).sum(factsDigest)
+	return p.withHosts((*HostPlan).keepComparedValues).sum(changeFactsDigest)
 }
 
 // matchesWithoutWording compares the digests without wording. Earlier releases included volatile values in theirs.
 func (p *Plan) matchesWithoutWording(now *Plan) bool {
 	saved := p.digestWithoutWording()
-	return saved == now.digestWithoutWording() || saved == now.sum(factsDigest)
+	return saved == now.digestWithoutWording() || saved == now.sum(changeFactsDigest)
 }

@@ -14,7 +14,7 @@ func (s *Series) checkScheduleWindow(b *book) error {
 		return nil
 	}
 	for _, n := range b.nodes {
-		if n.drains() && n.block == nil && !s.hasBegun(n) {
+		if n.drains() && n.block == nil && !s.wasBegunBeforeResume(n) {
 			reason := "the schedule's window has ended, so the next node is left for the next run"
 			return &RunError{Status: event.Failed, Reason: reason, postponed: true}
 		}
@@ -22,8 +22,8 @@ func (s *Series) checkScheduleWindow(b *book) error {
 	return nil
 }
 
-// hasBegun reports whether an earlier process of the run has drained the task's host, or was cut off there.
-func (s *Series) hasBegun(n *node) bool {
+// wasBegunBeforeResume reports whether an earlier process of the run has drained the task's host, or was cut off there.
+func (s *Series) wasBegunBeforeResume(n *node) bool {
 	past := s.e.cfg.Past
 	if past == nil {
 		return false

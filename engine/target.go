@@ -189,7 +189,7 @@ func (t *target) Record(host string, r module.Record) {
 		t.e.reportStart(t.n.task.Path, host, report)
 		return
 	}
-	t.e.failedStarts.observe(r)
+	t.e.failedStarts.forgetIfOutageEnded(r)
 	r = t.n.withRunbookArgument(r)
 	t.e.censuses.add(r)
 	t.e.accepted.add(r)

@@ -57,7 +57,7 @@ func (u *undos) recordChange(n *node, c module.Change) {
 		u.lastBlockWork[c.Host] = u.changeCounter
 	}
 	if n.task.Before != nil && c.Hook == "" {
-		u.changed[event.Owed{Step: n.task.Path, Host: c.Host}] = u.changeCounter
+		u.lastChangeOfTask[event.Owed{Step: n.task.Path, Host: c.Host}] = u.changeCounter
 	}
 	if c.Undo == nil {
 		u.lastIrreversible[c.Host] = u.changeCounter
@@ -71,7 +71,7 @@ func (u *undos) recordChange(n *node, c module.Change) {
 	})
 	u.pending = append(u.pending, pendingUndo{
 		Pending:      event.Pending{Run: u.r.e.cfg.RunID, Step: n.task.Path, ID: c.ID, Since: u.r.e.cfg.Clock.Now(), Undo: *c.Undo},
-		changeNumber: u.changeCounter, on: c.Host, prepares: c.Prepares, interim: c.Interim,
+		changeNumber: u.changeCounter, changedHost: c.Host, preparesNextChange: c.Prepares, endsWithFailure: c.Interim,
 	})
 }
 
@@ -203,29 +203,29 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 // isSafeToRevert reports whether this process has made a temporary change, and its host has not changed or failed since.
 func (u *undos) isSafeToRevert(p pendingUndo) bool {
 	u.mu.Lock()
-	unsettled := u.lastIrreversible[p.Undo.Host] < p.changeNumber && u.lastIrreversible[p.on] < p.changeNumber
+	unsettled := u.lastIrreversible[p.Undo.Host] < p.changeNumber && u.lastIrreversible[p.changedHost] < p.changeNumber
 	safe := p.changeNumber > 0 && (unsettled || u.onlyPrepared(p))
 	u.mu.Unlock()
 	_, out := u.r.droppedAt(p.Undo.Host)
-	_, alsoOut := u.r.droppedAt(p.on)
+	_, alsoOut := u.r.droppedAt(p.changedHost)
 	return safe && !out && !alsoOut
 }
 
 // reportRevert reports once for each host that its changes are being reverted, since migrating guests back takes time.
 func (u *undos) reportRevert(ctx context.Context, p pendingUndo, told map[string]bool) {
-	if told[p.on] {
+	if told[p.changedHost] {
 		return
 	}
-	told[p.on] = true
-	u.r.e.tell(ctx, p.Step, p.on, event.Note{Text: "reverting the temporary changes, newest first", Result: true})
+	told[p.changedHost] = true
+	u.r.e.tell(ctx, p.Step, p.changedHost, event.Note{Text: "reverting the temporary changes, newest first", Result: true})
 }
 
 // onlyPrepared reports whether a temporary change prepared the host for work of a rolling block that has not begun.
 // The host is then unchanged, whatever was moved off it. Call it with mu held.
 func (u *undos) onlyPrepared(p pendingUndo) bool {
 	n := u.r.b.byPath(p.Step)
-	worked := u.lastBlockWork[p.on]
-	return n != nil && n.block != nil && (n.spec.Serves || p.prepares) && (worked == 0 || p.interim && worked < p.changeNumber)
+	worked := u.lastBlockWork[p.changedHost]
+	return n != nil && n.block != nil && (n.spec.Serves || p.preparesNextChange) && (worked == 0 || p.endsWithFailure && worked < p.changeNumber)
 }
 
 // revertPreparations reverts the preparations of a failed host on which no other work has begun, and reports whether
@@ -240,7 +240,7 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	// What an earlier process has set is not known well enough to be taken back here: release works it off.
 	spared = spared || slices.ContainsFunc(all, func(p pendingUndo) bool { return p.changeNumber == 0 && strings.HasPrefix(p.ID, host+"/") })
 	if spared {
-		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.interim || !u.onlyPrepared(p) })
+		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.endsWithFailure || !u.onlyPrepared(p) })
 	}
 	u.mu.Unlock()
 	if !out || r.stopped() != nil {
@@ -252,7 +252,7 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	isPreparation := func(p pendingUndo) bool {
 		n := r.b.byPath(p.Step)
 		inBlock := n != nil && n.block == b
-		return inBlock && p.changeNumber > 0 && p.on == host && (n.spec.Serves || p.prepares)
+		return inBlock && p.changeNumber > 0 && p.changedHost == host && (n.spec.Serves || p.preparesNextChange)
 	}
 	queue := u.newQueue(all, isPreparation)
 	for _, p := range slices.Backward(all) {

@@ -14,10 +14,10 @@ import (
 type pendingUndo struct {
 	event.Pending
 	changeNumber int
-	// on is the host that the change is about; the undo may run on another one.
-	on string
-	// prepares and interim are copied from module.Change.
-	prepares, interim bool
+	// changedHost is the host that the change is about; the undo may run on another one.
+	changedHost string
+	// preparesNextChange and interim are copied from module.Change.
+	preparesNextChange, endsWithFailure bool
 	// failed means that this process has run the undo of a script, and the undo has failed.
 	failed bool
 }
@@ -31,14 +31,14 @@ type undoLog struct {
 
 	lastBlockWork    map[string]int     // by host: when work of a rolling block was last begun
 	lastIrreversible map[string]int     // by host: when a change without an undo was last begun, or one failed
-	changed          map[event.Owed]int // when a task with a before hook last began a change of its own
+	lastChangeOfTask map[event.Owed]int // when a task with a before hook last began a change of its own
 
 	renewals map[string]func() // ends the renewal, by the ID of its undo
 }
 
 func newUndoLog(inherited []pendingUndo) *undoLog {
 	return &undoLog{
-		pending: inherited, lastBlockWork: map[string]int{}, lastIrreversible: map[string]int{}, changed: map[event.Owed]int{},
+		pending: inherited, lastBlockWork: map[string]int{}, lastIrreversible: map[string]int{}, lastChangeOfTask: map[event.Owed]int{},
 		renewals: map[string]func(){},
 	}
 }
@@ -83,14 +83,14 @@ func (l *undoLog) recordFailure(host string) {
 // hostCounters is what the log has about a host before a change.
 type hostCounters struct{ lastIrreversible, lastBlockWork int }
 
-func (l *undoLog) baseline(host string) hostCounters {
+func (l *undoLog) countersOf(host string) hostCounters {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return hostCounters{l.lastIrreversible[host], l.lastBlockWork[host]}
 }
 
-// restoreBaseline reverts what recordChange has noted of a change that then changed nothing.
-func (l *undoLog) restoreBaseline(host string, before hostCounters) {
+// restoreCounters reverts what recordChange has noted of a change that then changed nothing.
+func (l *undoLog) restoreCounters(host string, before hostCounters) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastIrreversible[host], l.lastBlockWork[host] = before.lastIrreversible, before.lastBlockWork

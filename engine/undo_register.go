@@ -47,7 +47,7 @@ func (u *undos) registerScriptUndo(ctx context.Context, n *node, own module.Undo
 	u.mu.Lock()
 	u.changeCounter++                          // It numbers the changes, so that begun tells which of them came after this undo.
 	if !slices.ContainsFunc(u.pending, same) { // A parallel function of the script may have registered it meanwhile.
-		u.pending = append(u.pending, pendingUndo{Pending: entry, changeNumber: u.changeCounter, on: own.Origin.Host})
+		u.pending = append(u.pending, pendingUndo{Pending: entry, changeNumber: u.changeCounter, changedHost: own.Origin.Host})
 	}
 	u.mu.Unlock()
 	sameOfOtherRun := func(p pendingUndo) bool { return p.ID == id && p.Run != run }

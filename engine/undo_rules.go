@@ -95,7 +95,7 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	switch {
 	case n != nil && o.Hook != "": // The work is one task, in whose before or after hook the undo was registered.
 		f.afterHookPending = o.Hook == string(module.Before) && n.task.After != nil
-		lastChangeOfTask := u.changed[event.Owed{Step: n.task.Path, Host: n.actingHost(o.Host)}]
+		lastChangeOfTask := u.lastChangeOfTask[event.Owed{Step: n.task.Path, Host: n.actingHost(o.Host)}]
 		f.hasLaterChanges = p.predatesThisProcess() || lastChangeOfTask > p.changeNumber
 	case n != nil && n.block != nil: // The work is that of a rolling block on one host.
 		f.afterHookPending = n.matchingAfterHook() != nil

@@ -46,15 +46,17 @@ func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
 	case hp.Deferred != "": // A deferred task shows no changes, so none need be compared.
 		hp.hiddenChanges = nil
 	case hp.hasValuesThatMayVary():
-		hp.varies = true
+		hp.usesVolatileRead = true
 		hp.showAsReadInRun(read)
 	}
 }
 
-func (h *HostPlan) hasValuesThatMayVary() bool { return h.mayVary() || len(h.hiddenChanges) > 0 }
+func (h *HostPlan) hasValuesThatMayVary() bool {
+	return h.listsOnlyHarmlessChanges() || len(h.hiddenChanges) > 0
+}
 
-// mayVary reports whether the listed changes may get other values. A dangerous change must be the one shown.
-func (h *HostPlan) mayVary() bool {
+// listsOnlyHarmlessChanges reports whether the listed changes may get other values. A dangerous change must be the one shown.
+func (h *HostPlan) listsOnlyHarmlessChanges() bool {
 	return len(h.Changes) > 0 && !slices.ContainsFunc(h.Changes, isDangerous)
 }
 
@@ -68,7 +70,7 @@ func (h *HostPlan) showAsReadInRun(read Ref) {
 // markUnreviewed does that for the use of any result, if the plan is approved in advance. Nobody has read the planned value
 // then, so an unattended run may continue with the current one.
 func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
-	if !p.e.cfg.Unreviewed || !hp.hasCertainValues() || !hp.mayVary() {
+	if !p.e.cfg.Unreviewed || !hp.hasCertainValues() || !hp.listsOnlyHarmlessChanges() {
 		return
 	}
 	if used := n.referencedResults(); len(used) > 0 {
@@ -79,7 +81,7 @@ func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
 // keepComparedValues reduces h to the changes that the digest of a saved plan covers. Normally these are all changes, listed
 // or not. If the task uses a volatile read, its own changes keep only the fields that the read cannot alter.
 func (h *HostPlan) keepComparedValues() {
-	if !h.varies {
+	if !h.usesVolatileRead {
 		h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
 		return
 	}

@@ -36,7 +36,7 @@ func (p *Plan) volatileAdvice(now *Plan) (advice []string) {
 				isSensitive := h.hidden[c.ID] != nil // Its values are not saved, so they may differ.
 				return isSensitive || was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After)
 			}
-			alreadyVolatile := h.varies
+			alreadyVolatile := h.usesVolatileRead
 			compared := slices.Concat(acts(h.Changes), h.hiddenChanges) // the changes that the plan shows, and those that it does not
 			if !alreadyVolatile && slices.ContainsFunc(compared, differs) {
 				advice = lists.AppendNew(advice, h.volatileAdvice()...)
