@@ -24,7 +24,7 @@ const (
 func withShareClient(t *testing.T, storageNodes string, facts ...canned.Fact) module.Target {
 	t.Helper()
 	return rollbackTarget{Target: canned.New(t,
-		canned.Missing("conf"),
+		canned.Missing("conf"), canned.Says(ledgerFile, ""),
 		canned.Read("storages", "nfs: share\n\tserver 192.0.2.99\n\texport /a\n\tpath /mnt/pve/share\n\tnodes "+storageNodes+"\n"),
 		canned.Guest(100, "pve1", "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0"), canned.Running(100),
 		canned.Guest(101, "pve2", "scsi0: share:101/vm-101-disk-0.raw"), canned.Running(101),
