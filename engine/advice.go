@@ -13,12 +13,15 @@ import (
 
 // A module's errors carry advice: a refusal has a fix and an override, and other errors may have a "next:" line. The module
 // words that advice for a user who writes the task. The user of a built-in runbook cannot edit the task, and needs advice
-// about the runbook's own settings. Such a task (node) therefore has functions that translate advice:
+// about the runbook's own settings: "set this attribute of the task" becomes "pass this --arg to the runbook".
 //
-//   - AdviseFix and AdviseOverride get a whole refusal, and return its new fix or override.
-//   - Advise gets plain text. For a refusal, it is the fallback for those two.
+// A fix removes a problem, and an override continues despite it. A task (node) can translate them in two ways:
 //
-// A permit.Permission is a piece of advice in structured form, and permit.Text makes one from plain text.
+//   - AdviseFix and AdviseOverride get a whole refusal, with its advice in structured form (permit.Permission). The tasks of
+//     built-in runbooks have these.
+//   - Advise gets plain text. Only a Go program that builds its own tasks sets it.
+//
+// If a task has both, the first way is used for refusals, and the second for all other advice.
 
 // advisedError is an error whose advice was rewritten by Task.Advise. It stores the new message, because the messages
 // of wrapped errors are already formatted and still contain the old advice.
@@ -39,11 +42,7 @@ var nextStepLine = lazy.Compile(`(?m)^ +next: .*`)
 // the fix and override of each refusal, through the task's Advise functions. An error is rewritten only once.
 func (n *node) rewriteAdvice(err error) error {
 	all := refusals(err)
-	for _, r := range all { // The user's choices are derived from the refusal before it is rewritten.
-		if r.Choices == nil && n.task.Choices != nil {
-			r.Choices = new(n.task.Choices(r))
-		}
-	}
+	n.addWebChoices(all)
 	if _, done := errors.AsType[*advisedError](err); done || !n.rewritesAdvice() || err == nil {
 		return err
 	}
@@ -62,6 +61,15 @@ func (n *node) rewriteAdvice(err error) error {
 		return err
 	}
 	return &advisedError{strings.NewReplacer(oldAndNew...).Replace(text), err}
+}
+
+// addWebChoices gives each refusal the options that a web page offers for it. It needs the advice as the module has worded it.
+func (n *node) addWebChoices(all module.Refusals) {
+	for _, r := range all {
+		if r.Choices == nil && n.task.Choices != nil {
+			r.Choices = new(n.task.Choices(r))
+		}
+	}
 }
 
 func (n *node) rewritesAdvice() bool { return n.task.Advise != nil || n.task.AdviseFix != nil }
@@ -92,7 +100,7 @@ func (n *node) rewriteText(advice permit.Permission) string {
 // rewriteNextSteps returns the old and the new text of each next step in an error, as strings.NewReplacer takes them.
 func (n *node) rewriteNextSteps(err error, message string) (oldAndNew []string) {
 	steps := permit.NextSteps(err)
-	if n.task.Advise != nil { // only a program that builds its own tasks rewrites plain text
+	if n.task.Advise != nil { // Advise takes text, so find the steps in the message.
 		steps = lists.Map(nextStepLine.FindAllString(message, -1), permit.Text)
 	}
 	for _, step := range steps {
@@ -103,7 +111,8 @@ func (n *node) rewriteNextSteps(err error, message string) (oldAndNew []string) 
 	return oldAndNew
 }
 
-// rewriteTableAdvice rewrites the columns "fix" and "override" in place, so that a table gives the same advice as its refusals.
+// rewriteTableAdvice rewrites the columns "fix" and "override" of the tables that a module shows in a plan, so that they give
+// the same advice as its refusals.
 func (n *node) rewriteTableAdvice(s *module.Showing) {
 	if s == nil || !n.rewritesAdvice() {
 		return

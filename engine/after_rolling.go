@@ -5,10 +5,13 @@ import (
 	"time"
 )
 
-// OutOfTime implements watch.Sequel, for tasks that run after a rolling block. It returns why no more work may start,
-// because a window has closed or stop_after has expired. It returns "" if there is still time.
+// Some tasks continue an upgrade after its rolling block, such as the restart of Ceph's daemons. They must respect the time
+// limits and the approval of that upgrade, and ask for them through watch.Continuation, which this file implements.
+
+// OutOfTime returns why no more work may start: a window has closed, or stop_after has expired. It returns "" if there is still
+// time.
 func (t *target) OutOfTime() string {
-	if t.run == nil {
+	if t.isPlanning() {
 		return ""
 	}
 	now := t.e.cfg.Clock.Now()
@@ -16,13 +19,21 @@ func (t *target) OutOfTime() string {
 		return "the schedule's window has ended"
 	}
 	for _, block := range RollingBlocks(t.b.rb.Steps) {
-		value, _ := t.run.passed.Load(block) // the start time, which is stored when the block is over
-		began, isOver := value.(time.Time)
-		if why := block.timeLimitReason(began, now); isOver && why != "" {
+		began, isOver := t.run.startOfFinishedBlock(block)
+		if !isOver {
+			continue
+		}
+		if why := block.timeLimitReason(began, now); why != "" {
 			return why
 		}
 	}
 	return ""
+}
+
+func (r *run) startOfFinishedBlock(block *Rolling) (began time.Time, isOver bool) {
+	value, _ := r.passed.Load(block)
+	began, isOver = value.(time.Time)
+	return began, isOver
 }
 
 func (b *Rolling) timeLimitReason(began, now time.Time) string {
@@ -37,13 +48,15 @@ func (b *Rolling) timeLimitReason(began, now time.Time) string {
 	return ""
 }
 
-// Unapproved implements watch.Sequel. It reports whether the approved plan shows no work for this task. During
-// planning, it reports whether a saved plan lacks the task.
+// Unapproved reports whether it is known that the user has approved no work for this task.
 func (t *target) Unapproved() bool {
-	if t.run != nil {
-		h := t.run.approved[t.key]
-		return h != nil && h.Deferred == "" && len(h.Changes) == 0
+	if t.isPlanning() { // A plan that an older version has saved may lack the task.
+		saved := t.e.cfg.Saved
+		return saved != nil && !slices.ContainsFunc(saved.Tasks, func(p TaskPlan) bool { return p.Step == t.n.task.Path })
 	}
-	saved := t.e.cfg.Saved
-	return saved != nil && !slices.ContainsFunc(saved.Tasks, func(p TaskPlan) bool { return p.Step == t.n.task.Path })
+	h := t.run.approved[t.key]
+	if h == nil { // The task was not planned for this host, for example because it was deferred as a whole.
+		return false
+	}
+	return !h.isDeferred() && len(h.Changes) == 0
 }

@@ -153,3 +153,19 @@ func stepContainingBoth(steps []Step, a, b *Task) Step {
 func (b *book) nodesOf(step Step) []*node {
 	return lists.Map((&Runbook{Steps: []Step{step}}).Tasks(), func(t *Task) *node { return b.byTask[t] })
 }
+
+// isInProcedureOfBlock reports whether the task is in a rolling block or built-in runbook that is itself within a block.
+func (n *node) isInProcedureOfBlock() bool {
+	return n.enclosingBlocks.Outermost() != n.handlingBlocks.Outermost()
+}
+
+// Tasks lists the tasks of the runbook in their order, also those inside of blocks.
+func (rb *Runbook) Tasks() []*Task {
+	b := &book{byTask: map[*Task]*node{}}
+	b.flatten(rb.Steps, nil)
+	tasks := make([]*Task, len(b.nodes))
+	for i, n := range b.nodes {
+		tasks[i] = n.task
+	}
+	return tasks
+}

@@ -21,7 +21,7 @@ type blockPrediction struct {
 	// failureDeferred means that planning the task failed, but that this does not block the plan. handled means that the
 	// runbook ignores or rescues the failure.
 	failureDeferred, handled bool
-	// isUnneededRescue marks the plan of a rescue task whose block is not expected to fail. The plan covers all items.
+	// isUnneededRescue marks the plan of a rescue task whose block is not expected to fail. One such plan stands for all for_each items.
 	isUnneededRescue bool
 	// skippedByBlock says that the block skips the task on this host.
 	skippedByBlock bool
@@ -32,8 +32,8 @@ func (h HostPlan) failsForCertain() bool { return h.failureDeferred && h.result 
 
 // deferToleratedFailure defers the task if its plan has an error that must not block the run.
 func (p *planner) deferToleratedFailure(n *node, hp *HostPlan) {
-	replaysInBlock := hp.replaysFailure && n.isInBlock()
-	if hp.Error != "" && (p.leavesFailureToRun(n, hp.Host, hp.cause) || replaysInBlock) {
+	replaysInBlock := hp.replaysFailure && n.isInBlock() // The run must start, so that the rest of the block can clean up.
+	if hp.hasError() && (p.leavesFailureToRun(n, hp.Host, hp.cause) || replaysInBlock) {
 		p.deferFailure(n, hp)
 	}
 	hp.cause = nil // Only deferFailure needs these two fields.
@@ -67,21 +67,20 @@ func (p *planner) deferFailure(n *node, hp *HostPlan) {
 	if hp.handled {
 		text += fmt.Sprintf(", and the failure is %s", n.handledStatus())
 	}
-	if p.e.cfg.Compare && n.performsAction() { // A drift comparison runs no commands.
+	if p.e.cfg.Compare && n.performsAction() { // A drift comparison has no run to which it could defer a command.
 		hp.Skipped = text
 	} else {
 		hp.Deferred = text + ": " + why
 	}
 	hp.Error = ""
 	hp.Refused = nil
-	hp.args = nil
+	hp.args = nil // They are kept only for a plan with an error.
 }
 
 // mayPassInRun reports whether a task that fails now may find another state, or get other arguments, in the run.
 func (p *planner) mayPassInRun(n *node, hp *HostPlan) bool {
-	onlyLooksForWork := p.weighs // Such a planner only finds out whether a host has anything to do.
-	inRollingOrParallel := n.isInRollingBlock() || n.branches != nil
-	if inRollingOrParallel && !onlyLooksForWork { // Another host or branch may go first.
+	othersMayGoFirst := n.isInRollingBlock() || n.branches != nil // other hosts, or other parallel branches
+	if othersMayGoFirst && !p.onlyLooksForWork() {                // Whether a host has work depends only on its present state.
 		return true
 	}
 	if hp.guessed { // The task's condition, hosts, items or arguments are not known yet.

@@ -8,7 +8,11 @@ import (
 
 // The body, rescue and always sections of a block work like try, catch and finally. To predict which of them run, the
 // planner notes after each task (node) of a block whether the task will fail, or may fail. Only a failure that the run
-// survives is of interest to later tasks.
+// survives is of interest to later tasks. The run survives if the failure is rescued, or if Task.OnFailure is one of these:
+//
+//   - Ignore: the task counts as successful.
+//   - Continue: the failed host leaves the run, and the others continue.
+//   - KeepGoing: even the failed host continues.
 
 // plannedFailures holds the task failures in blocks that the plan predicts. The planner uses them to decide which
 // body, rescue and always tasks will run. Every certain failure is also listed as possible.
@@ -27,11 +31,10 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 	if !n.isInBlock() || n.task.OnFailure == Ignore {
 		return
 	}
-	onePlanForAllHosts := n.whole() || n.once() // a cluster-wide or run_once task
 	for _, h := range plans {
 		predicted := p.predictBlockFailure(n, h)
 		concerned := []string{h.Host}
-		if onePlanForAllHosts && !h.Unreachable {
+		if n.hasOneResultForAllHosts() && !h.Unreachable {
 			concerned = hosts
 		}
 		for _, host := range concerned {
@@ -41,21 +44,22 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 }
 
 func (p *planner) predictBlockFailure(n *node, h HostPlan) failurePrediction {
-	// With both of these settings, the run outlasts a failure. With KeepGoing, even the failed host stays in the run.
 	hostStays := n.task.OnFailure == KeepGoing
 	runContinues := n.task.OnFailure == Continue || hostStays
-	certain := h.failsForCertain() || (h.Error != "" && runContinues)
+	// A planning error was either deferred to the run, or has stayed in a plan that it does not block.
+	failsInRun, failsInPlan := h.failsForCertain(), h.hasError() && runContinues
+	certain := failsInRun || failsInPlan
 
-	mayHaveWork := len(h.Changes) > 0 || h.Deferred != "" || h.Condition != ""
+	mayHaveWork := len(h.Changes) > 0 || h.isDeferred() || h.isConditional()
 	mayFail := mayHaveWork && !h.skippedByBlock && !p.e.cfg.Compare // A drift comparison performs no work.
-	hasRescue := n.handledStatus() != ""
+	hasRescue := n.handlingBlocks.Rescuer() != nil
 
 	errorIsRescued := h.handled
 	return failurePrediction{
 		certain:   certain,
 		possible:  certain || (mayFail && (hasRescue || runContinues)),
-		rescued:   errorIsRescued || !certain, // An error that is not known yet is assumed to be one that can be rescued.
-		dropsHost: h.failsForCertain() && !errorIsRescued && !hostStays,
+		rescued:   errorIsRescued || !certain,                  // An error that is not known yet is assumed to be one that can be rescued.
+		dropsHost: failsInRun && !errorIsRescued && !hostStays, // dropFailedHosts deals with failsInPlan.
 	}
 }
 

@@ -32,17 +32,21 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 	followsNewChange := fresh.requiresRerun(w.book, n, host, s) || !w.isStillValid(n, host, recorded.End)
 
 	retriesIgnoredFailure := n.task.OnFailure == Ignore && followsNewChange
-	if hasFailed && !retriesIgnoredFailure {
+	if hasFailed && !retriesIgnoredFailure { // rule 1
 		return w.replayFailure(n, c, failedOn)
 	}
-	if wasSkipped := recorded.Ending == progress.Skipped && recorded.LastChange == 0; wasSkipped {
-		// An empty resumption plans the task afresh. Tasks with facts or run_once are left to the general rules.
-		return resumption{}, n.isInBlock() && !n.task.NeedsFacts && !n.once()
+	if wasSkipped := recorded.Ending == progress.Skipped && recorded.LastChange == 0; wasSkipped { // rule 2
+		mayHaveOtherReason := n.task.NeedsFacts || n.hasRunOnce() // The host's facts or another host may have caused the skip.
+		if !n.isInBlock() || mayHaveOtherReason {
+			return resumption{}, false
+		}
+		planAfresh := resumption{}
+		return planAfresh, true
 	}
-	if recorded.IsDone() && !followsNewChange && w.mayBeReverted(n, host) {
+	if recorded.IsDone() && !followsNewChange && w.mayBeReverted(n, host) { // rule 3
 		result := w.itemResult(n, host, c, recorded)
 		if neededOutputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; neededOutputsLost {
-			return resumption{result: result}, false
+			return resumption{result: result}, false // The general rules decide whether to produce the outputs again.
 		}
 		return resumeWithRecordedResult(result), true
 	}
@@ -56,9 +60,8 @@ func resumeWithRecordedResult(result HostResult) resumption {
 
 // hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.
 func (w *pastWork) hostWithFailureToReplay(n *node, host string) (failedOn string, found bool) {
-	isClusterWide := n.whole()
 	for _, other := range w.hostsOf[n.task.Path] {
-		if (other == host || isClusterWide) && w.shouldReplayInBlock(n, other) {
+		if (other == host || n.isClusterWide()) && w.shouldReplayInBlock(n, other) {
 			return other, true
 		}
 	}
@@ -77,11 +80,13 @@ func (w *pastWork) shouldReplayInBlock(n *node, host string) bool {
 	return recorded.Handled || n.isInBlock()
 }
 
-// checkOfResultEndedRun reports whether the run has ended with the failure of a check, such as an assertion, that uses n's result.
+// checkOfResultEndedRun looks for a later check that uses n's result, such as an assertion on a command's exit code. It reports
+// whether the failure of such a check has ended the run.
 func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
 	for _, user := range w.book.usersOf(n) {
 		key := progress.Key{Step: user.task.Path, Host: host}
 		hasFailed := w.Tasks[key].Ending == progress.Failed && !w.Tasks[key].Handled
+		// If the process was killed after the failure, the run has not come to its end.
 		if user.spec.Purpose == module.Check && hasFailed && !w.FailedBeforeKill(key) {
 			return true
 		}

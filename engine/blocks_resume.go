@@ -18,8 +18,9 @@ import (
 //  4. Otherwise the whole block is retried. If a rescue or always task has made a change, it may have reverted completed
 //     work, so that work is done again too.
 //
-// A block can contain a procedure: a rolling block or a built-in runbook, whose tasks do not count as the block's own. If the
-// run ended in such a block, the block counts as failed even without a failed task, and rule 3 does not apply.
+// A block can contain a procedure: a rolling block or a built-in runbook, as in "mute alerts, upgrade, always unmute". The
+// upgrade's tasks are not listed under the block, so their failure is not visible here. If the run has ended in such a block,
+// the block therefore counts as failed from its first task on, and rule 3 does not apply. The resume mutes the alerts again.
 
 // tasksByBlock groups the selected tasks by their outermost block. pastWork.blocks holds the result.
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
@@ -52,8 +53,9 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 	return kept
 }
 
-// rewindFailedBlocks returns the entries up to an end of the run, without the work to retry. It also notes the reverted tasks
-// for the later decisions of the resume.
+// rewindFailedBlocks returns the entries up to an end of the run, without the work to retry. For the later decisions of the
+// resume, it notes which tasks may have had their changes reverted (cleanedUp). It also notes at which end of the run that
+// happened (awaitsRetry), to tell one failure of a block from the next.
 func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, runEnds int) []progress.Entry {
 	index := progress.NewIndex(entries)
 	retries := w.findRetries(index)
@@ -83,7 +85,7 @@ type blockRetry struct {
 	reverted bool // Even the completed work of the tasks must be done again.
 }
 
-// findRetries maps each task and host to retry to its blockRetry.reverted.
+// findRetries returns a map whose keys are all tasks and hosts to retry. A value says whether completed work is done again too.
 func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 	retries := map[progress.Key]bool{}
 	for block, tasks := range w.blocks {
@@ -115,7 +117,7 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 	if len(tasks) == 0 || !blockFailed {
 		return blockRetry{}
 	}
-	failedAt = max(failedAt, 0) // Without a failed task, the first task stands for the procedure.
+	failedAt = max(failedAt, 0) // It was -1 if only the procedure has failed.
 
 	// Rule 2. End is a position in the journal.
 	last := records[len(records)-1]
@@ -124,15 +126,14 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 		return blockRetry{}
 	}
 
-	// Rule 3. place[0] is the task's position in the outermost block.
+	// Rule 3. handlingBlocks[0] is the task's position in the outermost block.
 	if !endedAtProcedure && tasks[failedAt].handlingBlocks[0].Section == flow.Always {
 		return blockRetry{tasks: tasks[failedAt:]}
 	}
 
-	// Rule 4. Around a procedure, any task may be the one that cleans up.
+	// Rule 4. After a procedure, the place of the failure is unknown, so any change may have been a cleanup.
 	for i, n := range tasks {
-		isRescueTask := n.handlingBlocks.RescueOf() != nil
-		mayRevert := endedAtProcedure || isRescueTask || n.cleansUpAfter(tasks[failedAt])
+		mayRevert := endedAtProcedure || n.isRescueTask() || n.cleansUpAfter(tasks[failedAt])
 		if mayRevert && len(records[i].Made) > 0 {
 			return blockRetry{tasks: tasks, reverted: true}
 		}
@@ -146,10 +147,9 @@ func (w *pastWork) isKnownHost(n *node, host string) bool {
 	return slices.Contains(hosts, host)
 }
 
-// blockContainsProcedure relies on node.enclosing listing all blocks around a task, and node.place only those within its procedure.
 func (b *book) blockContainsProcedure(block *flow.Block) bool {
 	return slices.ContainsFunc(b.nodes, func(n *node) bool {
-		return n.enclosingBlocks.Outermost() == block && n.handlingBlocks.Outermost() != block
+		return n.enclosingBlocks.Outermost() == block && n.isInProcedureOfBlock()
 	})
 }
 

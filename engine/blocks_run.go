@@ -22,7 +22,7 @@ import (
 // A procedure is a rolling block or a built-in runbook. If the block is itself within a rolling block, rollingHosts lists the
 // hosts that are being worked on. Otherwise it is nil. All bool results say whether the work may continue.
 
-// performBlock runs a block, which is a Parallel whose steps form a sequence.
+// performBlock runs the steps of a block one after the other. Despite its name, the type Parallel also represents such blocks.
 func (r *run) performBlock(ctx context.Context, s *Parallel, rollingHosts []string) bool {
 	if !s.hasSections() {
 		return r.steps(ctx, s.Steps, rollingHosts)
@@ -57,29 +57,29 @@ func (r *run) admitStepInBlock(step Step, rollingHosts []string) bool {
 		return true
 	}
 	for _, n := range r.b.nodesOf(step) {
-		// enclosing lists all blocks around the task, and place only those within its procedure.
-		outermost := n.enclosingBlocks.Outermost()
-		inProcedure := outermost != n.handlingBlocks.Outermost()
-		if n.isSelectedForRun() && inProcedure {
+		if n.isSelectedForRun() && n.isInProcedureOfBlock() {
+			outermost := n.enclosingBlocks.Outermost()
 			return r.failRunIfAny(lists.Filter(r.failures.failuresIn(outermost), blockFailure.preventsProcedure))
 		}
 	}
 	return true
 }
 
-// preventsProcedure is false with on_failure Continue, which removes the failed host from the run.
+// preventsProcedure reports whether the failed host would take part in a later procedure without having been rescued. With
+// on_failure Continue it would not, because it leaves the run.
 func (f blockFailure) preventsProcedure() bool {
 	return !f.rescued && f.node.task.OnFailure != Continue
 }
 
-// endsRun is also false with KeepGoing, with which the run continues on all hosts.
+// endsRun reports whether the failure is neither rescued nor tolerated by the task's on_failure.
 func (f blockFailure) endsRun() bool {
 	return f.preventsProcedure() && f.node.task.OnFailure != KeepGoing
 }
 
-// leaveBlock acts on the failures that a block has not rescued. Failures are listed only under the outermost block.
+// leaveBlock acts on the failures that a block has not rescued.
 func (r *run) leaveBlock(s *Parallel, rollingHosts []string) bool {
-	failures := r.failures.failuresIn(r.b.sections[s])
+	block := r.b.sections[s]
+	failures := r.failures.failuresIn(block) // empty for an inner block, whose failures are listed under the outermost one
 	if rollingHosts == nil {
 		return r.failRunIfAny(lists.Filter(failures, blockFailure.endsRun))
 	}

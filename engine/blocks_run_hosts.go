@@ -14,7 +14,8 @@ import (
 //  2. A failed host normally leaves the run at once. staysForBlock keeps it until the end of the block.
 //  3. Before each later task, skipInBlock decides from the failures whether the host skips that task.
 //
-// An outcome is how a task has ended on one host. node.place lists the blocks that receive a task's failure.
+// An outcome is how a task has ended on one host. A task's enclosingBlocks are all blocks around it. Its handlingBlocks
+// receive its failure: they are the same, except that they end at a rolling block or built-in runbook.
 
 // recordBlockFailures marks the outcomes whose failure is ignored or rescued, and records the failures that determine
 // which later tasks of the block run.
@@ -46,7 +47,7 @@ func (r *run) recordBlockFailures(n *node, byHost map[string]*outcome) {
 // clusterWideFailure returns the failure of a task that runs once for the whole cluster, or nil. It counts for all hosts.
 func (n *node) clusterWideFailure(byHost map[string]*outcome) *outcome {
 	for _, o := range byHost {
-		if n.whole() && isFailure(o.status) && o.status != event.Unreachable {
+		if n.isClusterWide() && isFailure(o.status) && o.status != event.Unreachable {
 			return o
 		}
 	}
@@ -71,8 +72,9 @@ func (r *run) staysForBlock(n *node, host, failedIn string) bool {
 func (n *node) mustFinishBlockAfter(earlier *node) bool {
 	block := n.handlingBlocks.Outermost()
 	containsEarlier := slices.ContainsFunc(earlier.enclosingBlocks, func(f flow.Frame) bool { return f.Block == block })
-	if !containsEarlier { // The block is finished only if it runs at the same time, in another parallel branch.
-		return block != nil && !n.comesAfter(earlier)
+	if !containsEarlier { // The host starts no new block, but finishes one that runs in a parallel branch.
+		runsInParallel := !n.comesAfter(earlier)
+		return block != nil && runsInParallel
 	}
 	// After a failure in a rolling block or built-in runbook within the block, only the cleanup remains.
 	blockReceivesFailure := earlier.handlingBlocks.Outermost() == block
@@ -92,14 +94,15 @@ func (r *run) skipInBlock(n *node, host string) *outcome {
 	if verdict == flow.Runs {
 		return nil
 	}
+	// A bypassed task is skipped because of a failure, unlike a rescue task that is not needed.
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}, bypassed: verdict == flow.Bypassed}
 	// If the host has left the run, the summary lists its planned changes as not done.
 	_, hasLeftRun := r.droppedAt(host)
-	isRescueTask := n.handlingBlocks.RescueOf() != nil
-	if hasLeftRun && o.bypassed && !isRescueTask {
+	if hasLeftRun && o.bypassed && !n.isRescueTask() {
 		items, _ := n.fixedItems()
 		for _, item := range items {
-			o.notDone = append(o.notDone, r.promised(n, host, item)...)
+			plannedChanges := r.promised(n, host, item)
+			o.notDone = append(o.notDone, plannedChanges...)
 		}
 	}
 	return o

@@ -14,7 +14,7 @@ import (
 // before it upgrades the second host. A module.Trial describes the test, and names the two hosts First and Second.
 //
 //  1. When the second host starts, startCanaryTest attaches the test to the drain task, and begins to check for incidents.
-//  2. The drain moves guests away from the second host. The task then finds the test with pendingCanaryTest.
+//  2. The drain moves guests away from the second host, but postpones the changes that can wait until the test has passed.
 //  3. await waits while the canary runs guests. An incident fails the test.
 //  4. finishDrain finishes the drain.
 
@@ -34,7 +34,7 @@ type activeCanaryTest struct {
 	rolling *rolling
 	limit   time.Duration // the longest wait; 0 means no limit
 	passed  chan struct{}
-	// stopChecks ends the checks for incidents. They begin with the second host's drain, during which the first soaks.
+	// stopChecks ends the checks for incidents. They begin with the second host's drain.
 	stopChecks func()
 }
 
@@ -45,8 +45,9 @@ func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.D
 		return
 	}
 	g.trial = &activeCanaryTest{Trial: t, rolling: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
-	drainTask, _ := g.r.b.roller(g.b)
-	g.r.records[drainTask.index].trial.Store(g.trial) // for pendingCanaryTest
+	r, block := g.r, g.b
+	drainTask := r.b.drainTaskOf(block)
+	r.records[drainTask.index].trial.Store(g.trial) // for pendingCanaryTest
 }
 
 // canaryPassed returns a channel that is closed when the active canary test passes, or nil if no test is active.
@@ -65,19 +66,21 @@ func (r *run) pendingCanaryTest(n *node, host string) *activeCanaryTest {
 	return nil
 }
 
-// await waits until the first host has run guests for the soak time, and at least for the rest of its own soak. readOnly is
-// the target of the drain task. The module's Await works out the remaining time, and calls sleep with it.
+// await waits for two periods, which may overlap: the test, in which the canary runs guests, and the ordinary soak that began
+// with the end of the canary's upgrade. readOnly is the target of the drain task. The module's Await works out the remaining
+// time of the test, and calls sleep with it.
 func (t *activeCanaryTest) await(ctx context.Context, readOnly *target) error {
 	r := t.rolling.r
-	readOnly.lookAgain() // Drop the cached reads.
+	readOnly.dropCachedReads()
 	err := guard(readOnly.n.spec.Name, func() error {
 		return t.Await(ctx, readOnly, func(until string, d time.Duration) error { return t.sleep(ctx, readOnly, until, d) })
 	})
 	if err == nil {
-		t.rolling.endSoak(ctx, t.First)
+		t.rolling.endSoak(ctx, t.First) // This waits for the rest of the ordinary soak.
 	}
 	t.stopChecks()
-	// An incident takes precedence over the error of the wait that it has interrupted.
+	// An incident takes precedence over the error of the wait that it has interrupted. A new check gives the current refusal, and
+	// the known incident fails the test even if that check passes.
 	if incident := t.rolling.monitor.incident(); incident != nil {
 		return cmp.Or(r.checkWatchBeforeChange(ctx, t.rolling.monitor.watch, t.Second), incident)
 	}
@@ -85,7 +88,7 @@ func (t *activeCanaryTest) await(ctx context.Context, readOnly *target) error {
 		return err
 	}
 	// The test has passed. Drop the reads from before the wait, and only then let further hosts start.
-	r.e.links.forget(everyHost)
+	r.e.dropAllCachedReads()
 	r.records[readOnly.n.index].trial.Store(nil)
 	readOnly.block.InTrial = false
 	close(t.passed)
@@ -109,16 +112,15 @@ func (t *activeCanaryTest) sleep(ctx context.Context, readOnly *target, until st
 		waited.Error = err.Error()
 	}
 	e.tell(ctx, step, t.Second, waited)
-	readOnly.lookAgain() // Drop the cached reads.
+	readOnly.dropCachedReads()
 	return err
 }
 
 // finishDrain plans the drain task again after a canary test, and applies the postponed and newly needed changes.
-// unbounded is the context without the task's timeout.
-func (r *run) finishDrain(ctx, unbounded context.Context, c *call, readOnly, writable *target, o *outcome) error {
+func (r *run) finishDrain(ctx, withoutTimeout context.Context, c *call, readOnly, writable *target, o *outcome) error {
 	changes, err := readOnly.n.plan(ctx, readOnly, c)
 	if err != nil || len(changes) == 0 {
 		return err
 	}
-	return r.applyExtraDrainChanges(ctx, unbounded, c, readOnly, writable, changes, o)
+	return r.applyExtraDrainChanges(ctx, withoutTimeout, c, readOnly, writable, changes, o)
 }

@@ -10,10 +10,12 @@ import (
 )
 
 // A rolling upgrade tests its first host, the canary, with guests before it upgrades the second host. This file fits that
-// test into the run's time limits. A module.Trial describes the test: First is the canary, and Second waits for about Wait.
+// test into the run's time limits. A module.Trial describes the test: First is the canary, Second is the next host, and Wait
+// is the test's estimated duration.
 //
 // The canary also has a soak, the time for which every upgraded host is watched. Normally the order is: soak, drain of the
-// second host, test. If the canary gets its guests from that drain, the drain may start early, and the test covers the soak.
+// second host, test. The canary may already run guests, such as its own after their return. If it needs those of the second
+// host instead, that drain may start early, and the test covers the soak.
 //
 // A rollingSnapshot has the inputs for deciding whether the next host, the candidate, may start.
 
@@ -29,9 +31,9 @@ func (b *Rolling) overlapsSoak(t module.Trial) bool {
 // canaryTestTime returns how much time the canary tests add to the soaks of the given hosts.
 func (b *Rolling) canaryTestTime(order []string, trials []module.Trial) (sum time.Duration) {
 	for _, host := range order {
-		sum += canaryTestBefore(trials, host).Wait
+		sum += canaryTestBefore(trials, host).Wait // The host is the second one, and waits for the test.
 		if b.overlapsSoak(canaryTestOf(trials, host)) {
-			sum -= b.Soak
+			sum -= b.Soak // The host is the canary, and its soak takes no time of its own.
 		}
 	}
 	return sum
@@ -49,9 +51,9 @@ func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 	return host == p.canaryTest.First && p.block.overlapsSoak(p.canaryTest) && p.withCanaryTime().checkTimeLimits().action == proceed
 }
 
-// checkTimeWithCanary is checkTimeLimits including the canary test. If the work does not fit although no other host
-// has used any time, it would not fit in the next maintenance window either. The test is then shortened, so that the upgrade
-// can finish.
+// checkTimeWithCanary is checkTimeLimits including the canary test. Work that does not fit is normally postponed to the next
+// maintenance window. But if no host has started yet, even a whole window is too short, and the upgrade would never finish. The
+// test is then shortened instead.
 func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	withTest := p.withCanaryTime().checkTimeLimits()
 	_, anyHostStarted := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
@@ -61,20 +63,19 @@ func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	if withoutTest := p.checkTimeLimits(); withoutTest.action != proceed {
 		return withoutTest
 	}
-	return rollingDecision{canaryLimit: shortCanaryWait(p.spareTimeForCanary())} // The candidate proceeds.
+	return rollingDecision{action: proceed, canaryLimit: shortCanaryWait(p.spareTimeForCanary())}
 }
 
 // spareTimeForCanary returns how much of the test fits between the end of the candidate's work and the earliest time limit.
-// Each call of WithinWindow caps the end at one limit.
 func (p rollingSnapshot) spareTimeForCanary() time.Duration {
 	workDone := p.now.Add(p.estimate)
-	end := WithinWindow(workDone.Add(p.canaryTest.Wait), p.beginBy)
+	end := capAt(workDone.Add(p.canaryTest.Wait), p.beginBy)
 	if p.block.Hours != nil {
 		_, closes := p.block.Hours.At(p.now)
-		end = WithinWindow(end, closes)
+		end = capAt(end, closes)
 	}
 	if p.block.StopAfter > 0 {
-		end = WithinWindow(end, p.began.Add(p.block.StopAfter))
+		end = capAt(end, p.began.Add(p.block.StopAfter))
 	}
 	return end.Sub(workDone)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -168,4 +169,29 @@ func withRisk(c module.Change) string {
 		text += " (" + string(c.Risk) + ")"
 	}
 	return text
+}
+
+// isEmptySoFar reports whether the plan has no work yet, ignoring failed keep_going tasks and memo changes.
+func (p *planner) isEmptySoFar() bool {
+	rest := Plan{Blocks: p.plan.Blocks}
+	for _, tp := range p.plan.Tasks {
+		if tp.Continue && p.b.byPath(tp.Step).keepsGoing() {
+			tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), HostPlan.hasError)
+		}
+		tp.Hosts = lists.Map(tp.Hosts, withoutMemos)
+		rest.Tasks = append(rest.Tasks, tp)
+	}
+	return rest.Empty()
+}
+
+// memo marks a change that only stores the run's arguments, as a recovery does for its next run. Later tasks can be planned
+// before it is made. The module attaches the mark as Change.Intent, which may hold any value.
+type memo interface{ IsMemo() }
+
+func withoutMemos(h HostPlan) HostPlan {
+	h.Changes = lists.Filter(h.Changes, func(c module.Change) bool {
+		_, is := c.Intent.(memo)
+		return !is
+	})
+	return h
 }

@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Two claims conflict if they require different values for one field of an object. This file tells mistakes from deliberate
 // sequences, such as "stop the service, run a command, start the service", and words the advice for a mistake. was is the
-// earlier claim and now the later one. A claim's field by has the task (n) and the host that made it.
+// earlier claim and now the later one. A claim's owner is the task (node) and host that made it.
+//
+// A module may attach two texts to a claim. Fix makes every conflict a mistake. Advice only replaces the general wording.
 
 // conflictFix returns advice on resolving a conflict, or "" if the later claim may override the earlier one.
 func (b *book) conflictFix(was, now ownedClaim) string {
@@ -41,26 +45,28 @@ func (b *book) fixForUnorderedClaims(first, second claimOwner) string {
 	return ""
 }
 
-// isDeliberateOverride reports whether two tasks look like a sequence: they use the same module, or an action between them,
-// such as a command, may need the first value.
+// isDeliberateOverride reports whether two tasks look like a sequence.
 func (b *book) isDeliberateOverride(was, now ownedClaim) bool {
 	first, second := was.owner.node, now.owner.node
 	sameModule := first.spec.Name == second.spec.Name
-	if sameModule && !now.Sole { // Sole marks an object that two tasks of one module cannot manage in sequence.
+	// Two tasks of one module visibly set the same thing, as "stop" and "start" do. That is enough, unless the object
+	// normally belongs to a single task (Sole), as a VM does.
+	if sameModule && !now.Sole {
 		return true
 	}
-	for _, between := range b.nodes[first.index+1 : second.index] {
-		isUnrelated := !sameModule && between.followsOnlyOthers(first)
-		if between.performsAction() && !isUnrelated {
-			return true
-		}
+	// An action between the two tasks, such as a command, may need the first value.
+	actionsBetween := lists.Filter(b.nodes[first.index+1:second.index], (*node).performsAction)
+	if sameModule {
+		return len(actionsBetween) > 0
 	}
-	return false
+	// Different modules easily overlap by accident, so the action must be related to the first task.
+	return slices.ContainsFunc(actionsBetween, func(action *node) bool { return action.mayBeRelatedTo(first) })
 }
 
-// followsOnlyOthers reports whether a task is a follow-up that has nothing to do with another, unconditional task.
-func (n *node) followsOnlyOthers(other *node) bool {
-	return len(n.task.Follows) > 0 && other.task.When == nil && !slices.Contains(n.task.Follows, other.task.Path)
+// mayBeRelatedTo is false for a follow-up that only reacts to other tasks, such as a restart after an unrelated file.
+func (n *node) mayBeRelatedTo(other *node) bool {
+	mayShareCondition := other.task.When != nil
+	return !n.hasFollowUpSources() || mayShareCondition || slices.Contains(n.task.Follows, other.task.Path)
 }
 
 // describeConflict formats two contradicting claims, with the source positions of their tasks.

@@ -10,7 +10,7 @@ import (
 )
 
 // A claim is the value that a task (node) requires for a field of an object, such as the memory of a VM. The planner adds the
-// claims of each task to a claimIndex, which finds the tasks that contradict each other.
+// claims of each task to a claimIndex, which finds the tasks that contradict each other. (The claims of schedules are unrelated.)
 
 // claimOwner identifies the task, host and for_each item that made a claim.
 type claimOwner struct {
@@ -38,21 +38,21 @@ type ownedClaim struct {
 type claimConflict struct{ earlier, later ownedClaim }
 
 // claimIndex holds the claims that no later task has overridden, by object ID. naturals are the created or changed
-// objects with their natural keys: values besides the ID that should be unique.
+// objects with their natural keys: values besides the ID that should be unique, such as a MAC address.
 type claimIndex struct {
 	claims         map[string][]ownedClaim
-	ownersWithWork map[claimOwner]bool // the owners whose plans have changes, or are deferred
+	ownersWithWork map[claimOwner]bool // Their plans have changes or are deferred. claims.go uses this to judge a conflict.
 	naturals       []claim.Natural
 	naturalOwners  []claimOwner // the owner of each entry in naturals
 }
 
 // addClaims adds all claims of one owner. It returns one conflict for each object and earlier owner.
-func (o *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts []claimConflict) {
-	slices.SortFunc(sheet.Claims, claim.Compare)
+func (index *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts []claimConflict) {
+	slices.SortFunc(sheet.Claims, claim.Compare) // The same conflict must be reported every time.
 	for _, c := range sheet.Claims {
-		c.Hidden = c.Hidden || owner.node.task.Sensitive
+		c.Hidden = c.Hidden || owner.node.task.Sensitive // Messages omit a hidden value.
 		now := ownedClaim{owner, c}
-		for _, was := range o.addClaim(now) {
+		for _, was := range index.addClaim(now) {
 			isListed := func(other claimConflict) bool { return other.earlier.owner == was.owner && other.earlier.ID == c.ID }
 			if !slices.ContainsFunc(conflicts, isListed) {
 				conflicts = append(conflicts, claimConflict{earlier: was, later: now})
@@ -60,16 +60,16 @@ func (o *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (conflicts 
 		}
 	}
 	for _, natural := range sheet.Naturals {
-		o.naturals = append(o.naturals, natural)
-		o.naturalOwners = append(o.naturalOwners, owner)
+		index.naturals = append(index.naturals, natural)
+		index.naturalOwners = append(index.naturalOwners, owner)
 	}
 	return conflicts
 }
 
 // addClaim adds one claim. It removes and returns the earlier claims that the new one contradicts.
-func (o *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
-	kept := o.claims[now.ID][:0]
-	for _, was := range o.claims[now.ID] {
+func (index *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
+	kept := index.claims[now.ID][:0]
+	for _, was := range index.claims[now.ID] {
 		competes := now.owner.competesWith(was.owner)
 		switch {
 		case competes && now.Contradicts(was.Claim):
@@ -80,7 +80,7 @@ func (o *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
 		}
 	}
 	kept = append(kept, now)
-	o.claims[now.ID] = kept
+	index.claims[now.ID] = kept
 	return contradicted
 }
 
@@ -100,7 +100,7 @@ func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
 		if claims := index.claims[duplicate.Original.ID]; len(claims) > 0 {
 			original = duplicate.Original.Name + " of task " + claims[0].owner.String()
 		}
-		p.warn(ctx, index.naturalOwners[duplicate.At], fmt.Sprintf("%s gets the same %s as %s",
-			index.naturals[duplicate.At].Name, strings.Join(duplicate.Shared, " and "), original))
+		object, owner := index.naturals[duplicate.At], index.naturalOwners[duplicate.At]
+		p.warn(ctx, owner, fmt.Sprintf("%s gets the same %s as %s", object.Name, strings.Join(duplicate.Shared, " and "), original))
 	}
 }

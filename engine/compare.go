@@ -14,20 +14,20 @@ import (
 // reasonNotCompared returns why a drift comparison (Config.Compare) skips a task, or "" if the task is compared.
 // Checks outside rolling blocks are not skipped, because later tasks may use their outputs.
 func (n *node) reasonNotCompared() string {
-	isCheckInBlock := n.spec.Purpose == module.Check && n.block != nil
-	if n.spec.Purpose == module.Procedure || n.task.Aside || isCheckInBlock {
+	isCheckInBlock := n.spec.Purpose == module.Check && n.isInRollingBlock()
+	if n.spec.Purpose == module.Procedure || n.isHookTask() || isCheckInBlock {
 		return "the task has no desired state to compare"
 	}
 	return ""
 }
 
-// shouldAssumeChange reports whether later tasks are planned as if the change had been made. A drift comparison
-// ignores changes that are not drift, such as commands.
+// shouldAssumeChange reports whether later tasks are planned as if the change had been made. No plan assumes that of a hook's
+// script or of a question. A drift comparison also ignores the changes that are not drift, such as commands.
 func (p *planner) shouldAssumeChange(n *node, c module.Change) bool {
 	if p.e.cfg.Compare && (c.Imperative || n.spec.Purpose != module.State) {
 		return false
 	}
-	return c.Hook == "" && !c.Asks
+	return !isFromHook(c) && !c.Asks
 }
 
 // readCurrentResult reads the current outputs of a task whose objects exist but have drifted, so that a comparison can
@@ -43,8 +43,8 @@ func (p *planner) readCurrentResult(ctx context.Context, n *node, t *target, arg
 	return &HostResult{Status: event.OK, Outputs: n.encode(outputs)}
 }
 
-// declaredObjectIDs returns the IDs of the objects that a task manages. The result is nil only if the module does not
-// report them.
+// declaredObjectIDs returns the IDs of the objects that a task manages, so that a comparison can tell which objects no task
+// declares. The result is nil only if the module does not report them.
 func (n *node) declaredObjectIDs(t *target, args any) (ids []string) {
 	if m, ok := n.task.Module.(module.Declarer); ok {
 		_ = guard(n.spec.Name, func() error { // after a panic the objects are not known
@@ -53,15 +53,4 @@ func (n *node) declaredObjectIDs(t *target, args any) (ids []string) {
 		})
 	}
 	return ids
-}
-
-// Tasks lists the tasks of the runbook in their order, also those inside of blocks.
-func (rb *Runbook) Tasks() []*Task {
-	b := &book{byTask: map[*Task]*node{}}
-	b.flatten(rb.Steps, nil)
-	tasks := make([]*Task, len(b.nodes))
-	for i, n := range b.nodes {
-		tasks[i] = n.task
-	}
-	return tasks
 }

@@ -10,25 +10,29 @@ import (
 // earlyEndTimeout bounds how long reports may delay the end of a run.
 const earlyEndTimeout = 2 * time.Minute
 
-// reportEarlyEnd lets the tasks that a failed run has not reached report their findings. See module.EarlyEndReporter.
+// reportEarlyEnd gives the tasks that a failed run has not reached a chance to warn. For example, a late task of an upgrade
+// checks that all guests still run, and the user needs to know that most of all after a failure.
 func (r *run) reportEarlyEnd(ctx context.Context) {
-	if r.blocked() == nil || r.stopped() != nil || ctx.Err() != nil {
+	hasFailed := r.failureOrStop() != nil
+	wasInterrupted := r.stopped() != nil || ctx.Err() != nil
+	if !hasFailed || wasInterrupted {
 		return
 	}
 	ctx, stop := r.stopper.untilStopped(ctx)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, earlyEndTimeout)
 	defer cancel()
-	for _, rec := range r.records {
-		n := rec.n
+	for _, taskRecord := range r.records {
+		n := taskRecord.n
 		reporter, ok := n.task.Module.(module.EarlyEndReporter)
-		if !ok || rec.begun || n.left != "" {
+		if !ok || taskRecord.begun || n.isDeselected() {
 			continue
 		}
-		r.e.links.forget(everyHost)
-		r.e.tellCrash(ctx, n, "", guard(n.spec.Name, func() error {
+		r.e.dropAllCachedReads()
+		panicked := guard(n.spec.Name, func() error {
 			reporter.ReportEarlyEnd(ctx, &target{e: r.e, b: r.b, n: n, hosts: r.b.inventory(n.hosts), run: r})
 			return nil
-		}))
+		})
+		r.e.tellCrash(ctx, n, noHost, panicked)
 	}
 }

@@ -16,8 +16,10 @@ func (b BlockPlan) estimate() time.Duration {
 	if b.Impact.Takes == 0 || len(b.Order) == 0 {
 		return 0
 	}
-	soaks := cmp.Or(b.Rounds, len(b.Order)) - 1
-	return b.Impact.Takes + b.Soak*time.Duration(soaks) + b.TrialTime
+	batches := cmp.Or(b.Rounds, len(b.Order)) // Without Rounds, the hosts go one at a time.
+	soaksBetweenBatches := b.Soak * time.Duration(batches-1)
+	work, canaryTests := b.Impact.Takes, b.TrialTime
+	return work + soaksBetweenBatches + canaryTests
 }
 
 // estimate is the time for the task's slowest host.
@@ -32,10 +34,11 @@ func (t TaskPlan) estimate() (longest time.Duration) {
 	return longest
 }
 
-// estimateFromCourse estimates the time for the remaining hosts of n's rolling block, which c lists, and for all later
-// tasks.
+// estimateFromCourse estimates the time for the rest of n's rolling block, and for all later tasks. The course c is the planned
+// order of the block's remaining hosts.
 func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
-	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak, TrialTime: n.block.canaryTestTime(c.Order, c.Trials)}
+	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak}
+	rest.TrialTime = n.block.canaryTestTime(c.Order, c.Trials)
 	if rest.estimate() == 0 {
 		return 0
 	}
@@ -44,7 +47,7 @@ func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
 
 // estimateFromTask is the time for a task and all later work. It is 0 for a task of a rolling block.
 func (r *run) estimateFromTask(n *node) time.Duration {
-	if n.block != nil {
+	if n.isInRollingBlock() {
 		return 0
 	}
 	return r.estimateOutsideOwnBlock(n)
@@ -79,17 +82,17 @@ func (r *run) estimateOutsideOwnBlock(from *node) (sum time.Duration) {
 	return sum
 }
 
-// phases lists the tasks that the progress display shows for a host (event.NodeStarted.Phases).
+// phases lists the tasks that the progress display shows for each host of a block. Only the event of the first host carries the
+// list (event.NodeStarted.Phases), and the others have nil.
 func (g *rolling) phases() *[]progress.Phase {
-	if g.count > 1 {
+	if hostsStarted := g.count; hostsStarted > 1 {
 		return nil
 	}
 	phases := []progress.Phase{}
-	for _, step := range g.b.Steps {
-		for _, n := range g.r.b.under(step) {
-			if !n.task.Aside && n.left == "" {
-				phases = append(phases, progress.Phase{Step: n.task.Path, Module: n.spec.Name})
-			}
+	r, block := g.r, g.b
+	for _, n := range r.b.tasksForEachHost(block) {
+		if !n.isHookTask() && n.isSelectedForRun() {
+			phases = append(phases, progress.Phase{Step: n.task.Path, Module: n.spec.Name})
 		}
 	}
 	return &phases

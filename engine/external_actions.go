@@ -17,9 +17,11 @@ import (
 // Modules and scripts reach other systems through an outside.Door, which this file implements. It writes each action that
 // may change something to the journal, and keeps plans and rehearsals from performing it. There are two entry points:
 // target.Send for an action within a task, and Series.Send for one that a Lua script performs between tasks.
+//
+// A rehearsal is a whole run that is confined to its simulated hosts. Unlike a plan, it skips even the actions that only read.
 
 // outsideLog lists the run's external actions, such as HTTP requests and messages, which do not go to its hosts. sent
-// has the actions that were performed, and leftOut those that a rehearsal has skipped.
+// has the actions that were performed, and skipped those that a rehearsal has left out.
 type outsideLog struct {
 	begun atomic.Int64 // numbers the actions, to make their change IDs unique
 
@@ -39,7 +41,7 @@ func (l *outsideLog) add(list *[]outside.Entry, entry outside.Entry) {
 	(*list)[i].Count += entry.Count
 }
 
-func (l *outsideLog) lists() (sent, leftOut []outside.Entry) {
+func (l *outsideLog) lists() (sent, skipped []outside.Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.sent), slices.Clone(l.skipped)
@@ -59,8 +61,8 @@ func (t *target) LeaveOut(what string) bool { return t.e.LeaveOut(t.n.task.Path,
 
 // Incomplete implements outside.Door. It reports whether a rehearsal has skipped an external action of this task.
 func (t *target) Incomplete() bool {
-	_, leftOut := t.e.outside.lists()
-	return slices.ContainsFunc(leftOut, func(e outside.Entry) bool { return e.Step == t.n.task.Path })
+	_, skipped := t.e.outside.lists()
+	return slices.ContainsFunc(skipped, func(e outside.Entry) bool { return e.Step == t.n.task.Path })
 }
 
 // Send implements outside.Door.
@@ -70,7 +72,7 @@ func (t *target) Send(ctx context.Context, a outside.Action, send func(context.C
 		return &outside.LeftOutError{Door: t}
 	case a.Reads: // The action changes nothing, so it needs no journal entry.
 		return send(ctx)
-	case t.run == nil || t.e.cfg.Command == "plan":
+	case t.isPlanning() || t.e.cfg.Command == "plan":
 		return fmt.Errorf("a plan does not %s", a)
 	}
 	c := outsideChange(t.Host().Name, a)
@@ -94,11 +96,12 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 	}
 	began := r.e.cfg.Clock.Now()
 	err := send(ctx)
-	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(began), Outside: a.Kind, Untouched: a.NeverLeft(err)}
+	wasNeverSent := a.NeverLeft(err)
+	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(began), Outside: a.Kind, Untouched: wasNeverSent}
 	if err != nil {
 		done.Error = n.conceal(err).Error()
 	}
-	if mayHaveArrived := !done.Untouched; mayHaveArrived {
+	if !wasNeverSent {
 		r.e.outside.add(&r.e.outside.sent, outside.Entry{Step: n.task.Path, Kind: a.Kind, What: a.String(), Count: 1})
 	}
 	r.e.tell(context.WithoutCancel(ctx), n.task.Path, c.Host, done)
@@ -106,16 +109,18 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 }
 
 // Send performs a script's external action as a task, with the destination in place of a host.
-// approve sees the task's plan first, and may reject it. A failure is returned to the script, and
+// The callback approve sees the task's plan first, and may reject it. A failure is returned to the script, and
 // does not fail the series.
 func (s *Series) Send(ctx context.Context, path string, a outside.Action, approve Look, send func(context.Context) error) error {
-	door := s.Target().(*looking) // the script's own target, outside any task
+	door := s.Target().(*looking) // This type is the script's own target, outside any task.
 	if s.e.cfg.Rehearsal {
 		return door.Send(ctx, a, send)
 	}
 	c := outsideChange(a.To, a)
 	if a.Kind == outside.Message {
-		c.Facts = []any{} // a measured value in the subject must not make a saved plan stale
+		// A saved plan compares a change's Facts, or its texts if Facts is nil. A message such as "disk 81% full" differs every
+		// time, so the empty list leaves nothing to compare.
+		c.Facts = []any{}
 	}
 	task := TaskPlan{Step: path, Module: a.Name, Hosts: []HostPlan{{Host: a.To, Changes: []module.Change{c}}}}
 	if a.Kind == outside.Request {
@@ -124,16 +129,16 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, approv
 	if s.previews { // The script is only being planned.
 		s.AddPlanned(task)
 		if !a.Kind.Informs() { // Unlike a mere report, the action may have effects that the plan cannot know.
-			preview.Skip(ctx, preview.Effect{})
+			preview.Skip(ctx, preview.Effect{}) // Note that the plan has left the action out.
 		}
 		return nil
 	}
-	p := s.Planned()
+	p := s.Planned() // Only its header is used: the approval is about this one task.
 	p.Tasks = []TaskPlan{task}
 	if err := approve(ctx, p); err != nil {
 		return err
 	}
-	if err := door.run.goOn(ctx); err != nil { // The run may have been stopped meanwhile.
+	if err := door.run.interruption(ctx); err != nil { // The run may have been stopped meanwhile.
 		return err
 	}
 	placeholder := &node{task: &Task{Path: path}} // It gives the events their step.
@@ -148,13 +153,13 @@ func (s *Series) runWithTaskEvents(ctx context.Context, task TaskPlan, perform f
 	s.mu.Unlock()
 	ctx = context.WithoutCancel(ctx)
 	place, began := task.Hosts[0].Host, s.e.cfg.Clock.Now()
-	s.e.tell(ctx, task.Step, "", event.StepStarted{Index: index, Module: task.Module, Hosts: []string{place}})
+	s.e.tell(ctx, task.Step, noHost, event.StepStarted{Index: index, Module: task.Module, Hosts: []string{place}})
 	err := perform()
 	done := event.HostDone{Status: event.Changed, Changed: 1, Duration: s.e.cfg.Clock.Now().Sub(began)}
 	if err != nil {
 		done.Status, done.Changed, done.Error = statusOf(err), 0, err.Error()
 	}
 	s.e.tell(ctx, task.Step, place, done)
-	s.e.tell(ctx, task.Step, "", event.StepDone{Status: done.Status, Duration: done.Duration})
+	s.e.tell(ctx, task.Step, noHost, event.StepDone{Status: done.Status, Duration: done.Duration})
 	return err
 }

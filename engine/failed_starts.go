@@ -11,6 +11,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// Modules start guests, for example after a node's reboot. So do the shell scripts of undos, which can report the outcome only
+// by printing a line. This file turns both kinds of report into events, so that the user learns of a guest that stays down.
+
 // failedStarts remembers the guests that this process has failed to start, so that repeated reports cause no events.
 type failedStarts struct {
 	reports sync.Map // the latest gueststart.Report, by guestKey
@@ -22,7 +25,7 @@ func guestKey(guest string) string {
 	return key
 }
 
-// update stores a report, and reports whether the guest's state has changed.
+// update stores r. The result says whether the guest's state has changed.
 func (f *failedStarts) update(r gueststart.Report) bool {
 	if r.Cause == "" { // The guest has started.
 		_, hadFailed := f.reports.LoadAndDelete(guestKey(r.Guest))
@@ -32,10 +35,11 @@ func (f *failedStarts) update(r gueststart.Report) bool {
 	return previous != r
 }
 
-// forgetIfOutageEnded forgets a guest whose outage a module has ended with a record of its own.
+// forgetIfOutageEnded sees every record that a module emits. A Downtime with a final duration means that the guest runs again.
 func (f *failedStarts) forgetIfOutageEnded(r module.Record) {
-	if d, ok := r.(module.Downtime); ok && !d.Least {
-		f.update(gueststart.Report{Guest: d.Guest})
+	d, isDowntime := r.(module.Downtime)
+	if isStillDown := d.Least; isDowntime && !isStillDown {
+		f.reports.Delete(guestKey(d.Guest))
 	}
 }
 

@@ -22,7 +22,8 @@ import (
 //  1. The engine wraps each plan of a task (node) in collectFindings, and the module calls Found while it plans.
 //  2. A task is planned several times, and only its latest findings are kept.
 //  3. At the end of the run, recheckFindings plans a task once more if a later change may have fixed its findings.
-//  4. listFindings returns what is left, except for the objects that a module has marked as Intended.
+//  4. listFindings returns what is left, except for the objects that a module has marked as Intended. It adds the follow-up
+//     tasks that an earlier run has left pending (findings_followups.go).
 
 // findings collects the problems that tasks report without stopping the run. It keeps those from the latest plan of
 // each task, host and item. A script (Series) shows no list of findings, so it has no collector and emits warnings.
@@ -30,13 +31,13 @@ type findings struct {
 	changesBegun atomic.Int64 // counts the changes that the run has begun
 
 	mu               sync.Mutex
-	last             map[approvedKey]taskFindings
+	last             map[taskHostItem]taskFindings
 	intended         map[findingObject]bool
 	pendingFollowUps []followUpFinding
 }
 
 func newFindings() *findings {
-	return &findings{last: map[approvedKey]taskFindings{}, intended: map[findingObject]bool{}}
+	return &findings{last: map[taskHostItem]taskFindings{}, intended: map[findingObject]bool{}}
 }
 
 // taskFindings holds the findings from one plan of a task, and the inputs needed to plan the task again.
@@ -44,7 +45,7 @@ type taskFindings struct {
 	node      *node
 	evaluated *call
 	hosts     []inventory.Host
-	changes   int64 // the value of findings.changes when the task was planned
+	changes   int64 // the value of findings.changesBegun when the task was planned
 	found     []finding.Finding
 }
 
@@ -55,7 +56,7 @@ type findingObject struct{ subject, host string }
 // unless planTask fails without reporting any.
 func (t *target) collectFindings(evaluated *call, planTask func() error) error {
 	all := t.b.findings
-	if all == nil || t.key.step == "" { // The key identifies the task, host and item under which findings are kept.
+	if isForOneCall := t.key.step != ""; all == nil || !isForOneCall { // Findings are kept by task, host and item.
 		return planTask()
 	}
 	t.found = nil
@@ -91,7 +92,7 @@ func (t *target) Found(f finding.Finding) {
 	}
 }
 
-// emitFinding emits a finding once, and returns it as the list has it.
+// emitFinding emits a finding once. It returns the finding with its task and cluster, and without sensitive details.
 func (t *target) emitFinding(f finding.Finding, listed bool) finding.Finding {
 	if t.n.task.Sensitive {
 		f.Text, f.Fix = fmt.Sprintf("%s is %s (details withheld: the task is sensitive)", f.Subject, f.State), ""
@@ -100,7 +101,7 @@ func (t *target) emitFinding(f finding.Finding, listed bool) finding.Finding {
 	if t.b.rb.Cluster != nil {
 		f.Cluster = t.b.rb.Cluster.Name
 	}
-	if !t.n.warned(f.Host + "\n" + f.Statement()) {
+	if isRepetition := t.n.warned(f.Host + "\n" + f.Statement()); !isRepetition { // warned also remembers the text.
 		t.e.tell(context.Background(), f.Task, f.Host, event.Warning{Text: f.Statement(), Finding: listed})
 	}
 	return f
@@ -122,22 +123,20 @@ func (r *run) recheckFindings(ctx context.Context) {
 	if all == nil || r.stopped() != nil {
 		return
 	}
-	ctx, done := r.stopper.waiting(ctx) // An interrupt cancels the reads.
-	defer done()
-	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
+	ctx, cancel := r.limitFinalReads(ctx)
 	defer cancel()
 	for _, key := range all.keys() {
 		if s := all.last[key]; s.changes < all.changesBegun.Load() && ctx.Err() == nil {
 			readOnly := &target{e: r.e, b: r.b, n: s.node, hosts: s.hosts, run: r, key: key}
-			r.warm(ctx, s.node, s.evaluated, s.hosts)      // Prefetch the task's reads.
+			r.prefetchReads(ctx, s.node, s.evaluated, s.hosts)
 			_, _ = s.node.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.
 		}
 	}
 }
 
 // keys returns the keys of all.last in the order of the runbook.
-func (all *findings) keys() []approvedKey {
-	return slices.SortedFunc(maps.Keys(all.last), func(a, b approvedKey) int {
+func (all *findings) keys() []taskHostItem {
+	return slices.SortedFunc(maps.Keys(all.last), func(a, b taskHostItem) int {
 		return cmp.Or(all.last[a].node.index-all.last[b].node.index, cmp.Compare(a.host, b.host), cmp.Compare(a.item, b.item))
 	})
 }

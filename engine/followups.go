@@ -33,15 +33,17 @@ type pendingFollowUps struct {
 	completions  []followup.Note // of other processes
 	// completed has the completions of all processes, and completedByThisProcess those of this one.
 	completed, completedByThisProcess map[completion]bool
-	lastSequence                      int                          // the highest in completions
-	tokens                            map[string]string            // this process's, by the path of their task
-	tokensByHost                      map[string][]string          // the tokens of which a host has a file
-	limitAllows                       func(host string) bool       // set when notes are read
-	outputsOfRun                      func(run, key string) []byte // set when notes are read; may be nil
-	due                               *dueFollowUps                // nil until it is needed, and after more notes have been read
+	// Each process numbers its completions higher than those before. lastSequence is the highest number of earlier processes.
+	lastSequence int
+
+	tokens       map[string]string            // The tokens of this process, by the path of the source.
+	tokensByHost map[string][]string          // The tokens whose notes are stored on each host.
+	limitAllows  func(host string) bool       // It reports whether --limit includes the host.
+	outputsOfRun func(run, key string) []byte // It loads the stored outputs of an earlier run, and may be nil.
+	due          *dueFollowUps                // nil until it is needed, and after more notes have been read
 }
 
-// completion records that the follow-up task with the path by has handled a token's changes for one host and item.
+// completion records that a follow-up has handled a token's changes for one host and item. followUp is the task's path.
 type completion struct{ token, followUp, host, item string }
 
 func completionKeyOf(n followup.Note) completion {
@@ -60,11 +62,14 @@ func (b *book) linkFollowUps() {
 		}
 		if n.hasFollowUpSources() {
 			b.followUps.declared[n] = n.task
-			n.plainWhen = n.task.When
+			n.plainWhen = n.task.When // the condition as declared
 			n.task = b.asFollowUp(n)
 		}
 	}
 }
+
+// taskAsDeclared returns a task whose expressions see only this run's changes, even if it is a follow-up.
+func (b *book) taskAsDeclared(n *node) *Task { return cmp.Or(b.followUps.declared[n], n.task) }
 
 func (n *node) hasFollowUpSources() bool { return len(n.task.Follows) > 0 }
 
@@ -79,7 +84,7 @@ func (n *node) followedPaths() []string {
 // hostKey returns the host name under which a task's notes and outputs are stored. It is "" for a cluster-wide or
 // run_once task, which may run on a different host next time.
 func (n *node) hostKey(subject string) string {
-	if n.whole() || n.once() {
+	if n.hasOneResultForAllHosts() {
 		return ""
 	}
 	return subject
@@ -114,6 +119,8 @@ func (n *node) isTriggeredBy(source *node, change followup.Note, host, item stri
 	if isAfterHook := source == n; isAfterHook {
 		return onThisHost && change.Item == item
 	}
-	sameRollingBlock := n.isInRollingBlock() && source.block == n.block
-	return onThisHost || !sameRollingBlock // Otherwise expressions can see the results of all hosts.
+	if n.isInRollingBlock() && source.block == n.block { // Within a rolling block, each host follows up only its own change.
+		return onThisHost
+	}
+	return true // An expression can test the result of any host.
 }

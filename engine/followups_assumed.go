@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/zclconf/go-cty/cty"
@@ -18,8 +17,8 @@ import (
 // For example, a note says that the task conf has changed host a. conf is first assumed to succeed everywhere without a change
 // (unchangedResult), and the noted change is then added. "when = task.conf.changed" is now true on a, and false elsewhere.
 
-// assumedScope returns a scope in which the tasks that n follows up have the changes from the notes. All other results
-// are unknown.
+// assumedScope returns the scope for the follow-up n. The tasks whose changes n reacts to have the changes from the notes, on
+// whichever host. All other results are unknown.
 func (d *dueFollowUps) assumedScope(n *node) Scope {
 	s := Scope{Results: map[string]TaskResult{}}
 	changes := d.changesFor(n, onAllHosts)
@@ -68,7 +67,7 @@ func (d *dueFollowUps) narrowResultsToHost(all map[string]TaskResult, changes []
 			kept[name] = result
 		}
 	}
-	if len(kept) == 0 {
+	if len(kept) == 0 { // With only unknown results, the follow-up would seem pending on a host that no run has changed.
 		return all
 	}
 	return kept
@@ -80,7 +79,8 @@ func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
 		hosts = append(hosts, h.Name)
 	}
 	var ofTask, ofRolling []string // the hosts of the task and of its rolling block; nil allows all
-	if t := cmp.Or(b.followUps.declared[n], n.task); t.Hosts != nil {
+	// n.task.Hosts would itself ask which follow-ups are due, so use the expression as the site declares it.
+	if t := b.taskAsDeclared(n); t.Hosts != nil {
 		ofTask, _, _ = t.Hosts(s)
 	} else if !n.isInRollingBlock() && b.rb.Cluster != nil {
 		ofTask = b.rb.Cluster.Nodes

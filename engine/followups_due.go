@@ -33,7 +33,7 @@ type dueFollowUps struct {
 	pending, repeated map[followUpOn]bool
 }
 
-// followUpOn is a follow-up task on one host, or onAllHosts.
+// followUpOn is a follow-up task on one host, or onAllHosts. node.followUpHost says which of the two applies.
 type followUpOn struct {
 	node *node
 	host string
@@ -41,13 +41,13 @@ type followUpOn struct {
 
 // dueFollowUps caches the result of findDueFollowUps.
 func (b *book) dueFollowUps() *dueFollowUps {
-	d := b.followUps
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.due == nil {
-		d.due = b.findDueFollowUps(d.earlier, d.completions)
+	followUps := b.followUps
+	followUps.mu.Lock()
+	defer followUps.mu.Unlock()
+	if followUps.due == nil {
+		followUps.due = b.findDueFollowUps(followUps.earlier, followUps.completions)
 	}
-	return d.due
+	return followUps.due
 }
 
 func (b *book) findDueFollowUps(changes, completions []followup.Note) *dueFollowUps {
@@ -90,8 +90,8 @@ func (d *dueFollowUps) changesFor(n *node, host string) []followup.Note {
 	})
 }
 
-// visibleChanges lists the changes that the expressions of n see on a host. All follow-ups of a change see it there as long
-// as one of them is due, so that they agree with each other.
+// visibleChanges lists the noted changes that make task.NAME.changed true in the expressions of n on a host. A change stays
+// visible until none of its follow-ups is due there, so that they all evaluate to the same values.
 func (d *dueFollowUps) visibleChanges(n *node, host string) []followup.Note {
 	isDueHere := func(follower *node) bool { return d.isDue(follower, n.followUpHost(host)) }
 	return lists.Filter(d.changesFor(n, host), func(change followup.Note) bool {
@@ -110,9 +110,9 @@ func (d *dueFollowUps) changesToFollowUp(n *node, host string, item *Item) []fol
 	return nil
 }
 
-// changesForHostSelection lists the changes that n's hosts expression sees. It omits those of hosts that have finished, so
-// that they are not selected again. But if n is due on a host without a change of its own, the change of any other host may be
-// what selects it, and none is omitted.
+// changesForHostSelection lists the changes that n's hosts expression sees. If that expression means "the hosts on which conf
+// has changed", the changes of hosts that have finished must be omitted, or they would be selected again. If it means "the load
+// balancer, if conf has changed anywhere", n is due on a host without a change of its own. Then no change is omitted.
 func (d *dueFollowUps) changesForHostSelection(n *node) []followup.Note {
 	all := d.changesFor(n, onAllHosts)
 	unfinished := lists.Filter(all, func(change followup.Note) bool { return d.isDue(n, change.Host) })

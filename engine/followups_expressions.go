@@ -50,18 +50,21 @@ func (b *book) asFollowUpHook(n *node, h *Hook) *Hook {
 //
 //  1. with only the changes that this task has yet to follow up, and
 //  2. in followUpScope, in which the task's arguments are evaluated.
+//
+// Point 1 has an exception for a task in a loop over results. (Such a loop repeats whole steps for each LoopItem, while an Item
+// belongs to the task's own for_each.) If the earlier run completed the task for another loop item, only point 2 counts.
 func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 	due := b.dueFollowUps()
 	if s.Host == nil || !due.hasChangesFor(n) {
 		return b.followUps.declared[n].evaluateWhen(s)
 	}
-	if problems := b.checkLoopItem(n, s); problems != nil {
+	if problems := b.checkLoopItem(n, s); problems != nil { // The pending work is for a loop item that has been replaced.
 		return false, nil, problems
 	}
 	notFollowedUp := due.changesToFollowUp(n, s.Host.Name, s.Item)
 	holds, unknown, problems := b.followUpApplies(n, b.withChangesAndOutputs(s, notFollowedUp))
-	if !holds && !b.hasNewLoopItem(n, s) { // In a loop, work that was completed for another item does not count.
-		return false, unknown, b.explainLostOutput(n, s, problems)
+	if !holds && !b.hasNewLoopItem(n, s) {
+		return false, unknown, b.explainLostOutput(n, s, problems) // An error may be due to an output that only the earlier run had.
 	}
 	return b.followUpApplies(n, b.followUpScope(n, s))
 }
@@ -81,7 +84,7 @@ func (b *book) followUpApplies(n *node, s Scope) (bool, *Unknown, diag.List) {
 	if s.Item != nil {
 		items, unknown, problems := t.Items(s)
 		if i := slices.IndexFunc(items, func(item Item) bool { return item.Key == s.Item.Key }); i >= 0 {
-			s.Item = &items[i]
+			s.Item = &items[i] // The item's value may depend on this scope's results too.
 		} else if unknown == nil && !problems.HasErrors() {
 			return false, nil, nil
 		}

@@ -20,7 +20,8 @@ import (
 //
 // A token identifies the changes of one source in one process.
 
-// recordFinishedFollowUps writes those notes, except for completedTokens, whose notes are about to be removed.
+// recordFinishedFollowUps writes those notes. completedTokens need none: all of their follow-ups have succeeded on all hosts,
+// so their changes are about to be forgotten.
 func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
 	changesByToken := map[string][]followup.Note{}
 	for _, change := range r.b.followUps.allChanges() {
@@ -46,7 +47,7 @@ func (r *run) writeFinishedNotes(ctx context.Context, host string, changesByToke
 	}
 	if _, err := r.runIfConnected(ctx, host, followup.Write(notes...)); err != nil {
 		text := "cannot record the finished follow-up tasks, so a later apply may repeat them: " + err.Error()
-		r.e.tell(ctx, "", host, event.Warning{Text: text})
+		r.e.tell(ctx, noStep, host, event.Warning{Text: text})
 	}
 }
 
@@ -74,9 +75,10 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 // followUpSawChanges is point 2. A failure of the source or --limit can hide a change from the follow-up's condition.
 func (r *run) followUpSawChanges(n, source *node, changes []followup.Note, host string) bool {
 	for _, change := range changes {
-		if concernsHost := n.isConcernedByChange(source, change, host); !concernsHost {
+		if !n.isConcernedByChange(source, change, host) {
 			continue
 		}
+		// The second test is for a note that names no host, as that of a cluster-wide task, or a host that the source no longer has.
 		sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceededEverywhere(source)
 		if !sourceSucceeded || !change.Within(r.e.cfg.Limit) {
 			return false
@@ -85,7 +87,7 @@ func (r *run) followUpSawChanges(n, source *node, changes []followup.Note, host 
 	return true
 }
 
-// followUpEndedWell is point 3.
+// followUpEndedWell is point 3. A skipped task counts as having succeeded.
 func (r *run) followUpEndedWell(n *node, host string) bool {
 	succeeded := r.hasSucceededOn(n, host)
 	if n.runsForAllHosts() {
@@ -94,8 +96,9 @@ func (r *run) followUpEndedWell(n *node, host string) bool {
 	return succeeded || r.blockIgnoredFailure(n, host)
 }
 
-// blockIgnoredFailure reports whether a block has made its changes despite an ignored failure of n. Such a failure must not
-// make every later apply repeat the block.
+// blockIgnoredFailure reports whether n has an ignored failure, and another task of its block or called runbook has made a
+// change. In "stop (may fail), convert, start", the work is then done, and later applies must not repeat it for the sake of the
+// stop.
 func (r *run) blockIgnoredFailure(n *node, host string) bool {
 	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
 		return false

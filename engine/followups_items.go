@@ -12,13 +12,16 @@ import (
 // each follow-up that has run. A token links them. A note names a for_each item by its key. In a list, the key is the index:
 // if the user edits [a, b] to [b], a note about item 1 must now apply to item 0. A note about a list item therefore also has
 // the Digest of the item's value and the Length of the list. This file finds the item again.
+//
+// A note without a Digest has a reliable key: that of a map, or an index that has already been renumbered.
 
 // noItemKey is the Item of a note that applies to no item, because the task has no for_each or the item is gone.
 const noItemKey = ""
 
-// renumberItems gives notes the present keys of their items. It also returns the changes whose items were removed.
+// renumberItems returns all notes, with the present keys of their items. removed additionally lists the changes whose items are
+// gone.
 func (b *book) renumberItems(notes []followup.Note) (current, removed []followup.Note) {
-	moved := map[string]bool{} // by token; a token's changes are read before its completions
+	moved := map[string]bool{} // The tokens with a renumbered item. A token's changes come before its completions.
 	for _, note := range notes {
 		if note.Item == noItemKey {
 			current = append(current, note)
@@ -34,7 +37,8 @@ func (b *book) renumberItems(notes []followup.Note) (current, removed []followup
 			note.Item = key
 			note.Digest = "" // The key is now reliable.
 		} else if !isChangeNote(note) && moved[note.Token] && isIndex(note.Item) {
-			// The follow-up's list may have moved along with that of the change, so the index cannot be trusted.
+			// The follow-up's list is not known yet, as with for_each = task.conf.items. It has probably moved along with conf's
+			// list, so "item 0 is complete" must not be applied to the new item 0.
 			note.Item = noItemKey
 		}
 		current = append(current, note)
@@ -79,8 +83,9 @@ func (b *book) keyInResults(source *node, change followup.Note, s Scope) string 
 	return cmp.Or(currentKey(change, items), change.Item)
 }
 
-// coversItem reports whether a completion is that of an item, which is nil without for_each. An object may be a task's
-// result, which differs between runs, so only a simple value is compared.
+// coversItem reports whether a completion note says that the follow-up has run for the item, which is nil without for_each. The
+// keys must match. So must the values, if they are strings, numbers or booleans. Other values may contain a task's result,
+// which differs between runs.
 func coversItem(note followup.Note, item *Item) bool {
 	if item == nil {
 		return note.Item == noItemKey

@@ -30,11 +30,11 @@ func (r *run) recordChanges(ctx context.Context, n *node, c *call, changes []mod
 	if len(followers) == 0 || n.neverChanges(c) {
 		return nil
 	}
-	follower := followers[0].task.Path
+	follower := followers[0].task.Path // only for the messages
 	itemValue, listLength := r.b.listItem(n, c)
 	for _, host := range hostsToNote(changes) {
 		note := r.addChangeNote(n, c, host, itemValue, listLength)
-		if err := r.writeNotes(ctx, host, note); errors.Is(err, errNoHostConnected) {
+		if err := r.writeNotes(ctx, host, note); errors.Is(err, errNoHostConnected) { // The task may be the one that powers hosts on.
 			text := fmt.Sprintf("cannot record the pending follow-up task %s, so that task will not run if this run is interrupted: %v",
 				follower, err)
 			r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
@@ -45,9 +45,9 @@ func (r *run) recordChanges(ctx context.Context, n *node, c *call, changes []mod
 	return nil
 }
 
-// hostsToNote lists each changed host once. acts omits the changes that only ask a question.
+// hostsToNote lists each changed host once.
 func hostsToNote(changes []module.Change) (hosts []string) {
-	for _, change := range acts(changes) {
+	for _, change := range withoutQuestions(changes) {
 		hosts = lists.AppendNew(hosts, change.Host)
 	}
 	return hosts
@@ -61,13 +61,16 @@ func (r *run) addChangeNote(n *node, c *call, changedHost string, itemValue cty.
 	token := cmp.Or(followUps.tokens[path], rand.Text())
 	followUps.tokens[path] = token
 	note := followup.Note{
-		Token: token, Step: path, Run: r.e.cfg.RunID, Host: n.hostKey(c.host), Item: c.item, Machine: changedHost, Limit: r.e.cfg.Limit,
+		Token: token, Step: path, Run: r.e.cfg.RunID,
+		Host:    n.hostKey(c.host), // the host for which the task runs; "" if it runs once for all
+		Machine: changedHost,       // the host that is changed, which may be a delegate
+		Item:    c.item,            // the for_each key
+		Limit:   r.e.cfg.Limit,     // the run's --limit
 	}
-	// With these fields, a later run can recognize the task and item even if their lists were reordered.
-	note.Digest = itemDigest(token, itemValue)
-	note.Length = listLength
-	note.Arguments = r.b.argumentsInCall(n, note)
-	note.LoopItem = itemDigest(token, c.loopItem)
+	// With these fields, a later run can recognize the task and item even if their lists were reordered. The token is a salt.
+	note.Digest, note.Length = itemDigest(token, itemValue), listLength // of the task's own for_each
+	note.Arguments = r.b.argumentsInCall(n, note)                       // of a runbook that is called for each item of a list
+	note.LoopItem = itemDigest(token, c.loopItem)                       // of an enclosing loop over results
 	followUps.own = append(followUps.own, note)
 	return note
 }
@@ -104,8 +107,8 @@ func (f *pendingFollowUps) withdrawOwnNote(n *node, c *call, changedHost string)
 	return withdrawal, true
 }
 
-// recordCompletion notes on a host that a call has succeeded, and so has followed up all changes that came before.
-func (r *run) recordCompletion(ctx context.Context, n *node, c *call, host string) {
+// recordCompletion notes on a machine that a call has succeeded, and so has followed up all changes that came before.
+func (r *run) recordCompletion(ctx context.Context, n *node, c *call, machine string) {
 	if len(n.followedPaths()) == 0 {
 		return
 	}
@@ -113,7 +116,7 @@ func (r *run) recordCompletion(ctx context.Context, n *node, c *call, host strin
 	if len(completions) == 0 {
 		return
 	}
-	if err := r.writeNotes(context.WithoutCancel(ctx), host, completions...); err != nil {
+	if err := r.writeNotes(context.WithoutCancel(ctx), machine, completions...); err != nil {
 		text := "cannot record that the task succeeded, so a later apply may repeat it: " + err.Error()
 		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: text})
 	}
@@ -131,9 +134,9 @@ func (r *run) addCompletionNotes(n *node, c *call) (completions []followup.Note)
 		if !slices.Contains(n.followedPaths(), change.Step) || followUps.completedByThisProcess[key] {
 			continue
 		}
-		followUps.completed[key] = true              // by any process
-		followUps.completedByThisProcess[key] = true // by this process
-		note.Sequence = followUps.lastSequence + 1   // after all notes of earlier processes
+		followUps.completed[key] = true // by any process
+		followUps.completedByThisProcess[key] = true
+		note.Sequence = followUps.lastSequence + 1 // after all notes of earlier processes
 		note.Digest = itemDigest(note.Token, itemValue)
 		note.Length = listLength
 		note.LoopItem = itemDigest(note.Token, c.loopItem)

@@ -7,19 +7,25 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// A follow-up task (a handler) runs after another task's change. This file decides from the notes of earlier runs whether a
-// follow-up is pending on a host. The first rule that fits applies:
+// A follow-up task (a handler) runs after another task's change. Runs leave three kinds of note on the hosts, linked by a
+// Token:
+//
+//   - a change: a task has changed something;
+//   - an item completion: a follow-up has run for one for_each item;
+//   - a finish: at the end of a run, a follow-up had nothing left to do on a host, possibly because it was skipped.
+//
+// This file decides from them whether a follow-up is pending on a host. The first rule that fits applies:
 //
 //  1. A task of a built-in runbook is pending as long as the change is noted, because such a runbook runs only as a whole.
-//  2. A follow-up that a run has noted as finished is not pending, unless it uses the result of a pending one.
-//  3. A rescue task is not pending by itself if the body of its block has follow-ups. It runs along with them.
-//  4. Otherwise it is pending if it has an item that has not run since the change, and whose condition may hold.
+//  2. A follow-up with a finish is not pending, unless it uses the result of a pending one.
+//  3. A rescue task is not pending by itself if the body of its block has follow-ups. In "restart, and on failure restore the
+//     old file", the restore runs only if the restart is repeated and fails.
+//  4. Otherwise it is pending if it has an item without a completion, and whose condition may hold.
 //
-// The notes of rules 2 and 4 are outdated if the follow-up's block has begun again since: in "stop, convert, start", a second
-// stop needs a second start. A token links each note to its change.
+// The notes of rules 2 and 4 are outdated if the follow-up's group (its block or called runbook) has begun again since: in
+// "stop, convert, start", a second stop needs a second start.
 
-// isItemCompletion distinguishes the two kinds of completion note. One says that a follow-up has run for one item. The other
-// says that it had finished on a host when a run ended, possibly by being skipped.
+// isItemCompletion tells an item completion from a finish. d.completions holds both.
 func isItemCompletion(note followup.Note) bool { return note.FinishedTask == "" }
 
 // markPendingHosts records the hosts on which a follow-up may run, and on which of them it is pending.
@@ -80,10 +86,9 @@ func (d *dueFollowUps) usesPending(f followUpOn) bool {
 	return false
 }
 
-// rescuesFollowUp reports whether n is a rescue task that cleans up after a task with a change to follow up.
+// rescuesFollowUp reports whether n is a rescue task, and the body of its block has a follow-up of a noted change.
 func (d *dueFollowUps) rescuesFollowUp(n *node) bool {
-	isRescueTask := n.handlingBlocks.RescueOf() != nil
-	return isRescueTask && slices.ContainsFunc(d.book.nodes[:n.index], func(earlier *node) bool {
+	return n.isRescueTask() && slices.ContainsFunc(d.book.nodes[:n.index], func(earlier *node) bool {
 		return len(d.hostsByTask[earlier]) > 0 && n.cleansUpAfter(earlier)
 	})
 }

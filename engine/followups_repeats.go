@@ -12,8 +12,9 @@ import (
 //
 //  1. A needed task is repeated on the same host. It is repeated on all of its hosts if the two tasks have no host in common,
 //     or if its outputs from other hosts are used.
-//  2. A repeated task brings the rest of its block along. A read does so only if a task outside the block uses its output.
-//     Otherwise a read that rule 1 repeats on all hosts would start the block on all of them.
+//  2. A repeated task brings the rest of its block (or called runbook) along, unless it is a read-only task that is needed
+//     only within that block. Take "read the version, restart", where the restart uses the versions of all hosts and is
+//     pending on one. The read is repeated everywhere, but the restart must not be.
 
 // repeatExtent says how much is repeated along with a task. A higher value includes the lower ones.
 type repeatExtent int
@@ -36,9 +37,12 @@ func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, extent repeatExten
 		return
 	}
 	visited[f] = extent
-	for other := range d.hostsByTask { // d.hosts has the hosts on which each follow-up may run.
+	for other := range d.hostsByTask {
 		onlySharesBlock := f.node.sharesGroupWith(other) && !d.book.usesOutputOf(f.node, other)
-		if (extent == repeatWithoutBlock && onlySharesBlock) || !d.book.needsFollowUp(f.node, other) {
+		if extent == repeatWithoutBlock && onlySharesBlock {
+			continue
+		}
+		if !d.book.needsFollowUp(f.node, other) {
 			continue
 		}
 		otherExtent := d.extentOfRepeat(f.node, other)
@@ -87,7 +91,7 @@ func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
 }
 
 func (d *dueFollowUps) isValidWithResult(f followUpOn, earlier *node, result TaskResult) bool {
-	task := d.book.followUps.declared[f.node]
+	task := d.book.taskAsDeclared(f.node) // The expressions of f.node.task would ask which follow-ups are due.
 	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
 	_, _, conditionProblems := task.evaluateWhen(s)
 	_, _, argumentProblems := task.Args(s)

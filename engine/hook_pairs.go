@@ -48,15 +48,14 @@ func (b *book) afterHookTasks(n *node) []*node {
 }
 
 // requireAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
-// act.asked is the evaluated task that makes the change. Without one, there is no hook to record.
-func (u *undos) requireAfterHook(ctx context.Context, act *target, c module.Change) error {
-	n := act.n
-	if act.asked == nil {
+func (u *undos) requireAfterHook(ctx context.Context, t *target, c module.Change) error {
+	n := t.n
+	if t.currentCall() == nil { // Only a task can have hooks.
 		return nil
 	}
 	name := path.Base(n.task.Path)
 	changesNothing := c.Asks || n.spec.Purpose == module.Check
-	isTasksOwnChange := c.Hook == ""
+	isTasksOwnChange := !isFromHook(c)
 	var hook module.Undo
 	switch {
 	case c.Hook == module.Before && n.task.After != nil:
@@ -69,16 +68,16 @@ func (u *undos) requireAfterHook(ctx context.Context, act *target, c module.Chan
 	default:
 		return nil
 	}
-	hook.Origin = new(act.completeOrigin(undo.Origin{Kind: undo.AfterHook}, c.Host, c.Hook))
+	hook.Origin = new(t.completeOrigin(undo.Origin{Kind: undo.AfterHook}, c.Host, c.Hook))
 	return u.registerScriptUndo(ctx, n, hook)
 }
 
 // completeAfterHook notes that a task's after hook has run on a host. It drops the undos of the before hook, of any run.
-func (u *undos) completeAfterHook(ctx context.Context, act *target, host string) error {
-	if act.asked == nil {
+func (u *undos) completeAfterHook(ctx context.Context, t *target, host string) error {
+	if t.currentCall() == nil {
 		return nil
 	}
-	before := act.completeOrigin(undo.Origin{}, host, module.Before)
+	before := t.completeOrigin(undo.Origin{}, host, module.Before)
 	return u.dropWhere(ctx, func(p pendingUndo) bool {
 		o := p.Undo.Origin
 		return o != nil && !o.Always && o.Host == before.Host && o.Task == before.Task && o.Item == before.Item &&
@@ -89,12 +88,11 @@ func (u *undos) completeAfterHook(ctx context.Context, act *target, host string)
 // recordHookTask notes that a task of a hook is complete on a host. After the last task of an after hook, it drops the
 // undos of the matching before hook, of any run.
 func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
-	isExcluded := n.left != ""
-	if isExcluded || u.r.cutShort(n.block, host) { // The hook is incomplete if a task was excluded or cancelled.
+	if n.isDeselected() || u.r.cutShort(n.block, host) { // The hook is incomplete if a task was excluded or cancelled.
 		return
 	}
 	u.mu.Lock()
-	u.hooked[event.Owed{Step: n.task.Path, Host: host}] = true
+	u.hooked[taskOnHost{Step: n.task.Path, Host: host}] = true // the hook tasks that have run
 	u.mu.Unlock()
 	// After an error, the journal only lists too many pending undos.
 	_ = u.dropWhere(ctx, func(p pendingUndo) bool { return u.isSettledByHook(p, n.task.Point, host) })
@@ -111,7 +109,7 @@ func (u *undos) isSettledByHook(p pendingUndo, afterHook *HookPoint, host string
 		return false
 	}
 	for _, afterTask := range u.r.b.afterHookTasks(beforeTask) {
-		if hasRun := u.hooked[event.Owed{Step: afterTask.task.Path, Host: host}]; !hasRun {
+		if hasRun := u.hooked[taskOnHost{Step: afterTask.task.Path, Host: host}]; !hasRun {
 			return false
 		}
 	}
@@ -131,8 +129,10 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 	return nil
 }
 
-// hasLeftHook reports whether a failure keeps a host from completing the hook that task n belongs to. Every failure does that
-// unless it is rescued. A rescued one does if the host skips n on its way to a rescue section outside the hook.
+// hasLeftHook reports whether a failure keeps a host from completing the hook that task n belongs to, so that the hook must not
+// be recorded as done. An unrescued failure always does. A rescued failure does if it skips n, and the rescuing block is larger
+// than the hook: a rescue around the whole drain does not enable the monitoring, whereas one within the hook is part of that
+// job.
 func (r *run) hasLeftHook(n *node, host string) bool {
 	for _, f := range r.failures.failuresIn(n.handlingBlocks.Outermost()) {
 		if f.host != host {

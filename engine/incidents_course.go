@@ -27,8 +27,8 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *Bl
 		err = w.runCheck(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return w.Plan(ctx, t) })
 	})
 	both.Wait()
-	p.b.watched.Store(block, w)
-	if w.Unfinished() { // An earlier run has missed its final check: see endUnfinishedWatches.
+	p.b.watched.Store(block, w) // An automatic rollback asks this watch what it has found.
+	if w.Unfinished() {         // An earlier run has missed its final check. endUnfinishedWatches makes it, with an unused watch.
 		p.b.unfinished.Store(block, p.e.newBlockWatch(p.b, block, hosts, p.results.view()))
 	}
 	if err == nil {
@@ -51,19 +51,23 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 	var checking conc.WaitGroup
 	if w := g.watch; w != nil {
 		checking.Go(func() {
-			incidents = w.runCheck(ctx, r.watchTarget(w, ""), func(t module.Target) (err error) {
+			incidents = w.runCheck(ctx, r.watchTarget(w, noHost), func(t module.Target) (err error) {
 				hostsToFinish, err = w.BeforeHost(ctx, t)
 				return err
 			})
 		})
 	}
-	course, err := r.e.course(ctx, r.b, t, asked{block: g.b, hosts: g.hosts, works: g.works, state: g.w}, r.results.view())
+	block, hostProgress := g.b, g.w
+	request := asked{block: block, hosts: g.hosts, works: g.works, state: hostProgress}
+	course, err := r.e.course(ctx, r.b, t, request, r.results.view())
 	if err == nil && len(course.Refusals) > 0 {
 		err = course.Refusals
 	}
-	checking.Wait() // also after a refusal: a node that is down may be about to boot, which the end of the block reports
+	// Let the check finish even after a refusal. The refused node may be down and about to boot, which the watch must
+	// note for its report at the end of the block.
+	checking.Wait()
 
-	// An incident that the monitor saw during a soak counts even if the node has recovered, because it cut the soak short.
+	// g.monitor polls the same watch during soaks. Its incident counts even if the node has recovered, because it cut a soak short.
 	incidents = cmp.Or(incidents, g.monitor.incident())
 	if err != nil || incidents == nil {
 		return course, err

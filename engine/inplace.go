@@ -8,36 +8,38 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-// A rolling block may work on a node in place, without draining it. This file gives modules what they need for that
-// decision: the planned work of the block, the modules that run before and after, and a journal record that keeps the
-// decision across a resume.
+// A rolling block may work on a host in place, without draining it. This file gives modules what they need for that decision:
+// the planned work of the block, the modules that run before and after, and a journal record that keeps the decision across a
+// resume.
+//
+// The decision depends on the packages that the host gets, so it is approved, stored and locked together with their versions
+// (packages.go). In a target, t.e is the engine, t.b the runbook and t.n the current task.
 
-// inPlaceRecord returns the journal record which says that the current rolling block works on a node in place, without
-// draining it.
-func (t *target) inPlaceRecord(node string) expect.InPlace {
-	if roller, _ := t.b.roller(t.n.block); roller != nil {
-		return expect.InPlace{Task: roller.task.Path, Node: node}
+// inPlaceRecord returns the journal record which says that the current rolling block does not drain a host.
+func (t *target) inPlaceRecord(host string) expect.InPlace {
+	if drainTask := t.b.drainTaskOf(t.n.block); drainTask != nil {
+		return expect.InPlace{Task: drainTask.task.Path, Node: host}
 	}
 	return expect.InPlace{}
 }
 
-// KeepInPlace implements expect.Keeper. It records that a node is not drained. During planning, the record is held
+// KeepInPlace implements expect.Keeper. It records that a host is not drained. During planning, the record is held
 // back until the plan is approved.
-func (t *target) KeepInPlace(node string) {
+func (t *target) KeepInPlace(host string) {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
 	if t.b.proposed.approved {
-		t.e.recordInPlace(context.Background(), t.inPlaceRecord(node))
+		t.e.recordInPlace(context.Background(), t.inPlaceRecord(host))
 		return
 	}
-	t.b.proposed.inPlace = append(t.b.proposed.inPlace, t.inPlaceRecord(node))
+	t.b.proposed.inPlace = append(t.b.proposed.inPlace, t.inPlaceRecord(host))
 }
 
 // KeptInPlace implements expect.Keeper.
-func (t *target) KeptInPlace(node string) bool {
+func (t *target) KeptInPlace(host string) bool {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
-	return slices.Contains(t.e.packages.inPlace, t.inPlaceRecord(node))
+	return slices.Contains(t.e.packages.inPlace, t.inPlaceRecord(host))
 }
 
 // RunsLater reports whether a later task may run the named module on a host. See expect.RunsLater.
@@ -47,14 +49,14 @@ func (t *target) RunsLater(name, host string) bool {
 
 // RunsEarlierInBlock reports whether an earlier task of the same rolling block may run the named module on a host.
 func (t *target) RunsEarlierInBlock(name, host string) bool {
-	return t.n.block != nil && t.mayRunModule(name, host, func(n *node) bool { return n.block == t.n.block && n.index < t.n.index })
+	return t.n.isInRollingBlock() && t.mayRunModule(name, host, func(n *node) bool { return n.block == t.n.block && n.index < t.n.index })
 }
 
 // mayRunModule reports whether a task selected by among may run the named module on a host. An unknown condition
 // counts as true.
 func (t *target) mayRunModule(name, host string, among func(*node) bool) bool {
 	return slices.ContainsFunc(t.b.nodes, func(n *node) bool {
-		if !among(n) || n.spec.Name != name || n.left != "" {
+		if !among(n) || n.spec.Name != name || n.isDeselected() {
 			return false
 		}
 		if n.task.When == nil {
@@ -70,7 +72,7 @@ func (e *Engine) recordInPlace(ctx context.Context, records ...expect.InPlace) {
 	for _, record := range records {
 		if !slices.Contains(e.packages.inPlace, record) {
 			e.packages.inPlace = append(e.packages.inPlace, record)
-			e.tell(ctx, "", "", record)
+			e.tell(ctx, noStep, noHost, record)
 		}
 	}
 }

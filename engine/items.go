@@ -9,27 +9,30 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// performItems runs the for_each items of a task for the host subject. on has the machines that the task acts on. A task without
-// for_each has one nil item. After a failure no further item starts, but running items finish.
-func (r *run) performItems(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) *outcome {
+// performItems runs the for_each items of a task for one host, the subject. The task acts on machines: that host, its delegate,
+// or all hosts of a cluster-wide task. A task without for_each has one nil item. A failure that the task does not tolerate
+// keeps further items from starting, but running items finish.
+func (r *run) performItems(ctx context.Context, n *node, subject string, machines []inventory.Host, items []*Item) *outcome {
 	var parts []*outcome
 	if n.runsItemsInParallel() {
-		parts = r.runItemsInParallel(ctx, n, subject, on, items)
+		parts = r.runItemsInParallel(ctx, n, subject, machines, items)
 	} else {
-		parts = r.runItemsInOrder(ctx, n, subject, on, items)
+		parts = r.runItemsInOrder(ctx, n, subject, machines, items)
 	}
 	joined := r.joinItems(n, subject, items, parts)
-	if n.task.Items != nil && n.isInBlockOrIgnored() { // it tells a resume that the records of the items are complete
-		r.updateStoredFailure(n, subject, nil, joined)
+	// A resume may replay such a task's failure. The entry for the task as a whole tells it that all items have been recorded.
+	if n.task.Items != nil && n.isInBlockOrIgnored() {
+		var wholeTask *Item
+		r.updateStoredFailure(n, subject, wholeTask, joined)
 	}
 	return joined
 }
 
 // runItemsInOrder returns the outcome of each item, or nil for one that was not begun.
-func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) []*outcome {
+func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, machines []inventory.Host, items []*Item) []*outcome {
 	parts := make([]*outcome, len(items))
 	for i, item := range items {
-		parts[i] = r.runItemToOutcome(ctx, n, subject, on, item)
+		parts[i] = r.runItemToOutcome(ctx, n, subject, machines, item)
 		if !n.allowsMoreItemsAfter(parts[i]) {
 			break
 		}
@@ -38,9 +41,10 @@ func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, on [
 }
 
 // runItemToOutcome runs one item, and stores its failure for a resume.
-func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item) *outcome {
+func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, machines []inventory.Host, item *Item) *outcome {
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
-	o.err = r.tryItem(n, subject, item, func() error { return r.item(ctx, n, subject, on, item, o) })
+	runItem := func() error { return r.item(ctx, n, subject, machines, item, o) }
+	o.err = r.tryItem(n, subject, item, runItem)
 	if o.err != nil {
 		o.result.Status = statusOf(o.err)
 	}
@@ -54,7 +58,7 @@ func (n *node) allowsMoreItemsAfter(o *outcome) bool { return o.err == nil || n.
 // joinItems sums up the outcomes of items; nil stands for one that was not begun.
 func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome) *outcome {
 	o := &outcome{status: event.Skipped}
-	var notStarted []made
+	var notStarted []made // the planned changes of the items that were not begun
 	var failures []error
 	results := make([]HostResult, len(parts))
 	for i, part := range parts {
@@ -83,7 +87,7 @@ func (r *run) joinItems(n *node, subject string, items []*Item, parts []*outcome
 		o.err = errors.Join(failures...)
 	}
 	if o.err != nil {
-		o.end(o.err)
+		o.end(o.err) // This sets the status from the error.
 	}
 	return o
 }

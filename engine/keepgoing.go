@@ -17,9 +17,12 @@ import (
 )
 
 // With keep_going, a failed task does not end the run. The recovery of a cluster, for example, should restore every guest
-// that it can. Each such failure is recorded as a setback in book.ledger. A later task (node) is skipped if it depends on
+// that it can. Each such failure is recorded as a setback of the run. A later task (node) is skipped if it depends on
 // the failed task (checkDependencies), and refused if it is risky (refuseRiskAfterSetback). At the end, setbackError still
 // fails the run.
+//
+// A module can do the same within one task, by marking changes as Independent, such as the restores of different guests. If
+// one fails, the others are still made, and the task ends with a partialError. No setback is recorded here for that error.
 
 // keepsGoing reports whether the run continues after the task fails.
 func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
@@ -48,16 +51,16 @@ func (r *run) tryItem(n *node, subject string, item *Item, do func() error) erro
 // that item or its host, so it must fail in the run too, even if it would now succeed.
 func (r *run) bindingPlanFailure(n *node, subject string, item *Item) error {
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
-	if planned == nil || planned.Error == "" || planned.replaysFailure { // A failure from before a resume is not one of the plan.
+	if planned == nil || !planned.hasError() || planned.replaysFailure { // A failure from before a resume is not one of the plan.
 		return nil
 	}
-	if isClusterWide := n.whole(); isClusterWide && !n.keepsGoing() { // The plan has left out neither the task nor a host.
+	if n.isClusterWide() && !n.keepsGoing() { // Its failure removed no host from the plan, so it may be tried again.
 		return nil
 	}
 	if len(planned.Refused) > 0 {
 		return planned.Refused
 	}
-	return safeguardError{errors.New(planned.Error)}
+	return safeguardError{errors.New(planned.Error)} // A runbook can neither ignore nor rescue this type of error.
 }
 
 // initSetbacks creates the list of setbacks if any task uses keep_going.
@@ -92,17 +95,17 @@ func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) 
 		Args:    args,
 		Makes:   depends.Describe(n.task.Module, label, value, nil).Makes,
 		Paths:   depends.Paths(n.task.Module, label, value),
-		Guards:  traits.Of(n.task.Module).Guards,
-		After:   b.failedDependency(n, s),
+		Guards:  traits.Of(n.task.Module).Guards, // The task protects later ones.
+		After:   b.failedDependency(n, s),        // the earlier setback that has caused this one, or nil
 	}
 	if s.Item != nil {
 		setback.Item = s.Item.Key
 		setback.Subject += "[" + s.Item.Key + "]"
 	}
-	if s.Host != nil && !n.whole() && !n.once() {
+	if s.Host != nil && !n.hasOneResultForAllHosts() {
 		setback.Host = s.Host.Name
 	}
-	b.ledger.Add(setback)
+	b.setbacks().Add(setback)
 }
 
 // goesOnAfter reports whether a task's other items and hosts are tried after an error.
@@ -110,25 +113,27 @@ func (n *node) goesOnAfter(err error) bool {
 	if n.task.OnFailure == Ignore {
 		return n.handlesError(err)
 	}
-	endsWorkOnHost := n.block != nil && !n.repaired // See markRepairedTasks.
+	handledByLaterTask := n.repaired
+	endsWorkOnHost := n.isInRollingBlock() && !handledByLaterTask
 	return n.keepsGoing() && !endsWorkOnHost && isFailure(statusOf(err))
 }
 
 // staysInRun reports whether a failed host takes part in later tasks. An unreachable host that is not a Proxmox VE
 // node is dropped, because every task would wait for it.
 func (r *run) staysInRun(n *node, host string, o *outcome) bool {
-	silent := o.status == event.Unreachable && !n.whole() && r.b.host(host).Node == nil
+	silent := o.status == event.Unreachable && !n.isClusterWide() && r.b.host(host).Node == nil
 	return isPartial(o.err) || (n.keepsGoing() && !silent)
 }
 
 // setbackError returns the final error of a run that has continued past failures, or nil if there were none.
 func (r *run) setbackError() *RunError {
-	all := r.b.ledger.All()
+	all := r.b.setbacks().All()
 	if len(all) == 0 {
 		return nil
 	}
 	status := event.Refused
-	if r.b.findings.changesBegun.Load() > 0 || slices.ContainsFunc(all, func(s salvage.Setback) bool { return s.Failed }) {
+	hasChangedAnything := r.b.findings.changesBegun.Load() > 0
+	if hasChangedAnything || slices.ContainsFunc(all, func(s salvage.Setback) bool { return s.Failed }) {
 		status = event.Failed
 	}
 	var subjects []string

@@ -7,11 +7,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
-// In a rolling block, a failure normally ends the work on its host even with keep_going. There, keep_going has two effects:
+// In a rolling block, keep_going alone does not let a failed host continue. It has an effect in two cases only:
 //
-//  1. If a later task of the block handles the failure, the failed task counts as repaired, and the host continues.
-//  2. If all tasks of the block use keep_going and none is repaired, a failure ends the block but not the run. It is recorded
-//     in book.ledger as a setback: a failure that the run reports at its end.
+//  1. A later task of the block handles the failure. The failed task then counts as repaired, and the host continues.
+//  2. All tasks of the block use keep_going. A failure then ends the block but not the run, which reports it at its end as a
+//     setback. This does not apply to a block that uses keep_going for case 1: if its repair fails too, the run stops.
 
 // markRepairedTasks marks the tasks of rolling blocks whose failure a later task of the block handles. Any other failure there
 // ends the work on its host, and so does every failure in a block that takes nodes out of service.
@@ -20,9 +20,8 @@ func (b *book) markRepairedTasks() {
 		if repair.block == nil || len(repair.task.Handles) == 0 {
 			continue
 		}
-		roller, _ := b.roller(repair.block)
-		takesNodesOut, isExcluded := roller != nil, repair.left != ""
-		if takesNodesOut || isExcluded {
+		takesNodesOut := b.drainTaskOf(repair.block) != nil
+		if takesNodesOut || repair.isDeselected() {
 			continue
 		}
 		for _, path := range repair.task.Handles {
@@ -33,20 +32,20 @@ func (b *book) markRepairedTasks() {
 	}
 }
 
-// keepsGoingPast reports whether the run continues after a failure of the rolling block (rule 2).
+// keepsGoingPast reports whether the run continues after a failure of the rolling block (case 2).
 func (b *book) keepsGoingPast(block *Rolling) bool {
 	stops := func(n *node) bool { return !n.keepsGoing() || n.repaired }
-	return b.ledger != nil && !slices.ContainsFunc(b.under(&Parallel{Steps: block.Steps}), stops)
+	return b.usesKeepGoing() && !slices.ContainsFunc(b.tasksForEachHost(block), stops)
 }
 
 // rollAndKeepGoing runs a rolling block whose tasks all use keep_going. A failure ends the block, but not the run. It
 // reports whether the run continues.
-func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []string) bool {
+func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, onlyHosts []string) bool {
 	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
-	if r.b.ledger.Find(ofBlock) != nil { // Skip a block that has already failed in the plan.
+	if r.b.setbacks().Find(ofBlock) != nil { // Skip a block that has already failed in the plan.
 		return true
 	}
-	if succeeded := r.rolling(ctx, block, only); succeeded {
+	if succeeded := r.rolling(ctx, block, onlyHosts); succeeded {
 		return true
 	}
 	r.mu.Lock()
@@ -54,7 +53,7 @@ func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, only []strin
 	if r.failure == nil || r.failure.postponed { // The block was stopped or postponed, which ends the run.
 		return false
 	}
-	r.b.ledger.Add(salvage.Setback{Subject: "rolling " + block.Name, Why: oneLineReason(nil, r.failure.Reason), Failed: true})
+	r.b.setbacks().Add(salvage.Setback{Subject: "rolling " + block.Name, Why: oneLineReason(nil, r.failure.Reason), Failed: true})
 	r.failure = nil // The setback replaces the failure, which would end the run.
 	return true
 }

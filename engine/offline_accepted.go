@@ -25,8 +25,9 @@ func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inve
 	if e.cfg.FindOffline == nil {
 		return nil
 	}
+	// The policy has the user's acceptances. WouldAllow only asks. Excuses also tells noteMatch that an acceptance was used.
 	policy := checks.PolicyOf(e.cfg.Accepted, cluster.Name).Observed(e.accepted.noteMatch)
-	readsCluster := b.rb.Cluster != nil && b.rb.Cluster.Name == cluster.Name && slices.ContainsFunc(b.selectedTasks(), (*node).whole)
+	readsCluster := b.rb.Cluster != nil && b.rb.Cluster.Name == cluster.Name && slices.ContainsFunc(b.selectedTasks(), (*node).isClusterWide)
 	accepted := lists.Filter(cluster.Nodes, func(name string) bool {
 		concerned := readsCluster || slices.Contains(b.hosts, name)
 		return concerned && policy.WouldAllow(offlineNode{name: name}.problem())
@@ -35,6 +36,7 @@ func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inve
 	if len(silent) == 0 {
 		return nil
 	}
+	// The target only provides connections and emits events, so any task will do.
 	t := &target{e: e, b: b, n: b.selectedTasks()[0], hosts: b.inventory(cluster.Nodes)}
 	for _, name := range e.cfg.FindOffline(ctx, cluster.Nodes, silent, t.Conn) {
 		needed := e.hasTakenDown(name) || e.hasWorkedOn(name) || b.hasWorkOnlyFor(silent, name)
@@ -55,9 +57,8 @@ func (e *Engine) hasWorkedOn(name string) bool {
 	return e.cfg.Past != nil && slices.ContainsFunc(e.cfg.Past.Progress, func(p progress.Entry) bool { return p.Host == name })
 }
 
-// hasWorkOnlyFor reports whether skipping the unresponsive nodes would leave the run, or a command, check or procedure
-// on the named node, without any host. Later tasks may rely on such work, for example on a backup. A task that
-// declares a state can wait until the node is online.
+// hasWorkOnlyFor reports whether the named node has work for which no responding host is left. That work is either the whole
+// run, or a task that cannot be postponed.
 func (b *book) hasWorkOnlyFor(silent []string, name string) bool {
 	return hasNodeAndOnlySilentOnes(b.hosts, name, silent) || slices.ContainsFunc(b.selectedTasks(), func(n *node) bool {
 		n.mu.Lock()
@@ -72,9 +73,10 @@ func hasNodeAndOnlySilentOnes(hosts []string, name string, silent []string) bool
 	return slices.Contains(hosts, name) && !slices.ContainsFunc(hosts, responds)
 }
 
-// cannotBePostponed reports whether a task does more than declare a state.
+// cannotBePostponed is true for commands, checks and procedures, on which later tasks may rely, as on a backup. A task that
+// only declares a state can wait until the node is online.
 func (n *node) cannotBePostponed() bool {
-	worksOnSilentHosts := n.spec.MayBeAway
+	worksOnSilentHosts := n.spec.MayBeAway // Such a task, like one that powers a node on, is meant for this very case.
 	runsArbitraryCode := traits.Of(n.task.Module).Effects&traits.Opaque != 0
 	return n.spec.Purpose != module.State || worksOnSilentHosts || runsArbitraryCode
 }

@@ -12,7 +12,7 @@ import (
 // A run_once task acts on the first host that is still in the run. In a rolling block it acts once for the whole block, on
 // the first host for which its condition holds. The plan cannot always know which host that will be, so:
 //
-//  1. planOnce plans one host after another, until it finds one that will not pass the task on.
+//  1. planOnce plans one host after another, until it finds one that is certain not to leave the task to the next.
 //  2. performOnce runs the task on one host, and gives its result to the others.
 //  3. approval transfers the approved plan if that host is not one of the planned ones.
 
@@ -41,13 +41,17 @@ func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
 		return true
 	}
 	// A false condition passes the task on only in a rolling block, and not in a check for drift or an old saved plan.
-	if n.block == nil || !p.considersEarlierTasks() {
+	if !n.isInRollingBlock() || !p.considersEarlierTasks() {
 		return false
 	}
 	return slices.ContainsFunc(plans, func(h HostPlan) bool {
-		hasOtherOutcome := h.result != nil && h.result.Status != event.Skipped // For example, it ran before the resume.
-		conditionMayBeFalse := h.guessed
-		return conditionMayBeFalse || (h.Skipped != "" && !hasOtherOutcome)
+		if conditionMayBeFalse := h.guessed; conditionMayBeFalse {
+			return true
+		}
+		if h.result != nil && h.result.Status != event.Skipped { // The host runs the task, or has run it before the resume.
+			return false
+		}
+		return h.isSkipped()
 	})
 }
 
@@ -59,20 +63,20 @@ func (n *node) losesOnlyItsHost(h HostPlan) bool {
 
 // failsForAll reports whether a task runs once and has failed in the plan, so that it fails for all of its hosts.
 func (n *node) failsForAll(h HostPlan) bool {
-	return n.once() && h.Error != "" && !n.losesOnlyItsHost(h)
+	return n.hasRunOnce() && h.hasError() && !n.losesOnlyItsHost(h)
 }
 
 // plannedFailure returns the plan that makes a task fail on a host, or nil. That is the host's own failed plan or, for a
 // run_once task outside a rolling block, that of the host which was to run it.
 func (r *run) plannedFailure(n *node, host string) *HostPlan {
-	if hp := r.approved[approvedKey{n.task.Path, host, ""}]; hp != nil && hp.Error != "" {
+	if hp := r.approved[taskHostItem{n.task.Path, host, noItemKey}]; hp != nil && hp.hasError() {
 		return hp
 	}
-	if !n.once() || n.block != nil {
+	if !n.hasRunOnce() || n.isInRollingBlock() {
 		return nil
 	}
 	for _, other := range r.b.hosts {
-		if hp := r.approved[approvedKey{n.task.Path, other, ""}]; hp != nil && n.failsForAll(*hp) {
+		if hp := r.approved[taskHostItem{n.task.Path, other, noItemKey}]; hp != nil && n.failsForAll(*hp) {
 			return hp
 		}
 	}
@@ -81,7 +85,7 @@ func (r *run) plannedFailure(n *node, host string) *HostPlan {
 
 // performOnce runs a run_once task, and stores an outcome for every host in ended.
 func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended map[string]*outcome) {
-	n.turn.Lock()
+	n.turn.Lock() // This mutex admits one host at a time, and guards doneOnce.
 	defer n.turn.Unlock()
 	first := n.doneOnce // A rolling block calls this function for each host, so an earlier host may have run the task.
 	if first == nil {
@@ -94,7 +98,7 @@ func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended ma
 	for _, host := range hosts {
 		switch {
 		case ended[host] != nil: // The host has its own outcome.
-		case n.block == nil: // Outside a rolling block, share the outcome, but list the changes only for the host that made them.
+		case !n.isInRollingBlock(): // Outside a rolling block, share the outcome, but list the changes only for the host that made them.
 			shared := *first
 			shared.done = nil
 			shared.notDone = nil
@@ -115,22 +119,23 @@ func (r *run) mayRunOnce(n *node, host string) bool {
 	defer n.turn.Unlock()
 	items, _ := n.fixedItems()
 	hasForEach := len(items) != 1 || items[0] != nil // A task without for_each has a single nil item.
-	planned := hasForEach || r.approved.of(n.task.Path, host, "") != nil
+	// Plans are stored by item, and the items may not be known yet, so a task with for_each is assumed to be planned.
+	planned := hasForEach || r.approved.of(n.task.Path, host, noItemKey) != nil
 	return n.doneOnce == nil && planned
 }
 
-// approval is what was approved for a task, host and item. If another host than the planned one runs a run_once task,
-// the approval covers reaching the task's arguments there.
+// approval returns the approved plan of a task, host and item. If an unplanned host runs a run_once task, it gets the plan of
+// the planned host, marked as conditional. A conditional plan also covers other changes that are needed for the declared state.
 func (r *run) approval(n *node, host, item string) *HostPlan {
 	hp := r.approved.of(n.task.Path, host, item)
-	if hp != nil || !n.once() {
+	if hp != nil || !n.hasRunOnce() {
 		return hp
 	}
 	for _, other := range r.b.hosts {
-		if planned := r.approved.of(n.task.Path, other, item); planned != nil && planned.Error == "" && !planned.skippedByBlock {
+		if planned := r.approved.of(n.task.Path, other, item); planned != nil && !planned.hasError() && !planned.skippedByBlock {
 			moved := *planned
 			moved.Condition = "in place of " + other
-			if moved.Code == reasons.SharedPath { // This code would restrict the approval to the listed changes.
+			if moved.Code == reasons.SharedPath { // The code for a file that hosts share would allow only the listed changes.
 				moved.Code = ""
 			}
 			return &moved

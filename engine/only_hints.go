@@ -8,10 +8,15 @@ import (
 
 // With "--only web", the plan of a guest may fail because the task that creates its storage is not selected. This file adds a
 // hint to such an error: "add --only storage". Package depends matches the error with what the unselected tasks would create.
-// Each of those is described by an unplannedTask, whose field step here holds the flag that would select it.
+
+// unselectedTask describes what an unselected task or item would create.
+type unselectedTask struct {
+	depends.Task
+	flag string // the flag that would select it: "--only storage"
+}
 
 // suggestUnselectedTasks adds the hint to the failed plan of task t: to each of its refusals, or else to its plain error.
-func (h *HostPlan) suggestUnselectedTasks(t depends.Task, unselected []unplannedTask) {
+func (h *HostPlan) suggestUnselectedTasks(t depends.Task, unselected []unselectedTask) {
 	if hint := unselectedTaskHint(t, h.Error, unselected); len(h.Refused) == 0 && hint != "" {
 		h.Error += "; " + hint
 	}
@@ -29,13 +34,13 @@ func (h *HostPlan) suggestUnselectedTasks(t depends.Task, unselected []unplanned
 }
 
 // unselectedTaskHint returns the hint for one problem of task t, or "". It first looks for tasks that create an object which t
-// names. Only if there are none does it accept looser matches.
-func unselectedTaskHint(t depends.Task, problem string, unselected []unplannedTask) string {
+// names. Only if there are none does it accept general prerequisites, such as the task that creates the cluster.
+func unselectedTaskHint(t depends.Task, problem string, unselected []unselectedTask) string {
 	for _, byName := range []bool{true, false} {
 		var flags []string
 		for _, u := range unselected {
 			if u.Provides(t, problem, byName) {
-				flags = append(flags, u.step)
+				flags = append(flags, u.flag)
 			}
 		}
 		if len(flags) > 0 {
@@ -46,21 +51,22 @@ func unselectedTaskHint(t depends.Task, problem string, unselected []unplannedTa
 }
 
 // unselectedUpTo describes the tasks and items up to n that the selection leaves out, as far as their arguments are known.
-func (p *planner) unselectedUpTo(n *node) (all []unplannedTask) {
+// It includes n, because one of its items may need another.
+func (p *planner) unselectedUpTo(n *node) (all []unselectedTask) {
 	s := p.b.rb.only
 	if s == nil {
 		return nil
 	}
-	for _, o := range s.fullBook.nodes[:n.index+1] {
-		for part, item := range s.itemRefs(o) {
-			if isTaskItself := o.index == n.index && item == nil; s.covers(part) || isTaskItself {
+	for _, other := range s.fullBook.nodes[:n.index+1] {
+		for part, item := range s.itemRefs(other) {
+			if isTaskItself := other.index == n.index && item == nil; s.covers(part) || isTaskItself {
 				continue
 			}
-			h := &HostPlan{args: o.task.Module.NewArgs()}
-			if args, _, _ := o.task.Args(Scope{Item: item}); args != nil {
+			h := &HostPlan{args: other.task.Module.NewArgs()} // The task has no plan, and describeDependencies needs only its arguments.
+			if args, _, _ := other.task.Args(Scope{Item: item}); args != nil {
 				h.args = args
 			}
-			all = append(all, unplannedTask{p.describeDependencies(o, h), s.onlyFlag(part)})
+			all = append(all, unselectedTask{p.describeDependencies(other, h), s.onlyFlag(part)})
 		}
 	}
 	return all

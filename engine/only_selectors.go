@@ -19,6 +19,8 @@ import (
 // selectorForm matches TASK or TASK[KEY]. KEY may be in single or double quotes.
 var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
 
+// addSelector handles one value of --only. It selects the tasks or items (s.add), notes that the user has asked for them,
+// unlike their dependencies (s.requested), and keeps one name for the summary (s.displayNames).
 func (s *selection) addSelector(text string) error {
 	if s.selectItemSteps(text) {
 		return nil
@@ -69,8 +71,8 @@ func (s *selection) selectItemSteps(text string) (found bool) {
 			s.add(r)
 		}
 	}
-	if found && !slices.Contains(s.displayNames, given) {
-		s.displayNames = append(s.displayNames, given)
+	if found {
+		s.displayNames = lists.AppendNew(s.displayNames, given)
 	}
 	return found
 }
@@ -85,7 +87,8 @@ func (s *selection) find(given string) ([]*node, error) {
 			return []*node{n}, nil
 		}
 		isInside := func(n *node) bool {
-			inRollingBlock := n.block != nil && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
+			// A task's path omits its rolling block: the task main/reboot may be in the block main/nodes.
+			inRollingBlock := n.isInRollingBlock() && path.Dir(n.task.Path)+"/"+path.Base(n.block.Name) == full
 			return inRollingBlock || slices.Contains(n.task.Blocks, full) || strings.HasPrefix(n.task.Path, full+"/")
 		}
 		if nodes := lists.Filter(s.fullBook.nodes, isInside); len(nodes) > 0 {
@@ -100,16 +103,16 @@ func (s *selection) findByEndOfPath(name string) ([]*node, error) {
 	names := func(nodes []*node) []string {
 		return lists.Map(nodes, func(n *node) string { return s.selectorOf(Ref{Path: n.task.Path}) })
 	}
-	inner := lists.Filter(s.fullBook.nodes, func(n *node) bool {
+	matches := lists.Filter(s.fullBook.nodes, func(n *node) bool {
 		return strings.HasSuffix(n.task.Path, "/"+name) || n.spec.Name+"/"+path.Base(n.task.Path) == name // as in vm.web
 	})
 	switch {
-	case len(inner) > 1:
-		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(inner), ", "))
-	case len(inner) == 0:
+	case len(matches) > 1:
+		return nil, fmt.Errorf("several tasks have that name: %s", strings.Join(names(matches), ", "))
+	case len(matches) == 0:
 		return nil, fmt.Errorf("the runbook %q has no such task.%s", s.fullBook.rb.Name, suggestNames(name, names(s.fullBook.nodes)))
 	}
-	return inner, nil
+	return matches, nil
 }
 
 func hasKey(key string) func(Item) bool { return func(item Item) bool { return item.Key == key } }
@@ -119,7 +122,7 @@ func unknownItemError(key string, items []Item) error {
 	return fmt.Errorf("the task has no item %q.%s", key, suggestNames(key, keys))
 }
 
-// suggestNames suggests a name, and lists the first that exist.
+// suggestNames suggests the name that the user may have meant, and lists up to 30 available names.
 func suggestNames(given string, names []string) string {
 	const most = 30
 	hint := diag.DidYouMean(given, names)

@@ -20,12 +20,12 @@ type commandOutput struct {
 
 // KeepOutputs implements traits.OutputKeeper.
 func (t *target) KeepOutputs(outputs any) {
-	if t.output == nil {
+	if t.output == nil { // Nobody collects outputs, as in most plans.
 		return
 	}
 	t.output.value = outputs
 	if t.n.task.Sensitive && t.OutputsUsed() {
-		t.Secrets().AddMarked(t.n.encode(outputs))
+		t.Secrets().AddMarked(t.n.encode(outputs)) // Mask these values wherever a later task prints them.
 	}
 }
 
@@ -33,12 +33,13 @@ func (t *target) KeepOutputs(outputs any) {
 func (t *target) OutputsUsed() bool { return t.n.outputsUsed() }
 
 func (n *node) outputsUsed() bool {
-	return !n.task.Unreferenced && !n.task.OutputsUnused && len(n.task.Module.Outputs().Fields()) > 0
+	resultUnused, onlyStatusUsed := n.task.Unreferenced, n.task.OutputsUnused
+	return !resultUnused && !onlyStatusUsed && len(n.task.Module.Outputs().Fields()) > 0
 }
 
 // readOutputs gives the outputs of a task that is done; cty.NilVal if it has none, because its command did not run.
 func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
-	beforeResume := t.resumed.result.Outputs
+	beforeResume := t.resumed.result.Outputs // cty.NilVal unless the run is resumed
 	if comeFromCommand := footprintOf(args).IsCommand; comeFromCommand {
 		if hasJustRun := t.output != nil && t.output.value != nil; hasJustRun {
 			return t.n.encode(t.output.value), nil
@@ -52,7 +53,8 @@ func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 		return cty.NilVal, err
 	}
 	value := t.n.encode(outputs)
-	// A resume may read a value that a later task of the same run has written. The task then keeps the value that it first read.
+	// Suppose that a run reads a setting as 1, sets it to 0, and fails before it restores the setting. The resume reads 0, but
+	// must continue with 1. It recognizes the 0 as the run's own value by its digest.
 	digestOfOwnValue := t.resumed.ownAnswerDigest
 	if digestOfOwnValue != "" && digestOfOwnValue == t.b.answerDigest(t.n, value) {
 		return beforeResume, nil
@@ -74,5 +76,5 @@ func (b *book) usersOf(n *node) []*node {
 
 // refersToTaskAt reports whether the expressions of n use the result of the task with the given path.
 func (n *node) refersToTaskAt(path string) bool {
-	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool { return r.Path == path })
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return r.Path == path })
 }

@@ -28,8 +28,7 @@ func (e *Engine) mayBeSecret(b *book, n *node, args any, outputs cty.Value) bool
 			return true
 		}
 	}
-	// The output of a change is in the host's log anyway. The output of a read counts as secret if a later task may use it
-	// as one.
+	// Point 3 is only about reads. A command that changes the host has its output in the run's log anyway.
 	return !footprintOf(args).IsCommand && slices.ContainsFunc(b.usersOf(n), b.takesSecrets)
 }
 
@@ -38,13 +37,13 @@ func (e *Engine) looksSecret(text string) bool {
 	return secret.InText(text) || (known != nil && known.Redact(text) != text)
 }
 
-// takesSecrets reports whether a task may use another task's result as a secret. A sensitive task may, and so may any Proxmox
-// module. A general-purpose module may only if it configures the system, and its arguments use results.
+// takesSecrets reports whether a task may use another task's result as a secret.
 func (b *book) takesSecrets(n *node) bool {
-	if n.task.Sensitive || !n.usesGeneralModule() {
+	if n.task.Sensitive || !n.usesGeneralModule() { // Many modules for Proxmox objects take a password or key.
 		return true
 	}
-	return n.footprint(nil).Writes == traits.System && b.argumentsUseResults(n)
+	configuresSystem := n.footprintOfModule().Writes == traits.System // for example, a user account with its password
+	return configuresSystem && b.argumentsUseResults(n)
 }
 
 // argumentsUseResults reports whether the result of another task may reach the arguments or scripts of n, and not just its
@@ -52,7 +51,8 @@ func (b *book) takesSecrets(n *node) bool {
 func (b *book) argumentsUseResults(n *node) bool {
 	n.resultArguments.once.Do(func() {
 		hasScripts := len(n.task.Checks) > 0 || n.task.Before != nil || n.task.After != nil
-		n.resultArguments.used = hasScripts || n.task.Args == nil || !b.evaluatesFromInventory(n)
+		cannotBeTested := hasScripts || n.task.Args == nil
+		n.resultArguments.used = cannotBeTested || !b.evaluatesFromInventory(n)
 	})
 	return n.resultArguments.used
 }

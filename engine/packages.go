@@ -12,6 +12,14 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
+// A run installs exactly the package versions that its plan has shown, even if a repository gets newer ones meanwhile:
+//
+//  1. During planning, a module proposes versions with PinPackages.
+//  2. After the approval, approvePackages pins them, and writes them to the journal for a resume.
+//  3. The task that installs them asks for PinnedPackages.
+//
+// The exported methods implement module.PackageKeeper. Their parameter installer is the name of the installing module.
+
 // packagePins holds the exact package versions that the run may install, and the nodes that it upgrades without a
 // drain.
 type packagePins struct {
@@ -27,7 +35,8 @@ type proposedPackages struct {
 	approved bool
 }
 
-// initPackagePins takes over the versions of an earlier process of the run, or records those that a new run is bound to.
+// initPackagePins takes over the versions of an earlier process of the run. It also records Config.Tested: the versions that
+// another cluster has tested, to which this run is restricted.
 func (e *Engine) initPackagePins(ctx context.Context) {
 	e.packages.mu.Lock()
 	defer e.packages.mu.Unlock()
@@ -37,7 +46,7 @@ func (e *Engine) initPackagePins(ctx context.Context) {
 	}
 	if e.cfg.Tested != nil && e.packages.Tested == nil {
 		e.packages.Tested = e.cfg.Tested
-		e.tell(ctx, "", "", *e.cfg.Tested)
+		e.tell(ctx, noStep, noHost, *e.cfg.Tested)
 	}
 }
 
@@ -55,12 +64,12 @@ func (e *Engine) approvePackages(ctx context.Context, b *book) {
 func (e *Engine) pinVersions(ctx context.Context, sets map[event.TaskHost][]module.Version) {
 	for _, set := range (event.Packages{Sets: sets}).Grouped() {
 		e.packages.Packages = e.packages.With(set)
-		e.tell(ctx, "", "", set)
+		e.tell(ctx, noStep, noHost, set)
 	}
 }
 
-// packageSetKey returns the key of a host's pinned versions. It names the next task that uses the module installer, or
-// the current task if there is none.
+// packageSetKey returns the key of a host's pinned versions. A download pins versions for a later installation, so the key
+// names the next installing task, or the current task if there is none.
 func (t *target) packageSetKey(installer, host string) event.TaskHost {
 	return event.TaskHost{Task: cmp.Or(t.nextTaskUsing(host, installer), t.n).task.Path, Host: host}
 }
@@ -68,17 +77,14 @@ func (t *target) packageSetKey(installer, host string) event.TaskHost {
 // nextTaskUsing finds the first task on a host, from this one on, that has one of the modules. It is nil if there is none.
 func (t *target) nextTaskUsing(host string, modules ...string) *node {
 	for _, n := range t.b.nodes[t.n.index:] {
-		n.mu.Lock()
-		on := n.hosts == nil || slices.Contains(n.hosts, host)
-		n.mu.Unlock()
-		if on && slices.Contains(modules, n.spec.Name) && n.left == "" {
+		if n.includes(host) && slices.Contains(modules, n.spec.Name) && n.isSelectedForRun() {
 			return n
 		}
 	}
 	return nil
 }
 
-// NextModule implements module.PackageKeeper.
+// NextModule returns which of the given modules runs next on a host, or "".
 func (t *target) NextModule(host string, among ...string) string {
 	if n := t.nextTaskUsing(host, among...); n != nil {
 		return n.spec.Name
@@ -86,7 +92,7 @@ func (t *target) NextModule(host string, among ...string) string {
 	return ""
 }
 
-// PinnedPackages implements module.PackageKeeper.
+// PinnedPackages returns the pinned versions of a host, and whether it has any.
 func (t *target) PinnedPackages(installer, host string) ([]module.Version, bool) {
 	key := t.packageSetKey(installer, host)
 	t.e.packages.mu.Lock()
@@ -95,7 +101,7 @@ func (t *target) PinnedPackages(installer, host string) ([]module.Version, bool)
 	return set, ok
 }
 
-// PinPackages implements module.PackageKeeper.
+// PinPackages proposes versions, or pins them at once if the plan is already approved.
 func (t *target) PinPackages(installer string, byHost map[string][]module.Version) {
 	sets := make(map[event.TaskHost][]module.Version, len(byHost))
 	for host, set := range byHost {
@@ -113,7 +119,7 @@ func (t *target) PinPackages(installer string, byHost map[string][]module.Versio
 	}
 }
 
-// TestedPackages implements module.PackageKeeper.
+// TestedPackages returns the versions that another cluster has tested, or nil.
 func (t *target) TestedPackages() *module.TestedPackages {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()

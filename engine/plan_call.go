@@ -28,8 +28,8 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	ctx, cancel := n.timeout(ctx)
 	defer cancel()
 	conditional := certainty.Decide(evidence) == certainty.Conditional
-	// A module is told which earlier tasks could not be planned yet (deferred). A file task that no earlier change affects
-	// need not know of the other file tasks, because they write other paths.
+	// t.deferred tells the module which earlier tasks have unknown changes. A task that writes /etc/a need not hear of one that
+	// only writes /etc/b, so it gets the list without file tasks.
 	isIndependentFileTask := evidence.Cause == nil && hp.footprint.Writes == traits.Listed
 	if p.considersEarlierTasks() && isIndependentFileTask {
 		t.deferred = p.deferredBesidesFiles
@@ -52,6 +52,9 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	p.predictResult(ctx, t, c, evidence, hp)
 }
 
+// onlyLooksForWork reports whether the plan only serves to find out if a host has anything to do. Nobody sees such a plan.
+func (p *planner) onlyLooksForWork() bool { return p.weighs }
+
 // considersEarlierTasks reports whether the plan allows for what earlier tasks of the run will change. Every plan does, except
 // for a check for drift and the saved plan of an older version.
 func (p *planner) considersEarlierTasks() bool { return p.plan.Conditional }
@@ -61,11 +64,11 @@ func (p *planner) handleModulePlanError(ctx context.Context, n *node, c *call, e
 	hp.Changes = nil
 	if certainty.Decide(evidence) == certainty.Conditional && p.mayBeFixed(n, hp, evidence.Cause, err) {
 		p.makeConditional(n, hp, evidence.Cause)
-		p.warn(ctx, claimOwner{node: n}, "task "+n.task.Name+": "+p.describeCurrentFailure(evidence.Cause, err))
+		p.warnAboutTask(ctx, n, "task "+n.task.Name+": "+p.describeCurrentFailure(evidence.Cause, err))
 		return
 	}
-	hp.args = c.args // collapseDependentErrors needs them.
-	setFailure(hp, cause(ctx, err))
+	hp.args = c.args                // collapseDependentErrors needs them.
+	setFailure(hp, cause(ctx, err)) // cause replaces a cancellation with its reason, such as the task's timeout.
 	p.e.tellCrash(ctx, n, hp.Host, err)
 }
 
@@ -79,16 +82,15 @@ func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, 
 	if err != nil {
 		return nil, err
 	}
-	onlyLooksForWork, isGuess := p.weighs, t.sheet == nil // planGuess removes the sheet.
-	if len(changes) > 0 && !onlyLooksForWork && !isGuess {
+	if len(changes) > 0 && !p.onlyLooksForWork() && !t.isForGuess() {
 		if err := t.checkGates(ctx); err != nil {
 			return nil, err
 		}
-		if err := n.pass(ctx, t, c, changes); err != nil { // The task's own check blocks.
+		if err := n.runCheckBlocks(ctx, t, c, changes); err != nil {
 			return nil, err
 		}
 	}
-	isAfterHookPending := p.e.owedBefore(n) // from an earlier process of the run
-	before, after, err := n.around(ctx, t, c, changes, isAfterHookPending)
-	return slices.Concat(before, changes, after), err
+	isAfterHookPending := p.e.owedBefore(n)                                        // from an earlier process of the run
+	beforeHook, afterHook, err := n.around(ctx, t, c, changes, isAfterHookPending) // This plans the two hooks.
+	return slices.Concat(beforeHook, changes, afterHook), err
 }

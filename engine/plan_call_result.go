@@ -18,15 +18,16 @@ import (
 //  1. A call with changes gets a forecast, in which only the outputs that follow from its arguments are known.
 //  2. A call without changes gets the outputs that can be read from the host now.
 //  3. If the plan is conditional, the host may look different when the run gets there. The result of rule 1 or 2 is then kept
-//     only as the likely one (hp.found), and later tasks get a forecast.
+//     only as the likely one (hp.resultInCurrentState), and later tasks get a forecast.
 
 // predictResult sets hp.result. evidence.Cause is an earlier change of the run that may affect the call, or nil.
 func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidence certainty.Evidence, hp *HostPlan) {
 	n := t.n
 	switch {
-	case len(hp.Changes) > 0: // readCurrentResult is nil except in a check for drift, which makes no changes.
-		hp.result = cmp.Or(p.readCurrentResult(ctx, n, t, c.args, hp.Changes), n.forecast(t, c.args))
-	case t.madeBefore: // The changes were made before the resume, so the result is final.
+	case len(hp.Changes) > 0: // Rule 1.
+		forDriftCheck := p.readCurrentResult(ctx, n, t, c.args, hp.Changes) // nil in a plan that may be applied
+		hp.result = cmp.Or(forDriftCheck, n.forecast(t, c.args))
+	case t.madeBefore: // The plan is empty only because the changes were made before the resume, so the result is final.
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		p.predictOutputs(ctx, t, c, hp)
 		return
@@ -35,7 +36,7 @@ func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidenc
 	default:
 		p.predictOutputs(ctx, t, c, hp)
 	}
-	if certainty.Decide(evidence) == certainty.Conditional && hp.Error == "" { // Rule 3.
+	if certainty.Decide(evidence) == certainty.Conditional && !hp.hasError() { // Rule 3.
 		hp.resultInCurrentState = hp.result
 		if evidence.Cause != nil {
 			p.makeConditional(n, hp, evidence.Cause)
@@ -52,21 +53,22 @@ func (p *planner) predictReadOnlyCommand(ctx context.Context, t *target, c *call
 		}
 		return
 	}
-	if conditionMayBeFalse := hp.guessed; !conditionMayBeFalse {
-		p.predictOutputs(ctx, t, c, hp)
+	if conditionMayBeFalse := hp.guessed; conditionMayBeFalse {
+		return // The command must not run, so its result stays unknown.
 	}
+	p.predictOutputs(ctx, t, c, hp)
 }
 
 // predictOutputs reads the result of a task that has nothing to do.
 func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *HostPlan) {
-	if t.n.isInBlockOrIgnored() { // Later tasks may use the output even if the read fails, so capture it.
+	if t.n.isInBlockOrIgnored() { // The runbook may rescue or ignore a failure, and then use the output, so capture it.
 		t.output = &commandOutput{}
 	}
 	outputs, err := t.readOutputs(ctx, c.args)
 	switch {
 	case err != nil:
 		p.handleOutputsError(ctx, t, hp, err)
-	case t.countsAsChangedEarlier(): // before the resume
+	case t.countsAsChangedEarlier(): // An earlier process of the run has made a change, to which later tasks must still react.
 		hp.result = &HostResult{Status: event.Changed, Changed: true, Outputs: outputs}
 	default:
 		hp.result = &HostResult{Status: event.OK, Outputs: outputs}
@@ -78,12 +80,13 @@ func (p *planner) handleOutputsError(ctx context.Context, t *target, hp *HostPla
 	if t.output != nil && t.output.value != nil {
 		hp.failedOutputs = t.n.encode(t.output.value)
 	}
+	runWillRetry := t.n.task.Retry.Attempts > 1 && statusOf(err) == event.Failed
 	switch {
 	case errors.Is(err, sitecode.ErrSkipped): // This plan may not run the site's own code.
 		hp.Deferred = sitecode.ErrSkipped.Error()
-	case depends.IsLater(err):
+	case depends.IsLater(err): // The module says that the read may succeed later in the run.
 		hp.Deferred = "an earlier task may resolve this error: " + transport.Explain(err)
-	case p.considersEarlierTasks() && t.n.task.Retry.Attempts > 1 && statusOf(err) == event.Failed:
+	case runWillRetry && p.considersEarlierTasks(): // Drift checks and the saved plans of older versions report the failure.
 		hp.Deferred = "the task currently fails, and the run will retry it: " + transport.Explain(err)
 	default:
 		setFailure(hp, cause(ctx, err))

@@ -16,7 +16,7 @@ import (
 // If the task that creates a storage cannot be planned, every task that uses the storage fails too. This file attributes
 // such errors to the first task, so that the user sees the one real mistake. Package depends does the matching.
 //
-// In a HostPlan, args is set only if the plan has failed, and Follows names the earlier task that is to blame. Away lists the
+// In a HostPlan, Follows names the earlier task that is to blame. Away lists the
 // other hosts that the task could not reach, and needsAll says that excluding them with --limit would not help.
 
 // unplannedTask is a task that could not be planned for a host and item. step is the path of the task that is reported
@@ -30,14 +30,14 @@ type unplannedTask struct {
 // one mistake produces one message.
 func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 	tasks := map[int]depends.Task{} // by index in hosts
-	unselected := sync.OnceValue(func() []unplannedTask { return p.unselectedUpTo(n) })
+	unselected := sync.OnceValue(func() []unselectedTask { return p.unselectedUpTo(n) })
 	for i := range hosts {
 		h := &hosts[i]
-		if hasFailed := h.args != nil; !hasFailed {
+		if !h.hasFailedInModule() {
 			continue
 		}
-		// If the task misses a host (Away) that --limit excludes, no --limit can help it.
-		h.needsAll = h.needsAll || slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
+		needsExcludedHost := slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
+		h.needsAll = h.needsAll || needsExcludedHost
 		tasks[i] = p.describeDependencies(n, h)
 		if h.Unreachable {
 			continue
@@ -48,12 +48,20 @@ func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
 		}
 	}
 	if !n.keepsGoing() {
-		p.told.follow(n.task.Path, hosts) // Also set Follows if an earlier task has reported the very same problem.
+		reportedProblems := p.told
+		reportedProblems.follow(n.task.Path, hosts) // This sets Follows if an earlier task has reported the very same problem.
 	}
-	// Remember this task's failures as possible causes for later tasks.
+	p.rememberAsCauses(n, hosts, tasks)
+}
+
+// hasFailedInModule relies on args being kept only after an error of the module's Plan.
+func (h HostPlan) hasFailedInModule() bool { return h.args != nil }
+
+// rememberAsCauses keeps a task's failures as possible causes of later errors. It then clears the plans' arguments.
+func (p *planner) rememberAsCauses(n *node, hosts []HostPlan, tasks map[int]depends.Task) {
 	for i := range hosts {
 		// The run continues past a task that may fail, so later tasks must report their own errors.
-		if h := &hosts[i]; h.args != nil && n.task.OnFailure != Continue && !n.keepsGoing() {
+		if h := &hosts[i]; h.hasFailedInModule() && n.task.OnFailure != Continue && !n.keepsGoing() {
 			p.failed = append(p.failed, unplannedTask{tasks[i], cmp.Or(h.Follows, n.task.Path)})
 		}
 		hosts[i].args = nil // they may hold secrets
@@ -70,8 +78,8 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	// After a panic the arguments are not known, and the problem is shown as the task's own.
 	_ = guard(n.spec.Name, func() error { args = n.task.Module.Args().Encode(h.args); return nil })
 	t := depends.Describe(n.task.Module, cmp.Or(n.task.Label, n.task.Name), args, nodes)
-	t.Unreached = h.Unreachable && !h.needsAll
-	if !n.whole() {
+	t.Unreached = h.Unreachable && !h.needsAll // The task itself is fine then, and its objects from earlier runs still exist.
+	if !n.isClusterWide() {
 		t.Host = h.Host
 	}
 	return t
@@ -110,28 +118,4 @@ func (p *planner) failedTaskExplaining(t depends.Task, problem string) (step str
 		}
 	}
 	return "", false
-}
-
-// Unreached lists the hosts that could not be connected to. needy are the steps that cannot do without them, even if
-// --limit leaves them out. more says that the plan has other problems too.
-func (p *Plan) Unreached() (hosts, needy []string, more bool) {
-	for _, t := range p.Tasks {
-		for _, h := range t.Hosts {
-			if h.Error == "" || t.Continue {
-				continue
-			}
-			more = more || (!h.Unreachable && h.Follows == "")
-			if h.Unreachable && len(h.Away) == 0 && len(h.Refused) == 0 { // a refusal has its own advice
-				hosts = append(hosts, h.Host)
-			}
-			for _, a := range h.Away {
-				hosts = append(hosts, a.Host)
-			}
-			if h.needsAll {
-				needy = append(needy, t.Step)
-			}
-		}
-	}
-	slices.Sort(hosts)
-	return slices.Compact(hosts), needy, more
 }

@@ -28,7 +28,7 @@ type subject struct {
 
 // planHost plans one task for one subject and all of its items.
 func (p *planner) planHost(ctx context.Context, n *node, s *subject) []HostPlan {
-	if failingTask := p.droppedByTask(n, s.name); failingTask != "" && !n.whole() { // A cluster-wide task can use another host.
+	if failingTask := p.droppedByTask(n, s.name); failingTask != "" && !n.isClusterWide() { // A cluster-wide task can use another host.
 		hp := HostPlan{Host: s.name, Skipped: "the host fails in task " + failingTask}
 		hp.result = &HostResult{Status: event.NotRun}
 		return []HostPlan{hp}
@@ -38,13 +38,13 @@ func (p *planner) planHost(ctx context.Context, n *node, s *subject) []HostPlan 
 	}
 	items, unknown, problems := p.itemsOf(ctx, n, s.name)
 	// An invalid for_each is left to the run if the runbook handles the failure, or if the task is in a rescue section.
-	if problems.HasErrors() && (n.handledStatus() != "" || n.handlingBlocks.RescueOf() != nil) {
+	if problems.HasErrors() && (n.handledStatus() != "" || n.isRescueTask()) {
 		unknown = &Unknown{Reason: "for_each cannot be evaluated yet: " + oneLineReason(nil, problems.Error())}
 		problems = nil
 	}
 	if unknown != nil && n.itemsMayUseFacts() && p.unreachable(s.name) {
 		// The facts are missing because the host is down. Report that error, instead of deferring the task.
-		if hp := p.planItem(ctx, n, s, nil); hp.Error != "" {
+		if hp := p.planItem(ctx, n, s, nil); hp.hasError() {
 			return []HostPlan{hp}
 		}
 	}
@@ -73,16 +73,16 @@ func (p *planner) planUnknownItems(ctx context.Context, n *node, s *subject, rea
 	return append(plans, p.guessDeletion(n, s, plans)...)
 }
 
-// planEachItem plans the items in order. Each sees the changes of those before it, through s.planned.
+// planEachItem plans the items in order. Each sees the changes of those before it, through s.earlierChanges.
 func (p *planner) planEachItem(ctx context.Context, n *node, s *subject, items []*Item) (plans []HostPlan) {
 	for _, item := range items {
-		hp := p.planItemUnlessIdle(ctx, n, s, item)
+		hp := p.planItemUnlessIdle(ctx, n, s, item)                         // A rolling block does not drain a host without work.
 		if isGuess := s.assumption != ""; isGuess && len(hp.Changes) == 0 { // A guess is listed only if it has changes.
 			continue
 		}
-		p.adjustPlanForBlock(n, &hp)
+		p.adjustPlanForBlock(n, &hp) // An ignored or rescued error must not block the plan.
 		p.recordPossibleChanges(n, s, &hp, item)
-		p.markUnreviewed(n, &hp)
+		p.markUnreviewed(n, &hp) // A plan that nobody reads does not bind the run to its values.
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
 			s.earlierChanges = p.appendItemChanges(s.earlierChanges, n, hp)
@@ -94,26 +94,36 @@ func (p *planner) planEachItem(ctx context.Context, n *node, s *subject, items [
 // appendItemChanges appends those changes of one item that the plans of later items must consider.
 func (p *planner) appendItemChanges(planned []module.Planned, n *node, h HostPlan) []module.Planned {
 	for _, c := range h.Changes {
-		isHook := c.Hook != ""
-		// Such items may compete for a node's memory or a cluster's placement groups. Intent is a module's note to its later plans.
-		sharesResources := n.spec.ItemsAtOnce || (n.spec.Scope == module.PerCluster && c.Intent != nil)
-		changesHost := n.spec.Scope == module.PerHost && p.shouldAssumeChange(n, c)
-		if c.Setting || changesHost || (sharesResources && !isHook) {
-			planned = append(planned, plannedBy(n, h, c))
-		} else if isHook && !n.spec.ItemsAtOnce {
-			planned = append(planned, asPlanned(n.task.hookModule(), c))
+		if p.concernsLaterItems(n, c) {
+			planned = append(planned, plannedBy(n, h, c)) // with the effects of the task's module
+		} else if isFromHook(c) && !n.spec.ItemsAtOnce { // The hook's script runs before the next item.
+			planned = append(planned, asPlanned(n.task.hookModule(), c)) // with the effects of a script
 		}
 	}
 	return planned
 }
 
+func (p *planner) concernsLaterItems(n *node, c module.Change) bool {
+	switch {
+	case c.Setting: // A later item may refer to this configuration.
+		return true
+	case isFromHook(c):
+		return false
+	case n.spec.ItemsAtOnce: // Items that run in parallel, such as new guests, compete for a node's memory.
+		return true
+	case n.spec.Scope == module.PerCluster:
+		return c.Intent != nil // The module has attached data for its later plans, such as a pool's placement groups.
+	}
+	return n.spec.Scope == module.PerHost && p.shouldAssumeChange(n, c)
+}
+
 // dropFailedHosts notes the hosts that a task takes out of the run, so that later tasks are planned without them.
 func (p *planner) dropFailedHosts(n *node, hosts []string, plans []HostPlan) {
-	if n.task.OnFailure != Continue || n.block != nil || p.e.cfg.Compare {
+	if n.task.OnFailure != Continue || n.isInRollingBlock() || p.e.cfg.Compare {
 		return
 	}
 	for _, h := range plans {
-		if h.Error == "" || n.whole() { // The failure of a cluster-wide task is not that of a host.
+		if !h.hasError() || n.isClusterWide() { // The failure of a cluster-wide task is not that of a host.
 			continue
 		}
 		failed := []string{h.Host}
@@ -139,7 +149,11 @@ func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan)
 	}
 	for _, delegate := range n.task.DelegatesOf(changing...) {
 		if len(changing) > 0 && !p.e.limitAllows(delegate) {
-			p.warn(ctx, claimOwner{node: n}, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
+			p.warnAboutTask(ctx, n, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
 		}
 	}
+}
+
+func (p *planner) warnAboutTask(ctx context.Context, n *node, text string) {
+	p.warn(ctx, claimOwner{node: n}, text)
 }

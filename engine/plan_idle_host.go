@@ -15,8 +15,10 @@ import (
 // planItemUnlessIdle plans an item, unless it is a supporting task on an idle host and neither exception applies.
 func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
 	idleHost := p.idle[s.name] // nil if the host has work
-	isSupporting := n.block != nil && n.yields()
-	if idleHost == nil || !isSupporting || p.wasLeftUndoneOn(n, s.name) {
+	if idleHost == nil || !n.isInRollingBlock() || !n.isSupportingTask() {
+		return p.planItem(ctx, n, s, item)
+	}
+	if p.wasLeftUndoneOn(n, s.name) { // exception 1
 		return p.planItem(ctx, n, s, item)
 	}
 	reason, reasonCode := idleHost.idle, idleHost.idleCode
@@ -24,13 +26,14 @@ func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, i
 	skipped.result = new(p.b.past.resultOf(n, s.name)) // In a resumed run, the task keeps the result that it had.
 
 	blockTasks, _ := p.b.partsOf(n.block)
-	if returnsHostToService := n.spec.Serves && slices.Contains(blockTasks.after, n); returnsHostToService {
+	if slices.Contains(blockTasks.returnToService(), n) {
 		planned := p.planItem(ctx, n, s, item)
-		if planned.needsCleanUp() {
+		if planned.needsCleanUp() { // exception 2
 			return planned
 		}
-		// Remember what the skipped task would have changed, and whether that could be determined.
-		skipped.spared, skipped.looked = allOf([]HostPlan{planned})
+		// From what the skipped task would have changed, the run can tell which pending undos are no longer needed.
+		wouldChange, isKnown := allOf([]HostPlan{planned})
+		skipped.spared, skipped.looked = wouldChange, isKnown
 	}
 	return skipped
 }
@@ -38,5 +41,10 @@ func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, i
 // wasLeftUndoneOn reports whether an interrupted run has left a task undone, either within its work on the host or between
 // that host and the next.
 func (p *planner) wasLeftUndoneOn(n *node, host string) bool {
-	return slices.Contains(p.unfinished[host], n) || p.b.owesBetween(p.e.earlierTerms(), n, host)
+	if slices.Contains(p.unfinished[host], n) {
+		return true
+	}
+	savedProgress := p.e.earlierTerms()
+	isDueBetweenHosts := p.b.owesBetween(savedProgress, n, host)
+	return isDueBetweenHosts
 }

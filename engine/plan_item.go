@@ -41,7 +41,7 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 	if n.needsHost() {
 		if _, err := t.link(ctx, s.machines[0].Name); err != nil {
 			// An unreachable guest is no error if an earlier task may still bring it up.
-			if hp.Deferred = p.reasonToAwaitGuest(s.machines[0], s.earlierChanges, err); hp.Deferred == "" {
+			if hp.Deferred = p.reasonToAwaitGuest(s.machines[0], s.earlierChanges, err); !hp.isDeferred() {
 				setFailure(&hp, err)
 			}
 			return hp
@@ -67,7 +67,8 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 		setFailure(&hp, t.resumed.refusal)
 		return hp
 	}
-	return p.planEvaluated(ctx, t, s, scope, p.withRescueCondition(n, c), hp)
+	c = p.withRescueCondition(n, c) // Only the run knows whether a rescue task is needed.
+	return p.planEvaluated(ctx, t, s, scope, c, hp)
 }
 
 // planEvaluated completes hp according to what the evaluation of the call has shown. evidence.Cause is an earlier change of
@@ -92,8 +93,8 @@ func (p *planner) planEvaluated(ctx context.Context, t *target, s *subject, scop
 	default:
 		p.planCall(ctx, t, c, evidence, &hp)
 		p.markVolatile(n, &hp)
-		if p.plan.Conditional && n.usesGeneralModule() && len(hp.Changes) > 0 {
-			hp.plannedArgs = c.args
+		if p.considersEarlierTasks() && n.usesGeneralModule() && len(hp.Changes) > 0 {
+			hp.plannedArgs = c.args // For files, commands and the like, the run checks that it uses the approved values.
 		}
 	}
 	return hp
@@ -101,14 +102,14 @@ func (p *planner) planEvaluated(ctx context.Context, t *target, s *subject, scop
 
 // failInvalidCall records that a call's expressions have errors. They stop the whole plan, unless the task may fail.
 func (p *planner) failInvalidCall(n *node, host string, item *Item, c *call, hp *HostPlan) {
-	if p.leavesFailureToRun(n, host, c.problems) {
+	if p.leavesFailureToRun(n, host, c.problems) { // The runbook ignores or rescues the failure.
 		setFailure(hp, c.problems)
 		return
 	}
 	usesResults := len(n.task.refers(item)) > 0 // The error may then concern only this host.
-	mayFail := n.keepsGoing() || (n.task.OnFailure == Continue && usesResults)
-	if !mayFail {
-		p.collect(c.problems)
+	runContinuesWithoutIt := n.keepsGoing() || (n.task.OnFailure == Continue && usesResults)
+	if !runContinuesWithoutIt {
+		p.collect(c.problems) // Collected errors make the whole plan invalid.
 	}
 	hp.Error = c.problems.Error()
 }
@@ -116,10 +117,12 @@ func (p *planner) failInvalidCall(n *node, host string, item *Item, c *call, hp 
 // newTarget returns the read-only target that the task's module gets for planning.
 func (p *planner) newTarget(n *node, s *subject, item string) *target {
 	t := &target{
-		e: p.e, b: p.b, n: n, hosts: s.machines, planned: s.earlierChanges, gates: &gateLog{}, beside: p.beside, deferred: p.deferred,
-		key: approvedKey{n.task.Path, s.name, item}, late: &p.late, sheet: &claim.Sheet{}, results: p.results.view(),
+		e: p.e, b: p.b, n: n, hosts: s.machines, planned: s.earlierChanges, gates: &gateLog{}, deferred: p.deferred,
+		key: taskHostItem{n.task.Path, s.name, item}, sheet: &claim.Sheet{}, results: p.results.view(),
+		beside: p.beside, // the changes of parallel tasks
+		late:   &p.late,  // collects the checks that need the whole plan
 	}
-	if n.block != nil {
+	if n.isInRollingBlock() {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}
 	}
 	return t
@@ -128,12 +131,13 @@ func (p *planner) newTarget(n *node, s *subject, item string) *target {
 // warnOfDifference says that a task which was done before the resume would change something now, and is left alone.
 func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
 	laterChange := t.resumed.assumedCause // A change of this run that may have altered the task's state.
-	if onlyLooksForWork := p.weighs; laterChange == nil || onlyLooksForWork {
+	if laterChange == nil || p.onlyLooksForWork() {
 		return
 	}
 	t.sheet = nil // A task that will not run cannot conflict with others.
 	if changes, err := t.n.plan(ctx, t, c); err != nil || len(changes) > 0 {
-		p.warn(ctx, claimOwner{t.n, c.host, c.item}, fmt.Sprintf("task %s was completed, but its state has changed since. Task %s may be the cause, "+
-			"so the resumed run does not restore the state. A new apply will restore the state", t.n.task.Name, p.b.nodes[laterChange.Task].task.Name))
+		const format = "task %s was completed, but its state has changed since. Task %s may be the cause, " +
+			"so the resumed run does not restore the state. A new apply will restore the state"
+		p.warn(ctx, claimOwner{t.n, c.host, c.item}, fmt.Sprintf(format, t.n.task.Name, p.b.nodes[laterChange.Task].task.Name))
 	}
 }

@@ -16,16 +16,17 @@ import (
 //
 // The unknown part may be the condition or the arguments (planLikelyChanges), the for_each (guessItems) or the hosts
 // (guessHosts). In the last two cases, subject.assumption has the text with which the plan marks the guess.
+//
+// call.unknown, HostPlan.Deferred and HostPlan.Condition are such texts too: each gives the user a reason, or is empty.
 
 // showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
 func (p *planner) showsLikelyChanges() bool {
-	onlyLooksForWork := p.weighs // Nobody sees such a plan.
-	return p.considersEarlierTasks() && !onlyLooksForWork
+	return p.considersEarlierTasks() && !p.onlyLooksForWork()
 }
 
 // planLikelyChanges plans a call (a task evaluated for one host and item) that uses a result which is not known yet. If
 // only the task's condition uses the result, the task is conditional. Otherwise the plan shows its likely changes, or
-// defers the task.
+// defers the task. It builds both possible plans, deferred and guess. assumed is the call from which the guess is planned.
 func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
 	n := t.n
 	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
@@ -46,7 +47,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	likely := p.likelyScope(n, s, scope.Item)
 	if !assumed.known() {
 		deferred.Deferred = cmp.Or(assumed.unknown, deferred.Deferred)
-		if n.handlingBlocks.RescueOf() != nil && assumed.unknown != "" { // In a rescue section, also say why the task may not run at all.
+		if n.isRescueTask() && assumed.unknown != "" { // In a rescue section, also say why the task may not run at all.
 			deferred.Deferred = c.unknown + ", and " + assumed.unknown
 		}
 		guess.Condition = cmp.Or(guess.Condition, n.describeAssumption())
@@ -66,11 +67,15 @@ func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed 
 	evidence.Cause = p.evidenceOf(t.n, s, assumed, guess).Cause
 	guess.guessed = true
 	guess.argumentsUnknown = certainty.Decide(evidence) == certainty.Unknown
-	t.sheet = nil // skip the conflict checks and gates for a task that may not run
-	t.late = nil
+	// A task that may not run takes no part in the checks for conflicts (sheet), nor in those of the whole plan (late).
+	t.sheet, t.late = nil, nil
+	// planCall needs only to know that the plan is conditional, since the assumed call has all its arguments.
 	p.planCall(ctx, t, assumed, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, guess)
 	guess.Condition = condition // planCall may have replaced it
 }
+
+// isForGuess reports whether planGuess has prepared the target.
+func (t *target) isForGuess() bool { return t.sheet == nil }
 
 // likelyScope is the scope of a host and item if every planned change is made. If the for_each uses results, the item gets
 // its likely value too.
@@ -111,10 +116,12 @@ func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Plan
 	hosts, _, _ := p.e.selectHosts(p.b, n, Scope{Results: p.likely.view()}) // the run reports what is wrong with them
 	var plans []HostPlan
 	if len(hosts) > 0 {
-		plans = lists.Filter(p.hosts(ctx, n, hosts, planned, n.describeAssumption()), func(h HostPlan) bool { return h.guessed && h.Error == "" })
+		plansOfLikelyHosts := p.hosts(ctx, n, hosts, planned, n.describeAssumption())
+		plans = lists.Filter(plansOfLikelyHosts, func(h HostPlan) bool { return h.guessed && !h.hasError() })
 	}
 	if len(p.b.hosts) == 0 {
 		return plans
 	}
+	// A possible deletion must be announced even if no host is likely. It is listed under an arbitrary host.
 	return append(plans, p.guessDeletion(n, &subject{name: p.b.hosts[0]}, plans)...)
 }

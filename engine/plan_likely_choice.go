@@ -17,7 +17,8 @@ import (
 //  4. Otherwise show the guess, but as skipped if its condition is expected to be false.
 //
 // A likely result is doubtful if earlier changes will probably alter it, like the output of a read-only command (a read) that
-// follows an installation.
+// follows an installation. In "install a package, read its version, write that to a file", the guess for the file has the old
+// version, so rule 3 defers that task.
 
 // chooseGuessOrDeferral returns the plan to show. scope has the certain results, and likely has the likely ones.
 func (p *planner) chooseGuessOrDeferral(n *node, s *subject, scope, likely Scope, guess, deferred HostPlan) HostPlan {
@@ -30,11 +31,11 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, scope, likely Scope
 	conditionLooksFalse := expected.skip != ""
 
 	// Rule 1.
-	if guess.Error != "" && isTrusted && expected.runs() && p.willFail(n, s, &guess) {
+	if guess.hasError() && isTrusted && expected.runs() && p.willFail(n, s, &guess) {
 		guess.Condition = ""
 		return guess
 	}
-	if guess.Error != "" || guess.Deferred != "" {
+	if guess.hasError() || guess.isDeferred() {
 		return p.withDeletion(n, scope, deferred)
 	}
 	guess.result = nil // Later tasks must not take a guessed result as certain.
@@ -44,23 +45,26 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, scope, likely Scope
 		return guess
 	}
 	// Rule 3.
-	isPoorGuess := !isTrusted || len(guess.Changes) == 0 || conditionLooksFalse
-	if guess.argumentsUnknown && isPoorGuess {
-		if !conditionLooksFalse && p.isDoubtfulOnlyAfterFiles(n) { // Keep the changes, unseen, for the comparison with a saved plan.
+	isWorthShowing := isTrusted && len(guess.Changes) > 0 && !conditionLooksFalse
+	if guess.argumentsUnknown && !isWorthShowing {
+		// A read that follows only changes of files often keeps its output. The guess is then kept, unseen and with its secrets
+		// masked, so that a saved plan becomes stale if somebody else alters that output.
+		if !conditionLooksFalse && p.isDoubtfulOnlyAfterFiles(n) {
 			deferred.keepHiddenValues(n, guess.Changes)
 			deferred.hiddenChanges = n.shown(guess.Changes, p.e.cfg.Secrets)
 		}
 		return p.withDeletion(n, scope, deferred)
 	}
-	// Rule 4. No plan predicts the failures of the run, so a task that handles one keeps its changes.
-	if handlesFailure := len(n.task.Handles) > 0; isTrusted && conditionLooksFalse && !handlesFailure {
+	// Rule 4.
+	handlesFailure := len(n.task.Handles) > 0 // Its condition always looks false, because no plan predicts the run's failures.
+	if isTrusted && conditionLooksFalse && !handlesFailure {
 		guess.Changes, guess.Skipped, guess.Code = nil, expected.skip, ""
 	}
 	return guess
 }
 
 func (p *planner) usesDoubtfulResult(n *node) bool {
-	return slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
 		_, doubtful := p.doubtful.Load(r.Path)
 		return doubtful
 	})
@@ -68,7 +72,7 @@ func (p *planner) usesDoubtfulResult(n *node) bool {
 
 // isDoubtfulOnlyAfterFiles reports whether each doubtful result that a task uses is a read that follows only changes of files.
 func (p *planner) isDoubtfulOnlyAfterFiles(n *node) bool {
-	return !slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
+	return !slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
 		_, doubtful := p.doubtful.Load(r.Path)
 		_, afterFiles := p.afterFiles.Load(r.Path)
 		return doubtful && !afterFiles
@@ -78,11 +82,14 @@ func (p *planner) isDoubtfulOnlyAfterFiles(n *node) bool {
 // savedPlanPredicts reports whether the saved plan shows what a task does with the likely results. Earlier releases
 // trusted more of those results, and a new plan must list the task in the same way to be compared with theirs.
 func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
-	saved := p.e.saved[approvedKey{n.task.Path, hp.Host, hp.Item}]
-	if saved == nil || saved.Deferred != "" || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion) {
+	saved := p.e.saved[taskHostItem{n.task.Path, hp.Host, hp.Item}]
+	if saved == nil || saved.isDeferred() || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion) {
 		return false
 	}
-	return saved.Skipped != "" || (hp.argumentsUnknown && len(saved.Changes) > 0)
+	// Only a release that trusted the results would have shown either of these.
+	showsSkip := saved.isSkipped()
+	showsGuessedArguments := hp.argumentsUnknown && len(saved.Changes) > 0
+	return showsSkip || showsGuessedArguments
 }
 
 // willFail reports whether the planning error of a task that is expected to run must block the plan, because no
@@ -92,7 +99,7 @@ func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
 	if !declaresState || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
 		return false
 	}
-	if n.handlingBlocks.RescueOf() != nil { // A rescue section may never run.
+	if n.isRescueTask() { // A rescue section may never run.
 		return false
 	}
 	// Widen what the task reads to the whole system, and look for any earlier change that affects it.

@@ -12,21 +12,27 @@ type prediction struct {
 	// footprint says what the task reads and writes. whatItReads is the reading part, in the form that package certainty compares.
 	footprint   traits.Footprint
 	whatItReads certainty.Reader
-	// result holds the certain parts of the task's result, and is nil if there are none. found is the result that a
-	// conditional task would have in the host's current state.
-	result, resultInCurrentState *HostResult
-	// guessed says that the task's condition, hosts, items or arguments are not known, so that later tasks must not build on
-	// its changes. argumentsUnknown says that the approval therefore covers the task as a whole.
-	guessed, argumentsUnknown bool
-	// plannedArgs are the arguments with which the changes of a general task were planned.
+	// result holds the certain parts of the task's result, and is nil if there are none.
+	result *HostResult
+	// resultInCurrentState is the result that a conditional task would have if no earlier task changed the host.
+	resultInCurrentState *HostResult
+	// guessed says that the task's condition, hosts, items or arguments are not known, so later tasks must not build on its changes.
+	guessed bool
+	// argumentsUnknown says that more than the condition is guessed. The approval then covers the task, whatever its changes are.
+	argumentsUnknown bool
+	// plannedArgs are the arguments of a task whose module is not specific to Proxmox. The run compares its own with them.
 	plannedArgs any
-	// usesVolatileRead says that the changes use a volatile read, so that a saved plan does not compare their values.
+
+	// The next three fields are about the outputs of earlier read-only tasks ("reads"), and serve the comparison with a saved plan.
+	// A read is declared volatile if its output differs every time, as the current time does.
+
+	// usesVolatileRead says that the values of the changes are not compared.
 	usesVolatileRead bool
-	// hiddenChanges are the changes that a deferred task would make with the current outputs of earlier reads. They are not
-	// shown, and are used only to compare with a saved plan.
+	// hiddenChanges are the changes that a deferred task would make with the current outputs. They are compared, but not shown.
 	hiddenChanges []module.Change
-	// possiblyVolatileReads are the names of the reads that the task uses, and that could be declared as volatile.
+	// possiblyVolatileReads names the other reads that the task uses, for the advice after a stale plan.
 	possiblyVolatileReads []string
+
 	// itemsUnknown marks the plan that stands for all items of a host.
 	itemsUnknown bool
 	// replaysFailure says that the error is that of an earlier process of the run.
@@ -34,12 +40,22 @@ type prediction struct {
 	blockPrediction
 }
 
+// isDeferred reports whether the task can be planned only when the run reaches it.
+func (h HostPlan) isDeferred() bool { return h.Deferred != "" }
+
+// isConditional reports whether the run may find other changes than those listed, because of an earlier task.
+func (h HostPlan) isConditional() bool { return h.Condition != "" }
+
+func (h HostPlan) isSkipped() bool { return h.Skipped != "" }
+
+func (h HostPlan) hasError() bool { return h.Error != "" }
+
 // isUnpredictable reports whether the task's changes are unknown or only guessed, so that later tasks cannot rely on
 // them.
-func (h HostPlan) isUnpredictable() bool { return h.Deferred != "" || h.guessed }
+func (h HostPlan) isUnpredictable() bool { return h.isDeferred() || h.guessed }
 
 // mayChange reports whether the run may make a change for this host and item.
 func (h HostPlan) mayChange() bool {
-	checkedAgain := h.Condition != "" && h.footprint.Writes != traits.Nothing
-	return len(acts(h.Changes)) > 0 || h.Deferred != "" || checkedAgain
+	checkedAgain := h.isConditional() && h.footprint.Writes != traits.Nothing
+	return len(withoutQuestions(h.Changes)) > 0 || h.isDeferred() || checkedAgain
 }

@@ -29,7 +29,7 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 	if n.task.Unreferenced && !p.b.scripted { // No task uses the result. A Lua script always gets it.
 		return
 	}
-	certain := make(map[string]HostResult, len(hosts))
+	known := make(map[string]HostResult, len(hosts))
 	likely := make(map[string]HostResult, len(hosts))
 	unknownHosts := 0
 	for len(plans) > 0 {
@@ -38,20 +38,21 @@ func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
 		if count < 0 {
 			count = len(plans)
 		}
-		certain[host], likely[host] = n.joinPredictions(plans[:count])
+		known[host], likely[host] = n.joinPredictions(plans[:count])
 		if p.lacksResult(n, plans[:count]) {
 			unknownHosts++
 		}
 		plans = plans[count:]
 	}
-	if hasOneResultForAll := n.whole() || n.once(); hasOneResultForAll {
-		spreadResult(certain, hosts)
+	if n.hasOneResultForAllHosts() {
+		spreadResult(known, hosts)
 		spreadResult(likely, hosts)
 	}
 	p.likely.put(n.task, likely)
-	_, alreadyPublished := p.results.view()[n.task.Name] // An older prediction must not stay in place.
+	// A planner that starts during a run has the results so far. An older result of this task must not stay in place.
+	_, alreadyPublished := p.results.view()[n.task.Name]
 	if alreadyPublished || p.isKnownOnEnoughHosts(n, unknownHosts, len(hosts)) {
-		p.results.put(n.task, certain)
+		p.results.put(n.task, known)
 	}
 }
 
@@ -62,23 +63,27 @@ func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
 		return false
 	case unknown == 0:
 		return true
-	case n.whole() || n.once(): // A cluster-wide or run_once task has one result for all hosts.
+	case n.hasOneResultForAllHosts():
 		return false
 	}
-	// Checks for drift and old saved plans use a partial result only in a rolling block.
-	return p.considersEarlierTasks() || n.block != nil
+	return p.usesPartialResults() || n.isInRollingBlock()
 }
+
+// usesPartialResults reports whether later tasks may use a result that is known for only some hosts or items. A check for
+// drift does not, and neither does a plan that must match the saved plan of an older version.
+func (p *planner) usesPartialResults() bool { return p.considersEarlierTasks() }
 
 // lacksResult reports whether nothing at all is known of a task's result on a host, not even the keys of its items.
 func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
-	if n.task.Items != nil && p.considersEarlierTasks() {
+	if n.task.Items != nil && p.usesPartialResults() {
 		return plans[0].itemsUnknown
 	}
 	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
 }
 
-// spreadResult copies the result of a cluster-wide or run_once task to all hosts, from the last host for which it was
-// planned. An earlier forecast (an uncertain result) takes precedence, because that host may run the task.
+// spreadResult gives all hosts the one result of a cluster-wide or run_once task. A run_once task is planned for one host after
+// another until one is sure to run it, so the last result counts. But if an earlier host has a forecast, that host may run the
+// task instead, and the shared result is only that forecast.
 func spreadResult(results map[string]HostResult, hosts []string) {
 	var shared HostResult
 	for _, host := range hosts {
@@ -92,31 +97,32 @@ func spreadResult(results map[string]HostResult, hosts []string) {
 }
 
 // joinPredictions gives the result of a task on one host: as far as it is certain, and if its planned changes are made.
-func (n *node) joinPredictions(plans []HostPlan) (certain, likely HostResult) {
+func (n *node) joinPredictions(plans []HostPlan) (known, likely HostResult) {
 	if len(plans) == 0 || plans[0].itemsUnknown {
 		return n.unknownResult(), n.unknownResult()
 	}
 	items := make([]*Item, len(plans))
-	certains := make([]HostResult, len(plans))
-	likelies := make([]HostResult, len(plans))
+	knownByItem := make([]HostResult, len(plans))
+	likelyByItem := make([]HostResult, len(plans))
 	for i, h := range plans {
 		isForWholeTask := h.Item == "" && len(plans) == 1 // For example, the for_each is empty.
 		if n.task.Items != nil && !isForWholeTask {
 			items[i] = &Item{Key: h.Item}
 		}
 		if h.result == nil {
-			certains[i] = n.unknownResult()
+			knownByItem[i] = n.unknownResult()
 		} else {
-			certains[i] = *h.result
+			knownByItem[i] = *h.result
 		}
-		likelies[i] = h.likelyResult(certains[i])
+		likelyByItem[i] = h.likelyResult(knownByItem[i])
 	}
-	certain = joinResults(items, certains)
-	likely = joinResults(items, likelies)
+	known = joinResults(items, knownByItem)
+	likely = joinResults(items, likelyByItem)
+	// An item has failed before a resume, or is sure to fail in the run.
 	if i := slices.IndexFunc(plans, func(h HostPlan) bool { return h.replaysFailure || h.failsForCertain() }); i >= 0 {
-		return withFailure(certain, certains[i]), withFailure(likely, certains[i])
+		return withFailure(known, knownByItem[i]), withFailure(likely, knownByItem[i])
 	}
-	return certain, likely
+	return known, likely
 }
 
 // withFailure is the result of a task of which one item has failed.
@@ -128,18 +134,18 @@ func withFailure(all, item HostResult) HostResult {
 }
 
 // likelyResult completes a forecast, of which only some outputs are certain, by assuming that the plan comes true.
-func (h HostPlan) likelyResult(certain HostResult) HostResult {
+func (h HostPlan) likelyResult(known HostResult) HostResult {
 	switch {
-	case !certain.Forecast || h.Deferred != "" || h.Error != "":
-		return certain
-	case len(acts(h.Changes)) > 0:
-		return HostResult{Status: event.Changed, Changed: true, Outputs: certain.Outputs}
-	case h.Skipped != "":
+	case !known.Forecast || h.isDeferred() || h.hasError():
+		return known
+	case len(withoutQuestions(h.Changes)) > 0:
+		return HostResult{Status: event.Changed, Changed: true, Outputs: known.Outputs}
+	case h.isSkipped():
 		return HostResult{Status: event.Skipped}
 	case h.resultInCurrentState != nil && !h.resultInCurrentState.Forecast: // A conditional task probably finds what it finds now.
 		return *h.resultInCurrentState
 	}
-	return HostResult{Status: event.OK, Outputs: certain.Outputs}
+	return HostResult{Status: event.OK, Outputs: known.Outputs}
 }
 
 // unknownResult is the result of a task of which the plan knows nothing.

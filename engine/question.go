@@ -9,22 +9,26 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Approve asks the question of a task, directly (Config.Approve) or by pausing the run (Config.Consent). Nothing is asked
-// during planning, when t.acts is false.
+// A task can ask a person two kinds of question while it makes its changes. Approve asks one that the runbook has worded, as in
+// a pause task. Confirm asks a module's own safety question, such as whether a new host key is the right one.
+//
+// run.attend lets one question be open at a time, and ends the wait at an interrupt or after answerDays days.
+
+// Approve asks directly (Config.Approve), or else by pausing the run until somebody answers (Config.Consent).
 func (t *target) Approve(ctx context.Context, question string) error {
 	cfg := t.e.cfg
-	if t.acts && cfg.Approve != nil {
+	if t.mayWrite() && cfg.Approve != nil {
 		return t.run.attend(ctx, answerDays, func(waiting context.Context) error { return cfg.Approve(waiting, question) })
 	}
-	if !t.acts || cfg.Consent == nil {
+	if !t.mayWrite() || cfg.Consent == nil {
 		return fmt.Errorf("no terminal to ask this question: %s", question)
 	}
-	return t.run.askConfirmation(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true})
+	return t.run.askConfirmation(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true}) // Prompt: the runbook's own words
 }
 
-// Confirm implements module.Replacer.
+// Confirm always asks by pausing the run.
 func (t *target) Confirm(ctx context.Context, host, question string) error {
-	if !t.acts {
+	if !t.mayWrite() {
 		return module.ErrUnattended
 	}
 	return t.run.askConfirmation(ctx, PausePoint{Host: host, Question: question})
@@ -36,7 +40,7 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	e := r.e
 	switch {
 	case e.cfg.Rehearsal:
-		e.tell(ctx, "", at.Host, event.Note{Text: "a real run would ask: " + at.Question, Result: true})
+		e.tell(ctx, noStep, at.Host, event.Note{Text: "a real run would ask: " + at.Question, Result: true})
 		return nil
 	case e.cfg.Consent == nil:
 		return module.ErrUnattended
@@ -44,7 +48,7 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	defer e.links.anew() // hours may have passed, so cached reads are outdated
 	return r.attend(ctx, answerDays, func(waiting context.Context) error {
 		now := e.cfg.Clock.Now()
-		until := WithinWindow(now.Add(answerDays*24*time.Hour), e.cfg.BeginBy)
+		until := capAt(now.Add(answerDays*24*time.Hour), e.cfg.BeginBy) // the deadline that the question shows
 		if !now.Before(until) {
 			return ErrUnansweredInWindow
 		}
@@ -53,7 +57,7 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 			waiting, cancel = context.WithTimeoutCause(waiting, until.Sub(now), ErrUnansweredInWindow)
 			defer cancel()
 		}
-		paused := event.Paused{Reason: at.Question, Confirm: true, Until: until}
-		return e.ask(waiting, at, paused, func(body event.Body) { e.tell(ctx, "", at.Host, body) })
+		paused := event.Paused{Reason: at.Question, Confirm: true, Until: until} // Confirm: the answer does not start a host
+		return e.ask(waiting, at, paused, func(body event.Body) { e.tell(ctx, noStep, at.Host, body) })
 	})
 }

@@ -9,8 +9,11 @@ import (
 )
 
 // A recovery rebuilds a lost cluster from the site and its backups. It continues past failures, and collects them as
-// setbacks in book.ledger. This file builds its final report. A task whose arguments implement salvage.Closer reads the state
+// setbacks. This file builds its final report. A task whose arguments implement guestReporter reads the state
 // of the guests, and the engine adds the setbacks and the commands to run next (salvage.Way).
+
+// guestReporter has one method, Close, which closes nothing: it builds the closing report on the guests.
+type guestReporter = salvage.Closer
 
 // recovery builds the final report of a run that rebuilds a lost cluster. The report lists the state of each guest,
 // the skipped work, and the commands with which to continue.
@@ -21,11 +24,11 @@ type recovery struct {
 
 // recoveryReporters returns the selected tasks that can produce the final report of a recovery.
 func (b *book) recoveryReporters() []*node {
-	if b.ledger == nil || b.rb.Cluster == nil {
+	if !b.usesKeepGoing() || b.rb.Cluster == nil {
 		return nil
 	}
 	return lists.Filter(b.selectedTasks(), func(n *node) bool {
-		_, reports := n.task.Module.NewArgs().(salvage.Closer)
+		_, reports := n.task.Module.NewArgs().(guestReporter)
 		return reports
 	})
 }
@@ -33,24 +36,22 @@ func (b *book) recoveryReporters() []*node {
 // readReport stores the report of the first task that produces one.
 func (c *recovery) readReport(ctx context.Context) {
 	r := c.run
-	closers := r.b.recoveryReporters()
-	if len(closers) == 0 || r.goOn(ctx) != nil { // This is no recovery, or it was stopped.
+	reporters := r.b.recoveryReporters()
+	if len(reporters) == 0 || r.interruption(ctx) != nil { // This is no recovery, or it was stopped.
 		return
 	}
-	ctx, done := r.stopper.waiting(ctx)
-	defer done()
-	ctx, cancel := context.WithTimeout(ctx, crossOffWithin)
+	ctx, cancel := r.limitFinalReads(ctx)
 	defer cancel()
-	r.e.links.forget(everyHost) // Drop the cached reads.
-	for _, n := range closers {
-		look := &target{e: r.e, b: r.b, n: n, hosts: r.b.inventory(r.b.rb.Cluster.Nodes), run: r}
-		args, _ := n.argumentsOf(r.e.scope(r.b, n, &look.hosts[0], nil, r.results.view()))
-		closer, known := args.(salvage.Closer)
+	r.e.dropAllCachedReads()
+	for _, n := range reporters {
+		readOnly := &target{e: r.e, b: r.b, n: n, hosts: r.b.inventory(r.b.rb.Cluster.Nodes), run: r}
+		args, _ := n.argumentsOf(r.e.scope(r.b, n, &readOnly.hosts[0], nil, r.results.view()))
+		reporter, known := args.(guestReporter)
 		if !known {
 			continue
 		}
 		var report *salvage.Report
-		if err := guard(n.spec.Name, func() error { report = closer.Close(ctx, look); return nil }); err != nil {
+		if err := guard(n.spec.Name, func() error { report = reporter.Close(ctx, readOnly); return nil }); err != nil {
 			report = &salvage.Report{Unread: err.Error()}
 		}
 		if report != nil {
@@ -68,10 +69,11 @@ func (b *book) completeRecoveryReport(n *node, report *salvage.Report) {
 			report.Guests[i].Next = b.commandsForRefusal(n, g.Refusal)
 		}
 	}
-	for i, way := range report.ByHand {
+	for i, way := range report.ByHand { // the remaining manual steps
 		if way.Node == "" && way.Command != "" { // A command without a node is for pxrun, and needs its flags.
-			site := lists.Filter(b.rb.Given, func(given string) bool { return argumentName(given) == "runbook" })
-			report.ByHand[i].Command += b.commandFlags(site)
+			// Of the user's --arg values, only "runbook" applies to other commands too. It says where the guests are declared.
+			runbookArgument := lists.Filter(b.rb.Given, func(given string) bool { return argumentName(given) == "runbook" })
+			report.ByHand[i].Command += b.commandFlags(runbookArgument)
 		}
 	}
 	b.addSetbacksToReport(report)
@@ -79,7 +81,7 @@ func (b *book) completeRecoveryReport(n *node, report *salvage.Report) {
 
 // addSetbacksToReport lists the skipped work. Equal failures on several hosts become one entry.
 func (b *book) addSetbacksToReport(report *salvage.Report) {
-	for _, s := range b.ledger.All() {
+	for _, s := range b.setbacks().All() {
 		if s.Refusal != nil { // It is listed with its guest.
 			continue
 		}
@@ -93,6 +95,7 @@ func (b *book) addSetbacksToReport(report *salvage.Report) {
 			report.LeftOut[i].Hosts = append(report.LeftOut[i].Hosts, s.Host)
 			slices.Sort(report.LeftOut[i].Hosts)
 		}
+		// A new run is advised only if at least one such setback exists.
 		report.Again = salvage.Way{Text: "fix the cause or correct the site's files, then run", Command: b.rerunCommand()}
 	}
 }

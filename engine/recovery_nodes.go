@@ -13,37 +13,43 @@ import (
 )
 
 // A recovery rebuilds a lost cluster, and should restore what it can even if some Proxmox VE nodes are dead. Each dead node is
-// recorded in book.ledger as a setback: a failure that the run continues past, and reports at its end.
+// recorded as a setback: a failure that the run continues past, and reports at its end.
 
 // excludeUnreachableNodes removes unreachable nodes from a recovery, as --limit would. They stay excluded if they come
-// back, because they have missed tasks. It does nothing in a drill, which changes no node and has no checkpoint.
+// back, because they have missed tasks.
 func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
-	hasCheckpoint := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
-	if !hasCheckpoint || len(b.recoveryReporters()) == 0 {
+	// A drill only tests the backups. It rebuilds no node, and so lacks the checkpoint that follows the rebuild.
+	rebuildsNodes := slices.ContainsFunc(b.rb.Steps, func(s Step) bool { _, is := s.(*Checkpoint); return is })
+	if !rebuildsNodes {
+		return
+	}
+	if isRecovery := len(b.recoveryReporters()) > 0; !isRecovery {
 		return
 	}
 	chosen := lists.Filter(b.rb.Cluster.Nodes, e.limitAllows)
 	unreachable := lists.Filter(chosen, e.links.failed)
-	if len(unreachable) == len(chosen) {
+	if len(unreachable) == len(chosen) { // No node would be left, so let the plan fail with the connection errors.
 		return
 	}
-	for _, node := range unreachable {
-		_, err := e.links.get(ctx, b.rb.Site, node)
+	isExcluded := b.setbacks().Without
+	for _, host := range unreachable {
+		_, err := e.links.get(ctx, b.rb.Site, host)
 		away, ok := errors.AsType[*transport.UnreachableError](err)
-		if !ok || b.ledger.Without(node) { // Without means that the node is already excluded.
+		if !ok || isExcluded(host) {
 			continue
 		}
-		if away.Phase == "host key" || away.Phase == "authenticate" { // the machine is running, and may be the old node
+		// A machine that fails only at the login is not dead. It may still run the guests that the recovery would restore.
+		if away.Phase == "host key" || away.Phase == "authenticate" {
 			continue
 		}
 		e.links.exclude(away)
-		why := strings.TrimPrefix(transport.Explain(err), node+": ")
-		b.ledger.Add(salvage.Setback{Subject: "node " + node, Node: node, Why: oneLineReason(nil, why), Failed: true})
-		e.tell(ctx, "", node, event.Warning{Text: "the recovery continues without this node: " + why})
+		why := strings.TrimPrefix(transport.Explain(err), host+": ")
+		b.setbacks().Add(salvage.Setback{Subject: "node " + host, Node: host, Why: oneLineReason(nil, why), Failed: true})
+		e.tell(ctx, noStep, host, event.Warning{Text: "the recovery continues without this node: " + why})
 	}
-	for _, n := range b.nodes {
-		n.mu.Lock()
-		n.hosts = slices.DeleteFunc(slices.Clone(n.hosts), b.ledger.Without)
-		n.mu.Unlock()
+	for _, task := range b.nodes {
+		task.mu.Lock()
+		task.hosts = slices.DeleteFunc(slices.Clone(task.hosts), isExcluded)
+		task.mu.Unlock()
 	}
 }

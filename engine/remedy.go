@@ -25,7 +25,7 @@ import (
 type acceptedLog struct {
 	mu      sync.Mutex
 	byName  map[string]module.Reading
-	matched sync.Map // has the names of the acceptances that covered a problem
+	matched sync.Map // The names, as --accept takes them, of accepted problems that were found, and of the acceptances used.
 }
 
 // add keeps a record if it is a check's finding (Reading) of a problem that was overridden. The first one of each name counts.
@@ -58,17 +58,20 @@ func (l *acceptedLog) list() []module.Reading {
 	})
 }
 
-// withRunbookArgument rewrites the record of a legacy override to name the runbook argument that the user has set,
-// instead of the task's attribute.
+// withRunbookArgument rewrites the record of a problem that was overridden by a task's attribute (Legacy), and not by --accept.
+// The user of a built-in runbook has never seen that attribute, so "ATTRIBUTE = true" is reworded to name the runbook argument
+// that sets it.
 func (n *node) withRunbookArgument(record module.Record) module.Record {
 	r, ok := record.(module.Reading)
 	if !ok || !r.Legacy || n.task.Choices == nil {
 		return record
 	}
-	attribute, _, _ := strings.Cut(r.Override, " = ") // such an override is an HCL attribute, not a sentence
-	override := permit.Attribute(attribute).Then(r.Override[len(attribute):])
-	// The first choice is the translated text. Others follow only if an argument sets the attribute.
-	if choices := n.task.Choices(permit.With(&module.Refusal{}, override)); len(choices) > 1 {
+	// Task.Choices does the translation. It takes a refusal with a structured override, so build one from the text.
+	attribute, _, _ := strings.Cut(r.Override, " = ")
+	assignment := r.Override[len(attribute):]
+	choices := n.task.Choices(permit.With(&module.Refusal{}, permit.Attribute(attribute).Then(assignment)))
+	// It returns the whole translated text, followed by one choice for each runbook argument in that text.
+	if isSetByArgument := len(choices) > 1; isSetByArgument {
 		r.Override = choices[0].Text
 	}
 	return r
@@ -77,7 +80,7 @@ func (n *node) withRunbookArgument(record module.Record) module.Record {
 // warnOfUnmatched reports each --accept of this command that has covered nothing. Its subject may be misspelt.
 func (e *Engine) warnOfUnmatched(ctx context.Context) {
 	for _, name := range e.invocation().Unmatched {
-		e.tell(ctx, "", "", event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the problem names"})
+		e.tell(ctx, noStep, noHost, event.Warning{Text: "--accept " + name + " matched no problem; pxrun status shows the problem names"})
 	}
 }
 
@@ -86,7 +89,8 @@ func (e *Engine) invocation() remedy.Invocation {
 	in := e.cfg.Invocation
 	in.Unmatched = lists.Filter(in.Accept, func(name string) bool {
 		_, matched := e.accepted.matched.Load(name)
-		return !matched && !slices.Contains(in.Recorded, name)
+		wasGivenBeforeResume := slices.Contains(in.Recorded, name)
+		return !matched && !wasGivenBeforeResume
 	})
 	return in
 }
@@ -103,7 +107,7 @@ func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle)
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
 			switch {
-			case h.Error == "", t.Continue, h.Follows != "": // There is no error, the run continues past it, or an earlier task has caused it.
+			case !h.hasError(), t.Continue, h.Follows != "": // There is no error, the run continues past it, or an earlier task has caused it.
 			case len(h.Refused) > 0:
 				refused = append(refused, h.Refused...)
 			case len(h.Away) > 0: // The task could not reach these other hosts.

@@ -22,28 +22,30 @@ var errInvalidated = errors.New("the remaining changes are out of date")
 //  1. A change has turned out differently than the later ones assumed (errInvalidated), so those were not made.
 //  2. The module expects new work to turn up (Spec.Replans), such as a guest that starts on a node during its drain.
 //
-// look is the read-only target for planning, act is the target that may write, and unbounded is ctx without the task's timeout.
-// hp is the approved plan. o collects the changes that are done, and those that remain.
-func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *target, hp *HostPlan, changes []module.Change, o *outcome) error {
-	n := look.n
+// o collects the changes that are done, and those that remain.
+func (r *run) converge(
+	ctx, withoutTimeout context.Context, c *call, readOnly, writable *target, approvedPlan *HostPlan, changes []module.Change, o *outcome,
+) error {
+	n := readOnly.n
 	var applied []module.Change
 	for pass := 1; ; pass++ {
-		before := len(o.done)
-		err := r.changes(ctx, n, c, act, changes, o)
+		doneEarlier := len(o.done)
+		err := r.changes(ctx, n, c, writable, changes, o) // This applies them.
 		invalidated := errors.Is(err, errInvalidated)
+		ofThisPass := changes
 		if invalidated {
-			changes = changes[:len(o.done)-before] // Keep those that this pass has made.
+			ofThisPass = changes[:len(o.done)-doneEarlier]
 		}
-		applied = append(applied, changes...)
+		applied = append(applied, ofThisPass...)
 		if err != nil && !invalidated {
-			r.crossOffSome(unbounded, n, look, c, applied, o) // Drop the pending undos that the task has already carried out.
+			r.crossOffSome(withoutTimeout, n, readOnly, c, applied, o) // Drop the pending undos that the task has already carried out.
 			return err
 		}
 		if !invalidated && !slices.ContainsFunc(changes, isVerifiable) { // A new plan could not show the effect of a bare command.
-			return r.prove(ctx, n, look, applied, nil, o)
+			return r.prove(ctx, n, readOnly, applied, nil, o)
 		}
-		r.warm(ctx, n, c, look.hosts) // Prefetch the plan's reads.
-		changes, err = n.plan(ctx, look, c)
+		r.prefetchReads(ctx, n, c, readOnly.hosts)
+		changes, err = n.plan(ctx, readOnly, c)
 		switch {
 		case err != nil && invalidated:
 			return err
@@ -53,17 +55,17 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 		allowsAnotherPass := invalidated || (n.spec.Replans && !repeatsAppliedChange(applied, changes))
 		if len(changes) == 0 || !allowsAnotherPass { // prove judges the changes that remain.
 			o.notDone = nil
-			return r.prove(ctx, n, look, applied, changes, o)
+			return r.prove(ctx, n, readOnly, applied, changes, o)
 		}
-		o.notDone = promises(changes)
+		o.notDone = promises(changes) // The summary lists them if the task ends here.
 		if pass == maxPasses {
 			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, changes[len(changes)-1].Summary)
 		}
-		needApproval := slices.DeleteFunc(slices.Clone(changes), isImplied) // Approving a task covers its implied changes.
-		if err := n.rejectUnapproved(hp, needApproval); err != nil {
+		needApproval := slices.DeleteFunc(slices.Clone(changes), isImplied)
+		if err := n.rejectUnapproved(approvedPlan, needApproval); err != nil {
 			return err
 		}
-		if err := n.pass(ctx, look, c, changes); err != nil { // The task's check blocks must still pass.
+		if err := n.runCheckBlocks(ctx, readOnly, c, changes); err != nil {
 			return err
 		}
 		r.e.tell(ctx, n.task.Path, changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
@@ -73,12 +75,13 @@ func (r *run) converge(ctx, unbounded context.Context, c *call, look, act *targe
 // rejectUnapproved refuses changes that are not in the approved plan. Supporting tasks of a rolling block, such as the
 // drain, are exempt, because their work depends on the other tasks.
 func (n *node) rejectUnapproved(hp *HostPlan, changes []module.Change) error {
-	if supportsRollingBlock := n.yields() && n.block != nil; supportsRollingBlock {
+	if n.isSupportingTask() && n.isInRollingBlock() {
 		return nil
 	}
 	return hp.refuse(changes)
 }
 
+// isImplied reports whether the approval of a task covers the change even if the plan has not shown it, such as a wait for HA.
 func isImplied(c module.Change) bool { return c.Implied }
 
 func isVerifiable(c module.Change) bool { return !c.Imperative }

@@ -9,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// pxrun may run on a machine that it has to reboot, such as a node of the cluster that it upgrades. The run then prepares its
+// own resume, requests the reboot, and ends its process ("hands over"). After the boot, a new process resumes the run.
+
 // Restarter lets a run continue after a restart of the machine that it runs on.
 type Restarter interface {
 	// Check says why the run could not continue; nil if it could. It changes nothing, and is called often.
@@ -16,7 +19,7 @@ type Restarter interface {
 	// Prepare arranges for a later process to resume the run if this process does not finish it. It may be called
 	// repeatedly.
 	Prepare(ctx context.Context) error
-	// HandOver closes Config.Shutdown.
+	// HandOver makes this process stop without ending the run, by closing the channel Config.Shutdown.
 	HandOver()
 }
 
@@ -29,14 +32,14 @@ func (t *target) CanRestart(ctx context.Context) error {
 }
 
 // Restart implements module.Restartable.
-func (t *target) Restart(ctx context.Context, machine string, order func() error) error {
-	if !t.acts {
+func (t *target) Restart(ctx context.Context, machine string, requestReboot func() error) error {
+	if !t.mayWrite() {
 		return fmt.Errorf("%s cannot be rebooted while planning", machine)
 	}
 	if err := t.e.expectRestart(ctx, machine); err != nil {
-		return module.Untouched(err)
+		return module.Untouched(err) // This marks an error that has left the host unchanged.
 	}
-	if err := order(); err != nil {
+	if err := requestReboot(); err != nil {
 		return err
 	}
 	t.e.cfg.Restarter.HandOver()
@@ -71,12 +74,11 @@ func (e *Engine) continuesAfterRestart(status event.Status) bool {
 	return status == event.Cancelled && e.restartingMachine() != "" && e.isHandingOver()
 }
 
-// madeBeforeRestart reports whether a task's changes are imperative, have side effects, and were all made before the
-// run rebooted its own machine. They are not repeated, because a run from another machine would also make them only
-// once. Checks are repeated.
+// madeBeforeRestart reports whether a task's changes are commands with side effects that all ran before the run rebooted its
+// own machine. The resume must not repeat them: for the user, this is one uninterrupted run. Mere checks are repeated.
 func (t *target) madeBeforeRestart(changes []module.Change) bool {
 	past := t.e.cfg.Past
-	if past == nil || t.b.scripted {
+	if past == nil || t.b.scripted { // A Lua runbook has its own log of finished calls.
 		return false
 	}
 	hasSideEffects := func(c module.Change) bool { return c.Impact.Opaque || c.Risk != module.RiskNone }

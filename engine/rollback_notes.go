@@ -4,13 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// A rollback involves two things that no task shows, so the plan announces them in notes. An upgrade may start a rollback
-// without another approval. And a rollback runs the upgrade's orphaned undos: if a hook has silenced the monitoring of a host
-// until its upgrade finishes, that now never happens, so the hook's undo runs when the host is back in service.
+// The plan announces two things about rollbacks in notes, because no task shows them:
+//
+//  1. An upgrade may start a rollback without another approval.
+//  2. A rollback runs the orphaned undos of the failed upgrade. For example, a hook has silenced a host's monitoring until the
+//     upgrade finishes. The upgrade will never finish, so the rollback ends the silence when the host is back in service.
 
 // rollbackNote is shown in the plan of a rolling block that rolls back failed hosts automatically.
 const rollbackNote = "If a node fails or has an incident after its installation, it is rolled back without another " +
@@ -20,7 +23,8 @@ const rollbackNote = "If a node fails or has an incident after its installation,
 // announceRollback adds those notes to the plan of a rolling block. It fails the plan of a script that asks for a rollback.
 func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 	notes := slices.Clone(block.Notes)
-	if len(block.Rollback) > 0 && len(bp.Order) > 0 {
+	hasAutomaticRollback := len(block.Rollback) > 0
+	if hasAutomaticRollback && len(bp.Order) > 0 {
 		notes = append(notes, rollbackNote)
 	}
 	for _, host := range bp.Order { // the hosts with work
@@ -30,10 +34,10 @@ func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 		}
 	}
 	bp.Impact.Warnings = slices.Concat(bp.Impact.Warnings, notes)
-	if bp.Showing != nil && len(notes) > 0 {
-		bp.Showing.Notes = slices.Concat(bp.Showing.Notes, notes)
+	if details := bp.Showing; details != nil && len(notes) > 0 { // the tables and notes that the plan shows for the block
+		details.Notes = slices.Concat(details.Notes, notes)
 	}
-	if len(block.Rollback) > 0 && p.b.scripted {
+	if hasAutomaticRollback && p.b.scripted {
 		bp.Error = `on_node_failure = "rollback" is not available in a script: ` +
 			`catch the failure with pcall(), and call task("rollback")`
 	}
@@ -41,7 +45,7 @@ func (p *planner) announceRollback(block *Rolling, bp *BlockPlan) {
 
 // orphanedUndos selects a host's orphaned undos from all pending undos. There are none unless the block is a rollback.
 func (e *Engine) orphanedUndos(b *book, block *Rolling, host string, all []pendingUndo) []pendingUndo {
-	if !b.rollsBack(block) {
+	if blockIsRollback := b.rollsBack(block); !blockIsRollback {
 		return nil
 	}
 	return lists.Filter(all, func(p pendingUndo) bool {
@@ -51,8 +55,11 @@ func (e *Engine) orphanedUndos(b *book, block *Rolling, host string, all []pendi
 			return false
 		}
 		// The undo must be from the failed upgrade: this very run, or a run that has left the host drained.
-		rollsBackOwnRun := b.rb.rescue && p.Run == e.cfg.RunID
-		isDrainBySameRun := func(other pendingUndo) bool { return about(other.Pending) == p.Run+" "+host }
+		rollsBackOwnRun := b.isRollback() && p.Run == e.cfg.RunID
+		isDrainBySameRun := func(other pendingUndo) bool {
+			drainedHost, _, _ := strings.Cut(other.ID, "/") // The IDs of a drain's undos begin with the host.
+			return other.Run == p.Run && drainedHost == host
+		}
 		return rollsBackOwnRun || slices.ContainsFunc(all, isDrainBySameRun)
 	})
 }

@@ -29,7 +29,8 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 		return
 	}
 	report := r.e.rollbacks.read().Last
-	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) } // Idle lists the hosts without work.
+	// If all hosts are done, or none had anything to roll back, the packages are right despite a failure, such as of a final check.
+	hasWork := func(b BlockPlan) bool { return len(b.Idle) < len(report.Hosts) } // Not all hosts are idle.
 	isIncomplete := failure != nil && !k.allHostsDone && slices.ContainsFunc(r.plan.Blocks, hasWork)
 	if failure == nil {
 		failure = k.checkHealth(ctx)
@@ -44,7 +45,8 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 	}
 	report.Problem = ""
 	if failure != nil { // A task's own error is more precise than the run's.
-		report.Problem = cmp.Or(append(lists.Map(r.b.hosts, k.failureOn), endReason(failure))...)
+		firstTaskError := cmp.Or(lists.Map(r.b.hosts, k.failureOn)...)
+		report.Problem = cmp.Or(firstTaskError, endReason(failure))
 	}
 	r.e.reportRollback(ctx, report)
 }
@@ -53,25 +55,27 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 func (k *rollback) checkHealth(ctx context.Context) error {
 	r := k.run
 	if p, found := lists.Find(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
-		return errors.New("left in place: " + p.Left().Describe())
+		temporaryChange := p.Left()
+		return errors.New("left in place: " + temporaryChange.Describe())
 	}
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
-		if w := r.e.newBlockWatch(r.b, block, r.b.hosts, nil); w != nil {
-			r.e.links.forget(everyHost)
-			return w.runCheck(ctx, &target{e: r.e, b: r.b}, func(t module.Target) error { return w.Remaining(ctx, t) })
+		if w := r.e.newBlockWatch(r.b, block, r.b.hosts, nil); w != nil { // One watch covers all hosts of the run.
+			r.e.dropAllCachedReads()
+			findOpenIncidents := func(t module.Target) error { return w.Remaining(ctx, t) }
+			return w.runCheck(ctx, &target{e: r.e, b: r.b}, findOpenIncidents)
 		}
 	}
 	return nil
 }
 
-// completeSummary adds the rollback to the upgrade's summary, and returns the upgrade's final status and error. An upgrade
-// that has tried a rollback has failed, even if the rollback has succeeded.
+// completeSummary is called on the upgrade's run. It adds the rollback to the summary, and returns the final status and error.
+// An upgrade that has tried a rollback has failed, even if the rollback has succeeded.
 func (k *rollback) completeSummary(s *event.Summary, status event.Status, err error) (event.Status, error) {
 	history := k.run.e.rollbacks.read()
 	report := history.Last
 	wasTried := report.State != ""
 	if k.secondRun != nil {
-		own := k.secondRun.summary(k.secondRun.plan, k.secondRun.blocked())
+		own := k.secondRun.summary(k.secondRun.plan, k.secondRun.failureOrStop())
 		s.Steps, s.Refused = append(s.Steps, own.Steps...), append(s.Refused, own.Refused...)
 	}
 	if wasTried && status != event.Cancelled {

@@ -13,41 +13,44 @@ import (
 
 // When a rolling upgrade has decided to roll back its failed hosts (rollback.go), this file plans and performs the block's
 // rollback steps. They form a runbook and a run of their own, which share the engine, journal and lease of the upgrade.
+//
+// Every run has a helper of the type rollback. Engine.rollbacks has what both runs share, above all the rollback's latest report.
 
 // performSteps performs the rollback that was started, if any. The upgrade's plan has announced it, so nobody is asked.
 func (k *rollback) performSteps(ctx context.Context) {
 	r := k.run
-	isRollbackItself := r.b.rb.rescue
-	if isRollbackItself || r.stopped() != nil {
+	if r.b.isRollback() || r.stopped() != nil {
 		return
 	}
-	rb := r.e.switchToRollback()
-	if rb == nil {
+	runbook := r.e.switchToRollback()
+	if runbook == nil {
 		return
 	}
-	rollbackRun, err := k.planSteps(ctx, rb)
+	rollbackRun, err := k.planSteps(ctx, runbook)
 	if err != nil {
 		k.recordRefusal(ctx, rollbackRun, err)
 		return
 	}
 	k.secondRun = rollbackRun
-	r.e.approvePackages(ctx, rollbackRun.b)
-	rollbackRun.steps(ctx, rb.Steps, nil)
+	r.e.approvePackages(ctx, rollbackRun.b) // Pin the planned versions.
+	rollbackRun.steps(ctx, runbook.Steps, nil)
 	rollbackRun.undos.resolveRunbookUndos(ctx)
-	failure := rollbackRun.blocked()
+	failure := rollbackRun.failureOrStop()
 	rollbackRun.rollback.recordEnd(ctx, failure)
 }
 
 // switchToRollback reconfigures the engine for the rollback that the run has begun, and returns the rollback's
-// runbook, whose field rescue is set. It returns nil if no rollback is in progress.
+// runbook, which the field rescue marks as such. It returns nil if no rollback is in progress.
 func (e *Engine) switchToRollback() *Runbook {
-	last, rb := e.rollbacks.read().Last, e.rollbacks.upgrade
-	block, found := lists.Find(RollingBlocks(rb.Steps), func(b *Rolling) bool { return b.Name == last.Block })
+	last, runbook := e.rollbacks.read().Last, e.rollbacks.upgrade
+	block, found := lists.Find(RollingBlocks(runbook.Steps), func(b *Rolling) bool { return b.Name == last.Block })
 	startedAndNotRefused := last.State.Binds()
 	if !startedAndNotRefused || !found || len(block.Rollback) == 0 {
 		return nil
 	}
-	e.rollbacks.limit = cmp.Or(e.rollbacks.limit, new(e.cfg.Limit)) // Only the first call sees the upgrade's own --limit.
+	if e.rollbacks.limit == nil { // Keep the upgrade's own --limit, which is replaced below.
+		e.rollbacks.limit = new(e.cfg.Limit)
+	}
 	// The upgrade's selection, saved plan and window do not apply to its rollback.
 	e.cfg.Limit = last.Hosts
 	e.cfg.Tags = nil
@@ -55,20 +58,20 @@ func (e *Engine) switchToRollback() *Runbook {
 	e.saved = nil
 	e.cfg.BeginBy = time.Time{}
 	return &Runbook{
-		Name: rb.Name, Cluster: rb.Cluster, Site: rb.Site, Range: rb.Range, Steps: block.Rollback, rescue: true,
+		Name: runbook.Name, Cluster: runbook.Cluster, Site: runbook.Site, Range: runbook.Range, Steps: block.Rollback, rescue: true,
 	}
 }
 
 // planSteps plans the rollback, and returns the run that will perform it. If the plan is blocked, it returns that run with
 // the error.
-func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
+func (k *rollback) planSteps(ctx context.Context, runbook *Runbook) (*run, error) {
 	r := k.run
 	e, history := r.e, r.e.rollbacks.read()
 	cannotRollBack := func(host string) bool { return !history.Installs[host].WayBack }
 	if host, found := lists.Find(history.Last.Hosts, cannotRollBack); found {
 		return nil, errors.New("no update on " + host + " can be rolled back")
 	}
-	b, problems := e.readBook(rb)
+	b, problems := e.readBook(runbook)
 	if problems.HasErrors() {
 		return nil, problems
 	}
@@ -77,15 +80,15 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	// Connect again, also to hosts that were unreachable, and plan on fresh reads. crew is the pool of workers.
 	e.links.anew()
 	e.reach(ctx, b)
-	p := &planner{e: e, b: b, told: causes{}, crew: r.crew, quiet: true}
-	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: rb.Name, Cluster: r.plan.Cluster}
-	p.steps(ctx, rb.Steps, nil, nil)
+	p := &planner{e: e, b: b, told: causes{}, crew: r.crew, quiet: true} // told collects the reported problems.
+	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: runbook.Name, Cluster: r.plan.Cluster}
+	p.steps(ctx, runbook.Steps, nil, nil)
 	if p.problems.HasErrors() {
 		return nil, p.problems
 	}
 
-	// Show the plan, unless it is blocked or the run was interrupted (goOn returns an error then).
-	if e.cfg.Review != nil && r.goOn(ctx) == nil && p.plan.Blocked() == nil {
+	// Config.Review prints the plan. Its result is not needed, because nobody is asked.
+	if e.cfg.Review != nil && r.interruption(ctx) == nil && p.plan.Blocked() == nil {
 		_, _ = e.cfg.Review(p.plan) // a terminal that is gone must not keep a node out of service
 	}
 
@@ -94,15 +97,15 @@ func (k *rollback) planSteps(ctx context.Context, rb *Runbook) (*run, error) {
 	rollbackRun.approved = approve(p.plan)
 	rollbackRun.crew = r.crew
 	rollbackRun.lease = r.lease
-	rollbackRun.courses = p.plan.Blocks
-	return rollbackRun, cmp.Or(r.goOn(ctx), p.plan.Blocked())
+	rollbackRun.courses = p.plan.Blocks // the approved order of the hosts
+	return rollbackRun, cmp.Or(r.interruption(ctx), p.plan.Blocked())
 }
 
 // recordRefusal records that the rollback could not be planned, with the first override that its refusals suggest.
 // rollbackRun is nil if there is no plan.
 func (k *rollback) recordRefusal(ctx context.Context, rollbackRun *run, err error) {
 	report := k.run.e.rollbacks.read().Last
-	if interrupted := k.run.goOn(ctx) != nil; interrupted {
+	if k.run.interruption(ctx) != nil {
 		return // The rollback stays started, so that a resume performs it.
 	}
 	report.State = rollbacks.Refused

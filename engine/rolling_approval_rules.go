@@ -22,7 +22,7 @@ func (p rollingSnapshot) needsApproval(candidate event.HostTerms) bool {
 	if _, rejected := p.rejection(); rejected {
 		// Only a person can override a rejection: by approving, or by starting a block without pauses by hand.
 		pauses := p.block.Pause == BeforeHost || p.block.Pause == AfterFirst
-		return pauses || p.isTakeover()
+		return pauses || p.isTakeover
 	}
 	if p.block.Pause == AfterFirst {
 		_, firstHasStarted := p.terms.Find(func(h event.HostTerms) bool { return h.Started || h.First })
@@ -56,14 +56,14 @@ func (p rollingSnapshot) approvalQuestion() event.Paused {
 func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
 	q := h.Attempt.Question
 	isAboutStart := q != nil && !q.Handover // Handover asks whether manual work on a host is done.
-	return isAboutStart && slices.Contains(q.Releases.Names(), p.candidate) && (p.isTakeover() || p.now.Before(q.Until))
+	return isAboutStart && slices.Contains(q.Releases.Names(), p.candidate) && (p.isTakeover || p.now.Before(q.Until))
 }
 
 // repeatedQuestion returns the open question about h, to be asked again.
 func (p rollingSnapshot) repeatedQuestion(h event.HostTerms) event.Paused {
 	q := *h.Attempt.Question
 	q.Again = true
-	if !p.isTakeover() { // The earlier process's window may have shortened the time to answer. A manual resume gets all of it.
+	if !p.isTakeover { // The earlier process's window may have shortened the time to answer. A manual resume gets all of it.
 		q.Until = h.Attempt.AskedAt.Add(p.block.pauseLimit())
 	}
 	q.Until = WithinWindow(q.Until, p.beginBy)

@@ -15,7 +15,7 @@ import (
 // Rules 1 to 4 deal with what an earlier process has left:
 //
 //  1. A takeover first finishes the host that was interrupted, even outside the time limits.
-//  2. A host that has failed is counted as failed.
+//  2. A takeover does not retry a failed host, but counts it towards the failures that the block tolerates.
 //  3. A takeover stops if somebody has rejected a host.
 //  4. An interrupted host without work left finishes its soak and the tasks between hosts.
 //
@@ -33,19 +33,19 @@ type rollingSnapshot struct {
 	now   time.Time
 	// began is when this process began the block, or its window opened.
 	began time.Time
-	// beginBy is the end of the schedule's window. unattended (Config.FinishBegun) means that this process has taken over
-	// the run automatically.
-	beginBy    time.Time
-	unattended bool
+	// beginBy is the end of the schedule's window.
+	beginBy time.Time
+	// isTakeover means that this process has resumed the run automatically.
+	isTakeover bool
 	// notStarted are the hosts with work that this process has not begun, idle are the hosts without work, and inProgress
 	// are the hosts being worked on.
 	notStarted, idle, inProgress []string
-	// candidate is the candidate to start next, and estimate is its expected duration. If host is "", decide returns what must
+	// candidate is the host to start next, and estimate is its expected duration. If candidate is "", decide returns what must
 	// happen before a candidate is chosen.
 	candidate  string
 	estimate   time.Duration
 	canaryTest module.Trial // the canary test that the candidate must wait for
-	// soaksEndedByIncident says that an incident has ended the soaks. Only hosts that have the update are candidates then.
+	// soaksEndedByIncident turns rule 5 off. After an incident, the only candidates are half-upgraded hosts, which must finish.
 	soaksEndedByIncident bool
 }
 
@@ -53,14 +53,14 @@ type rollingSnapshot struct {
 type action int
 
 const (
-	proceed        action = iota
-	finishIdleHost        // finish the soak of an interrupted host that has no work left, and run the tasks between hosts
-	countFailure          // count a host as failed, as the earlier process would have
-	awaitSoak             // wait for the rest of a host's soak
-	awaitWindow           // wait until the block's hours begin
+	proceed        action = iota // start the candidate, or choose one if there is none
+	finishIdleHost               // finish the soak of an interrupted host that has no work left, and run the tasks between hosts
+	countFailure                 // count a host as failed, as the earlier process would have
+	awaitSoak                    // wait for the rest of a host's soak
+	awaitWindow                  // wait until the block's hours begin
 	askApproval
 	postponeRest // the time is used up
-	refuseRest
+	refuseRest   // end the block as refused
 )
 
 // rollingDecision is the next action of a rolling block, with its parameters.
@@ -80,13 +80,15 @@ type rollingDecision struct {
 func (p rollingSnapshot) decide() rollingDecision {
 	hasCandidate := p.candidate != ""
 	candidate := p.terms.Of(p.block.Name, p.candidate)
-	if _, found := p.terms.Find(p.mustFinishFirst); found && (!hasCandidate || p.mustFinishFirst(candidate)) { // rule 1
+	// Rule 1. Without a candidate, proceed lets preferredHost choose the interrupted host. That host then bypasses all other rules.
+	_, hasInterruptedHost := p.terms.Find(p.mustFinishFirst)
+	if hasInterruptedHost && (!hasCandidate || p.mustFinishFirst(candidate)) {
 		return rollingDecision{action: proceed}
 	}
 	if h, found := p.terms.Find(p.hasUncountedFailure); found { // rule 2
 		return rollingDecision{action: countFailure, host: h.Host}
 	}
-	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Attempt.Rejected }); found && p.isTakeover() { // rule 3
+	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Attempt.Rejected }); found && p.isTakeover { // rule 3
 		return rollingDecision{action: refuseRest, reason: fmt.Sprintf("%s was not started: rejected by %s", h.Host, h.RejectedBy)}
 	}
 	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Open && slices.Contains(p.idle, h.Host) }); found { // rule 4
@@ -117,11 +119,9 @@ func (p rollingSnapshot) decideOnCandidate(candidate event.HostTerms) rollingDec
 	return decision
 }
 
-func (p rollingSnapshot) isTakeover() bool { return p.unattended }
-
 func (p rollingSnapshot) mustFinishFirst(h event.HostTerms) bool {
 	wasInterrupted := h.Open && !h.Attempt.StartedAt.IsZero() && !h.Attempt.Failed
-	return p.isTakeover() && wasInterrupted && slices.Contains(p.notStarted, h.Host)
+	return p.isTakeover && wasInterrupted && slices.Contains(p.notStarted, h.Host)
 }
 
 func (p rollingSnapshot) hasUncountedFailure(h event.HostTerms) bool {
@@ -152,13 +152,13 @@ func preferredHost(terms event.Terms, block string, hosts []string) string {
 
 // blockProgress returns the saved progress of a block, restricted to the given hosts, because a script may run blocks
 // with the same name on several clusters. A manual resume resets the stop_after timer and retries the failed hosts.
-func blockProgress(all event.Terms, block string, hosts []string, unattended bool) event.Terms {
+func blockProgress(all event.Terms, block string, hosts []string, isTakeover bool) event.Terms {
 	var own event.Terms
 	for _, h := range all.Hosts {
 		if h.Block != block || !slices.Contains(hosts, h.Host) {
 			continue
 		}
-		if !unattended {
+		if !isTakeover {
 			h.Attempt.StartedAt, h.Attempt.Failed = time.Time{}, false
 		}
 		own.Hosts = append(own.Hosts, h)

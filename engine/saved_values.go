@@ -12,6 +12,9 @@ import (
 
 // planValues is a digest of what a plan does, independent of the wording of its messages. A saved plan is stale if a
 // new plan has a different digest.
+//
+// A plan does not show the values of a sensitive task. The digest must cover these hidden values too, without revealing them,
+// so it is then made with the controller's secret key (Config.PlanKey).
 type planValues struct {
 	// ValuesDigest is empty in the files of earlier releases, and if a plan has hidden values but no key.
 	ValuesDigest string `json:"values_digest,omitempty"`
@@ -24,17 +27,22 @@ func (v planValues) canCompare(other planValues) bool {
 	return v.ValuesDigest != "" && other.ValuesDigest != "" && v.KeyID == other.KeyID
 }
 
+// isFromFile relies on the field digest being set only when a plan is loaded.
+func (p *Plan) isFromFile() bool { return p.digest != "" }
+
+// values returns the stored digest of a saved plan, or computes that of a new plan.
 func (p *Plan) values() planValues {
-	if isFromFile := p.digest != ""; isFromFile {
+	if p.isFromFile() {
 		return p.savedValues
 	}
 	hasHidden := false
-	digest := p.withHosts(func(h *HostPlan) {
+	compared := p.withHosts(func(h *HostPlan) { // This edits a copy of the plan.
 		hasHidden = hasHidden || len(h.hidden) > 0
 		h.Changes = h.withHiddenValues(h.Changes)
-		h.hiddenChanges = h.withHiddenValues(h.hiddenChanges)
-		h.keepComparedValues()
-	}).sum(changeValuesDigest)
+		h.hiddenChanges = h.withHiddenValues(h.hiddenChanges) // the likely changes of a deferred task
+		h.keepComparedValues()                                // Drop the values that differ every time.
+	})
+	digest := compared.sum(changeValuesDigest)
 	switch {
 	case !hasHidden:
 		return planValues{ValuesDigest: digest}
@@ -58,10 +66,13 @@ func changeValuesDigest(c module.Change) string {
 		values = append(values, c.Undo.Host)
 		texts = append(texts, c.Undo.Summary)
 	}
-	if c.Facts == nil { // a module of the site or of a third party may have a value only in its texts
-		return valueDigest(append(values, c.Before, c.After, nil, texts))
+	// Facts are the values that a change's texts mention. A module of the site or of a third party may not list them, so its
+	// texts are covered instead.
+	if c.Facts == nil {
+		var noFacts any
+		return valueDigest(append(values, c.Before, c.After, noFacts, texts))
 	}
-	keys := legacy.ProseKeys(c)
+	keys := legacy.ProseKeys(c) // the keys of Before and After that hold explanations
 	return valueDigest(append(values, withoutProse(c.Before, keys), withoutProse(c.After, keys), c.Facts))
 }
 
@@ -93,7 +104,7 @@ func (h *HostPlan) keepHiddenValues(n *node, changes []module.Change) {
 	if h.hidden == nil {
 		h.hidden = map[string]*hiddenValues{}
 	}
-	for _, c := range acts(changes) {
+	for _, c := range withoutQuestions(changes) {
 		h.hidden[c.ID] = &hiddenValues{before: c.Before, after: c.After, facts: c.Facts}
 	}
 }

@@ -86,9 +86,9 @@ func (m *soakMonitor) poll(ctx context.Context) {
 	if w == nil || m.incident() != nil || m.run.stopped() != nil {
 		return
 	}
-	err := w.runCheck(ctx, m.run.watchTarget(w, ""), func(t module.Target) error { return w.Poll(ctx, t) })
+	err := w.runCheck(ctx, m.run.watchTarget(w, noHost), func(t module.Target) error { return w.Poll(ctx, t) })
 	if refused := refusals(err); len(refused) > 0 {
-		m.run.e.tell(ctx, "", "", event.Warning{Text: "the soak ends early because of the incident " + refused[0].Problem})
+		m.run.e.tell(ctx, noStep, noHost, event.Warning{Text: "the soak ends early because of the incident " + refused[0].Problem})
 		m.trip(err)
 	}
 }
@@ -116,17 +116,20 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 	if block.Soak > 0 {
 		g.beginSoak(ctx, host) // This only records the start.
 	}
-	if canaryTestWaitsInstead := block.overlapsSoak(canaryTest); !canaryTestWaitsInstead {
+	// If the next host is drained during this soak, its canary test waits for the rest of the soak (activeCanaryTest.await).
+	if !block.overlapsSoak(canaryTest) {
 		g.endSoak(ctx, host) // This waits until the soak is over.
 	}
-	if cutShort := r.blocked() != nil || g.monitor.incident() != nil; cutShort {
-		return true, true
+	if cutShort := r.failureOrStop() != nil || g.monitor.incident() != nil; cutShort {
+		return true, true // The work on this host has succeeded. The block reports the incident or failure itself.
 	}
 	ok = r.steps(ctx, block.Between, []string{host})
-	others := r.blockOf(block, host)
-	inProgress, notStarted := others.Away, others.Later
-	if len(inProgress) > 0 && len(notStarted) == 0 {
-		g.monitor.poll(ctx) // No host is left whose start would cause a check, so the next would come only at the block's end.
+	blockState := r.blockOf(block, host)
+	othersInProgress, notStarted := blockState.Away, blockState.Later
+	// The next check normally comes soon, with the start of a host or the end of the block. Here it would have to wait until
+	// the last hosts have finished.
+	if len(othersInProgress) > 0 && len(notStarted) == 0 {
+		g.monitor.poll(ctx)
 	}
 	return ok, r.cutShort(block, host)
 }

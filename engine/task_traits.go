@@ -21,3 +21,16 @@ func (n *node) isDeselected() bool { return !n.isSelectedForRun() }
 // drainsOrReturnsHost reports whether the task only supports the work of its rolling block, by taking a host out of
 // service or returning it to service.
 func (n *node) drainsOrReturnsHost() bool { return n.spec.Serves }
+
+// isClusterWide reports whether the task runs once for the whole cluster, instead of on each host.
+func (n *node) isClusterWide() bool { return n.whole() }
+
+// hasRunOnce reports whether the task sets run_once, so that one host runs it for all.
+func (n *node) hasRunOnce() bool { return n.once() }
+
+func (n *node) hasOneResultForAllHosts() bool { return n.isClusterWide() || n.hasRunOnce() }
+
+// isSupportingTask reports whether the task is a drain, a hook or a return to service, and not the work of its rolling block.
+func (n *node) isSupportingTask() bool { return n.yields() }
+
+func (n *node) isRescueTask() bool { return n.handlingBlocks.RescueOf() != nil }

@@ -6,7 +6,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// This file handles commands that have run, and whose changed_when is false.
+// A command with changed_when may turn out to have changed nothing. Its module then calls ReportUnchanged, and the engine calls
+// discountChange when the command has ended. The two share t.output, which holds what a command reports in one attempt, and is
+// nil outside an attempt, unless a plan needs a command's output.
 
 // ReportUnchanged implements traits.UnchangedReporter.
 func (t *target) ReportUnchanged() {
@@ -15,13 +17,14 @@ func (t *target) ReportUnchanged() {
 	}
 }
 
-// discountChange reports whether the change that has just ended does not count, and withdraws its follow-ups if so.
-func (r *run) discountChange(ctx context.Context, act *target, c module.Change) bool {
-	if act.output == nil || !act.output.unchanged || c.Hook != "" {
+// discountChange reports whether the change that has just ended does not count.
+func (r *run) discountChange(ctx context.Context, t *target, c module.Change) bool {
+	wasReportedUnchanged := t.output != nil && t.output.unchanged
+	if !wasReportedUnchanged || isFromHook(c) { // The report is about the command, and not about its before or after script.
 		return false
 	}
-	if !act.n.hasScriptsAround() {
-		r.withdrawChanges(ctx, act.n, act.asked, []module.Change{c})
+	if !t.n.hasScriptsAround() { // The task has changed nothing at all, so cancel the note that makes its follow-ups pending.
+		r.withdrawChanges(ctx, t.n, t.currentCall(), []module.Change{c})
 	}
 	return true
 }

@@ -225,7 +225,8 @@ func (u *undos) reportRevert(ctx context.Context, p pendingUndo, told map[string
 func (u *undos) onlyPrepared(p pendingUndo) bool {
 	n := u.r.b.byPath(p.Step)
 	worked := u.lastBlockWork[p.changedHost]
-	return n != nil && n.block != nil && (n.spec.Serves || p.preparesNextChange) && (worked == 0 || p.endsWithFailure && worked < p.changeNumber)
+	return n != nil && n.block != nil && (n.spec.Serves || p.preparesNextChange) &&
+		(worked == 0 || p.endsWithFailure && worked < p.changeNumber)
 }
 
 // revertPreparations reverts the preparations of a failed host on which no other work has begun, and reports whether

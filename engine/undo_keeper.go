@@ -14,23 +14,26 @@ import (
 // engine through undo.Keeper, which this file implements on the script's target.
 //
 // The script is either part of a task, or the body of the whole runbook. Its undos are identified by an undo.Origin: a key
-// from the script, and the place of the script. The target knows that place: t.n is the task, t.asked has the host and item
-// while the task makes its changes, and t.side names the task's before or after hook if the script is in one.
+// from the script, and the place of the script. The target knows that place: t.n is the task, t.currentCall has the host and
+// item while the task makes its changes, and t.side names the task's before or after hook if the script is in one.
+//
+// A runbook's own script registers an undo through a temporary task (req.OfRunbook). It drops and updates undos outside any task.
 
 // RegisterUndo writes an undo to the journal. If the change expires by itself, it also starts to renew the change.
 func (t *target) RegisterUndo(ctx context.Context, req undo.Request) error {
-	if t.asked == nil {
+	if t.currentCall() == nil {
 		return errors.New("an undo can be registered only while a task makes its changes")
 	}
 	origin := t.completeOrigin(req.Origin, t.Host().Name, t.side)
 	origin.Trusted = true // It comes from this machine, and not from a record on the nodes.
+	taskWasMadeByScript := t.n.task.Declared == ""
 	if req.OfRunbook {
 		origin.Task = originOfRunbookScript
-	} else if origin.Kind == undo.Function && t.n.task.Declared == "" {
+	} else if origin.Kind == undo.Function && taskWasMadeByScript {
 		return errors.New("the site does not declare this task, so pxrun release could not find its script: " +
 			"use undo.run, or register the undo in the runbook's own script")
 	}
-	// An undo that always runs does not wait for later changes to be reverted (Apart).
+	// Undos run newest first, and normally stop at one that fails. Apart exempts an undo that must always run.
 	u := module.Undo{Host: req.On, Summary: req.Summary, Command: req.Command, Apart: origin.Always, Origin: &origin}
 	if err := t.run.undos.registerScriptUndo(ctx, t.n, u); err != nil {
 		return err
@@ -66,7 +69,8 @@ func (t *target) UpdateUndo(ctx context.Context, key, record string) error {
 	u.pending[i].Undo.Origin = &origin
 	p := u.pending[i]
 	u.mu.Unlock()
-	return u.r.announce(ctx, &node{task: &Task{Path: p.Step}}, p.Undo.Host, event.UndoRegistered{ID: p.ID, Undo: p.Undo})
+	placeholder := &node{task: &Task{Path: p.Step}} // It gives the event its step.
+	return u.r.announce(ctx, placeholder, p.Undo.Host, event.UndoRegistered{ID: p.ID, Undo: p.Undo})
 }
 
 // undoTextPrefix sets the texts of undos apart from the other outputs of a run.
@@ -83,11 +87,11 @@ func (t *target) SaveUndoText(name, text string) error {
 // completeOrigin adds the place of the script to o. A cluster-wide task has no host of its own, so it uses the given host,
 // on which the script acts.
 func (t *target) completeOrigin(o undo.Origin, host string, side module.Hook) undo.Origin {
-	o.Host = t.asked.host
+	o.Host = t.currentCall().host
 	o.Task = t.n.declaredPath()
-	o.Item = t.asked.item
+	o.Item = t.currentCall().item
 	o.Hook = string(side)
-	if t.n.whole() {
+	if t.n.isClusterWide() {
 		o.Host = host
 	}
 	return o
@@ -96,7 +100,7 @@ func (t *target) completeOrigin(o undo.Origin, host string, side module.Hook) un
 // isOwnUndo selects the undo with a key that the target's script has registered in this run.
 func (t *target) isOwnUndo(key string) func(pendingUndo) bool {
 	own := undo.Origin{Task: originOfRunbookScript}
-	if t.asked != nil {
+	if t.currentCall() != nil {
 		own = t.completeOrigin(undo.Origin{Key: key}, t.Host().Name, t.side)
 	}
 	return func(p pendingUndo) bool {

@@ -16,14 +16,19 @@ type pendingUndo struct {
 	changeNumber int
 	// changedHost is the host that the change is about; the undo may run on another one.
 	changedHost string
-	// preparesNextChange and interim are copied from module.Change.
-	preparesNextChange, endsWithFailure bool
+	// preparesNextChange means that the change is reverted if a rolling block fails on the host before any real work.
+	preparesNextChange bool
+	// endsWithFailure means that it is reverted even if earlier work keeps the host out of service, as a guest's shutdown is.
+	endsWithFailure bool
 	// failed means that this process has run the undo of a script, and the undo has failed.
 	failed bool
 }
 
-// undoLog has the pending undos of a run, and the order of the changes that decides whether they may run. All tasks of a
-// Series share one.
+// undoLog has the pending undos of a run. All tasks of a Series share one.
+//
+// After a failure, an undo may run only if no later change relies on it: a drain is reverted if nothing was installed since,
+// but not after half an upgrade. The log therefore numbers all changes, so that an undo's changeNumber can be compared with
+// them.
 type undoLog struct {
 	mu            sync.Mutex
 	pending       []pendingUndo // temporary changes in place
@@ -31,14 +36,14 @@ type undoLog struct {
 
 	lastBlockWork    map[string]int     // by host: when work of a rolling block was last begun
 	lastIrreversible map[string]int     // by host: when a change without an undo was last begun, or one failed
-	lastChangeOfTask map[event.Owed]int // when a task with a before hook last began a change of its own
+	lastChangeOfTask map[taskOnHost]int // when a task with a before hook last began a change of its own
 
 	renewals map[string]func() // ends the renewal, by the ID of its undo
 }
 
 func newUndoLog(inherited []pendingUndo) *undoLog {
 	return &undoLog{
-		pending: inherited, lastBlockWork: map[string]int{}, lastIrreversible: map[string]int{}, lastChangeOfTask: map[event.Owed]int{},
+		pending: inherited, lastBlockWork: map[string]int{}, lastIrreversible: map[string]int{}, lastChangeOfTask: map[taskOnHost]int{},
 		renewals: map[string]func(){},
 	}
 }
@@ -65,7 +70,7 @@ func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUn
 }
 
 // isRegistered reports whether an earlier pass has registered the undo of a change. It then keeps its place in the order of undos.
-// Call it with mu held.
+// Only a module that expects several passes (Replans) makes the same change twice. Call it with mu held.
 func (l *undoLog) isRegistered(n *node, c module.Change) bool {
 	return n.spec.Replans && slices.ContainsFunc(l.pending, func(p pendingUndo) bool {
 		return p.changeNumber > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)

@@ -3,7 +3,6 @@ package engine
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
@@ -11,7 +10,8 @@ import (
 // The site's hooks and scripts register undos for their temporary changes. For example, a before hook takes a host out of a
 // load balancer, and its undo puts the host back. This file decides what happens to such an undo when the work ends:
 //
-//  1. An undo that is marked "always" runs, whatever the outcome.
+//  1. An undo that is marked "always" runs, whatever the outcome. But while pxrun is still reverting its own changes, such
+//     as a drain, it follows rule 3, so that it does not run too early.
 //  2. After a success, the undo is dropped, unless the after hook that should have reverted the change has not run.
 //  3. After a failure, the undo runs, unless later changes are still in place: a half-upgraded host must stay out of the
 //     load balancer. The undo then stays pending.
@@ -58,7 +58,7 @@ func (f undoFacts) decideUndoAction(end workEnding) undoAction {
 	switch {
 	case end == notEnded:
 		return keepUndo
-	case f.always && end != reverting: // While pxrun is still reverting, rule 3 keeps the undos in order.
+	case f.always && end != reverting:
 		return runUndo
 	case end == workSucceeded:
 		return f.actionAfterSuccess()
@@ -77,15 +77,19 @@ func (f undoFacts) actionAfterSuccess() undoAction {
 }
 
 func (f undoFacts) actionAfterFailure() undoAction {
-	assumesSuccess := f.kind == undo.AfterHook // The undo is the after hook itself, so the user decides.
-	if f.hasLaterChanges || assumesSuccess {
+	if f.kind == undo.AfterHook { // An after hook is written for successful work. Only the user can tell whether it is safe now.
+		return keepUndo
+	}
+	if f.hasLaterChanges {
 		return keepUndo
 	}
 	return runUndo
 }
 
 // factsOf collects the facts about an undo. n is its task, or nil for a runbook's own script. The changes of this process are
-// numbered, and p.begun is the number of p's change. After an earlier process, later changes must be assumed.
+// numbered, and p.changeNumber is that of p's change. After an earlier process, later changes must be assumed.
+//
+// An after hook drops the undo when it runs. Since p is still pending, an after hook that exists has not run.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -95,9 +99,9 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	switch {
 	case n != nil && o.Hook != "": // The work is one task, in whose before or after hook the undo was registered.
 		f.afterHookPending = o.Hook == string(module.Before) && n.task.After != nil
-		lastChangeOfTask := u.lastChangeOfTask[event.Owed{Step: n.task.Path, Host: n.actingHost(o.Host)}]
+		lastChangeOfTask := u.lastChangeOfTask[taskOnHost{Step: n.task.Path, Host: n.actingHost(o.Host)}]
 		f.hasLaterChanges = p.predatesThisProcess() || lastChangeOfTask > p.changeNumber
-	case n != nil && n.block != nil: // The work is that of a rolling block on one host.
+	case n != nil && n.isInRollingBlock(): // The work is that of a rolling block on one host.
 		f.afterHookPending = n.matchingAfterHook() != nil
 		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected)
 		f.hasLaterChanges = p.predatesThisProcess() || u.lastBlockWork[o.Host] > p.changeNumber
@@ -124,6 +128,7 @@ func isBlockedByOtherUndo(all []pendingUndo, p pendingUndo, coversWholeRun bool)
 		case coversWholeRun: // q is one of pxrun's own, such as the end of a drain, and counts on any host.
 			blocks = laterInRun
 		default: // q is one of pxrun's own, and counts only on p's host.
+			// One from an earlier process blocks in any order: it shows that the host is still out of service.
 			blocks = sameHost && (later || q.predatesThisProcess())
 		}
 		if blocks {

@@ -12,7 +12,7 @@ import (
 // does. A task that uses such an output gets other arguments in the run than in the plan, which must not make the plan stale.
 // So the planner marks that task (markVolatile), and a saved plan does not compare its values (keepComparedValues).
 //
-// A node is a task, and a HostPlan is its plan for one host. A deferred task is planned only in the run. Its unlisted changes
+// A node is a task, and a HostPlan is its plan for one host. A deferred task is planned only in the run. Its hiddenChanges
 // are those that it would make now: they are not shown, but a saved plan compares them.
 
 // markVolatile is called for each planned task in order. It remembers the reads, and marks the tasks that use them.
@@ -43,7 +43,7 @@ func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
 	switch {
 	case isRead(hp.footprint): // A read with volatile arguments is volatile itself.
 		p.volatile.Store(n.task.Path, true)
-	case hp.Deferred != "": // A deferred task shows no changes, so none need be compared.
+	case hp.isDeferred(): // Its hidden changes would differ every time. Nobody has seen them, so they can be dropped.
 		hp.hiddenChanges = nil
 	case hp.hasValuesThatMayVary():
 		hp.usesVolatileRead = true
@@ -55,20 +55,21 @@ func (h *HostPlan) hasValuesThatMayVary() bool {
 	return h.listsOnlyHarmlessChanges() || len(h.hiddenChanges) > 0
 }
 
-// listsOnlyHarmlessChanges reports whether the listed changes may get other values. A dangerous change must be the one shown.
+// listsOnlyHarmlessChanges reports whether there are changes, and all may get other values. A dangerous change must be the one
+// shown.
 func (h *HostPlan) listsOnlyHarmlessChanges() bool {
 	return len(h.Changes) > 0 && !slices.ContainsFunc(h.Changes, isDangerous)
 }
 
 // showAsReadInRun makes the plan conditional, so that its approval covers other values.
 func (h *HostPlan) showAsReadInRun(read Ref) {
-	if h.Condition == "" {
+	if !h.isConditional() {
 		h.Condition = "with the value that task " + path.Base(read.Path) + " reads in the run"
 	}
 }
 
-// markUnreviewed does that for the use of any result, if the plan is approved in advance. Nobody has read the planned value
-// then, so an unattended run may continue with the current one.
+// markUnreviewed makes the plan of a task that uses any result conditional, if the plan is approved in advance. Nobody has read
+// the planned value then, so an unattended run may continue with the current one.
 func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
 	if !p.e.cfg.Unreviewed || !hp.hasCertainValues() || !hp.listsOnlyHarmlessChanges() {
 		return
@@ -85,8 +86,8 @@ func (h *HostPlan) keepComparedValues() {
 		h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
 		return
 	}
-	h.Changes = lists.Map(acts(h.Changes), func(c module.Change) module.Change {
-		if isFromHook := c.Hook != ""; isFromHook {
+	h.Changes = lists.Map(withoutQuestions(h.Changes), func(c module.Change) module.Change {
+		if isFromHook(c) {
 			return c
 		}
 		return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}

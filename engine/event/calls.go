@@ -2,9 +2,9 @@ package event
 
 import "github.com/pxrun/pxrun/internal/plan/replay"
 
-// A resumed Lua runbook runs again from its beginning, and must skip the calls that have already run. While Folding reads a
-// journal into a History, this file builds the log for that, History.Calls. The script records its own calls as replay.Batch
-// events. The ends of steps and runs, and the fate of undos, are derived from the engine's events.
+// A resumed Lua runbook runs again from its beginning, and must skip the calls that have already run. History.Calls is the log
+// for that. This file is the part of the type Folding, the builder of a History, that fills the log. The script records its own
+// calls as replay.Batch events. The ends of steps and runs, and the fate of undos, are derived from the engine's events.
 
 // addCalls updates History.Calls from one journal event.
 func (f *Folding) addCalls(e Event) {
@@ -13,7 +13,7 @@ func (f *Folding) addCalls(e Event) {
 	case replay.Batch:
 		h.Calls = append(h.Calls, b.Entries...)
 	case RunDone:
-		if b.Status != Cancelled {
+		if b.Status != Cancelled { // An interrupted script has not reached its end, just as after a crash.
 			h.addCall(replay.Entry{Kind: replay.Ended})
 		}
 	case StageDone:
@@ -39,7 +39,7 @@ func (p Pending) completionEntry(done UndoDone) replay.Entry {
 		return replay.Entry{Kind: replay.Dropped, Key: p.callKey()}
 	}
 	reverted := replay.Entry{Kind: replay.Reverted, Key: p.callKey()}
-	if p.isOfScript() && p.Undo.Origin.Always {
+	if p.isOfScript() && p.Undo.Origin.Always { // Such an undo also runs after a success, so the log marks it.
 		reverted.Value = replay.Always
 	}
 	return reverted
@@ -55,7 +55,12 @@ func (h *History) addCall(e replay.Entry) {
 
 // isOfScript reports whether the script of the runbook has registered the undo itself.
 func (p Pending) isOfScript() bool {
-	return p.Undo.Origin != nil && p.Undo.Origin.Task == "" && p.Undo.Origin.Key != ""
+	origin := p.Undo.Origin
+	if origin == nil { // One of pxrun's own modules has registered it.
+		return false
+	}
+	isFromTask, hasKeyFromScript := origin.Task != "", origin.Key != ""
+	return !isFromTask && hasKeyFromScript
 }
 
 // callKey identifies a pending undo in the log.

@@ -38,7 +38,7 @@ type Obligation struct {
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// SoakSince is the start time of an unfinished soak.
 	SoakSince time.Time `json:"soak_since,omitzero"`
-	// Unclosed and Served pass HostTerms.Open and HostTerms.Soaked to the next run.
+	// Unclosed and Served have a meaning only in an Inherited event. They are the earlier run's HostTerms.Open and HostTerms.Soaked.
 	Unclosed bool `json:"unclosed,omitempty"`
 	Served   bool `json:"served,omitempty"`
 }
@@ -46,15 +46,18 @@ type Obligation struct {
 // HostTerms is the saved progress of one host in one rolling block.
 type HostTerms struct {
 	Obligation
-	// Soaked says that the host's soak is complete: the time for which it is watched before the next host starts.
-	Approved, Started, Soaked bool
+	// Approved says that a person has allowed the host to start, and Started that it has.
+	Approved, Started bool
+	// Soaked says that the host's soak is complete.
+	Soaked bool
 	// Open says that the host has started, and that its tasks, its soak or the tasks between hosts are not done.
 	Open bool
 	// Attempt matters only to a process that takes over an interrupted run. The end of the run clears it.
 	Attempt Attempt
 }
 
-// Attempt is what happened to a host since the run began, or was last resumed after an end.
+// Attempt is what has happened to a host in the current try of a run. It survives a crash, because there is no RunDone then. A
+// resume after RunDone starts with an empty one.
 type Attempt struct {
 	StartedAt time.Time
 	// Limit is NodeStarted.Limit, the most hosts that may be out of service at once.
@@ -134,13 +137,15 @@ func (t *Terms) Add(e Event) {
 			t.ensureHost(b.Block, e.Host).recordDone(b)
 		}
 	case Waiting:
-		t.recordSoak(e.Host, b.Code, e.Time.Add(-b.Duration))
+		alreadyWaited := b.Duration
+		t.recordSoak(e.Host, b.Code, e.Time.Add(-alreadyWaited))
 	case Waited:
 		if b.Error == "" {
 			t.recordSoak(e.Host, b.Code, time.Time{})
 		}
 	case Paused:
-		asksAboutHost := b.Answer != "" && e.Host != ""
+		isQuestion := b.Answer != "" // Answer is the command with which to answer. A wait for a window has none.
+		asksAboutHost := isQuestion && e.Host != ""
 		isRepetition := b.Overdue || b.Again
 		if asksAboutHost && !isRepetition {
 			t.Questions++

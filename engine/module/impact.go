@@ -5,39 +5,38 @@ import "time"
 // Impact describes how a change or a rolling block affects the users of the hosts. The summary at the end of a plan is
 // built from it. It is an estimate, so it is neither saved nor compared.
 type Impact struct {
-	// Takes is the estimated duration; 0 means unknown. In a Course, it covers all tasks of the rolling block, without
-	// soaks.
+	// Takes is the estimated duration; 0 means unknown. For a rolling block, it covers all tasks, without soaks.
 	Takes time.Duration
 	// Excludes names waits of unknown length that Takes leaves out: "the manual work".
 	Excludes []string
 	// Stops are the guests that stop. A guest that is named twice in a plan is listed once, with the longer time.
 	Stops []Stop
-	// Unit is the systemd unit that stops on the change's host. It starts again at once, unless Off names it too.
+	// Unit is the systemd unit that stops on the change's host. This means a restart, unless the field Off has the same name.
 	Unit string
 	// Outages name what else stops, besides guests: "quorum, while a node is down".
 	Outages []string
-	// Moves is the number of migrations.
+	// Moves is the number of migrations, for the plan's total.
 	Moves int
-	// Migrations say which guests move, from where to where.
+	// Migrations has their details, if known: which guest moves from which node to which.
 	Migrations []Moved
 	// Disks lists the disks that the change puts to use on its host, each with its purpose: "OSD: sdb".
 	Disks []string
 	// On and Off name what is switched on or off: "the firewall of the cluster".
 	On, Off string
-	// Access names the keys of After that decide who has access, or what is stopped or removed later; "*" is all.
-	// A plan never leaves their values out.
+	// Access names the keys of Change.After whose values even a shortened plan must show; "*" means all. They are those that
+	// grant access, such as a user's groups, or that cause later stops or removals, such as the retention of backups.
 	Access []string
 	// Packages are those that are downloaded, installed or removed. A plan lists them once, instead of Before and After,
 	// with their Effects: "the HA daemons restart".
 	Packages []Version
 	Effects  []string
-	// Permanent names an irreversible effect of a change that is neither Final nor destructive: "larger disks".
+	// Permanent names an irreversible effect that Change.Final and Change.Risk do not already announce: "larger disks".
 	Permanent string
 	// WayBack describes how to roll back the reversible part of the change.
 	WayBack string
 	// Opaque says that the change runs the user's commands, so that nothing is known of its impact.
 	Opaque bool
-	// Routine marks bookkeeping, and moves that are reported as Moved. Only -v and the journal show it during a run.
+	// Routine hides the change during a run, except with -v. It is for bookkeeping, and for migrations, which get their own line.
 	Routine bool
 	// Warnings are shown in every form of the plan.
 	Warnings []string

@@ -8,18 +8,19 @@ type Lifetime int
 const (
 	// UntilWrite ends with any command that changes any host.
 	UntilWrite Lifetime = iota
-	// AcrossSettings outlasts changes that are marked Change.Setting, except deletions.
+	// AcrossSettings survives changes that only write configuration (Change.Setting), such as a new user. It ends with any other
+	// change, and with a deletion.
 	AcrossSettings
 )
 
-// Memory is a Target that lets tasks share what they have read and parsed: for the whole plan, and for a few seconds
-// while it is carried out.
+// Memory is an optional interface of a Target, with which tasks share what they have read and parsed. During planning, a value
+// does not age. During a run, it expires after a few seconds.
 type Memory interface {
 	Remember(key string, lifetime Lifetime, read func() (any, error)) (any, error)
 }
 
-// Remember returns the value of a key, and calls read if there is none. The value is shared and must not be modified.
-// It is not for a wait that polls.
+// Remember returns the value of a key, and calls read if there is none. Errors are not cached. The value is shared and must not
+// be modified. Do not use it to poll for a change, because it would return the old value.
 func Remember[T any](t Target, key string, lifetime Lifetime, read func() (T, error)) (T, error) {
 	m, ok := t.(Memory)
 	if !ok {
@@ -30,15 +31,16 @@ func Remember[T any](t Target, key string, lifetime Lifetime, read func() (T, er
 	return value, err
 }
 
-// Note caches a named flag with the lifetime AcrossSettings. Noted reads the flag.
+// Note sets a named flag with the lifetime AcrossSettings, for example to tell later tasks that an object exists.
 func Note(t Target, fact string) {
 	_, _ = Remember(t, fact, AcrossSettings, func() (bool, error) { return true, nil }) // it cannot fail
 }
 
-// Noted reports whether a fact is remembered.
+// Noted reports whether Note has set a flag.
 func Noted(t Target, fact string) bool {
 	noted, _ := Remember(t, fact, AcrossSettings, func() (bool, error) { return false, errNotNoted })
 	return noted
 }
 
+// errNotNoted keeps Noted from caching false, which a later Note could not replace.
 var errNotNoted = errors.New("not noted")

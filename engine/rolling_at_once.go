@@ -7,6 +7,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
+// A rolling block's max_unavailable may allow three hosts to be out of service at once, while the cluster tolerates only two.
+// BlockPlan.AtOnce is the number that applies. BlockPlan.Limit is the same number if it was lowered like that, and otherwise 0.
+// Only Limit is saved, and it binds the run.
+
 // limitTo lowers the number of hosts that a rolling block may take out of service at once; 0 changes nothing. The
 // block's module.Roller recomputes that number before each host, and could otherwise exceed what was approved.
 func (b *BlockPlan) limitTo(hosts int) {
@@ -28,7 +32,7 @@ func earlierLimit(terms event.Terms, block string) int {
 	return first.Attempt.Limit
 }
 
-// rejectHigherLimits refuses a plan that takes more hosts out at once than the saved one.
+// rejectHigherLimits refuses the new plan, now, if it takes more hosts out at once than the saved plan p.
 func (p *Plan) rejectHigherLimits(now *Plan) error {
 	for _, b := range now.Blocks {
 		if saved := limitOf(p.Blocks, b.Name); saved > 0 && b.AtOnce > saved {
