@@ -72,7 +72,11 @@ var byRead = sync.OnceValue(func() map[string][]entry {
 // Script reports whether a script has a read.
 type Script func(read string) bool
 
-func (s Script) uses(e entry) bool { return e.beside == "" || s(e.beside) }
+func (s Script) uses(e entry) bool {
+	// A repeated probe of the packages has the read "fingerprint" in place of these two.
+	mayBeReused := e.beside == "installed" || e.beside == "files"
+	return e.beside == "" || s(e.beside) || (mayBeReused && s("fingerprint"))
+}
 
 // Knows reports whether a read of the script has a form.
 func (s Script) Knows(read string) bool { return slices.ContainsFunc(byRead()[read], s.uses) }

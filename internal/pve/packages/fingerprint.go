@@ -23,6 +23,7 @@ var fingerprintRead = frame.Read{
 type fileGroup string
 
 const (
+	bootID        fileGroup = "boot"
 	aptSettings   fileGroup = "settings"
 	aptLists      fileGroup = "lists"
 	dpkgDatabase  fileGroup = "database"
@@ -45,6 +46,8 @@ var inputsOfRead = map[string][]fileGroup{
 	"held":         {dpkgDatabase},
 	"audit":        {dpkgDatabase},
 	"offered":      {dpkgDatabase}, // only an installation adds such files
+	"boot_kernel":  {bootID},
+	"boot_since":   {bootID, dpkgDatabase},
 	"kernel_sizes": {kernelFiles},
 	"nics":         {networkFiles},
 	"wayback":      {recordFiles},

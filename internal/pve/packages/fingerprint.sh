@@ -9,11 +9,10 @@ eval "$paths"
 set -- "$conf" "$conf_d"* "${APT_CONFIG:-$conf}"
 
 # A path below /proc/0 never exists, so stat's message about it serves as the heading of a group.
+read -r boot </proc/sys/kernel/random/boot_id && [ ${#boot} = 36 ] || exit 0
+echo "/proc/0/boot $boot"
 echo /proc/0/settings
 printf '%s\n' "$paths"
-# apt never removes the running kernel.
-read -r kernel </proc/sys/kernel/osrelease
-echo "$kernel"
 # An included file can be anywhere.
 if grep -qs '#include' "$@"; then apt-config dump | sha256sum; fi
 exec stat -L -c '%s %i %.9Z %n' -- "$@" "$sources" "$sources_d"* "$pins" "$pins_d"* "${status%/*}/arch" \

@@ -108,6 +108,9 @@ func (m *Memo) offerSettled(host string, cs []transport.Command) {
 	if last.Seal != m.seal(host, last) {
 		last.Texts = nil
 	}
+	if m.Applying && last.Texts == nil { // the upgrade would outdate a new digest before the next plan could use it
+		return
+	}
 	for i, c := range cs {
 		if c.Env == nil && strings.Contains(c.Script, settledVariable) {
 			cs[i].Env = map[string]string{settledVariable: cmp.Or(last.Texts["settled"], "nothing")}

@@ -45,6 +45,8 @@ func newAptRoot(t *testing.T) aptRoot {
 	h := aptRoot{testkit.NewLocal(t), t, t.TempDir()}
 	h.write("apt.conf", fmt.Sprintf("Dir %q;\nDir::State::status %q;\nAPT::Architecture \"amd64\";\n",
 		h.dir+"/", filepath.Join(h.dir, statusOfRoot)))
+	// apt's binary cache misses an edit that keeps a file's size and is made within the same second.
+	h.write("etc/apt/apt.conf.d/uncached", "Dir::Cache::pkgcache \"\"; Dir::Cache::srcpkgcache \"\";\n")
 	h.write("etc/apt/sources.list", "deb [trusted=yes] http://repo.invalid stable main\n")
 	for _, folder := range []string{"var/cache/apt/archives/partial", "var/log/apt", "etc/apt/apt.conf.d", "etc/apt/preferences.d"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(h.dir, folder), 0o700))
@@ -169,11 +171,12 @@ func TestAPlanGetsBackWhatTheLastOneFoundSettled(t *testing.T) {
 	h := newAptRoot(t)
 	digest := strings.Repeat("a", 64)
 	given := func(m *Memo) string {
-		read := transport.Command{Script: `echo "$PXRUN_SETTLED"; echo settled ` + digest}
+		read := transport.Command{Script: `echo "${PXRUN_SETTLED-unset}"; echo settled ` + digest}
 		r, err := Memoize("pve1", h).Batch(m.In(t.Context()), []transport.Command{Probe(), read})
 		require.NoError(t, err)
 		return strings.Fields(r[1].Out())[0]
 	}
+	require.Equal(t, "unset", given(&Memo{Applying: true}))
 	first := &Memo{}
 	require.Equal(t, "nothing", given(first))
 	require.Equal(t, digest, given(&Memo{Earlier: first.Used()}))

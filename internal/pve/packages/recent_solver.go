@@ -83,8 +83,9 @@ func hasAllOrigins(simulation string) bool {
 
 // knownUpgrade returns the upgrade that follows from the solver's last answer, or nil if the solver must run.
 func (p *stepwiseProbe) knownUpgrade() *solution {
+	// The boot counts, because apt never removes the running kernel.
 	switch {
-	case p.last.upgrade == nil || !p.files.matches(p.last.files, aptSettings, aptLists):
+	case p.last.upgrade == nil || !p.files.matches(p.last.files, bootID, aptSettings, aptLists):
 		return nil
 	case p.files.matches(p.last.files, dpkgDatabase):
 		return p.last.upgrade

@@ -13,7 +13,7 @@ import (
 func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
-	conn := Memoize("pve1", h)
+	conn := Memoize("pve1", frame.Packing("pve1", h))
 	for _, change := range []struct {
 		why, file, text string
 		solverRuns      int
@@ -48,7 +48,7 @@ func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 func TestARunRepeatsAReadThatHasFailed(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
-	conn := Memoize("pve1", h)
+	conn := Memoize("pve1", frame.Packing("pve1", h))
 	for _, step := range []struct{ program, want string }{
 		{"exit 100", ""},
 		{"echo '~ a new format ~'", ""},
@@ -68,6 +68,18 @@ func TestARunRepeatsAReadThatHasFailed(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, held+"\n", string(answers.Text("held")), "without a fingerprint, nothing is reused")
 		require.Contains(t, string(answers.Text("simulation")), "Inst two")
+	}
+}
+
+func TestARemarkDoesNotMakeARepeatedProbeUnread(t *testing.T) {
+	t.Parallel()
+	h := newAptRoot(t)
+	h.Program(t, "date", `echo using the legacy configuration >&2; exec /bin/date "$@"`)
+	conn := Memoize("pve1", frame.Rereading(h))
+	for range 2 {
+		answers, err := frame.Ask(t.Context(), conn, Probe())
+		require.NoError(t, err)
+		require.Zero(t, answers.Get("age").RC)
 	}
 }
 

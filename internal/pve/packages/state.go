@@ -117,6 +117,10 @@ $processes
 EOF
 true'`
 
+// unattendedCommand prints the switch and the state of unattended-upgrades, if dpkg knows that package.
+const unattendedCommand = `sh -c 'state=$(dpkg-query -W -f "\${db:Status-Status}" unattended-upgrades 2>/dev/null) || exit 0
+apt-config dump APT::Periodic::Unattended-Upgrade; echo "$state"'`
+
 // spaceCommand prints "at PATH" and df's line for each path. Unless one df has exactly a heading and a line for each
 // path, the paths are asked one by one.
 const spaceCommand = `sh -c 'if table=$(df -PB1 "$@" 2>/dev/null) &&
@@ -162,7 +166,7 @@ func Reads() []frame.Read {
 		{Name: "held", Seconds: querySeconds, Command: `apt-mark showhold`},
 		{Name: "df", Seconds: 10, Command: spaceCommand},
 		{Name: "busy", Seconds: 10, Command: busyCommand},
-		{Name: "unattended", Seconds: 10, Command: `sh -c 'apt-config dump APT::Periodic::Unattended-Upgrade; dpkg-query -W -f "\${db:Status-Status}\n" unattended-upgrades 2>/dev/null; true'`},
+		{Name: "unattended", Seconds: querySeconds, Command: unattendedCommand},
 		{Name: "offered", Seconds: querySeconds, Command: `sh -c 'find /etc -xdev -name "*.dpkg-dist" -o -xdev -name "*.dpkg-new" -o -xdev -name "*.ucf-dist" 2>/dev/null; true'`},
 		{Name: "nics", Seconds: 10, Command: nicsRead},
 		{Name: "summary", Seconds: 10, Command: "cat " + SummaryFile},

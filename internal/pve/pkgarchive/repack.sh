@@ -108,7 +108,7 @@ repack() {
 [ ! -e "$work" ] || rm -rf "$work"
 while read -r name version file size; do
 	if [ ! -e "$dir/$file.sum" ] || ! sha256sum --status -c "$dir/$file.sum" 2>/dev/null; then
-		rm -f "$dir/$file" "$dir/$file.sum"
+		if [ -e "$dir/$file" ] || [ -e "$dir/$file.sum" ]; then rm -f "$dir/$file" "$dir/$file.sum"; fi
 		space=$(df -PB1 "$dir")
 		{ read -r _; read -r _ _ _ free _; } <<EOF
 $space

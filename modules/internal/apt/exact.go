@@ -229,7 +229,7 @@ func runSimulation(ctx context.Context, t module.Target, host string, c transpor
 func (k Stock) putPins(pins packages.Pins, s packages.State) transport.Command {
 	script := "# pin the versions of the run\nset -e\numask 022\n"
 	if !s.Stocked() {
-		script += DropStock + `
+		script += "[ ! -e " + packages.StockDir + " ] || " + DropStock + `
 mkdir -p ` + packages.StockDir + `/lists/partial ` + packages.StockDir + `/archives/partial
 set --
 for f in ` + shellescape.Quote(cmp.Or(k.Lists, listsDir)) + `/*_*; do
