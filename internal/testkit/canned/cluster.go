@@ -132,7 +132,7 @@ func (c conn) answer(cmd transport.Command, text string) transport.Result {
 	case cmd.Script == infra.Probe.Script: // no server is a guest
 	case cmd.Script == reach.Script:
 		return transport.Result{Stdout: c.probed(string(cmd.Stdin))}
-	case strings.HasPrefix(cmd.Script, "running_guests"):
+	case strings.HasSuffix(cmd.Script, " && echo end") && strings.Contains(cmd.Script, "/run/qemu-server/"):
 		return transport.Result{Stdout: []byte(c.runningList())}
 	default:
 		c.tb.Errorf("no answer is prepared for %s", text)
