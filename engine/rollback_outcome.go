@@ -39,7 +39,7 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 	case isIncomplete:
 		report.State = rollbacks.Failed
 	case failure != nil:
-		report.State = rollbacks.Done
+		report.State = rollbacks.DoneWithProblems
 	default:
 		report.State = rollbacks.Healthy
 	}
@@ -85,9 +85,9 @@ func (k *rollback) completeSummary(s *event.Summary, status event.Status, err er
 		status = event.Failed
 	}
 	// After a failure, the summary suggests a manual rollback of the hosts that still have the upgrade (Ahead).
-	report.Ahead = history.Ahead()
+	report.StillUpgraded = history.StillUpgraded()
 	report.Flags = k.run.e.rollbackFlags()
-	if wasTried || (isFailure(status) && len(report.Ahead) > 0) {
+	if wasTried || (isFailure(status) && len(report.StillUpgraded) > 0) {
 		s.Rollback = &report
 	}
 	return status, err

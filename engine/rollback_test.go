@@ -45,7 +45,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 		"nothing is installed": {fails: "h01"},
 		"no way back":          {installs: &rollbacks.Installing{}, fails: "h01", state: rollbacks.Refused},
 		"a refusal":            {installs: good, fails: "h01", refused: broken, state: rollbacks.Refused, ahead: []string{"h01"}},
-		"an open incident":     {installs: good, fails: "h01", remaining: broken, state: rollbacks.Done, back: []string{"h01"}},
+		"an open incident":     {installs: good, fails: "h01", remaining: broken, state: rollbacks.DoneWithProblems, back: []string{"h01"}},
 		"a failure": {
 			installs: good, fails: "h01", failure: broken, state: rollbacks.Failed, back: []string{"h01"}, ahead: []string{"h01"},
 		},
@@ -95,7 +95,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 				require.Equal(t, c.back, back)
 				report := cmp.Or(s.Rollback, &rollbacks.Report{})
 				require.Equal(t, c.state, report.State, report.Problem)
-				require.ElementsMatch(t, c.ahead, report.Ahead)
+				require.ElementsMatch(t, c.ahead, report.StillUpgraded)
 			})
 		})
 	}

@@ -23,7 +23,7 @@ func changedSubject(name string, args []Value) replay.Subject {
 	receiver, found := subjectOf(args)
 	switch {
 	case name == "notify" || name == "report.save":
-		return replay.People
+		return replay.Notification
 	case strings.HasPrefix(name, "http."):
 		return replay.Server
 	case !found: // not a method of a host or guest

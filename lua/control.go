@@ -191,9 +191,9 @@ func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func(
 	if s.root == nil {
 		return raise
 	}
-	call := s.scopeOf(l).Start([]string{"wait", s.currentLineKey(l)})
+	call := s.scopeOf(l).NewCall([]string{"wait", s.currentLineKey(l)})
 	if s.root.IsDryRun() && call.IsRecorded() {
-		call.Visit(func() replay.Description { return replay.Description{Work: "wait"} })
+		call.Visit(func() replay.Description { return replay.Description{Label: "wait"} })
 	}
 	if stored, _ := call.Replay(func() string { return "wait" }); stored != "" { // the journal has it, so it cannot be lost
 		raise()

@@ -45,7 +45,7 @@ func (s *session) recordGuestsAtFailure() {
 	if !isRunbook || len(s.guests) == 0 || !allVerified {
 		return
 	}
-	isResumable := s.root.Records() && s.root.HasFailed() && s.root.HasEntries()
+	isResumable := s.root.IsRecording() && s.root.HasFailed() && s.root.HasEntries()
 	if !isResumable || s.meter.ctx.Err() != nil || s.environment().Cluster == nil {
 		return
 	}

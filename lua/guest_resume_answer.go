@@ -38,7 +38,7 @@ func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer 
 	}
 	answer := s.answerFromStored(l, nil, stored.text())
 	// Unavailable keeps this answer out of the journal when the run stops. recordGuestsAtFailure already saves that state.
-	answer.Unavailable = true
+	answer.DoNotRecord = true
 	return answer
 }
 

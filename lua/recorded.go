@@ -24,7 +24,7 @@ import (
 // callRecorded chooses the path for a call. It returns the number of results on the Lua stack.
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
 	scope := s.scopeOf(l)
-	call := scope.Start(callTexts(name, args))
+	call := scope.NewCall(callTexts(name, args))
 	if file := writtenFile(name, args); file != nil {
 		call.SetFile(file)
 	}
@@ -49,7 +49,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		}
 		return resultCount
 	}
-	if scope.IsRerun() {
+	if scope.InCompletedStep() {
 		if call.IsRecorded() { // the step did make this call, but its result is not available
 			scope.Diverge(replay.Lost) // the first reason counts, so this overrides that of raiseDiverged
 		}
@@ -101,7 +101,7 @@ func (s *session) raiseDiverged(l *lua.LState) {
 func (s *session) scopeOf(l *lua.LState) *replay.Scope { return s.scopes[l] }
 
 // isRerun reports whether a thread is in a completed step, whose function runs again only for its variables.
-func (s *session) isRerun(l *lua.LState) bool { return s.root != nil && s.scopeOf(l).IsRerun() }
+func (s *session) isRerun(l *lua.LState) bool { return s.root != nil && s.scopeOf(l).InCompletedStep() }
 
 // abortScope records that an error ends a step or the script.
 func (s *session) abortScope(scope *replay.Scope) {

@@ -36,11 +36,11 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 		results = s.pushAll(l, name, values)
 	}
 
-	if scope.Records() { // a plan does not
+	if scope.IsRecording() { // a plan does not
 		outcome := s.outcomeOf(scope, name, args, results, err)
 		// A resume may compare a read with the present state, except in wait(), whose reads are expected to change.
 		if insideWait := s.waits[l] != 0; !insideWait {
-			outcome.Selects = name == "cluster:guests" // a resume keeps working on these guests
+			outcome.ListsGuests = name == "cluster:guests" // a resume keeps working on these guests
 			outcome.Read = readSubject(name, args, values)
 		}
 		// A result without text, such as an exit status, cannot hold a secret, so the journal may have it.

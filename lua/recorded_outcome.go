@@ -43,17 +43,17 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	}
 	if isWithheld := outcome.Value == ""; isWithheld {
 		if values, err := (&encoder{s: s}).encodeAll(results); err == nil {
-			outcome.Withheld = storedResults{Values: values, Error: stored.Error}.text()
+			outcome.SecretText = storedResults{Values: values, Error: stored.Error}.text()
 		}
 		return outcome
 	}
 	if mayBeSecret {
 		return outcome
 	}
-	outcome.Comparable = outcome.Value
+	outcome.ChecksumText = outcome.Value
 	if stored.Guest != nil { // only the results are compared, not the receiver's fields
 		stored.Guest = nil
-		outcome.Comparable = stored.text()
+		outcome.ChecksumText = stored.text()
 	}
 	return outcome
 }

@@ -95,7 +95,7 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil
 	}
 	call := replay.CallOf(ctx)
-	require.NoError(r.t, call.Begin(ctx, true))
+	require.NoError(r.t, call.BeginChange(ctx, true))
 	switch {
 	case preview.Of(ctx) != nil:
 		preview.Skip(ctx, preview.Effect{})
@@ -149,7 +149,7 @@ func (r reopenedSteps) End(ctx context.Context, name string, result lua.Value) e
 	if preview.Of(ctx) != nil {
 		return nil
 	}
-	completed := replay.Batch{Entries: []replay.Entry{{Kind: replay.Completed, Scope: name}}}
+	completed := replay.Batch{Entries: []replay.Entry{{Kind: replay.StepCompleted, Scope: name}}}
 	return errors.Join(r.write(ctx, completed), r.steps.End(ctx, name, result))
 }
 
@@ -197,7 +197,7 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 		if root.HasBegun() {
 			require.NoError(r.t, replay.RecordAnswers(ctx, cfg, trial))
 		}
-		r.journal = append(r.journal, replay.Entry{Kind: replay.Ended})
+		r.journal = append(r.journal, replay.Entry{Kind: replay.RunFailed})
 	}
 	return result.Values, err
 }

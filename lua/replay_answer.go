@@ -34,10 +34,10 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 	}
 	text := stored.text()
 	answer := s.answerFromStored(l, args, text)
-	answer.Comparable = text
+	answer.ChecksumText = text
 	// A command's exit status is an answer. Any other failure, such as a lost connection, says nothing about the host.
 	_, exited := errors.AsType[*exitError](failure)
-	answer.Unavailable = failure != nil && !exited
+	answer.DoNotRecord = failure != nil && !exited
 	return answer
 }
 
@@ -55,10 +55,10 @@ func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a 
 		return a
 	}
 	a.Value = stored.textWithStrings(func(text string) string { return text }) // encoded in the same way as the variants
-	a.Blank = stored.textWithStrings(func(string) string { return "0" })
-	a.Extended = stored.textWithStrings(func(text string) string { return text + "1" })
+	a.WithOtherText = stored.textWithStrings(func(string) string { return "0" })
+	a.WithLongerText = stored.textWithStrings(func(text string) string { return text + "1" })
 	if len(stored.Values) == 1 {
-		a.Whole, _ = stored.Values[0].(string) // only a result that is a single string has this
+		a.SingleString, _ = stored.Values[0].(string) // only a result that is a single string has this
 	}
 	a.Failed = stored.Error != ""
 	// The strings are also checked one by one, because their encoding in JSON can hide a secret.

@@ -19,22 +19,22 @@ import (
 // the module of a task. stored is the JSON of the recorded result.
 func (s *session) describeCall(l *lua.LState, name string, args []Value, stored string) replay.Description {
 	d := replay.Description{
-		Function:  name,
-		Work:      workLabel(name, args),
-		Reads:     readSubject(name, args, nil),
-		First:     s.answerFromStored(l, args, stored),
-		Arguments: callTexts(name, args),
-		Volatile:  isVolatile(name, args),
+		Function:    name,
+		Label:       workLabel(name, args),
+		Reads:       readSubject(name, args, nil),
+		FirstAnswer: s.answerFromStored(l, args, stored),
+		Arguments:   callTexts(name, args),
+		Volatile:    isVolatile(name, args),
 	}
 	d.Machine, d.Host = s.machineOfCall(name, args)
 	isCommandTask := name == "task" && slices.Contains([]string{"command", "script"}, Show(args[0]))
-	d.Command = strings.HasSuffix(name, ":run") || isCommandTask
-	d.Unchecked = d.Command && optionsOf(args)["check"] == false // a bad exit status raises no error
+	d.IsCommand = strings.HasSuffix(name, ":run") || isCommandTask
+	d.Unchecked = d.IsCommand && optionsOf(args)["check"] == false // a bad exit status raises no error
 	// Proxmox VE answers this path from a cache, which shows a change only after a delay.
 	d.Cached = name == "cluster:api" && strings.Trim(fmt.Sprint(args[1]), "/") == "cluster/resources"
 	output := storedOutput(name, stored)
 	d.HasOutput = output != nil && (output["stdout"] != "" || output["stderr"] != "")
-	d.AsSuccess = storedAsSuccess(name, stored, output)
+	d.ResultIfSuccess = storedAsSuccess(name, stored, output)
 	return d
 }
 

@@ -24,7 +24,7 @@ func (r *recordedRun) writeConf(ctx context.Context, f lua.File) error {
 	if preview.Of(ctx) == nil {
 		r.conf = f.Content.Reveal()
 	}
-	return call.Begin(ctx, false)
+	return call.BeginChange(ctx, false)
 }
 
 func TestAStepThatStartsOverAsksAboutARepairedFile(t *testing.T) {
@@ -131,7 +131,7 @@ func TestACrashReplayAsksBeforeItOverwritesAFile(t *testing.T) {
 	const src = `h:run("show x") h:write("/conf", "v1") host("pve2"):run("die")`
 	for conf, want := range map[string]error{"v1": nil, "repaired": errDoubt} {
 		r := killedElsewhere(t, src)
-		first := slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.Change })
+		first := slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.ChangeDone })
 		r.journal[first].Value = "" // as for a secret output, so the later changes are repeated
 		r.conf = conf
 		_, err := r.process(src)
@@ -142,8 +142,8 @@ func TestACrashReplayAsksBeforeItOverwritesAFile(t *testing.T) {
 
 func TestStoredEntriesOfAReview(t *testing.T) {
 	r := killedElsewhere(t, `h:write("/conf", "v1") h:run("die")`)
-	r.addStoredEntry(replay.Change, `{"kind":"redo"}`)
-	r.addStoredEntry(replay.Change, `{"kind":"kept","value":"0d70377d53f7c195fb49acb263fabd31#1"}`)
+	r.addStoredEntry(replay.ChangeDone, `{"kind":"redo"}`)
+	r.addStoredEntry(replay.ChangeDone, `{"kind":"kept","value":"0d70377d53f7c195fb49acb263fabd31#1"}`)
 	r.conf = "repaired"
 	_, err := r.process(`h:write("/conf", "v1") h:run("die")`)
 	require.NoError(t, err)

@@ -22,7 +22,7 @@ func TestAResumeAnnouncesRepeatsThatItsDryRunCannotReach(t *testing.T) {
 	} {
 		src := `if h:run("show x").stdout == "yes" then ` + work + ` end h:run("die")`
 		r := killedElsewhere(t, src)
-		first := slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.Change })
+		first := slices.IndexFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.ChangeDone })
 		r.journal[first].Value = "" // This is how a secret output is recorded.
 		_, err := r.process(src)
 		require.NoError(t, err, work)

@@ -216,7 +216,7 @@ func TestContinueKeepsASavedValueWithoutAnAnswerFromTheStop(t *testing.T) {
 		src := resumeHelpers + `local v = get("x") run("clear x") run("need ready") ` + use
 		r := newRecordedRun(t, "x")
 		_, _ = r.process(src)
-		r.journal = slices.DeleteFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.AtStop })
+		r.journal = slices.DeleteFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.AnswerAtStop })
 		r.flags["ready"] = true
 		_, err := r.process(src)
 		require.ErrorIs(t, err, errDoubt)

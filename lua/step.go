@@ -49,7 +49,7 @@ func stepBuiltin(env Environment) builtin {
 		switch {
 		case completed:
 			results = s.repeatStep(l, name, f, recordedResult)
-		case outer != nil && outer.IsRerun():
+		case outer != nil && outer.InCompletedStep():
 			s.raiseDiverged(l) // the enclosing step was completed without this one
 		default:
 			results = s.runStep(l, name, f)

@@ -28,7 +28,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	if recordsCalls := s.root != nil; !recordsCalls {
 		return s.restoreResults(l, name, stepResults{plain: plain})
 	}
-	scope := s.scopeOf(l).Rerun(s.scopeName(name)) // only opens the step's record
+	scope := s.scopeOf(l).ReplayStep(s.scopeName(name)) // only opens the step's record
 	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
 	results, replayed := s.replayFunction(l, name, scope, f)
 	if !replayed {
@@ -61,7 +61,7 @@ func (s *session) handleFailedReplay(
 		s.restoreGuestFields(l, scope, change.guests)
 		return s.useRecordedStepResults(l, name, recorded)
 	}
-	if reopened := scope.Reopen(); !reopened { // some work would be done twice
+	if reopened := scope.TryRestartStep(); !reopened { // some work would be done twice
 		s.failStepResume(l, fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues))
 	}
 	scope.Warn(differs + ", so it runs again")

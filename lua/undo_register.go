@@ -149,7 +149,7 @@ func (s *session) registerUndo(l *lua.LState, u Undo, name string, args []Value)
 			if err := scope.NoteUndo(ctx, u.ID); err != nil {
 				return nil, err
 			}
-			ctx = scope.Unrecorded(texts).In(ctx) // identifies the call for the approval
+			ctx = scope.NewUnrecordedCall(texts).In(ctx) // identifies the call for the approval
 		}
 		return nil, s.environment().Undos.Register(within(ctx, step), u)
 	})

@@ -21,7 +21,7 @@ import (
 
 // runbooksInheritingPolicies are the built-in runbooks that inherit the upgrade's guest policies. replace_node does not: a guest that
 // stays on its node would be lost.
-var runbooksInheritingPolicies = []string{"maintenance", rollbacks.Runbook, "rolling_reboot", "rolling_restart", "major_upgrade"}
+var runbooksInheritingPolicies = []string{"maintenance", rollbacks.RunbookName, "rolling_reboot", "rolling_restart", "major_upgrade"}
 
 // inheritPolicies fills the gaps in values, the arguments given to a runbook, with the upgrade's values. declared lists
 // the arguments that the runbook accepts. A note in the plan says where each policy comes from.
@@ -63,13 +63,13 @@ func isGuestPolicyArgument(name string) bool { return stock.Inherited.Includes(n
 // inheritedBy returns the arguments that a built-in runbook inherits from the defaults block of rolling_upgrade.
 func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 	inherited := map[string]given{}
-	for name, g := range d[rollbacks.Upgrade] {
+	for name, g := range d[rollbacks.UpgradeRunbook] {
 		policy := slices.Contains(runbooksInheritingPolicies, runbook) && isGuestPolicyArgument(name)
 		// After a failed upgrade, pxrun suggests a rollback command. The rollback inherits further arguments, including the
 		// upgrade's overrides of safety checks, because pxrun would otherwise refuse that command.
-		neededByRollback := runbook == rollbacks.Runbook && stock.Advised.Includes(name)
+		neededByRollback := runbook == rollbacks.RunbookName && stock.Advised.Includes(name)
 		if policy || neededByRollback {
-			g.from = fmt.Sprintf("defaults %q", rollbacks.Upgrade)
+			g.from = fmt.Sprintf("defaults %q", rollbacks.UpgradeRunbook)
 			inherited[name] = g
 		}
 	}
@@ -79,7 +79,7 @@ func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 // scheduledPolicies are the guest policies of a cluster's upgrade schedules, if all that set any agree. They are taken
 // as a whole, since one argument may hold the exceptions to another.
 func (l *loader) scheduledPolicies(c *clusterDecl) (policies map[string]given, agreed bool) {
-	if _, redefinedBySite := l.decls.runbooks.get(rollbacks.Upgrade); redefinedBySite || c == nil {
+	if _, redefinedBySite := l.decls.runbooks.get(rollbacks.UpgradeRunbook); redefinedBySite || c == nil {
 		return nil, true
 	}
 	var all []map[string]given
@@ -124,7 +124,7 @@ func (l *loader) clustersUpgradedBySchedule(content *hcl.BodyContent) []string {
 	if attr := content.Attributes["runbook"]; attr != nil {
 		s.Runbook = l.nameReference(attr.Expr, "runbook", stockNames(), "")
 	}
-	if s.Runbook != rollbacks.Upgrade {
+	if s.Runbook != rollbacks.UpgradeRunbook {
 		return nil
 	}
 	schedules := scheduleLoader{loader: l}

@@ -23,9 +23,9 @@ import (
 // attachRollback sets r.RollbackFlags for the suggested command, and r.Rollback for an automatic rollback. b and
 // content are the HCL source of the rolling block r.
 func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
-	automatic := r.OnHostFailure == rollbacks.Runbook
+	automatic := r.OnHostFailure == rollbacks.RunbookName
 	runbook := bu.hooksOf // the runbook that contains the block
-	isBuiltInUpgrade := runbook == rollbacks.Upgrade && bu.l.isBuiltIn(b.DefRange.Filename)
+	isBuiltInUpgrade := runbook == rollbacks.UpgradeRunbook && bu.l.isBuiltIn(b.DefRange.Filename)
 	if !isBuiltInUpgrade {
 		if automatic {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
@@ -34,7 +34,7 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 		}
 		return
 	}
-	if own, hides := bu.l.decls.runbooks.get(rollbacks.Runbook); hides {
+	if own, hides := bu.l.decls.runbooks.get(rollbacks.RunbookName); hides {
 		bu.l.report(diag.Warning("The built-in rollback is hidden", `When an upgrade suggests "`+rollbacks.Command+
 			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`, own.LabelRanges[0]))
 	}
@@ -61,20 +61,20 @@ func (bu *builder) buildRollbackSteps(r *engine.Rolling, b *hcl.Block, given map
 			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
 		}
 	}
-	called, _ := bu.l.stockRunbook(rollbacks.Runbook)
+	called, _ := bu.l.stockRunbook(rollbacks.RunbookName)
 	caller := *bu
 	caller.info = &RunbookInfo{} // the rollback's tasks cannot be selected
 	caller.calls = nil           // so that refusals suggest overrides as --arg flags
 	caller.noDefaults = true     // the rollback gets the upgrade's arguments instead
 	r.Rollback, _ = caller.expand(called, &hcl.Block{
-		Type: "task", Labels: []string{rollbacks.Runbook, rollbacks.Runbook}, Body: &hclsyntax.Body{Attributes: attributes},
+		Type: "task", Labels: []string{rollbacks.RunbookName, rollbacks.RunbookName}, Body: &hclsyntax.Body{Attributes: attributes},
 		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
 	}, position{})
-	bu.checks = caller.checks               // keep the deferred checks that the copy has added
-	delete(bu.env.tasks, rollbacks.Runbook) // the rollback is not a step, and has no result
+	bu.checks = caller.checks                   // keep the deferred checks that the copy has added
+	delete(bu.env.tasks, rollbacks.RunbookName) // the rollback is not a step, and has no result
 }
 
-var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(rollbacks.Runbook) })
+var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(rollbacks.RunbookName) })
 
 // givenForRollback are the upgrade's arguments that differ from the rollback's defaults.
 func (bu *builder) givenForRollback() map[string]cty.Value {

@@ -105,7 +105,7 @@ func (bu *builder) control(a attributes, r *engine.Rolling) {
 	r.Pause = engine.Pause(pause)
 	a.duration("pause_timeout", &r.PauseLimit)
 	a.duration("stop_after", &r.StopAfter)
-	a.oneOf("on_node_failure", &failure, string(engine.StopBlock), string(engine.SkipHost), rollbacks.Runbook)
+	a.oneOf("on_node_failure", &failure, string(engine.StopBlock), string(engine.SkipHost), rollbacks.RunbookName)
 	r.OnHostFailure = engine.OnHostFailure(failure)
 	if v, at, ok := a.value("window"); ok {
 		hours, diags := hoursOf(v, at)

@@ -89,7 +89,7 @@ func (w *sourceWalk) addScheduledPolicies(cluster string) {
 	const name = "the arguments of the upgrade schedules"
 	var arguments []string
 	for _, s := range w.d.Schedules {
-		if s.Cluster == cluster && s.Runbook == rollbacks.Upgrade {
+		if s.Cluster == cluster && s.Runbook == rollbacks.UpgradeRunbook {
 			arguments = append(arguments, s.Arguments...)
 		}
 	}

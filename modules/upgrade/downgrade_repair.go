@@ -88,7 +88,7 @@ func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since 
 // warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
 // for the rollback.
 func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
-	if !rollbacks.In(t) || rollbacks.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
+	if !rollbacks.IsRollback(t) || rollbacks.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
 		return
 	}
 	var nodes []string

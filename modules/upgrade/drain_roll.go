@@ -49,7 +49,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if err != nil {
 		return module.Course{}, err
 	}
-	if rollbacks.Tolerates(t).UntriedVersions { // the old versions need no trial
+	if rollbacks.Tolerates(t).NoVersionTest { // the old versions need no trial
 		w.prioritizeBrokenCephNodes(&s, nodesAwaitingRollback(t, r))
 	} else if s.Soak, err = w.readSoak(ctx, t, r, s.Nodes); err != nil {
 		return module.Course{}, err

@@ -27,7 +27,7 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	}
 	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
-	if ahead.Packages && rollbacks.Tolerates(t).UntriedVersions { // a rollback returns to a kernel that has already run
+	if ahead.Packages && rollbacks.Tolerates(t).NoVersionTest { // a rollback returns to a kernel that has already run
 		ahead.Drivers = true
 		ahead.Unsure = false
 	}

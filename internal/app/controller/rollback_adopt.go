@@ -39,7 +39,7 @@ func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
 }
 
 func (s *session) isRollback() bool {
-	return s.book.Name == rollbacks.Runbook && runbookInfo(s.doc, rollbacks.Runbook).BuiltIn && s.book.Cluster != nil
+	return s.book.Name == rollbacks.RunbookName && runbookInfo(s.doc, rollbacks.RunbookName).BuiltIn && s.book.Cluster != nil
 }
 
 // narrowsRollback reports whether an argument limits a rollback to a part of the update.

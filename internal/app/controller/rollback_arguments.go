@@ -23,7 +23,7 @@ import (
 // guest policies and its overrides.
 func RollbackArguments(upgrade *journal.Record) []string {
 	given := suggestedArguments(upgrade)
-	if upgrade.Runbook == rollbacks.Upgrade { // the arguments of another runbook may mean something else
+	if upgrade.Runbook == rollbacks.UpgradeRunbook { // the arguments of another runbook may mean something else
 		given = append(given, upgrade.Arguments...)
 	}
 	byName := map[string]string{}

@@ -87,16 +87,16 @@ func (s *session) namedUpgrade() (word string) {
 
 // policiesOf returns the guest policies of an upgrade that neither the request nor the site sets for the rollback.
 func (s *session) policiesOf(upgrade *journal.Record) []string {
-	if upgrade == nil || upgrade.Runbook != rollbacks.Upgrade { // the arguments of another runbook may mean something else
+	if upgrade == nil || upgrade.Runbook != rollbacks.UpgradeRunbook { // the arguments of another runbook may mean something else
 		return nil
 	}
-	setForCluster, _ := s.doc.ClusterDefaults(rollbacks.Runbook, upgrade.Cluster)
+	setForCluster, _ := s.doc.ClusterDefaults(rollbacks.RunbookName, upgrade.Cluster)
 	setByRequest := lists.Map(s.req.Arguments, assignedName)
 	return lists.Filter(upgrade.Arguments, func(argument string) bool {
 		name := assignedName(argument)
 		isPolicy := stock.Inherited.Includes(name)
 		overridden := slices.Contains(setByRequest, name) || slices.Contains(setForCluster, name)
-		return isPolicy && !overridden && !s.doc.SetsDefault(rollbacks.Runbook, name)
+		return isPolicy && !overridden && !s.doc.SetsDefault(rollbacks.RunbookName, name)
 	})
 }
 
@@ -106,7 +106,7 @@ func (s *session) policiesOf(upgrade *journal.Record) []string {
 func (c *Controller) RehearsedPolicies(ctx context.Context, doc *runbooks.Document, r Request, last string) []string {
 	s := &session{c: c, doc: doc, req: r}
 	id := cmp.Or(s.namedUpgrade(), last)
-	if r.Runbook != rollbacks.Runbook || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
+	if r.Runbook != rollbacks.RunbookName || !runbookInfo(doc, r.Runbook).BuiltIn || id == "" {
 		return nil
 	}
 	upgrade, err := c.fetchUpgradeRecord(ctx, r, id)

@@ -32,11 +32,11 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 			return err
 		}
 		approved = true
-		return call.Begin(ctx, runsCommands(p))
+		return call.BeginChange(ctx, runsCommands(p))
 	}
 	result, err := s.series.Do(ctx, steps, beforeChanges)
 	if s.previews && result.Changed { // a preview does not call beforeChanges
-		_ = call.Begin(ctx, false) // it writes no journal, so this cannot fail
+		_ = call.BeginChange(ctx, false) // it writes no journal, so this cannot fail
 	}
 	if err != nil {
 		call.Fail()

@@ -36,8 +36,8 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 	call := replay.CallOf(ctx)           // the entry in the log that a resume replays; Begin marks it as a change
 	const imperative = true              // like a command, the action cannot tell whether it is needed
 	if !a.Kind.Informs() && s.previews { // a preview never calls beforeSending, so the call is marked here
-		s.noteCall(ctx, call, path)     // lets the run match this call with its approved task
-		_ = call.Begin(ctx, imperative) // cannot fail, since a preview writes no journal
+		s.noteCall(ctx, call, path)           // lets the run match this call with its approved task
+		_ = call.BeginChange(ctx, imperative) // cannot fail, since a preview writes no journal
 	}
 	beforeSending := func(ctx context.Context, p *engine.Plan) error {
 		if err := s.approveSending(ctx, a, p); err != nil {
@@ -47,7 +47,7 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 			}
 			return err
 		}
-		if err := call.Begin(ctx, imperative); err != nil {
+		if err := call.BeginChange(ctx, imperative); err != nil {
 			return err
 		}
 		// No other machine takes over `pxrun run FILE.lua`, and a repeated report or message does no harm.

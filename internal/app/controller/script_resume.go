@@ -94,7 +94,7 @@ func (s *scriptRun) trySteps(ctx context.Context, steps []engine.Step) (result e
 	if result.Changed {
 		s.changed.Add(1)
 		const imperative = false
-		_ = call.Begin(ctx, imperative) // marks the call as a change; cannot fail, since a trial writes no journal
+		_ = call.BeginChange(ctx, imperative) // marks the call as a change; cannot fail, since a trial writes no journal
 	}
 	return result, err
 }

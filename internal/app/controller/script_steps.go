@@ -31,7 +31,7 @@ func (k *scriptSteps) Begin(ctx context.Context, name string) (lua.Value, bool, 
 	scope := replay.Of(ctx)
 	result, over := s.completedStep(scope, name)
 	switch {
-	case s.previews || (scope != nil && scope.IsRerun()):
+	case s.previews || (scope != nil && scope.InCompletedStep()):
 		return result, over, nil
 	case over:
 		return result, true, s.bus.Emit(ctx, "", "", event.StageDone{Stage: name, Result: result, Before: true})

@@ -58,7 +58,7 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
 	}
 	if call := replay.CallOf(ctx); call.IsProbe() {
-		call.SetSources(s.identities.Of(decoded, t.Sensitive))
+		call.SetSourceDigest(s.identities.Of(decoded, t.Sensitive))
 	}
 	t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return decoded, nil, nil }
 	result, err := s.do(ctx, t)

@@ -139,7 +139,7 @@ func (v *planView) idle(b engine.BlockPlan) {
 	var reasons folded[string]
 	for _, host := range slices.Sorted(maps.Keys(b.Idle)) {
 		reason := b.Idle[host]
-		if v.plan.Runbook == rollbacks.Runbook && reason == "nothing to do" { // it never got the update, or is already rolled back
+		if v.plan.Runbook == rollbacks.RunbookName && reason == "nothing to do" { // it never got the update, or is already rolled back
 			reason = "the update is not installed there"
 		}
 		reasons.add(reason, host)

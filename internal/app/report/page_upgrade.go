@@ -136,16 +136,16 @@ func isIncident(r *module.Refusal) bool { return r.Code == reasons.Incident }
 
 // wayToResume accepts the run's incidents, since those stay open after their cause is fixed.
 // It is empty if the page has that command elsewhere.
-func (p *Page) wayToResume() rollbacks.Way {
+func (p *Page) wayToResume() rollbacks.Suggestion {
 	if p.HasIncident() && p.Remedy != nil && p.Remedy.Command != "" {
 		offers := p.Remedy.Offers()
 		if p.showsRemedy || len(offers) == 0 {
-			return rollbacks.Way{}
+			return rollbacks.Suggestion{}
 		}
 		risks := lists.Map(offers[len(offers)-1].Risks, func(risk string) string { return "Risk of " + risk + " " })
-		return rollbacks.Way{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
+		return rollbacks.Suggestion{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
 	}
-	return rollbacks.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
+	return rollbacks.Suggestion{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
 }
 
 func (p *Page) incidents() module.Refusals {
@@ -159,12 +159,12 @@ func (p *Page) isBadNight() bool {
 		return false
 	case len(p.Rollbacks) > 0, p.HasIncident():
 		return true
-	case p.Runbook == rollbacks.Runbook:
+	case p.Runbook == rollbacks.RunbookName:
 		return len(p.Nodes) > 0
 	case p.well(), p.Status == event.Deferred:
 		return false
 	}
-	return len(p.Nodes) > 0 && (len(p.update.Installs) > 0 || p.Runbook == rollbacks.Upgrade)
+	return len(p.Nodes) > 0 && (len(p.update.Installs) > 0 || p.Runbook == rollbacks.UpgradeRunbook)
 }
 
 // upgradeVerdict says in one sentence what happened and where the cluster stands.
@@ -188,7 +188,7 @@ func (p *Page) upgradeVerdict() string {
 
 func (p *Page) whatHappened() string {
 	subject := "The upgrade"
-	if p.Runbook == rollbacks.Runbook {
+	if p.Runbook == rollbacks.RunbookName {
 		subject = "The rollback"
 	}
 	switch {
@@ -266,7 +266,7 @@ func (p *Page) standing(n nodestate.Node) string {
 		return "not responding"
 	case n.State == nodestate.Unknown:
 		return "in an unknown state"
-	case n.State == nodestate.InService && !installed && p.Runbook != rollbacks.Runbook:
+	case n.State == nodestate.InService && !installed && p.Runbook != rollbacks.RunbookName:
 		state = "unchanged"
 	case n.State == nodestate.InService:
 		return state

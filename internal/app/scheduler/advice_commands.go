@@ -30,10 +30,10 @@ func (s *Scheduler) applyCommand(sch schedule.Schedule, clusters ...string) stri
 
 // rollbackCommand returns the command that rolls back a schedule's last upgrade, with the same guest policies.
 func (s *Scheduler) rollbackCommand(sch schedule.Schedule) string {
-	words := []string{"apply", rollbacks.Runbook, "--cluster", shellescape.Quote(sch.Cluster)}
+	words := []string{"apply", rollbacks.RunbookName, "--cluster", shellescape.Quote(sch.Cluster)}
 	for _, a := range s.Request(sch).Arguments {
 		name, _, _ := strings.Cut(a, "=")
-		isGuestPolicy := sch.Runbook == rollbacks.Upgrade && stock.Advised.Includes(name)
+		isGuestPolicy := sch.Runbook == rollbacks.UpgradeRunbook && stock.Advised.Includes(name)
 		if isGuestPolicy {
 			words = append(words, "--arg", shellescape.Quote(a))
 		}

@@ -21,7 +21,7 @@ func PolicyOf(t module.Target) (policy checks.Policy) {
 	if informed, ok := t.(Informed); ok {
 		policy = informed.AcceptPolicy()
 	}
-	if rollbacks.In(t) {
+	if rollbacks.IsRollback(t) {
 		return policy.ForRollback()
 	}
 	return policy

@@ -13,22 +13,22 @@ import "strings"
 // among them. An entry's On is the Subject that it reads or changes, and its Scope is the part of the script that made
 // the call.
 
-// isAltered reports whether the run has begun a change, after a read, that may alter its answer.
-func (p *past) isAltered(read *pastCall) bool {
+// runMayHaveOverwritten reports whether the run has begun a change, after a read, that may alter its answer.
+func (p *past) runMayHaveOverwritten(read *pastCall) bool {
 	for subject, last := range p.lastChange {
-		if last > read.position && subject.alters(read.On) {
+		if last > read.position && subject.mayAlter(read.Subject) {
 			return true
 		}
 	}
 	return false
 }
 
-// keepsAnswer reports whether a read returns its recorded result even though the code around it starts over.
-func (p *past) keepsAnswer(read *pastCall) bool {
-	if read.Kind != Read || read.afresh { // afresh: a resume has decided to read the data again in any case
+// mustPreserveAnswer reports whether a read returns its recorded result even though the code around it starts over.
+func (p *past) mustPreserveAnswer(read *pastCall) bool {
+	if read.Kind != Read || read.mustReadAgain { // afresh: a resume has decided to read the data again in any case
 		return false
 	}
-	return p.isAltered(read) && !p.repeatsEarlierPoll(read)
+	return p.runMayHaveOverwritten(read) && !p.repeatsEarlierPoll(read)
 }
 
 // isSameCallAs reports whether the entry has the scope, the function and the arguments of c. A key is "DIGEST#COUNT".
@@ -36,9 +36,9 @@ func (e Entry) isSameCallAs(c *pastCall) bool {
 	return e.Scope == c.Scope && strings.HasPrefix(e.Key, c.address().digest()+"#")
 }
 
-// isRepeatedLater reports whether a read is an early round of a polling loop. The same call must follow in its scope,
+// isPolledAgain reports whether a read is an early round of a polling loop. The same call must follow in its scope,
 // either as the very next read or after a sleep. A resume expects only the last round's result to be still true.
-func (p *past) isRepeatedLater(read *pastCall) bool {
+func (p *past) isPolledAgain(read *pastCall) bool {
 	isNextRead, paused := true, false
 	for _, e := range p.entries[read.position+1:] {
 		if e.Scope != read.Scope || e.Kind != Read {
@@ -48,7 +48,7 @@ func (p *past) isRepeatedLater(read *pastCall) bool {
 			return isNextRead || paused
 		}
 		isNextRead = false
-		paused = paused || e.isPause()
+		paused = paused || e.isSleep()
 	}
 	return false
 }
@@ -57,24 +57,24 @@ func (p *past) isRepeatedLater(read *pastCall) bool {
 // because a mistake would lose an original value: there must be a sleep since the same call, and no change.
 func (p *past) repeatsEarlierPoll(read *pastCall) bool {
 	paused := false
-	for i := read.position - 1; i >= 0 && p.entries[i].Kind != Change; i-- {
+	for i := read.position - 1; i >= 0 && p.entries[i].Kind != ChangeDone; i-- {
 		e := p.entries[i]
 		if paused && e.isSameCallAs(read) {
 			return true
 		}
-		paused = paused || e.isPause()
+		paused = paused || e.isSleep()
 	}
 	return false
 }
 
-// isPause reports whether the entry is a read without a Subject, which is how a sleep is recorded.
-func (e Entry) isPause() bool { return e.Kind == Read && e.On == "" }
+// isSleep reports whether the entry is a read without a Subject, which is how a sleep is recorded.
+func (e Entry) isSleep() bool { return e.Kind == Read && e.Subject == "" }
 
 // followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {
-	hasSubject := read.On != "" // otherwise no change can affect it
+	hasSubject := read.Subject != "" // otherwise no change can affect it
 	for _, e := range p.entries[:read.position] {
-		if e.Kind == Change && !e.isMessage() && hasSubject {
+		if e.Kind == ChangeDone && !e.isMessage() && hasSubject {
 			return true
 		}
 	}

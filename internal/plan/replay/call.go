@@ -21,7 +21,7 @@ type Call struct {
 	Digest string
 	// Changes is what the call may change.
 	Changes Subject
-	probe   bool   // see Probe
+	isProbe bool   // see Probe
 	visit   *visit // nil outside a dry run
 	key     string // becomes Entry.Key
 	isFirst bool   // no earlier call of the scope has the same Digest
@@ -30,14 +30,14 @@ type Call struct {
 
 	// The other fields are guarded by the log's mutex.
 
-	tasks  []string // see AddTask
-	begun  bool     // Begin has nothing more to write
-	failed bool     // see Fail
+	tasks      []string // see AddTask
+	begun      bool     // Begin has nothing more to write
+	taskFailed bool     // see Fail
 	// outcomeOf converts the argument of Report to an Outcome. reported means that this outcome is in the journal.
-	outcomeOf func(result any) Outcome
-	reported  bool
-	// heldReads are the reads that are written only if the call succeeds.
-	heldReads []pendingEntry
+	outcomeOf      func(result any) Outcome
+	outcomeWritten bool
+	// conditions are the reads that are written only if the call succeeds.
+	conditions []pendingEntry
 }
 
 type callKey struct{}
@@ -51,8 +51,8 @@ func CallOf(ctx context.Context) *Call {
 	return c
 }
 
-// Start begins a call. texts are the function's name and its arguments.
-func (s *Scope) Start(texts []string) *Call {
+// NewCall begins a call. texts are the function's name and its arguments.
+func (s *Scope) NewCall(texts []string) *Call {
 	c := &Call{scope: s, Digest: s.digest(texts)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,8 +60,8 @@ func (s *Scope) Start(texts []string) *Call {
 	return c
 }
 
-// Unrecorded begins a call that is never replayed. The Call only provides the digest for the approval.
-func (s *Scope) Unrecorded(texts []string) *Call {
+// NewUnrecordedCall begins a call that is never replayed. The Call only provides the digest for the approval.
+func (s *Scope) NewUnrecordedCall(texts []string) *Call {
 	return &Call{scope: s, Digest: s.digest(texts), begun: true}
 }
 
@@ -85,9 +85,9 @@ func (c *Call) AddTask(stem string) {
 	c.tasks = append(c.tasks, stem)
 }
 
-// Begin must be called before a change. It writes the script's reads so far to the journal. raw means that the change
+// BeginChange must be called before a change. It writes the script's reads so far to the journal. raw means that the change
 // is a command or a request, which cannot itself tell whether it is needed.
-func (c *Call) Begin(ctx context.Context, raw bool) error {
+func (c *Call) BeginChange(ctx context.Context, raw bool) error {
 	if c == nil {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 	}
 	c.begun = true
 	if c.visit != nil {
-		c.visit.changes = true
+		c.visit.wouldChange = true
 	}
 	if raw {
 		c.holdBackConditions()
@@ -109,10 +109,10 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 	for scope := s; scope != nil; scope = scope.outer {
 		if scope.caller != nil && !scope.caller.begun {
 			scope.caller.begun = true
-			entries = append(entries, pendingEntry{Entry: scope.caller.entry(Begun, "")})
+			entries = append(entries, pendingEntry{Entry: scope.caller.entry(ChangeBegun, "")})
 		}
 	}
-	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(Begun, "")}))
+	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(ChangeBegun, "")}))
 }
 
 // holdBackConditions moves the reads that may be the condition of a command, as in "if the user is missing, add it",
@@ -121,15 +121,15 @@ func (c *Call) Begin(ctx context.Context, raw bool) error {
 func (c *Call) holdBackConditions() {
 	s := c.scope
 	isCondition := func(e pendingEntry) bool {
-		return e.mayBeCondition && e.Scope == s.name && !c.Changes.alters(e.On)
+		return e.mayBeCondition && e.Scope == s.name && !c.Changes.mayAlter(e.Subject)
 	}
-	c.heldReads = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
+	c.conditions = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
 	s.pending = slices.DeleteFunc(s.pending, isCondition)
 }
 
-// releaseHeldReads makes the held reads pending again. Call it with mu held.
-func (c *Call) releaseHeldReads() {
-	for _, e := range c.heldReads {
+// bufferConditions makes the held reads pending again. Call it with mu held.
+func (c *Call) bufferConditions() {
+	for _, e := range c.conditions {
 		c.scope.addPending(e)
 	}
 }
@@ -141,10 +141,10 @@ func (c *Call) Fail() {
 	}
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.failed = true
+	c.taskFailed = true
 	c.scope.markFailed()
 }
 
 func (c *Call) entry(kind Kind, value string) Entry {
-	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, On: c.Changes}
+	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, Subject: c.Changes}
 }

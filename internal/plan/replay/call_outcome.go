@@ -15,12 +15,12 @@ import "context"
 type Outcome struct {
 	// Value has its results or its error; "" if they cannot be stored.
 	Value string
-	// Comparable is the text from which Entry.Checksum is made; "" if the results may be secret.
-	Comparable string
-	// Withheld is that text for results with a known secret. Only its checksum is stored, and only on the controller.
-	Withheld string
+	// ChecksumText is the text from which Entry.Checksum is made; "" if the results may be secret.
+	ChecksumText string
+	// SecretText is that text for results with a known secret. Only its checksum is stored, and only on the controller.
+	SecretText string
 	// Failed means that the call raised an error. Selects means that the call lists guests.
-	Failed, Selects bool
+	Failed, ListsGuests bool
 	// By default, the journal holds the results of changes but not of reads. Harmless allows a read's value in the
 	// journal, and Confidential keeps a change's value out of it.
 	Harmless, Confidential bool
@@ -38,20 +38,20 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	s := c.scope
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.reported || !s.Records() {
+	if c.outcomeWritten || !s.IsRecording() {
 		return nil // Report has already written the outcome, or the script is only being planned
 	}
-	taskFailed, raisedError := c.failed, o.Failed
+	taskFailed, raisedError := c.taskFailed, o.Failed
 	if taskFailed {
 		if raisedError { // otherwise a nested script has caught the failure
-			c.releaseHeldReads()
-			s.addPending(pendingEntry{Entry: c.entry(Failure, o.Value)})
+			c.bufferConditions()
+			s.addPending(pendingEntry{Entry: c.entry(TaskFailed, o.Value)})
 		}
 		return nil
 	}
 	madeChange := c.begun || c.ChangedBefore() // in this process, or in an earlier one
 	if madeChange && !raisedError {
-		return s.write(ctx, append(c.heldReads, pendingEntry{Entry: c.entry(Change, o.Value), private: o.Confidential}))
+		return s.write(ctx, append(c.conditions, pendingEntry{Entry: c.entry(ChangeDone, o.Value), private: o.Confidential}))
 	}
 	c.bufferRead(o)
 	return nil
@@ -60,25 +60,25 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 // bufferRead makes the result of a read pending. Call it with mu held.
 func (c *Call) bufferRead(o Outcome) {
 	s := c.scope
-	if isFirstGuestList := o.Selects && c.isFirst && !o.Failed; isFirstGuestList {
+	if isFirstGuestList := o.ListsGuests && c.isFirst && !o.Failed; isFirstGuestList {
 		// A Selection stays valid when its step starts over, because a resume must work on the same guests.
-		s.addPending(pendingEntry{Entry: c.readEntry(Selection, o)})
+		s.addPending(pendingEntry{Entry: c.readEntry(GuestSelection, o)})
 		return
 	}
-	c.releaseHeldReads()
+	c.bufferConditions()
 	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead(), mayBeCondition: !o.Harmless}
-	if hasSecret := o.Withheld != ""; hasSecret {
-		read.privateChecksum = s.checksumOf(o.Withheld)
+	if hasSecret := o.SecretText != ""; hasSecret {
+		read.privateChecksum = s.checksumOf(o.SecretText)
 	}
 	s.addPending(read)
 }
 
 func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	e := c.entry(kind, o.Value)
-	e.On = o.Read
+	e.Subject = o.Read
 	// Another controller will not have a private value, but can recognise it by the checksum.
-	if o.Comparable != "" && o.Read != "" && o.isPrivateRead() {
-		e.Checksum = c.scope.checksumOf(o.Comparable)
+	if o.ChecksumText != "" && o.Read != "" && o.isPrivateRead() {
+		e.Checksum = c.scope.checksumOf(o.ChecksumText)
 	}
 	return e
 }
@@ -93,11 +93,11 @@ func (c *Call) Expect(outcomeOf func(result any) Outcome) {
 // Report records the result of a successful command or request, before the journal marks its change as done. In the
 // other order, a kill between the two writes would make a resume repeat the call.
 func (c *Call) Report(ctx context.Context, result any) {
-	if c == nil || c.outcomeOf == nil || !c.scope.Records() {
+	if c == nil || c.outcomeOf == nil || !c.scope.IsRecording() {
 		return
 	}
 	err := c.End(ctx, c.outcomeOf(result))
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.reported = err == nil // End tries again
+	c.outcomeWritten = err == nil // End tries again
 }

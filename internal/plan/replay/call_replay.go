@@ -26,19 +26,19 @@ func (c *Call) Replay(line func() string) (string, error) {
 	if kept := s.past.keptFiles[c.fileWrite]; kept != nil && kept.keepsFile { // rule 1
 		return c.replayKeptFile(kept)
 	}
-	if recorded == nil || recorded.Kind == Begun { // rule 2
+	if recorded == nil || recorded.Kind == ChangeBegun { // rule 2
 		return mustExecute, nil
 	}
 	startsOver := s.isInWorkThatStartsOver(recorded)
-	onlyInspectsRecord := s.dryRun != nil && s.dryRun.replaysAll            // such a dry run ignores rule 3
-	if startsOver && !onlyInspectsRecord && !s.past.keepsAnswer(recorded) { // rule 3
+	onlyInspectsRecord := s.dryRun != nil && s.dryRun.replaysAll                   // such a dry run ignores rule 3
+	if startsOver && !onlyInspectsRecord && !s.past.mustPreserveAnswer(recorded) { // rule 3
 		return mustExecute, nil
 	}
 	value := s.valueOf(recorded.Entry)
 	if isLost := value == ""; isLost { // rule 4
 		return mustExecute, s.handleLostResult(recorded, line)
 	}
-	isFirstResult := !recorded.revised // no resume has replaced it with a newer one
+	isFirstResult := !recorded.answerReplaced // no resume has replaced it with a newer one
 	if startsOver && isFirstResult {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
 	}
@@ -49,18 +49,18 @@ func (c *Call) Replay(line func() string) (string, error) {
 // isInWorkThatStartsOver reports whether a failure, an undo or a resume has marked the call for repetition, or an earlier
 // change of its scope was made again. Call it with mu held.
 func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
-	inCompletedStep := s.IsRerun()
-	listsGuests := recorded.Kind == Selection // the repeated work must cover the same guests
+	inCompletedStep := s.InCompletedStep()
+	listsGuests := recorded.Kind == GuestSelection // the repeated work must cover the same guests
 	if inCompletedStep || listsGuests || s.isUnannouncedRepeat(recorded) {
 		return false
 	}
-	return recorded.mustRepeat || s.resultsOutdated
+	return recorded.invalidated || s.resultsOutdated
 }
 
 // isUnannouncedRepeat reports whether the plan has shown a change as skipped, and Reopen has let its step run again since.
 // Such a change stays finished. Call it with mu held.
 func (s *Scope) isUnannouncedRepeat(recorded *pastCall) bool {
-	return recorded.Kind == Change && s.redone[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
+	return recorded.Kind == ChangeDone && s.restartedSteps[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
 }
 
 var errUnannouncedRepeat = errors.New("the run cannot be resumed: this script line has finished, but would have to run again, " +
@@ -74,16 +74,16 @@ var ErrLost = errors.New("the run cannot be resumed: the run's own changes may h
 // handleLostResult prepares the execution of a call whose recorded result this controller lacks. It refuses a read that
 // might now return the run's own change instead of the original data.
 func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
-	if s.IsRerun() {
+	if s.InCompletedStep() {
 		return nil // the interpreter executes no call in a completed step, and abandons the rerun instead
 	}
 	if s.isUnannouncedRepeat(recorded) {
 		return errUnannouncedRepeat
 	}
-	if recorded.onlyReads() && !s.IsDryRun() && s.past.isAltered(recorded) {
+	if recorded.onlyReads() && !s.IsDryRun() && s.past.runMayHaveOverwritten(recorded) {
 		return ErrLost
 	}
-	if recorded.Kind == Change {
+	if recorded.Kind == ChangeDone {
 		s.resultsOutdated = true // the change is made again, so the scope's later results no longer hold
 	}
 	s.warnOnce(line() + " runs again, and may return a different result: its first result was secret, or is stored on another controller")
@@ -94,15 +94,15 @@ func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
 func (c *Call) noteReplayed(recorded *pastCall, line func() string) {
 	s := c.scope
 	c.tellDryRunOfReplay(recorded)
-	if recorded.revised && s.IsRerun() {
-		s.rerun.revised = true // the newer result may lead the completed step to other calls
+	if recorded.answerReplaced && s.InCompletedStep() {
+		s.stepReplay.gotNewAnswer = true // the newer result may lead the completed step to other calls
 	}
-	if recorded.Kind == Change {
-		s.markAdvanced() // a completed step can no longer start over without repeating this change
+	if recorded.Kind == ChangeDone {
+		s.forbidStepRestart() // a completed step can no longer start over without repeating this change
 	}
-	if recorded.Kind == Failure {
+	if recorded.Kind == TaskFailed {
 		s.markFailed()
-		s.failures = append(s.failures, line())
+		s.replayedFailures = append(s.replayedFailures, line())
 	}
 	s.skipTasks(recorded)
 }
@@ -111,7 +111,7 @@ func (c *Call) noteReplayed(recorded *pastCall, line func() string) {
 func (c *Call) tellDryRunOfReplay(recorded *pastCall) {
 	if c.visit != nil {
 		c.visit.replayed = true
-		c.visit.source = recorded
+		c.visit.record = recorded
 	}
 }
 
@@ -135,7 +135,7 @@ func (c *Call) FinishedBefore() bool {
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {
 	recorded := c.recordedCall()
-	return recorded != nil && (recorded.Kind == Begun || recorded.Kind == Change || recorded.Kind == Failure)
+	return recorded != nil && (recorded.Kind == ChangeBegun || recorded.Kind == ChangeDone || recorded.Kind == TaskFailed)
 }
 
 func (c *Call) recordedCall() *pastCall { return c.scope.past.calls[address{c.scope.name, c.key}] }

@@ -30,14 +30,14 @@ func (l *Log) recordedChecksum(e Entry) string {
 // now.
 func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 	// Data from a host stays on the controller. The mere fact that a declared state is in effect may enter the journal.
-	e := pendingEntry{Entry: c.decision(AtStop, now.Value), private: !isEffect(now.Value)}
+	e := pendingEntry{Entry: c.amendment(AnswerAtStop, now.Value), private: !isStateVerdict(now.Value)}
 	if now.Secret {
 		e.Value = ""
 	}
-	if now.Comparable == "" { // there is no text to make a checksum of
+	if now.ChecksumText == "" { // there is no text to make a checksum of
 		return e
 	}
-	checksum := r.log.checksumOf(now.Comparable)
+	checksum := r.log.checksumOf(now.ChecksumText)
 	firstWasPublic := c.Checksum != ""
 	mayBePublic := firstWasPublic && !now.Secret && !secret.InText(now.Text)
 	if mayBePublic {
@@ -46,10 +46,10 @@ func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 		e.privateChecksum = checksum
 	}
 	if first := r.log.recordedChecksum(c.Entry); first != "" {
-		e.Altered = first != checksum
+		e.DiffersFromFirst = first != checksum
 	} else {
 		// Without a checksum, the answers themselves are compared, if this controller has the first one.
-		e.Altered = r.firstAnswer(c) != "" && r.hasNewAnswer(c)
+		e.DiffersFromFirst = r.firstAnswer(c) != "" && r.hasNewAnswer(c)
 	}
 	return e
 }

@@ -24,7 +24,7 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 	s.clockReads++
 	s.mu.Unlock()
 	earlier := s.findEarlierReading(address{s.name, key}, index)
-	if inCompletedStep := s.IsRerun(); inCompletedStep && !earlier.inJournal {
+	if inCompletedStep := s.InCompletedStep(); inCompletedStep && !earlier.needsNoEntry {
 		return 0, false
 	}
 	s.mu.Lock()
@@ -35,10 +35,10 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 	} else {
 		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000 // rounded to milliseconds
 	}
-	if earlier.inJournal {
+	if earlier.needsNoEntry {
 		return seconds, true
 	}
-	if isPlan := !s.Records(); isPlan {
+	if isPlan := !s.IsRecording(); isPlan {
 		loop := s.countPlanReading(address{s.name, digest})
 		if loop.awaitsDeadline(incompletePlan) {
 			return seconds, true // the run must not reuse this reading
@@ -50,26 +50,26 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 
 // earlierReading is the time that an earlier pass has read.
 type earlierReading struct {
-	seconds   float64
-	found     bool
-	inJournal bool // it need not be recorded again
+	seconds      float64
+	found        bool
+	needsNoEntry bool // it need not be recorded again
 }
 
 // findEarlierReading tries the sources 1 to 3.
 func (s *Scope) findEarlierReading(at address, index int) (reading earlierReading) {
-	inCompletedStep := s.IsRerun()
+	inCompletedStep := s.InCompletedStep()
 	lineMayHaveChanged := s.cfg.Edited || inCompletedStep
 	atSamePlace, inOrder := s.past.calls[at], s.past.clocks[s.name]
 	var text string
 	switch {
 	case atSamePlace != nil:
 		text = atSamePlace.Value
-		reading.inJournal = true
+		reading.needsNoEntry = true
 	case lineMayHaveChanged && index < len(inOrder):
 		text = inOrder[index]
-		reading.inJournal = inCompletedStep // any other code records the reading again, under its new place
+		reading.needsNoEntry = inCompletedStep // any other code records the reading again, under its new place
 	default:
-		text = s.planned[at] // empty if the plan did not get here
+		text = s.approvedTimes[at] // empty if the plan did not get here
 	}
 	seconds, err := strconv.ParseFloat(text, 64)
 	reading.seconds = seconds

@@ -19,15 +19,15 @@ type Answer struct {
 	// Value is the stored form, and Text the form for people.
 	Value, Text    string
 	Failed, Secret bool
-	// Unavailable says that the answer is not kept at a stop, for example because the host could not be reached.
-	Unavailable bool
-	// Blank is Value with each string replaced, and Extended is Value with each string made longer. A dry run with
+	// DoNotRecord says that the answer is not kept at a stop, for example because the host could not be reached.
+	DoNotRecord bool
+	// WithOtherText is Value with each string replaced, and Extended is Value with each string made longer. A dry run with
 	// these variants shows which later calls depend on the text.
-	Blank, Extended string
-	// Whole is the answer if it is a single string, and otherwise "".
-	Whole string
-	// Comparable is the text from which a checksum is made. Only an answer that was just read from the host has it.
-	Comparable string
+	WithOtherText, WithLongerText string
+	// SingleString is the answer if it is a single string, and otherwise "".
+	SingleString string
+	// ChecksumText is the text from which a checksum is made. Only an answer that was just read from the host has it.
+	ChecksumText string
 }
 
 // The answers for a call that declares a state, such as the content of a file.
@@ -39,39 +39,39 @@ const (
 // Description has the facts about a call that the journal lacks.
 type Description struct {
 	// Function is the name of the Lua function. Work and Host describe the call in the plan of a resume.
-	Function, Work, Host string
+	Function, Label, Host string
 	// Machine is the host or guest that the call works on. Reads is "" for a call that is made for its effect.
 	Machine, Reads Subject
 	// Arguments are the texts from which the digest of the call is made.
 	Arguments []string
 	// fileWrite is set by Visit; see Call.SetFile.
 	fileWrite address
-	// First is the recorded result.
-	First Answer
-	// Command is true for a command, and Unchecked if its exit status raises no error.
-	Command, Unchecked, HasOutput bool
+	// FirstAnswer is the recorded result.
+	FirstAnswer Answer
+	// IsCommand is true for a command, and Unchecked if its exit status raises no error.
+	IsCommand, Unchecked, HasOutput bool
 	// Cached says that the answer comes from a cache, which shows a change only after cacheAge.
 	Cached bool
 	// Volatile says that the answer contains the time or random numbers.
 	Volatile bool
-	// AsSuccess is the recorded result with the exit status 0; "" unless the command had another status. For a missing
+	// ResultIfSuccess is the recorded result with the exit status 0; "" unless the command had another status. For a missing
 	// file, it is the result for an empty file.
-	AsSuccess string
+	ResultIfSuccess string
 }
 
 // findings is shared by all dry runs of one review. Only one dry run is active at a time, and the mutex of its log
 // guards the fields.
 type findings struct {
-	// described has each call that any dry run has reached.
-	described map[address]Description
+	// descriptions has each call that any dry run has reached.
+	descriptions map[address]Description
 	// outputUsed has the replayed commands whose output the script has read.
 	outputUsed map[address]bool
-	// present has the answers of the hosts, by the digest of the call. Each host is asked once.
-	present map[string]Answer
-	// sources has the present values for entries of the kind Sources, by the same digests.
-	sources map[string]string
-	// derived has the answers that hold for one call only.
-	derived map[address]Answer
+	// hostAnswers has the answers of the hosts, by the digest of the call. Each host is asked once.
+	hostAnswers map[string]Answer
+	// sourceDigests has the present values for entries of the kind Sources, by the same digests.
+	sourceDigests map[string]string
+	// adjustedAnswers has the answers that hold for one call only.
+	adjustedAnswers map[address]Answer
 	// needsAnswer has the recorded calls whose present answers are needed.
 	needsAnswer map[address]bool
 }
@@ -79,44 +79,44 @@ type findings struct {
 // visit is one call in a dry run.
 type visit struct {
 	address
-	replayed       bool // the call returned its recorded result
-	changes        bool // the call would make a change
-	inFinishedStep bool // the call is inside a step that an earlier process has completed
-	// source is the record that a replayed call has returned. A write to a file that the user chose to keep may have
+	replayed        bool // the call returned its recorded result
+	wouldChange     bool // the call would make a change
+	inCompletedStep bool // the call is inside a step that an earlier process has completed
+	// record is the record that a replayed call has returned. A write to a file that the user chose to keep may have
 	// new content, and then has no record at its own address.
-	source *pastCall
+	record *pastCall
 }
 
 // dryRun holds the settings and the results of one dry run.
 type dryRun struct {
 	*findings
 	// replaysAll replays every recorded call, including failures. atStop also ends the script after the last recorded call.
-	replaysAll, atStop bool
+	replaysAll, endsWithRecord bool
 
 	// visits has the calls in their order, and reached has the same calls by address.
 	visits  []*visit
 	reached map[address]*visit
-	// diverged has the completed steps that now make other calls.
-	diverged []string
-	repeats  map[string]int // counts the reads that were not replayed, by digest
-	err      error
-	// crashed says that the script has ended with a Lua runtime error.
-	crashed bool
+	// divergedSteps has the completed steps that now make other calls.
+	divergedSteps []string
+	repeats       map[string]int // counts the reads that were not replayed, by digest
+	err           error
+	// hitScriptBug says that the script has ended with a Lua runtime error.
+	hitScriptBug bool
 }
 
-// isEffect reports whether an answer only says whether a declared state is in effect, and so has no data from a host.
-func isEffect(value string) bool { return value == InEffect || value == NotInEffect }
+// isStateVerdict reports whether an answer only says whether a declared state is in effect, and so has no data from a host.
+func isStateVerdict(value string) bool { return value == InEffect || value == NotInEffect }
 
 func (a address) digest() string {
 	digest, _, _ := strings.Cut(a.key, "#")
 	return digest
 }
 
-// remainingWork lists the changes that the dry run would make, in an order that does not depend on the timing of
+// plannedChanges lists the changes that the dry run would make, in an order that does not depend on the timing of
 // parallel items.
-func (dry *dryRun) remainingWork() (changes []address) {
+func (dry *dryRun) plannedChanges() (changes []address) {
 	for _, v := range dry.visits {
-		if v.changes && dry.described[v.address].Machine != People {
+		if v.wouldChange && dry.descriptions[v.address].Machine != Notification {
 			changes = append(changes, v.address)
 		}
 	}
@@ -128,7 +128,7 @@ func (dry *dryRun) visitsByScope() []*visit {
 	return slices.SortedStableFunc(slices.Values(dry.visits), func(a, b *visit) int { return strings.Compare(a.scope, b.scope) })
 }
 
-func (dry *dryRun) replays(c *pastCall) bool {
+func (dry *dryRun) reusesResultOf(c *pastCall) bool {
 	v := dry.reached[c.address()]
 	return v != nil && v.replayed
 }
@@ -143,7 +143,7 @@ func (dry *dryRun) getsFurther(other *dryRun) bool {
 	if !dry.failed() {
 		return true
 	}
-	doesMore := len(dry.visits) > len(other.visits) && len(dry.remainingWork()) > len(other.remainingWork())
+	doesMore := len(dry.visits) > len(other.visits) && len(dry.plannedChanges()) > len(other.plannedChanges())
 	if !doesMore {
 		return false
 	}

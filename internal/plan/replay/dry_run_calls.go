@@ -14,18 +14,18 @@ func (l *Log) IsDryRun() bool { return l.dryRun != nil }
 // Visit adds the call to its dry run, and reports whether the review needs the call's present answer.
 func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	dry, at := c.scope.dryRun, address{c.scope.name, c.key}
-	if _, known := dry.described[at]; !known { // only the thread that holds the interpreter uses this map
+	if _, known := dry.descriptions[at]; !known { // only the thread that holds the interpreter uses this map
 		d := describe()
 		d.fileWrite = c.fileWrite
-		dry.described[at] = d
+		dry.descriptions[at] = d
 	}
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.visit = &visit{address: at, inFinishedStep: c.scope.rerun != nil}
+	c.visit = &visit{address: at, inCompletedStep: c.scope.stepReplay != nil}
 	dry.visits = append(dry.visits, c.visit)
 	dry.reached[at] = c.visit
-	_, answered := dry.present[c.Digest]
-	_, hasOwn := dry.derived[at]
+	_, answered := dry.hostAnswers[c.Digest]
+	_, hasOwn := dry.adjustedAnswers[at]
 	return dry.needsAnswer[at] && !answered && !hasOwn
 }
 
@@ -37,16 +37,16 @@ func (c *Call) Recorded() (value string, changed bool) {
 	}
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	return c.scope.valueOf(was.Entry), was.Kind == Change
+	return c.scope.valueOf(was.Entry), was.Kind == ChangeDone
 }
 
 // Probe returns a call that fetches the present answer. Unlike other calls in a dry run, its tasks are really planned.
 func (c *Call) Probe() *Call {
-	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, probe: true}
+	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, isProbe: true}
 }
 
 // IsProbe reports whether Probe has made the call.
-func (c *Call) IsProbe() bool { return c != nil && c.probe }
+func (c *Call) IsProbe() bool { return c != nil && c.isProbe }
 
 // HasBegun reports whether the call has made or planned a change.
 func (c *Call) HasBegun() bool {
@@ -59,21 +59,21 @@ func (c *Call) HasBegun() bool {
 func (c *Call) SetAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.present[c.Digest] = a
+	c.scope.dryRun.hostAnswers[c.Digest] = a
 }
 
-// SetSources gives the review the identity of the task that a probe is for.
-func (c *Call) SetSources(identity string) {
+// SetSourceDigest gives the review the identity of the task that a probe is for.
+func (c *Call) SetSourceDigest(identity string) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.sources[c.Digest] = identity
+	c.scope.dryRun.sourceDigests[c.Digest] = identity
 }
 
-// SetOwnAnswer keeps an answer that was derived from the call's recorded result.
-func (c *Call) SetOwnAnswer(a Answer) {
+// SetAdjustedAnswer keeps an answer that was derived from the call's recorded result.
+func (c *Call) SetAdjustedAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.derived[c.visit.address] = a
+	c.scope.dryRun.adjustedAnswers[c.visit.address] = a
 }
 
 // ErrDryRunEnded ends a dry run that cannot show anything more.
@@ -91,13 +91,13 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	dry := c.scope.dryRun
 	dry.repeats[c.Digest]++
 	// A dry run with atStop only needs the recorded calls. In a parallel, other items may still have some.
-	beyondRecord := dry.atStop && c.recordedCall() == nil && !inParallel
+	beyondRecord := dry.endsWithRecord && c.recordedCall() == nil && !inParallel
 	seemsEndless := dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending
 	if beyondRecord || seemsEndless {
 		return "", ErrDryRunEnded
 	}
 	// InEffect and NotInEffect are only for the review. They are not results that a script could receive.
-	if value := dry.present[c.Digest].Value; !isEffect(value) {
+	if value := dry.hostAnswers[c.Digest].Value; !isStateVerdict(value) {
 		return value, nil
 	}
 	return "", nil

@@ -16,31 +16,31 @@ type Kind string
 const (
 	// Clock is a reading of the clock, and Selection the first list of guests that a scope has read with a filter. Both
 	// stay valid when their scope starts again.
-	Clock     Kind = "clock"
-	Selection Kind = "selection"
+	Clock          Kind = "clock"
+	GuestSelection Kind = "selection"
 	// Read is any other call that changed nothing.
 	Read Kind = "read"
-	// Begun says that a call is about to make a change, and Change has the results of that call.
-	Begun  Kind = "begun"
-	Change Kind = "change"
-	// Failure holds the error of a call whose task has failed. The error is replayed until an Ended entry follows.
-	Failure Kind = "failure"
-	// Step says that a step begins. Its Value is the scope around it.
-	Step Kind = "step"
-	// Result has what the function of a step has returned.
-	Result Kind = "result"
-	// Undo says that the script registers the undo with the ID in Key.
-	Undo Kind = "undo"
-	// Restart and Recheck both say that the scope has raised an error. With Recheck, a read or a failed task came just
+	// ChangeBegun says that a call is about to make a change, and Change has the results of that call.
+	ChangeBegun Kind = "begun"
+	ChangeDone  Kind = "change"
+	// TaskFailed holds the error of a call whose task has failed. The error is replayed until an Ended entry follows.
+	TaskFailed Kind = "failure"
+	// StepBegun says that a step begins. Its Value is the scope around it.
+	StepBegun Kind = "step"
+	// StepResult has what the function of a step has returned.
+	StepResult Kind = "result"
+	// ScriptUndoAdded says that the script registers the undo with the ID in Key.
+	ScriptUndoAdded Kind = "undo"
+	// UnexplainedError and Recheck both say that the scope has raised an error. With Recheck, a read or a failed task came just
 	// before the error and explains it. With Restart, the cause is not known.
-	Restart Kind = "restart"
-	Recheck Kind = "recheck"
-	// AtStop has the answer that a call gave when the run had stopped.
-	AtStop Kind = "at_stop"
-	// Sources holds a digest of a task's arguments and source files, taken when the run stopped.
-	Sources Kind = "sources"
-	// Turns records the order in which parallel items ran. Value holds the ID of each Turn, separated by spaces.
-	Turns Kind = "turns"
+	UnexplainedError Kind = "restart"
+	ExplainedError   Kind = "recheck"
+	// AnswerAtStop has the answer that a call gave when the run had stopped.
+	AnswerAtStop Kind = "at_stop"
+	// SourcesAtStop holds a digest of a task's arguments and source files, taken when the run stopped.
+	SourcesAtStop Kind = "sources"
+	// ParallelOrder records the order in which parallel items ran. Value holds the ID of each Turn, separated by spaces.
+	ParallelOrder Kind = "turns"
 	// Guests has the state of the script's guests at the time when the script failed.
 	Guests Kind = "guests"
 	// Seed has the seed of the random numbers.
@@ -51,39 +51,39 @@ const (
 const (
 	// Retry and Redo both make a call run again. With Redo, a read keeps its recorded result if the run itself has changed
 	// the data since.
-	Retry Kind = "retry"
-	Redo  Kind = "redo"
-	// Revised replaces the answer to a read.
-	Revised Kind = "revised"
-	// Kept says that a changed file is not written again. Value is the key of the write; see Call.SetFile.
-	Kept Kind = "kept"
-	// Reopened says that the function of a completed step may make new calls.
-	Reopened Kind = "reopened"
-	// Settled says that all earlier failures have been decided on.
-	Settled Kind = "settled"
+	Retry       Kind = "retry"
+	Invalidated Kind = "redo"
+	// AnswerReplaced replaces the answer to a read.
+	AnswerReplaced Kind = "revised"
+	// FileKept says that a changed file is not written again. Value is the key of the write; see Call.SetFile.
+	FileKept Kind = "kept"
+	// StepReopened says that the function of a completed step may make new calls.
+	StepReopened Kind = "reopened"
+	// FailuresReviewed says that all earlier failures have been decided on.
+	FailuresReviewed Kind = "settled"
 )
 
 // Values with a fixed meaning.
 const (
 	// TimedOut is the result of a wait that has expired.
 	TimedOut = "timed out"
-	// Always marks the Reverted of an undo that also runs after a success.
-	Always = "always"
+	// AlwaysUndo marks the Reverted of an undo that also runs after a success.
+	AlwaysUndo = "always"
 	// runtimeError marks a Restart whose error the script has not raised on purpose.
 	runtimeError = "runtime"
 )
 
 // The kinds that stand for other events of the journal.
 const (
-	// Ended says that the run has failed, and was neither killed nor interrupted. Its resume retries the failures.
-	Ended Kind = "ended"
-	// Completed says that the step in Scope is complete.
-	Completed Kind = "completed"
-	// Registered says that the task in Value has made a temporary change with the ID in Key. Dropped says that later
+	// RunFailed says that the run has failed, and was neither killed nor interrupted. Its resume retries the failures.
+	RunFailed Kind = "ended"
+	// StepCompleted says that the step in Scope is complete.
+	StepCompleted Kind = "completed"
+	// TaskUndoAdded says that the task in Value has made a temporary change with the ID in Key. Dropped says that later
 	// work has ended that change. Reverted says that an undo has run: Key is that ID, or the one of an Undo.
-	Registered Kind = "registered"
-	Dropped    Kind = "dropped"
-	Reverted   Kind = "reverted"
+	TaskUndoAdded Kind = "registered"
+	UndoDropped   Kind = "dropped"
+	UndoRan       Kind = "reverted"
 )
 
 // Entry is one fact about a run of a script.
@@ -98,19 +98,19 @@ type Entry struct {
 	File  string `json:"file,omitempty"`
 	// Checksum lets a controller without the File recognise the answer to a Read.
 	Checksum string `json:"checksum,omitempty"`
-	// Altered says that the answer in an AtStop differs from the first one. A secret answer has no Checksum to show that.
-	Altered bool `json:"altered,omitempty"`
+	// DiffersFromFirst says that the answer in an AtStop differs from the first one. A secret answer has no Checksum to show that.
+	DiffersFromFirst bool `json:"altered,omitempty"`
 	// SkippedKey, in a Kept entry, is the Key that the write had when a resume skipped it.
 	SkippedKey string `json:"skipped_key,omitempty"`
 	// Tasks are the paths of the call's tasks, without their numbers.
 	Tasks []string `json:"tasks,omitempty"`
-	// On is what a Read has read, or what any other call may change.
-	On Subject `json:"on,omitempty"`
+	// Subject is what a Read has read, or what any other call may change.
+	Subject Subject `json:"on,omitempty"`
 	Use
 }
 
 // isMessage reports whether the call only sends a message or a report to people, and so changes no machine.
-func (e Entry) isMessage() bool { return e.On == People }
+func (e Entry) isMessage() bool { return e.Subject == Notification }
 
 // Use is what earlier releases have recorded about a script's use of an answer. No decision depends on it.
 type Use struct {

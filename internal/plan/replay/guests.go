@@ -27,7 +27,7 @@ func (s *Scope) HasFailed() bool {
 func (l *Log) HasEntries() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.seeded // the seed of the random numbers is written with the first entry
+	return l.seedWritten // the seed of the random numbers is written with the first entry
 }
 
 // RecordGuests writes the state of the script's guests to the journal.
@@ -44,7 +44,7 @@ func (s *Scope) GuestsAtFailure() (value string, final bool) {
 	if recorded == nil {
 		return "", false
 	}
-	isChange := func(e Entry) bool { return e.Kind == Begun || e.Kind == Reverted }
+	isChange := func(e Entry) bool { return e.Kind == ChangeBegun || e.Kind == UndoRan }
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.valueOf(recorded.Entry), !slices.ContainsFunc(s.past.entries[recorded.position:], isChange)
@@ -65,10 +65,10 @@ func (l *Log) ChangesOfGuest(id int) (changes GuestChanges) {
 		if subject == "" { // older records have no subjects
 			subject = Anything
 		}
-		changes.Possible = changes.Possible || subject.alters(guest)
+		changes.Possible = changes.Possible || subject.mayAlter(guest)
 		changes.Direct = changes.Direct || subject == guest || subject == Anything
 		if subject == guest {
-			changes.Unfinished = l.past.entries[last].Kind != Change
+			changes.Unfinished = l.past.entries[last].Kind != ChangeDone
 		}
 	}
 	return changes

@@ -26,10 +26,10 @@ func (c *Call) SetFile(texts []string) {
 
 // keepFile keeps all finished writes of the file with this digest from running again.
 func (r *reviewer) keepFile(digest string) {
-	for _, c := range r.calls {
-		if write := r.described[c.address()].fileWrite; write.digest() == digest && r.factsOf(c).Finished {
+	for _, c := range r.recordedCalls {
+		if write := r.descriptions[c.address()].fileWrite; write.digest() == digest && r.factsOf(c).Finished {
 			c.keepsFile = true
-			r.decided = append(r.decided, pendingEntry{Entry: c.decision(Kept, write.key)})
+			r.decisions = append(r.decisions, pendingEntry{Entry: c.amendment(FileKept, write.key)})
 		}
 	}
 }
@@ -41,9 +41,9 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 		return "", ErrLost
 	}
 	c.tellDryRunOfReplay(kept)
-	c.scope.markAdvanced() // as after any replayed change, a completed step can no longer start over
+	c.scope.forbidStepRestart() // as after any replayed change, a completed step can no longer start over
 	c.scope.skipTasks(kept)
-	skipped := kept.decision(Kept, c.fileWrite.key)
+	skipped := kept.amendment(FileKept, c.fileWrite.key)
 	skipped.SkippedKey = c.key
 	c.scope.addPending(pendingEntry{Entry: skipped})
 	return value, nil
@@ -51,7 +51,7 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 
 // releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
 func (r *reviewer) releaseEditedFiles(dry *dryRun) {
-	for _, c := range r.calls {
+	for _, c := range r.recordedCalls {
 		if !c.keepsFile {
 			continue
 		}
@@ -72,14 +72,14 @@ func (r *reviewer) releaseFile(c *pastCall) {
 // reviewKeptWrite releases a file if the edit of the script has changed the arguments of its write. If a newer result of
 // an earlier call could also explain the new arguments, the user chooses again.
 func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
-	if _, stillMade := r.described[c.address()]; stillMade {
+	if _, stillMade := r.descriptions[c.address()]; stillMade {
 		return
 	}
-	if description, unedited := r.described[address{c.Scope, c.skippedKey}]; unedited {
-		r.described[c.address()] = description // the rest of the review must not regard the write as removed
+	if description, unedited := r.descriptions[address{c.Scope, c.skippedKey}]; unedited {
+		r.descriptions[c.address()] = description // the rest of the review must not regard the write as removed
 		return
 	}
-	write := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.source != nil && v.source.address() == c.address() })
+	write := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
 	if write < 0 {
 		return // The real run may still reach the write, so the file stays kept.
 	}
@@ -88,8 +88,8 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 		r.releaseFile(c)
 		return
 	}
-	r.described[c.address()] = r.described[dry.visits[write].address]
-	r.derived[c.address()] = Answer{Value: NotInEffect}
+	r.descriptions[c.address()] = r.descriptions[dry.visits[write].address]
+	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
 	r.putFileInDoubt(c)
 	if r.choice == resume.ChoiceStartOver {
 		r.releaseFile(c)
@@ -98,9 +98,9 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 
 // isNewInputOf reports whether an earlier call may have given a kept write other arguments than it last had.
 func (dry *dryRun) isNewInputOf(kept *pastCall, earlier *visit) bool {
-	if earlier.source == nil {
+	if earlier.record == nil {
 		return true // The dry run has guessed the result, or has read it anew.
 	}
-	isInput := earlier.source.onlyReads() || dry.outputUsed[earlier.address]
-	return isInput && earlier.source.position > max(kept.position, kept.skippedPosition)
+	isInput := earlier.record.onlyReads() || dry.outputUsed[earlier.address]
+	return isInput && earlier.record.position > max(kept.position, kept.skippedPosition)
 }

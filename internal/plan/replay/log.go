@@ -55,48 +55,48 @@ type Config struct {
 // processes of the run have recorded. A resume uses those results instead of repeating the calls. Entries go to the
 // journal, except for confidential or large values, which stay in Files. A Log is safe for concurrent use.
 type Log struct {
-	cfg     Config
-	past    *past
-	dryRun  *dryRun            // nil unless the pass is a dry run
-	planned map[address]string // the values of Config.Planned
-	// file is the key in Files to which this pass appends: one JSON object on each line.
-	file string
+	cfg           Config
+	past          *past
+	dryRun        *dryRun            // nil unless the pass is a dry run
+	approvedTimes map[address]string // the values of Config.Planned
+	// privateFile is the key in Files to which this pass appends: one JSON object on each line.
+	privateFile string
 
 	mu sync.Mutex
 	// callCounts counts the calls so far, by scope and digest.
 	callCounts map[address]int
-	// files caches the values that were loaded from Files.
-	files  map[string]map[string]string
-	warned map[string]bool
-	// seeded says that the journal has the seed.
-	seeded bool
-	// begun says that this pass has begun a change or registered an undo.
-	begun bool
-	// failures are the lines of the calls whose failures were replayed.
-	failures []string
-	// readings are the clock readings of a plan that a change follows.
-	readings []Entry
-	loops    map[address]clockLoop // the places at which a plan reads the clock
-	// turns holds the ID of each Turn that is not yet in the journal.
-	turns []string
-	// redone has the steps that Reopen has accepted.
-	redone map[string]bool
+	// loadedFiles caches the values that were loaded from Files.
+	loadedFiles map[string]map[string]string
+	warned      map[string]bool
+	// seedWritten says that the journal has the seed.
+	seedWritten bool
+	// mayHaveChanged says that this pass has begun a change or registered an undo.
+	mayHaveChanged bool
+	// replayedFailures are the lines of the calls whose failures were replayed.
+	replayedFailures []string
+	// timesForRun are the clock readings of a plan that a change follows.
+	timesForRun []Entry
+	loops       map[address]clockLoop // the places at which a plan reads the clock
+	// parallelOrder holds the ID of each Turn that is not yet in the journal.
+	parallelOrder []string
+	// restartedSteps has the steps that Reopen has accepted.
+	restartedSteps map[string]bool
 }
 
 // New makes a log, and returns the scope of the code outside all steps.
 func New(cfg Config) *Scope {
 	l := &Log{
 		cfg: cfg, past: readPast(slices.Concat(cfg.Past, entriesIn(cfg.Review.entries))),
-		planned: map[address]string{}, file: "script/" + rand.Text(),
-		callCounts: map[address]int{}, files: map[string]map[string]string{}, warned: map[string]bool{},
-		loops: map[address]clockLoop{}, redone: map[string]bool{},
+		approvedTimes: map[address]string{}, privateFile: "script/" + rand.Text(),
+		callCounts: map[address]int{}, loadedFiles: map[string]map[string]string{}, warned: map[string]bool{},
+		loops: map[address]clockLoop{}, restartedSteps: map[string]bool{},
 	}
 	for _, e := range cfg.Planned {
-		l.planned[address{e.Scope, e.Key}] = e.Value
+		l.approvedTimes[address{e.Scope, e.Key}] = e.Value
 	}
 	if seed, err := strconv.ParseUint(l.past.seed, 10, 64); err == nil {
 		l.cfg.Seed = seed
-		l.seeded = true
+		l.seedWritten = true
 	}
 	return &Scope{Log: l}
 }
@@ -108,14 +108,14 @@ func (l *Log) Seed() uint64 { return l.cfg.Seed }
 func (l *Log) Readings() []Entry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.readings)
+	return slices.Clone(l.timesForRun)
 }
 
 // ReplayedFailures names the calls that had failed before the resume, and were not tried again.
 func (l *Log) ReplayedFailures() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.failures)
+	return slices.Clone(l.replayedFailures)
 }
 
 // IsReopened reports whether the function of a completed step may make calls again.
@@ -125,7 +125,7 @@ func (l *Log) IsReopened(step string) bool { return l.past.reopened[step] }
 func (l *Log) HasBegun() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.begun
+	return l.mayHaveChanged
 }
 
 // OnSkip sets Config.Skip, before the script starts.
@@ -134,8 +134,8 @@ func (l *Log) OnSkip(skip func(task string)) { l.cfg.Skip = skip }
 // IsSecret reports whether a text contains a known secret.
 func (l *Log) IsSecret(text string) bool { return l.cfg.Redact(text) != text }
 
-// Records reports whether results are written down. A plan only replays.
-func (l *Log) Records() bool { return l.cfg.Write != nil }
+// IsRecording reports whether results are written down. A plan only replays.
+func (l *Log) IsRecording() bool { return l.cfg.Write != nil }
 
 // digest identifies texts without their secrets, so that it may be stored.
 func (l *Log) digest(texts []string) string {

@@ -31,7 +31,7 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	if isPlan := !l.Records(); isPlan {
+	if isPlan := !l.IsRecording(); isPlan {
 		l.keepClockReadings(entries)
 		return nil
 	}
@@ -39,12 +39,12 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 	private := map[string]string{}
 	for _, e := range entries {
 		batch.Entries = append(batch.Entries, l.movePrivateValues(e, private))
-		mayChangeHosts := e.Kind == Begun || e.Kind == Undo
-		l.begun = l.begun || mayChangeHosts
+		mayChangeHosts := e.Kind == ChangeBegun || e.Kind == ScriptUndoAdded
+		l.mayHaveChanged = l.mayHaveChanged || mayChangeHosts
 	}
 	if len(private) > 0 && l.cfg.Files != nil {
 		data, _ := json.Marshal(private) //nolint:errchkjson // only strings
-		if err := l.cfg.Files.AppendOutputs(l.file, append(data, '\n')); err != nil {
+		if err := l.cfg.Files.AppendOutputs(l.privateFile, append(data, '\n')); err != nil {
 			l.warnOnce("the data that the script has read cannot be saved, so a resumed run would read the data again: " + err.Error())
 		}
 	}
@@ -55,7 +55,7 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 func (l *Log) keepClockReadings(entries []pendingEntry) {
 	for _, e := range entries {
 		if e.Kind == Clock {
-			l.readings = append(l.readings, e.Entry)
+			l.timesForRun = append(l.timesForRun, e.Entry)
 		}
 	}
 }
@@ -63,14 +63,14 @@ func (l *Log) keepClockReadings(entries []pendingEntry) {
 // beginBatch returns a batch with the facts about the whole pass that the journal still lacks: the seed, the clock
 // readings of the plan, and the order in which parallel items ran. Call it with mu held.
 func (l *Log) beginBatch() (batch Batch) {
-	if !l.seeded {
-		l.seeded = true
+	if !l.seedWritten {
+		l.seedWritten = true
 		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
 		batch.Entries = append(batch.Entries, l.cfg.Planned...) // so that a resume has the approved times too
 	}
-	if len(l.turns) > 0 {
-		batch.Entries = append(batch.Entries, Entry{Kind: Turns, Value: strings.Join(l.turns, " ")})
-		l.turns = nil
+	if len(l.parallelOrder) > 0 {
+		batch.Entries = append(batch.Entries, Entry{Kind: ParallelOrder, Value: strings.Join(l.parallelOrder, " ")})
+		l.parallelOrder = nil
 	}
 	return batch
 }
@@ -78,18 +78,18 @@ func (l *Log) beginBatch() (batch Batch) {
 // movePrivateValues adds what must stay on the controller to private, and returns the rest of the entry for the journal.
 func (l *Log) movePrivateValues(e pendingEntry, private map[string]string) Entry {
 	// The result of a step always stays in the journal, because Scope.Result does not look in Files.
-	staysOnController := (e.private || len(e.Value) > maxInline) && e.Kind != Result
+	staysOnController := (e.private || len(e.Value) > maxInline) && e.Kind != StepResult
 	if e.Value != "" && staysOnController {
 		private[e.Scope+"\n"+e.Key] = e.Value
 		e.Value = ""
-		e.File = l.file
+		e.File = l.privateFile
 	}
 	if e.privateChecksum != "" {
 		private[e.Scope+"\n"+e.Key+checksumSuffix] = e.privateChecksum
-		e.File = l.file
+		e.File = l.privateFile
 	}
-	if e.On != "" && l.IsSecret(string(e.On)) {
-		e.On = Anything // what the call works on, such as a file's path, would reveal the secret
+	if e.Subject != "" && l.IsSecret(string(e.Subject)) {
+		e.Subject = Anything // what the call works on, such as a file's path, would reveal the secret
 	}
 	return e.Entry
 }
@@ -99,13 +99,13 @@ func (l *Log) valueOf(e Entry) string {
 	if e.File == "" || l.cfg.Files == nil {
 		return e.Value
 	}
-	values, loaded := l.files[e.File]
+	values, loaded := l.loadedFiles[e.File]
 	if !loaded {
 		data, _ := l.cfg.Files.LoadOutputs(e.File)
 		for line := range bytes.Lines(data) {
 			_ = json.Unmarshal(line, &values) // a torn line has no values
 		}
-		l.files[e.File] = values
+		l.loadedFiles[e.File] = values
 	}
 	return values[e.Scope+"\n"+e.Key]
 }

@@ -15,9 +15,9 @@ import (
 type past struct {
 	entries []Entry
 	calls   map[address]*pastCall
-	// order is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
-	order []*pastCall
-	steps map[string]Entry // the entry with which each step began, by its name
+	// callAt is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
+	callAt []*pastCall
+	steps  map[string]Entry // the entry with which each step began, by its name
 	// keptFiles has the calls with a Kept entry, by the key of their write.
 	keptFiles map[address]*pastCall
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
@@ -27,60 +27,60 @@ type past struct {
 	lastChange map[Subject]int
 	// completedAt has the position at which each step was completed, unless a release without replay did that.
 	completedAt map[string]int
-	// endedAt is the position of the run's last failure.
-	endedAt int
-	// settledAt is the position up to which a resume has reviewed the failures.
-	settledAt int
+	// failedAt is the position of the run's last failure.
+	failedAt int
+	// reviewedUpTo is the position up to which a resume has reviewed the failures.
+	reviewedUpTo int
 	// errorPositions has the errors that the script has raised after settledAt.
 	errorPositions []int
 	// clocks has the readings of each scope, in order.
 	clocks map[string][]string
-	// changes counts the changes in the last attempt of each step.
-	changes map[string]int
-	// turns gives each Turn, by its ID, its place in the order in which parallel items ran.
-	turns map[string]int
+	// changeCounts counts the changes in the last attempt of each step.
+	changeCounts map[string]int
+	// turnPositions gives each Turn, by its ID, its place in the order in which parallel items ran.
+	turnPositions map[string]int
 }
 
 // hasUnreviewedFailure reports whether the run has failed since a resume last reviewed its failures.
-func (p *past) hasUnreviewedFailure() bool { return p.endedAt > p.settledAt }
+func (p *past) hasUnreviewedFailure() bool { return p.failedAt > p.reviewedUpTo }
 
-// isUnreviewed reports whether a call was made after a resume last reviewed the run's failures.
-func (p *past) isUnreviewed(c *pastCall) bool { return c.position > p.settledAt }
+// isSinceLastReview reports whether a call was made after a resume last reviewed the run's failures.
+func (p *past) isSinceLastReview(c *pastCall) bool { return c.position > p.reviewedUpTo }
 
 // readPast goes through the entries in the order of the journal.
 func readPast(entries []Entry) *past {
 	p := &past{
-		entries: entries, calls: map[address]*pastCall{}, order: make([]*pastCall, len(entries)),
+		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)),
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
-		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changes: map[string]int{}, turns: map[string]int{},
+		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
 	}
 	pendingUndos := map[string]int{} // by ID, the position at which each was registered
 	for position, e := range entries {
 		switch e.Kind {
-		case Undo, Registered, Dropped, Reverted:
+		case ScriptUndoAdded, TaskUndoAdded, UndoDropped, UndoRan:
 			p.trackUndo(position, e, pendingUndos)
-		case Retry, Redo, Revised, AtStop, Sources, Kept: // these amend an earlier call
-			p.applyDecision(position, e)
-		case Step: // a step begins, perhaps not for the first time
+		case Retry, Invalidated, AnswerReplaced, AnswerAtStop, SourcesAtStop, FileKept: // these amend an earlier call
+			p.applyAmendment(position, e)
+		case StepBegun: // a step begins, perhaps not for the first time
 			p.steps[e.Scope] = e
-			delete(p.changes, e.Scope)
-		case Completed:
+			delete(p.changeCounts, e.Scope)
+		case StepCompleted:
 			p.completeStep(position, e.Scope)
-		case Reopened:
+		case StepReopened:
 			p.reopenSteps(e.Scope)
-		case Restart, Recheck: // the script has raised an error
+		case UnexplainedError, ExplainedError: // the script has raised an error
 			p.errorPositions = append(p.errorPositions, position)
-		case Ended: // the run has failed
-			p.endedAt = position
+		case RunFailed: // the run has failed
+			p.failedAt = position
 			p.retryFailures(position)
-		case Settled: // a resume has reviewed all failures so far
-			p.settledAt = position
+		case FailuresReviewed: // a resume has reviewed all failures so far
+			p.reviewedUpTo = position
 			p.errorPositions = nil
 		case Seed: // of the random numbers
 			p.seed = e.Value
-		case Turns:
+		case ParallelOrder:
 			for id := range strings.FieldsSeq(e.Value) {
-				p.turns[id] = len(p.turns)
+				p.turnPositions[id] = len(p.turnPositions)
 			}
 		default:
 			p.addCall(position, e)
@@ -97,16 +97,16 @@ func (p *past) addCall(position int, e Entry) {
 	switch e.Kind {
 	case Clock:
 		p.clocks[e.Scope] = append(p.clocks[e.Scope], e.Value)
-	case Begun:
+	case ChangeBegun:
 		p.applyLegacyResume()
-		p.lastChange[e.On] = position
-		p.changes[e.Scope]++
-	case Change, Failure: // this position counts too, because the reads that led to a command are written after its Begun
-		p.lastChange[e.On] = position
+		p.lastChange[e.Subject] = position
+		p.changeCounts[e.Scope]++
+	case ChangeDone, TaskFailed: // this position counts too, because the reads that led to a command are written after its Begun
+		p.lastChange[e.Subject] = position
 	default:
 	}
-	p.order[position] = &pastCall{Entry: e, position: position}
-	p.calls[address{e.Scope, e.Key}] = p.order[position]
+	p.callAt[position] = &pastCall{Entry: e, position: position}
+	p.calls[address{e.Scope, e.Key}] = p.callAt[position]
 }
 
 func (p *past) completeStep(position int, step string) {
@@ -118,9 +118,9 @@ func (p *past) completeStep(position int, step string) {
 
 // retryFailures marks the calls that failed before the position end, so that they run again.
 func (p *past) retryFailures(end int) {
-	for _, c := range p.order[:end] {
-		if c != nil && c.Kind == Failure {
-			c.mustRepeat = true
+	for _, c := range p.callAt[:end] {
+		if c != nil && c.Kind == TaskFailed {
+			c.invalidated = true
 		}
 	}
 }
@@ -133,15 +133,15 @@ func (p *past) applyLegacyResume() {
 	}
 	for _, position := range p.errorPositions {
 		e := p.entries[position]
-		if e.Kind != Restart || position >= p.endedAt {
+		if e.Kind != UnexplainedError || position >= p.failedAt {
 			continue
 		}
-		for _, c := range p.order[:p.endedAt] {
+		for _, c := range p.callAt[:p.failedAt] {
 			if c != nil && p.restartsWith(c.Scope, e.Scope) {
-				c.mustRepeat = true
+				c.invalidated = true
 			}
 		}
 	}
-	p.settledAt = p.endedAt
-	p.errorPositions = slices.DeleteFunc(p.errorPositions, func(position int) bool { return position < p.endedAt })
+	p.reviewedUpTo = p.failedAt
+	p.errorPositions = slices.DeleteFunc(p.errorPositions, func(position int) bool { return position < p.failedAt })
 }

@@ -14,18 +14,18 @@ type pastCall struct {
 
 	// These fields say whether and why the call runs again.
 
-	mustRepeat   bool // it runs again, unless its step is complete
-	undone       bool // an undo may have reverted its work
-	surelyUndone bool // there is no doubt about that; see markCallsUndone
-	afresh       bool // it is read again even if the run itself has overwritten the data
-	keepsFile    bool // somebody has changed the file that it wrote, and has chosen to keep that file
+	invalidated   bool // it runs again, unless its step is complete
+	undone        bool // an undo may have reverted its work
+	surelyUndone  bool // there is no doubt about that; see markCallsUndone
+	mustReadAgain bool // it is read again even if the run itself has overwritten the data
+	keepsFile     bool // somebody has changed the file that it wrote, and has chosen to keep that file
 
 	// These fields have what was learnt after the call.
 
-	revised      bool  // a resume has replaced the answer in Entry
-	atStop       Entry // the answer when the run stopped
-	stopPosition int   // the index of atStop
-	sources      Entry // a digest of the task's source files when the run stopped
+	answerReplaced bool  // a resume has replaced the answer in Entry
+	atStop         Entry // the answer when the run stopped
+	stopPosition   int   // the index of atStop
+	sourcesAtStop  Entry // a digest of the task's source files when the run stopped
 
 	skippedKey      string // the Key with which the write of a kept file was last skipped
 	skippedPosition int    // the index of the entry that says so
@@ -34,63 +34,63 @@ type pastCall struct {
 
 	startsOver       bool // the review has arranged that the call runs again
 	keepsFirstAnswer bool // the answer has changed, but the first one stays if the user chooses to continue
-	fileChanged      bool // somebody has changed the file that the call wrote
+	fileInDoubt      bool // somebody has changed the file that the call wrote
 	mayRepeat        bool // the real run may make the change again, although the prediction does not
 }
 
 func (c *pastCall) address() address { return address{c.Scope, c.Key} }
 
 // isFinished reports whether the call has ended without a failed task.
-func (c *pastCall) isFinished() bool { return c.Kind != Begun && c.Kind != Failure }
+func (c *pastCall) isFinished() bool { return c.Kind != ChangeBegun && c.Kind != TaskFailed }
 
-func (c *pastCall) onlyReads() bool { return c.Kind == Read || c.Kind == Selection }
+func (c *pastCall) onlyReads() bool { return c.Kind == Read || c.Kind == GuestSelection }
 
 // isMarkedForRepeat reports whether the journal or the present review says that the call runs again.
-func (c *pastCall) isMarkedForRepeat() bool { return c.mustRepeat || c.startsOver }
+func (c *pastCall) isMarkedForRepeat() bool { return c.invalidated || c.startsOver }
 
-// decision returns an entry that records a resume's decision about the call.
-func (c *pastCall) decision(kind Kind, value string) Entry {
+// amendment returns an entry that records a resume's decision about the call.
+func (c *pastCall) amendment(kind Kind, value string) Entry {
 	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
 // withAnswer returns the decision that replaces the call's recorded result.
 func (c *pastCall) withAnswer(value string) Entry {
-	return Entry{Kind: Revised, Scope: c.Scope, Key: c.Key, Value: value}
+	return Entry{Kind: AnswerReplaced, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
-// applyDecision amends a call with an entry that was written about it when the run stopped or was resumed.
-func (p *past) applyDecision(position int, e Entry) {
+// applyAmendment amends a call with an entry that was written about it when the run stopped or was resumed.
+func (p *past) applyAmendment(position int, e Entry) {
 	c := p.calls[address{e.Scope, e.Key}]
 	if c == nil {
 		return
 	}
 	switch e.Kind {
-	case Kept:
+	case FileKept:
 		c.keepsFile = true
 		p.keptFiles[address{e.Scope, e.Value}] = c // Value identifies the write regardless of the file's content
 		if e.SkippedKey != "" {
 			c.skippedKey = e.SkippedKey
 			c.skippedPosition = position
 		}
-	case Sources:
-		c.sources = e
-	case AtStop:
+	case SourcesAtStop:
+		c.sourcesAtStop = e
+	case AnswerAtStop:
 		c.atStop = e
 		c.stopPosition = position
-	case Revised:
+	case AnswerReplaced:
 		c.Value, c.File = e.Value, e.File
 		c.Checksum = e.Checksum
-		c.revised = true
+		c.answerReplaced = true
 		c.atStop = e // the next resume compares the host with this result
 		c.stopPosition = position
 	case Retry: // the call runs again in any case
-		c.mustRepeat = true
+		c.invalidated = true
 		c.keepsFile = false
-		c.afresh = true
+		c.mustReadAgain = true
 		p.reopenSteps(e.Scope)
-	case Redo: // weaker than Retry: a read may keep its answer, and does not by itself reopen a completed step
-		c.mustRepeat = true
-		if c.afresh || c.Kind == Change {
+	case Invalidated: // weaker than Retry: a read may keep its answer, and does not by itself reopen a completed step
+		c.invalidated = true
+		if c.mustReadAgain || c.Kind == ChangeDone {
 			p.reopenSteps(e.Scope)
 		}
 	default:

@@ -35,7 +35,7 @@ func (p *past) isInStepOf(scope, other string) bool { return p.isInside(scope, p
 
 // stepsAround lists the steps that a scope is in, the innermost first.
 func (p *past) stepsAround(scope string) []string {
-	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != Step })
+	return slices.DeleteFunc(p.outerScopes(scope), func(name string) bool { return p.steps[name].Kind != StepBegun })
 }
 
 // stepAround is the innermost step that a scope is in, or "".
@@ -50,7 +50,7 @@ func (p *past) stepAround(scope string) string {
 func (p *past) itemAround(scope string) string {
 	for _, outer := range p.outerScopes(scope) {
 		lastPart := outer[strings.LastIndex(outer, "/")+1:]
-		if p.steps[outer].Kind != Step && strings.HasPrefix(lastPart, "#") {
+		if p.steps[outer].Kind != StepBegun && strings.HasPrefix(lastPart, "#") {
 			return outer
 		}
 	}
@@ -64,7 +64,7 @@ func (p *past) restartsWith(scope, restarted string) bool {
 		if outer == restarted {
 			return true
 		}
-		if p.steps[outer].Kind == Step {
+		if p.steps[outer].Kind == StepBegun {
 			return false
 		}
 	}

@@ -21,13 +21,13 @@ import (
 func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 	registeredAt, isPending := pending[e.Key]
 	switch e.Kind {
-	case Undo, Registered: // registered by the script, or by a task
+	case ScriptUndoAdded, TaskUndoAdded: // registered by the script, or by a task
 		if !isPending {
 			pending[e.Key] = position
 		}
-	case Dropped: // no longer needed
+	case UndoDropped: // no longer needed
 		delete(pending, e.Key)
-	case Reverted: // it has run
+	case UndoRan: // it has run
 		if isPending {
 			p.applyUndo(registeredAt, position)
 		}
@@ -38,7 +38,7 @@ func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 
 // applyUndo invalidates the calls that an undo has reverted.
 func (p *past) applyUndo(registeredAt, ranAt int) {
-	if isScriptUndo := p.entries[registeredAt].Kind == Undo; isScriptUndo {
+	if isScriptUndo := p.entries[registeredAt].Kind == ScriptUndoAdded; isScriptUndo {
 		p.markCallsUndone(registeredAt, ranAt)
 		p.reopenLaterSteps(registeredAt, ranAt)
 		return
@@ -53,16 +53,16 @@ func (p *past) applyUndo(registeredAt, ranAt int) {
 
 // markCallsUndone marks the calls from a position on as reverted by the undo that ran at ranAt.
 func (p *past) markCallsUndone(from, ranAt int) {
-	isAlwaysUndo := p.entries[from].Kind == Undo && p.entries[ranAt].Value == Always
+	isAlwaysUndo := p.entries[from].Kind == ScriptUndoAdded && p.entries[ranAt].Value == AlwaysUndo
 	certain := true
-	for _, c := range p.order[from:ranAt] {
+	for _, c := range p.callAt[from:ranAt] {
 		if c == nil {
 			continue // the entry is not a call
 		}
-		c.mustRepeat = true
+		c.invalidated = true
 		c.undone = true
 		c.surelyUndone = c.surelyUndone || certain
-		if isAlwaysUndo && c.Kind == Change && !c.isMessage() {
+		if isAlwaysUndo && c.Kind == ChangeDone && !c.isMessage() {
 			certain = false // rule 2
 		}
 	}
@@ -72,9 +72,9 @@ func (p *past) markCallsUndone(from, ranAt int) {
 func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	scope := p.entries[registeredAt].Scope
 	stepsOfUndo := p.stepsAround(scope)
-	isAlwaysUndo := p.entries[ranAt].Value == Always
+	isAlwaysUndo := p.entries[ranAt].Value == AlwaysUndo
 	changes := lists.Filter(p.entries[registeredAt:ranAt], func(e Entry) bool {
-		return e.Kind == Begun && !e.isMessage() && p.isInside(e.Scope, scope)
+		return e.Kind == ChangeBegun && !e.isMessage() && p.isInside(e.Scope, scope)
 	})
 	for i, change := range changes {
 		innerSteps := slices.DeleteFunc(p.stepsAround(change.Scope), func(step string) bool { return slices.Contains(stepsOfUndo, step) })
@@ -89,12 +89,12 @@ func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 
 // recheckTemporaryChange applies rule 4 to an undo that has not run.
 func (p *past) recheckTemporaryChange(registeredAt int) {
-	if isTaskUndo := p.entries[registeredAt].Kind == Registered; !isTaskUndo {
+	if isTaskUndo := p.entries[registeredAt].Kind == TaskUndoAdded; !isTaskUndo {
 		return
 	}
 	if begunAt, found := p.callOfTask(registeredAt); found {
 		begun := p.entries[begunAt]
-		p.calls[address{begun.Scope, begun.Key}].mustRepeat = true
+		p.calls[address{begun.Scope, begun.Key}].invalidated = true
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *past) recheckTemporaryChange(registeredAt int) {
 func (p *past) callOfTask(registeredAt int) (begunAt int, found bool) {
 	taskPath := p.entries[registeredAt].Value // Entry.Tasks has such paths without their final number
 	for i, e := range slices.Backward(p.entries[:registeredAt]) {
-		if e.Kind == Begun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(taskPath, stem) }) {
+		if e.Kind == ChangeBegun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(taskPath, stem) }) {
 			return i, true
 		}
 	}

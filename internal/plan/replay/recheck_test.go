@@ -11,7 +11,7 @@ import (
 func TestAResumeGetsTheApprovedTimesThatItsRunDidNotReach(t *testing.T) {
 	plan := New(Config{Redact: strings.Clone})
 	plan.ReadClock("name", 100, false)
-	require.NoError(t, plan.Start([]string{"snapshot"}).Begin(t.Context(), false))
+	require.NoError(t, plan.NewCall([]string{"snapshot"}).BeginChange(t.Context(), false))
 
 	var journal []Entry
 	write := func(_ context.Context, b Batch) error {
@@ -19,7 +19,7 @@ func TestAResumeGetsTheApprovedTimesThatItsRunDidNotReach(t *testing.T) {
 		return nil
 	}
 	run := New(Config{Redact: strings.Clone, Write: write, Planned: plan.Readings()})
-	require.NoError(t, run.Start([]string{"prepare"}).Begin(t.Context(), false))
+	require.NoError(t, run.NewCall([]string{"prepare"}).BeginChange(t.Context(), false))
 
 	seconds, _ := New(Config{Redact: strings.Clone, Write: write, Past: journal}).ReadClock("name", 900, false)
 	require.InDelta(t, 100, seconds, 0)

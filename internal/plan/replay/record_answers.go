@@ -21,23 +21,23 @@ func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 	}
 	r.fetchMissingAnswers()
 	r.repeatCachedReads(ctx)
-	for _, c := range r.calls {
+	for _, c := range r.recordedCalls {
 		// The digest of a task's source files, such as templates, lets a resume see that they were edited.
-		if sources := r.sources[c.address().digest()]; sources != "" {
-			r.addDecisions(c.decision(Sources, sources))
+		if sources := r.sourceDigests[c.address().digest()]; sources != "" {
+			r.addDecisions(c.amendment(SourcesAtStop, sources))
 		}
-		if now := r.presentAnswer(c); now.Value != "" && !now.Unavailable {
-			r.decided = append(r.decided, r.entryAtStop(c, now))
+		if now := r.presentAnswer(c); now.Value != "" && !now.DoNotRecord {
+			r.decisions = append(r.decisions, r.entryAtStop(c, now))
 		}
 	}
-	r.log.cfg.Review.entries = r.decided
+	r.log.cfg.Review.entries = r.decisions
 	return r.log.RecordReview(ctx)
 }
 
 // fetchMissingAnswers replays the script up to its stop. On the way, it asks the hosts for each needed answer that
 // r.present lacks.
 func (r *reviewer) fetchMissingAnswers() {
-	r.executeDryRun(&dryRun{replaysAll: true, atStop: true}, nil)
+	r.executeDryRun(&dryRun{replaysAll: true, endsWithRecord: true}, nil)
 }
 
 // cacheAge is how long Proxmox VE may take to show a change: pvestatd reports every ten seconds.
@@ -45,7 +45,7 @@ const cacheAge = 12 * time.Second
 
 // repeatCachedReads waits for the cache of Proxmox VE, and fetches again the answers that the run's changes may alter.
 func (r *reviewer) repeatCachedReads(ctx context.Context) {
-	cached := lists.Filter(r.calls, func(c *pastCall) bool { return r.described[c.address()].Cached && r.past.isAltered(c) })
+	cached := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.descriptions[c.address()].Cached && r.past.runMayHaveOverwritten(c) })
 	if len(cached) == 0 || r.cfg.Sleep == nil {
 		return
 	}
@@ -53,7 +53,7 @@ func (r *reviewer) repeatCachedReads(ctx context.Context) {
 		return
 	}
 	for _, c := range cached {
-		delete(r.present, c.address().digest())
+		delete(r.hostAnswers, c.address().digest())
 	}
 	r.fetchMissingAnswers()
 }

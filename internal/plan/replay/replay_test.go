@@ -48,7 +48,7 @@ func TestWhichCallsAndStepsAResumeRepeats(t *testing.T) {
 		p := readPast(entriesOf(journal))
 		again := slices.Collect(maps.Keys(p.reopened))
 		for at, c := range p.calls {
-			if c.mustRepeat {
+			if c.invalidated {
 				again = append(again, at.key)
 			}
 		}
@@ -65,7 +65,7 @@ func TestARunGetsTheReadingsOfItsPlanThatAChangeFollows(t *testing.T) {
 	}
 	plan := New(Config{Redact: strings.Clone})
 	read(plan, "name", 100)
-	require.NoError(t, plan.Start([]string{"snapshot"}).Begin(t.Context(), false))
+	require.NoError(t, plan.NewCall([]string{"snapshot"}).BeginChange(t.Context(), false))
 	read(plan, "report", 100)
 
 	run := New(Config{Redact: strings.Clone, Planned: plan.Readings()})
@@ -80,7 +80,7 @@ func TestAnIncompletePlanKeepsItsReadingsExceptThoseOfAPollingLoop(t *testing.T)
 		plan := New(Config{Redact: strings.Clone})
 		for command := range strings.FieldsSeq(commands) {
 			plan.ReadClock("line", 100, true)
-			require.NoError(t, plan.Start([]string{command}).Begin(t.Context(), true))
+			require.NoError(t, plan.NewCall([]string{command}).BeginChange(t.Context(), true))
 		}
 		assert.Len(t, plan.Readings(), want, commands)
 	}
@@ -89,9 +89,9 @@ func TestAnIncompletePlanKeepsItsReadingsExceptThoseOfAPollingLoop(t *testing.T)
 func TestWhichChangesAlterARead(t *testing.T) {
 	for pair, want := range map[[2]Subject]bool{
 		{"host/a", "host/a/f"}: true, {"host/a/f", "host/a"}: true, {"host/a", "guest/1"}: true, {Server, Anything}: true,
-		{"host/a/g", "host/a/f"}: false, {"host/a", "host/ab"}: false, {"guest/1", "guest/10"}: false, {People, Anything}: false,
+		{"host/a/g", "host/a/f"}: false, {"host/a", "host/ab"}: false, {"guest/1", "guest/10"}: false, {Notification, Anything}: false,
 	} {
-		assert.Equal(t, want, pair[0].alters(pair[1]), pair)
+		assert.Equal(t, want, pair[0].mayAlter(pair[1]), pair)
 	}
 }
 
@@ -100,8 +100,8 @@ func TestStoredSubjectsAndTurns(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(`[{"kind":"turns","value":"aa bb"},
 		{"kind":"read","key":"r","on":"guest/1","role":"guard","calls":2},{"kind":"begun","key":"c","on":"host/a"}]`), &entries))
 	p := readPast(entries)
-	assert.Equal(t, map[string]int{"aa": 0, "bb": 1}, p.turns)
-	assert.True(t, p.keepsAnswer(p.calls[address{"", "r"}]))
+	assert.Equal(t, map[string]int{"aa": 0, "bb": 1}, p.turnPositions)
+	assert.True(t, p.mustPreserveAnswer(p.calls[address{"", "r"}]))
 }
 
 func TestACallWhoseResultIsLostIsMadeAgainWithTheCallsAfterIt(t *testing.T) {
@@ -111,14 +111,14 @@ func TestACallWhoseResultIsLostIsMadeAgainWithTheCallsAfterIt(t *testing.T) {
 		return nil
 	}})
 	for _, name := range []string{"before", "request", "after"} {
-		call := first.Start([]string{name})
-		require.NoError(t, call.Begin(t.Context(), true))
+		call := first.NewCall([]string{name})
+		require.NoError(t, call.BeginChange(t.Context(), true))
 		require.NoError(t, call.End(t.Context(), Outcome{Value: name, Confidential: name == "request"}))
 	}
 	resume := New(Config{Redact: strings.Clone, Past: journal})
 	var replayed []string
 	for _, name := range []string{"before", "request", "after"} {
-		call := resume.Start([]string{name})
+		call := resume.NewCall([]string{name})
 		assert.True(t, call.ChangedBefore())
 		value, err := call.Replay(func() string { return "line" })
 		require.NoError(t, err)
@@ -129,7 +129,7 @@ func TestACallWhoseResultIsLostIsMadeAgainWithTheCallsAfterIt(t *testing.T) {
 
 func TestADigestHasNoTraceOfASecret(t *testing.T) {
 	s := New(Config{Redact: strings.NewReplacer("old", "***", "new", "***").Replace})
-	assert.Equal(t, s.Start([]string{"id=7 old"}).Digest, s.Start([]string{"id=7 new"}).Digest)
-	assert.NotEqual(t, s.Start([]string{"id=7 old"}).Digest, s.Start([]string{"id=8 old"}).Digest)
-	assert.NotEqual(t, s.Start([]string{"a", "b"}).Digest, s.Start([]string{"ab"}).Digest)
+	assert.Equal(t, s.NewCall([]string{"id=7 old"}).Digest, s.NewCall([]string{"id=7 new"}).Digest)
+	assert.NotEqual(t, s.NewCall([]string{"id=7 old"}).Digest, s.NewCall([]string{"id=8 old"}).Digest)
+	assert.NotEqual(t, s.NewCall([]string{"a", "b"}).Digest, s.NewCall([]string{"ab"}).Digest)
 }

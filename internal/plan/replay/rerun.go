@@ -19,44 +19,44 @@ const (
 	OtherCalls
 )
 
-// rerun is a pass through the function of a completed step, in which every call must be replayed.
-type rerun struct {
+// stepReplay is a pass through the function of a completed step, in which every call must be replayed.
+type stepReplay struct {
 	diverged Divergence
-	// advanced means that the pass has gone past a change, an inner step or a parallel.
-	advanced bool
-	// revised means that the pass has received a result that a resume has replaced.
-	revised bool
-	step    string
+	// passedWork means that the pass has gone past a change, an inner step or a parallel.
+	passedWork bool
+	// gotNewAnswer means that the pass has received a result that a resume has replaced.
+	gotNewAnswer bool
+	step         string
 }
 
-// Rerun makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
-func (s *Scope) Rerun(name string) *Scope {
+// ReplayStep makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
+func (s *Scope) ReplayStep(name string) *Scope {
 	step := s.inner(name)
-	step.rerun = &rerun{step: name}
+	step.stepReplay = &stepReplay{step: name}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.markAdvanced()
+	s.forbidStepRestart()
 	return step
 }
 
-// markAdvanced sets rerun.advanced. Call it with mu held.
-func (s *Scope) markAdvanced() {
-	if s.rerun != nil {
-		s.rerun.advanced = true
+// forbidStepRestart sets rerun.advanced. Call it with mu held.
+func (s *Scope) forbidStepRestart() {
+	if s.stepReplay != nil {
+		s.stepReplay.passedWork = true
 	}
 }
 
-// IsRerun reports whether the scope is inside a completed step, where nothing may be done or printed again.
-func (s *Scope) IsRerun() bool { return s.rerun != nil }
+// InCompletedStep reports whether the scope is inside a completed step, where nothing may be done or printed again.
+func (s *Scope) InCompletedStep() bool { return s.stepReplay != nil }
 
 // Diverge notes that the function of a completed step cannot be replayed. The first reason counts.
 func (s *Scope) Diverge(why Divergence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.rerun.diverged == notDiverged {
-		s.rerun.diverged = why
+	if s.stepReplay.diverged == notDiverged {
+		s.stepReplay.diverged = why
 		if s.dryRun != nil && why == OtherCalls {
-			s.dryRun.diverged = append(s.dryRun.diverged, s.rerun.step)
+			s.dryRun.divergedSteps = append(s.dryRun.divergedSteps, s.stepReplay.step)
 		}
 	}
 }
@@ -65,14 +65,14 @@ func (s *Scope) Diverge(why Divergence) {
 func (s *Scope) Divergence() Divergence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.rerun == nil {
+	if s.stepReplay == nil {
 		return notDiverged
 	}
-	return s.rerun.diverged
+	return s.stepReplay.diverged
 }
 
 // HasNewAnswer reports whether the function of a completed step has got another answer than in its first attempt.
-func (s *Scope) HasNewAnswer() bool { return s.rerun.revised }
+func (s *Scope) HasNewAnswer() bool { return s.stepReplay.gotNewAnswer }
 
 // HasDiverged reports whether there is a Divergence.
 func (s *Scope) HasDiverged() bool { return s.Divergence() != notDiverged }
@@ -81,23 +81,23 @@ func (s *Scope) HasDiverged() bool { return s.Divergence() != notDiverged }
 // failed since, and its resume has tried the failures again.
 func (s *Scope) FollowsRetry() bool {
 	completed, recorded := s.past.completedAt[s.name]
-	runFailedSince := recorded && completed < s.past.endedAt
+	runFailedSince := recorded && completed < s.past.failedAt
 	return runFailedSince && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
-// Reopen allows a completed step that has diverged with OtherCalls to run again. It returns false if that would repeat
+// TryRestartStep allows a completed step that has diverged with OtherCalls to run again. It returns false if that would repeat
 // a part of the step's work.
-func (s *Scope) Reopen() bool {
+func (s *Scope) TryRestartStep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	insideCompletedStep := s.outer.rerun != nil
-	madeSeveralChanges := s.past.changes[s.name] > 1 // the new call replaces at most one of them
-	if s.rerun.advanced || insideCompletedStep || madeSeveralChanges {
+	insideCompletedStep := s.outer.stepReplay != nil
+	madeSeveralChanges := s.past.changeCounts[s.name] > 1 // the new call replaces at most one of them
+	if s.stepReplay.passedWork || insideCompletedStep || madeSeveralChanges {
 		return false
 	}
 	// The function starts again, so its calls must be numbered from 1 again.
 	maps.DeleteFunc(s.callCounts, func(at address, _ int) bool { return at.scope == s.name })
-	s.redone[s.name] = true
+	s.restartedSteps[s.name] = true
 	return true
 }
 
@@ -106,7 +106,7 @@ func (s *Scope) Reopen() bool {
 func (s *Scope) RecordedResults() (results []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range s.past.order {
+	for _, c := range s.past.callAt {
 		if c != nil && s.past.isInside(c.Scope, s.name) {
 			results = append(results, s.valueOf(c.Entry))
 		}

@@ -30,11 +30,11 @@ const noChoice resume.Choice = ""
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
 func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFunc) Review {
 	r := newReviewer(cfg, run)
-	if len(r.calls) == 0 {
+	if len(r.recordedCalls) == 0 {
 		return Review{}
 	}
 	r.choice = choice
-	r.afterCrash = afterCrash && !cfg.Edited
+	r.untouchedSinceCrash = afterCrash && !cfg.Edited
 
 	// 1. Replay the whole record, to describe its calls and to fetch their present results from the hosts.
 	r.selectCallsToRecheck()
@@ -44,8 +44,8 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.releaseEditedFiles(record)
 	r.updatePrediction()
 	r.reopenEditedSteps()
-	r.releaseEditedFiles(r.prediction) // It reaches the writes in the reopened steps too.
-	beforeRetries := r.prediction      // later predictions also differ from the record through retried calls
+	r.releaseEditedFiles(r.predictedResume) // It reaches the writes in the reopened steps too.
+	beforeRetries := r.predictedResume      // later predictions also differ from the record through retried calls
 
 	// 3. Find the work that runs again because of failures, undos and edits.
 	hasNewFailure := r.past.hasUnreviewedFailure()
@@ -63,47 +63,47 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.startOver()
 
 	if hasNewFailure {
-		r.addDecisions(Entry{Kind: Settled}) // later resumes do not review this failure again
+		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again
 	}
 	r.markUnpredictedRepeats()
-	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decided, skipped: r.skippedCalls()}
+	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decisions, skipped: r.skippedCalls()}
 }
 
 // reviewer is the state of ReviewPast.
 type reviewer struct {
 	*findings // what all dry runs have learnt: the description and the present result of each call
 	cfg       Config
-	run       DryRunFunc
+	runScript DryRunFunc
 	choice    resume.Choice
-	// afterCrash means that the run crashed and nobody has intervened since. Only a lost result or a changed
+	// untouchedSinceCrash means that the run crashed and nobody has intervened since. Only a lost result or a changed
 	// file then causes a question.
-	afterCrash bool
+	untouchedSinceCrash bool
 	// log holds the recorded entries without this review's decisions. calls holds the latest entry of each call, in order.
-	log   *Log
-	past  *past
-	calls []*pastCall
-	facts map[*pastCall]*resume.History // the input of resume.Decide
-	// remarks explain, for a read in doubt, what the choices would do.
-	remarks map[*pastCall]string
-	// decided holds the decisions so far. prediction is the dry run that includes them: it shows what the resume would do.
-	decided    []pendingEntry
-	prediction *dryRun
+	log           *Log
+	past          *past
+	recordedCalls []*pastCall
+	facts         map[*pastCall]*resume.History // the input of resume.Decide
+	// omissionNotes explain, for a read in doubt, what the choices would do.
+	omissionNotes map[*pastCall]string
+	// decisions holds the decisions so far. prediction is the dry run that includes them: it shows what the resume would do.
+	decisions       []pendingEntry
+	predictedResume *dryRun
 	// refusal becomes Review.Refusal.
 	refusal error
 }
 
 func newReviewer(cfg Config, run DryRunFunc) *reviewer {
 	log := New(cfg).Log
-	r := &reviewer{cfg: cfg, run: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
-	r.remarks = map[*pastCall]string{}
+	r := &reviewer{cfg: cfg, runScript: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
+	r.omissionNotes = map[*pastCall]string{}
 	r.findings = &findings{
-		described: map[address]Description{}, outputUsed: map[address]bool{}, sources: map[string]string{},
-		present: map[string]Answer{}, derived: map[address]Answer{}, needsAnswer: map[address]bool{},
+		descriptions: map[address]Description{}, outputUsed: map[address]bool{}, sourceDigests: map[string]string{},
+		hostAnswers: map[string]Answer{}, adjustedAnswers: map[address]Answer{}, needsAnswer: map[address]bool{},
 	}
-	for _, c := range r.past.order {
-		isCall := c != nil && slices.Contains([]Kind{Read, Selection, Begun, Change, Failure}, c.Kind)
+	for _, c := range r.past.callAt {
+		isCall := c != nil && slices.Contains([]Kind{Read, GuestSelection, ChangeBegun, ChangeDone, TaskFailed}, c.Kind)
 		if isCall && r.past.calls[c.address()] == c {
-			r.calls = append(r.calls, c)
+			r.recordedCalls = append(r.recordedCalls, c)
 		}
 	}
 	return r
@@ -129,18 +129,18 @@ func (r *reviewer) actionFor(c *pastCall) resume.Action {
 // they merely say InEffect or NotInEffect.
 func (r *reviewer) addDecisions(entries ...Entry) {
 	for _, e := range entries {
-		r.decided = append(r.decided, pendingEntry{Entry: e, private: !isEffect(e.Value)})
+		r.decisions = append(r.decisions, pendingEntry{Entry: e, private: !isStateVerdict(e.Value)})
 	}
 }
 
 // decideRetry discards the recorded result of a call, so that the resume executes the call.
-func (r *reviewer) decideRetry(call *pastCall) { r.addDecisions(call.decision(Retry, "")) }
+func (r *reviewer) decideRetry(call *pastCall) { r.addDecisions(call.amendment(Retry, "")) }
 
 // RecordReview writes the decisions of Config.Review to the journal, so that they hold for later resumes.
 func (l *Log) RecordReview(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer func(file string) { l.file = file }(l.file)
-	l.file += "-review" // the pass may store other values for the same calls
+	defer func(file string) { l.privateFile = file }(l.privateFile)
+	l.privateFile += "-review" // the pass may store other values for the same calls
 	return l.write(ctx, l.cfg.Review.entries)
 }

@@ -29,7 +29,7 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 			hasNewResults[item] = hasNewResults[item] || !v.replayed
 		case slices.Contains(editedCalls, v.address):
 			hasNewResults[item] = true
-		case v.changes && !hasNewResults[item]:
+		case v.wouldChange && !hasNewResults[item]:
 			r.markWorkAround(v, dry.visits[:i], dry.visits[i+1:])
 		}
 	}
@@ -37,16 +37,16 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 
 // markWorkAround applies the two rules to one inserted change.
 func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
-	description := r.described[added.address]
+	description := r.descriptions[added.address]
 	followers := r.replayedChangesOn(description.Machine, later)
 	for _, c := range followers {
 		r.factsOf(c).MayFollow = true
 	}
-	if len(followers) == 0 || !description.Command {
+	if len(followers) == 0 || !description.IsCommand {
 		return
 	}
 	for _, c := range r.replayedChangesOn(description.Machine, earlier) {
-		if r.described[c.address()].Command && r.past.isInStepOf(added.scope, c.Scope) {
+		if r.descriptions[c.address()].IsCommand && r.past.isInStepOf(added.scope, c.Scope) {
 			r.factsOf(c).MayHavePrepared = true
 		}
 	}
@@ -56,7 +56,7 @@ func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 func (r *reviewer) replayedChangesOn(machine Subject, visits []*visit) (changes []*pastCall) {
 	for _, v := range visits {
 		c := r.past.calls[v.address] // nil for a new call, or new content for a file that the user chose to keep
-		if c != nil && v.replayed && r.isFinishedChange(c) && machine.alters(r.machineOf(c)) {
+		if c != nil && v.replayed && r.isFinishedChange(c) && machine.mayAlter(r.machineOf(c)) {
 			changes = append(changes, c)
 		}
 	}

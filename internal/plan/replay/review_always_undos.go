@@ -10,13 +10,13 @@ import "github.com/pxrun/pxrun/internal/plan/resume"
 
 // reviewAlwaysUndos puts the commands in doubt that an `always` undo may or may not have reverted.
 func (r *reviewer) reviewAlwaysUndos() {
-	if r.afterCrash {
+	if r.untouchedSinceCrash {
 		return // the commands are repeated without a question
 	}
-	decisionsBefore := len(r.decided)
-	for _, c := range r.calls {
-		perhapsUndone := c.Kind == Change && c.undone && !c.surelyUndone
-		isCommandOutsideSteps := r.described[c.address()].Command && r.past.stepAround(c.Scope) == ""
+	decisionsBefore := len(r.decisions)
+	for _, c := range r.recordedCalls {
+		perhapsUndone := c.Kind == ChangeDone && c.undone && !c.surelyUndone
+		isCommandOutsideSteps := r.descriptions[c.address()].IsCommand && r.past.stepAround(c.Scope) == ""
 		if !perhapsUndone || !isCommandOutsideSteps || !r.factsOf(c).Finished {
 			continue
 		}
@@ -27,7 +27,7 @@ func (r *reviewer) reviewAlwaysUndos() {
 			r.restoreResult(c)
 		}
 	}
-	if len(r.decided) > decisionsBefore {
+	if len(r.decisions) > decisionsBefore {
 		r.updatePrediction()
 	}
 }
@@ -37,6 +37,6 @@ func (r *reviewer) restoreResult(c *pastCall) {
 	storedOnController := c.File != ""
 	again := c.Entry
 	again.Value, again.File = r.log.valueOf(c.Entry), ""
-	r.decided = append(r.decided, pendingEntry{Entry: again, private: storedOnController})
-	c.mustRepeat = false
+	r.decisions = append(r.decisions, pendingEntry{Entry: again, private: storedOnController})
+	c.invalidated = false
 }

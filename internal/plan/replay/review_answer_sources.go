@@ -11,10 +11,10 @@ import "github.com/pxrun/pxrun/internal/base/lists"
 
 // firstAnswer returns "" if the answer is lost.
 func (r *reviewer) firstAnswer(c *pastCall) string {
-	if declaresState := isEffect(r.presentAnswer(c).Value); declaresState {
+	if declaresState := isStateVerdict(r.presentAnswer(c).Value); declaresState {
 		return InEffect // the call has established its state
 	}
-	return r.described[c.address()].First.Value
+	return r.descriptions[c.address()].FirstAnswer.Value
 }
 
 // isFirstAnswerLost reports whether the first answer was secret, or is stored on another controller.
@@ -32,32 +32,32 @@ func (r *reviewer) presentAnswer(c *pastCall) Answer {
 	if !r.needsAnswer[c.address()] {
 		return Answer{}
 	}
-	if own, has := r.derived[c.address()]; has {
+	if own, has := r.adjustedAnswers[c.address()]; has {
 		return own
 	}
-	return r.present[c.address().digest()]
+	return r.hostAnswers[c.address().digest()]
 }
 
-// hasDerivedAnswer reports whether the present answer was computed so that it leaves out the run's own changes. For
+// hasAdjustedAnswer reports whether the present answer was computed so that it leaves out the run's own changes. For
 // example, a recorded list of guests is updated with the fields that other people have changed.
-func (r *reviewer) hasDerivedAnswer(call *pastCall) bool {
-	return r.derived[call.address()].Value != ""
+func (r *reviewer) hasAdjustedAnswer(call *pastCall) bool {
+	return r.adjustedAnswers[call.address()].Value != ""
 }
 
 // hasNewAnswer reports whether a read returns other data now than at first.
 func (r *reviewer) hasNewAnswer(c *pastCall) bool {
 	now := r.presentAnswer(c).Value
-	return now != "" && !isEffect(now) && now != r.firstAnswer(c)
+	return now != "" && !isStateVerdict(now) && now != r.firstAnswer(c)
 }
 
 // laterChangesAffecting lists the later changes that may have altered the answer of a call.
 func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
-	subject := r.described[c.address()].Reads
+	subject := r.descriptions[c.address()].Reads
 	if subject == "" {
 		subject = r.machineOf(c)
 	}
-	return lists.Filter(r.calls, func(later *pastCall) bool {
-		isChange := later.Kind != Read && later.Kind != Selection
-		return isChange && later.position > c.position && later.On.alters(subject)
+	return lists.Filter(r.recordedCalls, func(later *pastCall) bool {
+		isChange := later.Kind != Read && later.Kind != GuestSelection
+		return isChange && later.position > c.position && later.Subject.mayAlter(subject)
 	})
 }

@@ -23,7 +23,7 @@ const (
 // reviewAnswers reviews each call. Unexplained answers are judged together, because they may only matter in combination.
 func (r *reviewer) reviewAnswers() {
 	var unexplained []*pastCall
-	for _, c := range r.calls {
+	for _, c := range r.recordedCalls {
 		if !r.isWorthComparing(c) {
 			continue
 		}
@@ -37,7 +37,7 @@ func (r *reviewer) reviewAnswers() {
 func (r *reviewer) isWorthComparing(c *pastCall) bool {
 	wasRechecked := r.presentAnswer(c).Value != ""
 	userAcceptedDifference := c.keepsFile
-	isObsolete := c.mustRepeat && r.prediction.reached[c.address()] == nil // invalid, and no longer reached
+	isObsolete := c.invalidated && r.predictedResume.reached[c.address()] == nil // invalid, and no longer reached
 	return wasRechecked && r.factsOf(c).Finished && !userAcceptedDifference && !isObsolete
 }
 
@@ -47,18 +47,18 @@ func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
 		r.reviewLostAnswer(c)
 		return answerHandled
 	}
-	if predicted := r.prediction.reached[c.address()]; predicted != nil && !predicted.replayed {
+	if predicted := r.predictedResume.reached[c.address()]; predicted != nil && !predicted.replayed {
 		return answerHandled // the call runs again anyway, so its first answer is not used
 	}
 	first, present := r.firstAnswer(c), r.presentAnswer(c).Value
-	declaresState := isEffect(present)
+	declaresState := isStateVerdict(present)
 	switch {
 	case declaresState:
-		r.reviewEffect(c)
-	case r.hasDerivedAnswer(c):
+		r.reviewDeclaredState(c)
+	case r.hasAdjustedAnswer(c):
 		// This is a lookup of guests, whose present answer shows only other people's changes. Cases 3 and 4 might retry
 		// it, which would skip the check that the guests are still the same ones.
-		if present != first && !r.afterCrash {
+		if present != first && !r.untouchedSinceCrash {
 			return answerUnexplained
 		}
 	case present == first:
@@ -82,11 +82,11 @@ func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerVerdict {
 		return answerHandled
 	}
 	// The run itself has caused the difference, or the answer differs every time, like a date. The first answer stays.
-	if r.afterCrash || r.isOwnChange(c) || r.isOnlyVolatile(c) {
+	if r.untouchedSinceCrash || r.isOwnChange(c) || r.isOnlyVolatile(c) {
 		return answerHandled
 	}
 	// The answers differ only in details that the script ignores, so this is really case 3.
-	if !c.isMarkedForRepeat() && r.looksReverted(c) {
+	if !c.isMarkedForRepeat() && r.actsLikeFirstAnswer(c) {
 		r.reviewUnchangedAnswer(c)
 		return answerHandled
 	}
@@ -97,8 +97,8 @@ func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerVerdict {
 // stepMadeChanges reports whether the step around a read has changed anything. If not, the read serves later work.
 func (r *reviewer) stepMadeChanges(read *pastCall) bool {
 	step := r.past.stepAround(read.Scope)
-	return slices.ContainsFunc(r.calls, func(other *pastCall) bool {
-		return other.Kind == Change && !other.isMessage() && r.past.isInside(other.Scope, step)
+	return slices.ContainsFunc(r.recordedCalls, func(other *pastCall) bool {
+		return other.Kind == ChangeDone && !other.isMessage() && r.past.isInside(other.Scope, step)
 	})
 }
 
@@ -108,9 +108,9 @@ func (r *reviewer) isOwnChange(c *pastCall) bool {
 	if r.presentAnswer(c).Value == r.answerAtStop(c) {
 		return true
 	}
-	subject := c.On
+	subject := c.Subject
 	return subject != Anything && slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
 		seenAtStop := r.hasAnswerAtStop(c) && later.position <= c.stopPosition // it cannot explain a difference since then
-		return !seenAtStop && later.On == subject && r.presentAnswer(later).Value == InEffect
+		return !seenAtStop && later.Subject == subject && r.presentAnswer(later).Value == InEffect
 	})
 }

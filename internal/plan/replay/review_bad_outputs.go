@@ -9,24 +9,24 @@ import "github.com/pxrun/pxrun/internal/base/lists"
 // other machines, and executes the script without changes (a dry run). The guess was right if the script gets further
 // than in r.prediction, the dry run with the recorded outputs.
 
-// findBadOutputs returns a substitute for each output that the script has rejected, or nil if no guess helps.
-func (r *reviewer) findBadOutputs() []Entry {
+// borrowGoodOutputs returns a substitute for each output that the script has rejected, or nil if no guess helps.
+func (r *reviewer) borrowGoodOutputs() []Entry {
 	type candidate struct{ command, result string }
 	tried := map[candidate]bool{}
-	for _, c := range r.calls {
-		d := r.described[c.address()]
-		good := candidate{command: d.Work, result: d.First.Value}
+	for _, c := range r.recordedCalls {
+		d := r.descriptions[c.address()]
+		good := candidate{command: d.Label, result: d.FirstAnswer.Value}
 		if !r.outputUsed[c.address()] || tried[good] {
 			continue
 		}
 		tried[good] = true
 		var substitutes []Entry
-		for _, peer := range r.peersOf(c) {
-			if r.described[peer.address()].First.Value != good.result {
+		for _, peer := range r.sameCommandElsewhere(c) {
+			if r.descriptions[peer.address()].FirstAnswer.Value != good.result {
 				substitutes = append(substitutes, peer.withAnswer(good.result))
 			}
 		}
-		if withAll := r.dryRunWithSubstitutes(substitutes); withAll.getsFurther(r.prediction) {
+		if withAll := r.dryRunWithSubstitutes(substitutes); withAll.getsFurther(r.predictedResume) {
 			return r.neededSubstitutes(substitutes, withAll)
 		}
 	}
@@ -41,12 +41,12 @@ func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Ent
 	})
 }
 
-// peersOf lists the runs of the same command on other machines, if the script has used their output.
-func (r *reviewer) peersOf(c *pastCall) []*pastCall {
-	d := r.described[c.address()]
-	return lists.Filter(r.calls, func(peer *pastCall) bool {
-		other := r.described[peer.address()]
-		sameCommand := other.Work == d.Work
+// sameCommandElsewhere lists the runs of the same command on other machines, if the script has used their output.
+func (r *reviewer) sameCommandElsewhere(c *pastCall) []*pastCall {
+	d := r.descriptions[c.address()]
+	return lists.Filter(r.recordedCalls, func(peer *pastCall) bool {
+		other := r.descriptions[peer.address()]
+		sameCommand := other.Label == d.Label
 		return r.outputUsed[peer.address()] && sameCommand && other.Machine != d.Machine
 	})
 }

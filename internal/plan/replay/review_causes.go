@@ -13,17 +13,17 @@ import (
 // results replaced by better ones. If it gets further than r.prediction, the dry run without the replacements, then those
 // results have caused the error.
 
-// findCauses returns the substituted results that the script needs to get past its error. Their calls are the causes
+// findCorrectedResults returns the substituted results that the script needs to get past its error. Their calls are the causes
 // of the error.
 //
 // It substitutes all suspects at once, and then leaves out one at a time to see whether that one makes a difference.
-func (r *reviewer) findCauses() (causes []Entry) {
-	suspects := r.findSuspects()
+func (r *reviewer) findCorrectedResults() (causes []Entry) {
+	suspects := r.candidateSubstitutes()
 	withAll := r.dryRunWithSubstitutes(suspects)
 	for i, e := range suspects {
 		without := r.dryRunWithSubstitutes(slices.Delete(slices.Clone(suspects), i, i+1))
 		// A command also counts if its success only leads to another error: the script has at least checked its status.
-		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == Change
+		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == ChangeDone
 		otherError := withAll.failed() && without.failed() && withAll.err.Error() != without.err.Error()
 		if withAll.getsFurther(without) || (isCommand && otherError) {
 			causes = append(causes, e)
@@ -32,20 +32,20 @@ func (r *reviewer) findCauses() (causes []Entry) {
 	return causes
 }
 
-// findSuspects returns a substitute for each result that may have caused the error: a success for a bad exit status or
+// candidateSubstitutes returns a substitute for each result that may have caused the error: a success for a bad exit status or
 // an expired wait, and the present answer for a read whose answer has changed.
-func (r *reviewer) findSuspects() (suspects []Entry) {
-	for _, c := range r.calls {
-		withStatusZero := r.described[c.address()].AsSuccess
-		hadBadStatus := c.Kind == Change && withStatusZero != ""
+func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
+	for _, c := range r.recordedCalls {
+		withStatusZero := r.descriptions[c.address()].ResultIfSuccess
+		hadBadStatus := c.Kind == ChangeDone && withStatusZero != ""
 		var substitute Entry // a Revised entry replaces the call's result, and a Retry entry discards it
 		switch {
-		case !r.prediction.replays(c):
+		case !r.predictedResume.reusesResultOf(c):
 			continue // the resume does not use this recorded result
 		case hadBadStatus:
 			substitute = c.withAnswer(withStatusZero)
 		case c.Value == TimedOut:
-			substitute = c.decision(Retry, "")
+			substitute = c.amendment(Retry, "")
 		case c.Kind == Read && r.hasNewAnswer(c):
 			substitute = c.withAnswer(r.presentAnswer(c).Value)
 		default:
@@ -62,14 +62,14 @@ func (r *reviewer) findSuspects() (suspects []Entry) {
 // past. For example, the script expects a command to fail, and raises an error if it succeeds.
 func (r *reviewer) breaksScript(c *pastCall, substitute Entry) bool {
 	dry := r.dryRunWithSubstitutes([]Entry{substitute})
-	if !dry.failed() || dry.getsFurther(r.prediction) {
+	if !dry.failed() || dry.getsFurther(r.predictedResume) {
 		return false // the substitute helps
 	}
-	if dry.err.Error() == r.prediction.err.Error() {
+	if dry.err.Error() == r.predictedResume.err.Error() {
 		return false // the script ends as it does without the substitute
 	}
 	laterChanges := lists.Filter(r.callsAfter(c), r.isFinishedChange)
 	runWentOn := len(laterChanges) > 0
-	dryRunGoesOn := slices.ContainsFunc(laterChanges, dry.replays)
+	dryRunGoesOn := slices.ContainsFunc(laterChanges, dry.reusesResultOf)
 	return runWentOn && !dryRunGoesOn
 }

@@ -16,7 +16,7 @@ import (
 // reviewCleanups applies these rules to one failed call. succeeding shows the calls that the script would make without
 // the failure.
 func (r *reviewer) reviewCleanups(failure *pastCall, succeeding *dryRun) {
-	earlier := lists.Filter(r.calls, func(c *pastCall) bool { return c.position < failure.position && r.isSuccessfulChange(c) })
+	earlier := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.position < failure.position && r.isSuccessfulChange(c) })
 	cleanups := r.findCleanups(failure, earlier, succeeding)
 	if len(cleanups) == 0 {
 		return
@@ -25,11 +25,11 @@ func (r *reviewer) reviewCleanups(failure *pastCall, succeeding *dryRun) {
 	step := r.past.stepAround(failure.Scope) // "" outside steps
 	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
 	if stepHasCleanedUp := step != "" && slices.ContainsFunc(cleanups, inStep); stepHasCleanedUp {
-		for _, c := range lists.Filter(r.calls, inStep) {
+		for _, c := range lists.Filter(r.recordedCalls, inStep) {
 			r.factsOf(c).CleanedUp = true
 		}
 		for _, c := range perhapsReverted {
-			if !inStep(c) && r.isNearFailure(c, failure) && r.described[c.address()].Command {
+			if !inStep(c) && r.isNearFailure(c, failure) && r.descriptions[c.address()].IsCommand {
 				r.factsOf(c).MayHavePrepared = true
 			}
 		}

@@ -16,12 +16,12 @@ import (
 
 // isConditionOfRepeatedWork reports whether a read is such a guard or check, and must therefore run again.
 func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
-	repeatsWork := slices.ContainsFunc(r.prediction.remainingWork(), r.wasMadeBefore)
+	repeatsWork := slices.ContainsFunc(r.predictedResume.plannedChanges(), r.wasMadeBefore)
 	if c.Kind != Read || !repeatsWork {
 		return false
 	}
 	dry := r.dryRunWithPresentAnswers(c)
-	hasNewError := dry.failed() && (!r.prediction.failed() || dry.err.Error() != r.prediction.err.Error())
+	hasNewError := dry.failed() && (!r.predictedResume.failed() || dry.err.Error() != r.predictedResume.err.Error())
 	if hasNewError {
 		return r.checksRepeatedChange(c, dry)
 	}
@@ -32,8 +32,8 @@ func (r *reviewer) wasMadeBefore(at address) bool { return r.past.calls[at] != n
 
 // checksRepeatedChange reports whether a dry run has failed because the read checks a change that is yet to be repeated.
 func (r *reviewer) checksRepeatedChange(read *pastCall, dry *dryRun) bool {
-	changes := dry.remainingWork()
-	failedOnPurpose := !dry.crashed // as by assert, and not through a bug in the script
+	changes := dry.plannedChanges()
+	failedOnPurpose := !dry.hitScriptBug // as by assert, and not through a bug in the script
 	if !read.isMarkedForRepeat() || !failedOnPurpose || len(changes) == 0 {
 		return false
 	}
@@ -49,6 +49,6 @@ func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
 		return false // the condition guards several changes, and would leave them half done
 	}
 	isNew := func(at address) bool { return !r.wasMadeBefore(at) }
-	before, after := r.prediction.remainingWork(), dry.remainingWork()
+	before, after := r.predictedResume.plannedChanges(), dry.plannedChanges()
 	return len(after) < len(before) && slices.Equal(lists.Filter(before, isNew), lists.Filter(after, isNew))
 }

@@ -12,7 +12,7 @@ import (
 // that has only the reviewer's real decisions. The result of a read is called its answer.
 
 // updatePrediction makes r.prediction include the decisions so far.
-func (r *reviewer) updatePrediction() { r.prediction = r.dryRunWith() }
+func (r *reviewer) updatePrediction() { r.predictedResume = r.dryRunWith() }
 
 // dryRunWith performs a dry run with the decisions so far and the additional entries.
 func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
@@ -31,9 +31,9 @@ func (r *reviewer) dryRunWithPresentAnswers(calls ...*pastCall) *dryRun {
 // steps may react with new calls.
 func (r *reviewer) dryRunWithSubstitutes(results []Entry) *dryRun {
 	if len(results) == 0 {
-		return r.prediction
+		return r.predictedResume
 	}
-	steps := lists.Map(results, func(e Entry) Entry { return Entry{Kind: Reopened, Scope: e.Scope} })
+	steps := lists.Map(results, func(e Entry) Entry { return Entry{Kind: StepReopened, Scope: e.Scope} })
 	return r.dryRunWith(append(steps, results...)...)
 }
 
@@ -44,11 +44,11 @@ func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
 	dry.repeats = map[string]int{}
 	cfg := r.cfg
 	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
-	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decided), more)
+	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decisions), more)
 	root := New(cfg)
 	root.dryRun = dry
-	root.files = r.log.files
-	dry.err = r.run(root)
+	root.loadedFiles = r.log.loadedFiles
+	dry.err = r.runScript(root)
 	return dry
 }
 
@@ -58,12 +58,12 @@ func entriesIn(all []pendingEntry) []Entry {
 
 // leavesSameWork reports whether a dry run would make the same changes as r.prediction.
 func (r *reviewer) leavesSameWork(dry *dryRun) bool {
-	return slices.Equal(r.prediction.remainingWork(), dry.remainingWork())
+	return slices.Equal(r.predictedResume.plannedChanges(), dry.plannedChanges())
 }
 
 // callsMissedBy lists the recorded calls that the script makes in r.prediction, but not in dry.
 func (r *reviewer) callsMissedBy(dry *dryRun) []*pastCall {
-	return lists.Filter(r.calls, func(c *pastCall) bool {
-		return r.prediction.reached[c.address()] != nil && dry.reached[c.address()] == nil
+	return lists.Filter(r.recordedCalls, func(c *pastCall) bool {
+		return r.predictedResume.reached[c.address()] != nil && dry.reached[c.address()] == nil
 	})
 }

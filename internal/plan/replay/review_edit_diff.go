@@ -17,10 +17,10 @@ func (r *reviewer) reopenEditedSteps() {
 	reopened := map[string]bool{}
 	for { // a reopened step lets the next dry run go further, where more steps may differ
 		before := len(reopened)
-		for _, step := range r.prediction.diverged {
+		for _, step := range r.predictedResume.divergedSteps {
 			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
 				reopened[step] = true
-				r.addDecisions(Entry{Kind: Reopened, Scope: step})
+				r.addDecisions(Entry{Kind: StepReopened, Scope: step})
 			}
 		}
 		if len(reopened) == before {
@@ -42,14 +42,14 @@ func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 			}
 			continue
 		}
-		if !v.changes {
+		if !v.wouldChange {
 			continue
 		}
 		old := r.nextRecordedChange(v.scope, matchedUpTo[v.scope])
-		if old == nil || !r.wasRemoved(old) {
+		if old == nil || !r.wasEditedOrRemoved(old) {
 			continue // the new change was inserted, and replaces nothing
 		}
-		if sameMachine := r.described[v.address].Machine.alters(old.On.machine()); sameMachine {
+		if sameMachine := r.descriptions[v.address].Machine.mayAlter(old.Subject.machine()); sameMachine {
 			matchedUpTo[v.scope] = old.position
 			edits[old] = v.address
 		}
@@ -59,17 +59,17 @@ func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 
 // nextRecordedChange returns a scope's first finished or removed change after a position, or nil.
 func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
-	return lists.First(r.calls, func(c *pastCall) bool {
-		return c.Scope == scope && c.position > after && (r.isFinishedChange(c) || r.wasRemoved(c))
+	return lists.First(r.recordedCalls, func(c *pastCall) bool {
+		return c.Scope == scope && c.position > after && (r.isFinishedChange(c) || r.wasEditedOrRemoved(c))
 	})
 }
 
-// wasRemoved reports whether the edited script no longer makes a change that the run has begun.
-func (r *reviewer) wasRemoved(c *pastCall) bool {
+// wasEditedOrRemoved reports whether the edited script no longer makes a change that the run has begun.
+func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 	if c.keepsFile {
 		return false // releaseEditedFiles has found no proof of an edit.
 	}
-	_, stillMade := r.described[c.address()]
-	failed := !c.isFinished() && r.past.isUnreviewed(c)
+	_, stillMade := r.descriptions[c.address()]
+	failed := !c.isFinished() && r.past.isSinceLastReview(c)
 	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
 }

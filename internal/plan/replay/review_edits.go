@@ -18,13 +18,13 @@ import (
 // reviewEdits records which finished changes were edited. An edit inside a loop also affects the machines and items
 // that are already done.
 func (r *reviewer) reviewEdits(dry *dryRun) {
-	outdated := lists.Filter(r.calls, r.wasRemoved) // edited or deleted
-	replacements := r.findEdits(dry)                // the new addresses of the edited ones
-	for _, c := range r.calls {
+	outdated := lists.Filter(r.recordedCalls, r.wasEditedOrRemoved) // edited or deleted
+	replacements := r.findEdits(dry)                                // the new addresses of the edited ones
+	for _, c := range r.recordedCalls {
 		if r.isFinishedChange(c) && r.hasEditedSources(c) {
 			outdated = append(outdated, c)
-			replacements[c] = c.address()                                        // the arguments are the same
-			r.addDecisions(c.decision(Sources, r.sources[c.address().digest()])) // the next resume compares with these
+			replacements[c] = c.address()                                                     // the arguments are the same
+			r.addDecisions(c.amendment(SourcesAtStop, r.sourceDigests[c.address().digest()])) // the next resume compares with these
 		}
 	}
 	if len(replacements) == 0 {
@@ -36,7 +36,7 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 		if !isEdited {
 			continue
 		}
-		r.described[old.address()] = r.described[replacement] // from here on, the call has the machine of its replacement
+		r.descriptions[old.address()] = r.descriptions[replacement] // from here on, the call has the machine of its replacement
 		isRepair := len(outdated) == 1 && r.sharesMachineWithAny(old, stoppedAt)
 		r.noteEdit(old, replacement, isRepair)
 	}
@@ -47,27 +47,27 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 func (r *reviewer) noteEdit(old *pastCall, replacement address, isRepair bool) {
 	facts := r.factsOf(old)
 	facts.Edited = true
-	facts.HostFinished = r.described[replacement].Command && !isRepair // this fact makes Decide ask about an edit
+	facts.HostFinished = r.descriptions[replacement].IsCommand && !isRepair // this fact makes Decide ask about an edit
 	if inDoubt := resume.Decide(*facts, noChoice).Action == resume.Ask; inDoubt {
 		r.markPreparations(old)
 	}
 	if staysFinished := r.actionFor(old) == resume.Skip; staysFinished && replacement != old.address() {
-		r.recordUnder(replacement, old) // without a record at its new address, the call would run
+		r.moveRecordTo(replacement, old) // without a record at its new address, the call would run
 	}
 }
 
 // callsAtStop returns the calls at which the run has stopped: the unfinished ones, or else the last call.
 func (r *reviewer) callsAtStop() []*pastCall {
-	unfinished := lists.Filter(r.calls, func(c *pastCall) bool { return r.past.isUnreviewed(c) && !r.factsOf(c).Finished })
+	unfinished := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.past.isSinceLastReview(c) && !r.factsOf(c).Finished })
 	if len(unfinished) == 0 {
-		return r.calls[len(r.calls)-1:]
+		return r.recordedCalls[len(r.recordedCalls)-1:]
 	}
 	return unfinished
 }
 
 // hasEditedSources compares the digests of a task's source files at the stop and now. An unknown digest is "".
 func (r *reviewer) hasEditedSources(c *pastCall) bool {
-	before, now := r.log.valueOf(c.sources), r.sources[c.address().digest()]
+	before, now := r.log.valueOf(c.sourcesAtStop), r.sourceDigests[c.address().digest()]
 	return before != "" && now != "" && !identity.Equal(before, now)
 }
 
@@ -78,8 +78,8 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 	if !r.sharesMachineWithAny(edited, lists.Filter(r.callsAfter(edited), r.isFinishedChange)) {
 		return
 	}
-	for _, c := range r.calls {
-		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.described[c.address()].Command
+	for _, c := range r.recordedCalls {
+		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.descriptions[c.address()].IsCommand
 		if isEarlierCommand && r.past.isInStepOf(edited.Scope, c.Scope) && r.shareMachine(c, edited) {
 			r.factsOf(c).MayHavePrepared = true
 		}

@@ -10,7 +10,7 @@ import "github.com/pxrun/pxrun/internal/base/lists"
 
 // reviewFailures marks the calls to retry, and then looks for work that the script has cleaned up after them.
 func (r *reviewer) reviewFailures() {
-	failed := lists.Filter(r.calls, func(c *pastCall) bool { return c.Kind == Failure && r.past.isUnreviewed(c) })
+	failed := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.Kind == TaskFailed && r.past.isSinceLastReview(c) })
 	substitutes := r.findPassingSubstitutes()
 	for _, e := range substitutes {
 		failed = append(failed, r.past.calls[address{e.Scope, e.Key}])
@@ -31,12 +31,12 @@ func (r *reviewer) reviewFailures() {
 
 // findPassingSubstitutes returns the results with which the script gets past an error that it has raised itself.
 func (r *reviewer) findPassingSubstitutes() []Entry {
-	raisedError, wouldFailAgain := len(r.past.errorPositions) > 0, r.prediction.failed()
+	raisedError, wouldFailAgain := len(r.past.errorPositions) > 0, r.predictedResume.failed()
 	if !raisedError || !wouldFailAgain {
 		return nil
 	}
-	if substitutes := r.findCauses(); len(substitutes) > 0 { // tries good exit statuses and fresh reads
+	if substitutes := r.findCorrectedResults(); len(substitutes) > 0 { // tries good exit statuses and fresh reads
 		return substitutes
 	}
-	return r.findBadOutputs() // tries the outputs of the same command on other machines
+	return r.borrowGoodOutputs() // tries the outputs of the same command on other machines
 }

@@ -18,23 +18,23 @@ import (
 
 // reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
 func (r *reviewer) reviewFiles() {
-	for _, c := range lists.Filter(r.calls, r.isFileInDoubt) {
+	for _, c := range lists.Filter(r.recordedCalls, r.isFileInDoubt) {
 		r.putFileInDoubt(c)
 		if r.choice == resume.ChoiceContinue {
-			r.keepFile(r.described[c.address()].fileWrite.digest())
+			r.keepFile(r.descriptions[c.address()].fileWrite.digest())
 		}
 	}
 }
 
 // putFileInDoubt makes the user's choice decide whether the call writes its file again.
 func (r *reviewer) putFileInDoubt(c *pastCall) {
-	c.fileChanged = true
+	c.fileInDoubt = true
 	*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true}
 }
 
 // isFileInDoubt tests the three conditions.
 func (r *reviewer) isFileInDoubt(c *pastCall) bool {
-	writesFile := r.described[c.address()].fileWrite.key != ""
+	writesFile := r.descriptions[c.address()].fileWrite.key != ""
 	if !writesFile || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
@@ -45,8 +45,8 @@ func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 	if facts.WorkReverted {
 		return true // reviewAnswers has already found that somebody else made the change, which replaces condition 3
 	}
-	predicted := r.prediction.reached[c.address()] // nil if the prediction of the resume did not get to the call
-	mayRunAgain := predicted == nil || (!predicted.replayed && !predicted.inFinishedStep)
+	predicted := r.predictedResume.reached[c.address()] // nil if the prediction of the resume did not get to the call
+	mayRunAgain := predicted == nil || (!predicted.replayed && !predicted.inCompletedStep)
 	return mayRunAgain && r.shouldBeInEffect(c)
 }
 
@@ -63,17 +63,17 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
 // Entry.On is the subject of a call: a file, a whole machine, or Anything if that is not known.
 func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
-	if e.Kind == Reverted {
+	if e.Kind == UndoRan {
 		return true // an undo may change anything
 	}
-	if e.Kind != Begun {
+	if e.Kind != ChangeBegun {
 		return false
 	}
-	write := r.described[address{e.Scope, e.Key}].fileWrite
+	write := r.descriptions[address{e.Scope, e.Key}].fileWrite
 	if writesFile := write.key != ""; !writesFile {
-		return e.On.alters(cmp.Or(c.On, r.machineOf(c)))
+		return e.Subject.mayAlter(cmp.Or(c.Subject, r.machineOf(c)))
 	}
-	sameHostsAndPath := write.digest() == r.described[c.address()].fileWrite.digest()
-	sameSubject := e.On == c.On && e.On != Anything
+	sameHostsAndPath := write.digest() == r.descriptions[c.address()].fileWrite.digest()
+	sameSubject := e.Subject == c.Subject && e.Subject != Anything
 	return sameHostsAndPath || sameSubject
 }

@@ -14,7 +14,7 @@ import (
 
 // items returns that list, in the order of the calls.
 func (r *reviewer) items() (items []resume.Item) {
-	for _, c := range r.calls {
+	for _, c := range r.recordedCalls {
 		facts := *r.factsOf(c)
 		hostDiffers := facts.AnswerChanged || facts.WorkReverted
 		if c.onlyReads() && facts.Finished && !hostDiffers {
@@ -22,7 +22,7 @@ func (r *reviewer) items() (items []resume.Item) {
 		}
 		decision := r.shownDecision(c, facts)
 		asks := decision.Action == resume.Ask
-		description, stillMade := r.described[c.address()]
+		description, stillMade := r.descriptions[c.address()]
 		mayStillMatter := asks || c.mayRepeat || c.keepsFile
 		if !stillMade && !mayStillMatter {
 			continue
@@ -30,7 +30,7 @@ func (r *reviewer) items() (items []resume.Item) {
 		item := resume.Item{Decision: decision, Work: r.itemLabel(c), Host: description.Host}
 		if hostDiffers && asks { // only a question may quote the hosts, because a plan without questions is stored
 			item.Old, item.New = r.differenceOf(c)
-			item.Work += r.remarks[c]          // says what the script would omit with the new answer
+			item.Work += r.omissionNotes[c]    // says what the script would omit with the new answer
 			item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
 			item.OldLost = facts.AnswerChanged && r.isFirstAnswerLost(c)
 		}
@@ -42,8 +42,8 @@ func (r *reviewer) items() (items []resume.Item) {
 // itemLabel names a call and its step, as in "deploy: host:run apt update".
 func (r *reviewer) itemLabel(c *pastCall) string {
 	label := "a call that the script no longer makes"
-	if description, stillMade := r.described[c.address()]; stillMade {
-		label = description.Work
+	if description, stillMade := r.descriptions[c.address()]; stillMade {
+		label = description.Label
 	} else if c.mayRepeat || c.keepsFile {
 		label = cmp.Or(strings.Join(c.Tasks, ", "), "an earlier change") + " (if the script reaches it)"
 	}
@@ -56,18 +56,18 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 // shownDecision returns the action and the reason that the plan shows for a call. The facts have only the findings of this
 // review. If r.prediction, a dry run of the resume, makes a change again for another reason, that reason is added here.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
-	if c.fileChanged { // somebody has changed the file that the call wrote, so only the user's choice counts
+	if c.fileInDoubt { // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
 	}
 	if c.keepsFile { // the user has chosen to keep such a file
 		return resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
 	}
 	// An undo or an earlier resume may have marked the change for repetition, which the facts do not show.
-	if c.Kind == Change && c.mustRepeat && !r.prediction.replays(c) {
+	if c.Kind == ChangeDone && c.invalidated && !r.predictedResume.reusesResultOf(c) {
 		facts.Undone = c.undone
 		facts.FollowsChange = true
 	}
-	if v := r.prediction.reached[c.address()]; v != nil && v.changes && r.actionFor(c) == resume.Skip {
+	if v := r.predictedResume.reached[c.address()]; v != nil && v.wouldChange && r.actionFor(c) == resume.Skip {
 		facts.OutputLost = true // the change runs again although no other fact requires that
 	}
 	if c.mayRepeat && resume.Decide(facts, r.choice).Action == resume.Skip {
@@ -78,9 +78,9 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 
 // differenceOf returns the first and the present result of a call, as a question to the user shows them.
 func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
-	answer, first := r.presentAnswer(c), r.described[c.address()].First
+	answer, first := r.presentAnswer(c), r.descriptions[c.address()].FirstAnswer
 	switch {
-	case isEffect(answer.Value):
+	case isStateVerdict(answer.Value):
 		return InEffect, NotInEffect
 	case first.Value == "":
 		return "(not stored on this controller)", answer.Text

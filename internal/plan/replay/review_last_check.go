@@ -19,7 +19,7 @@ import (
 func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pastCall {
 	raised := r.past.entries[position]
 	inScope := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
-	calls := lists.Filter(r.calls, inScope)
+	calls := lists.Filter(r.recordedCalls, inScope)
 	// Reads are buffered until the next change, so those just before the error come after it in the journal.
 	lastReads := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position })
 	if len(lastReads) > 0 {
@@ -29,18 +29,18 @@ func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pas
 		return nil
 	}
 	if isScriptBug := raised.Value == runtimeError; isScriptBug { // such as indexing nil, in contrast to assert
-		if fixedByEdit := r.cfg.Edited && !r.prediction.crashed; fixedByEdit {
+		if fixedByEdit := r.cfg.Edited && !r.predictedResume.hitScriptBug; fixedByEdit {
 			return nil
 		}
 		calls = calls[len(calls)-1:] // no cleanup stands between a bug and its cause, so only the last call is a suspect
 	}
 	for i, c := range slices.Backward(calls) {
-		if r.hasFinding(c) {
+		if r.isLikelyCheck(c) {
 			return r.partsOfCheck(calls[:i], c)
 		}
 	}
 	for i, c := range slices.Backward(calls) {
-		if r.mayBeSilentCheck(c) {
+		if r.isPossibleCheck(c) {
 			return r.partsOfCheck(calls[:i], c)
 		}
 	}
@@ -50,45 +50,45 @@ func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pas
 // recordExplainsError reports whether the error at a position needs no guess. calls are those of its scope.
 func (r *reviewer) recordExplainsError(position int, calls []*pastCall) bool {
 	raised := r.past.entries[position]
-	followsReadOrFailure := raised.Kind == Recheck
+	followsReadOrFailure := raised.Kind == ExplainedError
 	followsInnerError := slices.ContainsFunc(r.past.errorPositions, func(other int) bool {
 		return other < position && r.past.isInside(r.past.entries[other].Scope, raised.Scope)
 	})
-	neverEnded := func(c *pastCall) bool { return c.Kind == Begun && r.past.isUnreviewed(c) }
+	neverEnded := func(c *pastCall) bool { return c.Kind == ChangeBegun && r.past.isSinceLastReview(c) }
 	return followsReadOrFailure || followsInnerError || slices.ContainsFunc(calls, neverEnded)
 }
 
-// hasFinding reports whether a call has told the script something about the effect of its work.
-func (r *reviewer) hasFinding(c *pastCall) bool {
-	d, known := r.described[c.address()]
+// isLikelyCheck reports whether a call has told the script something about the effect of its work.
+func (r *reviewer) isLikelyCheck(c *pastCall) bool {
+	d, known := r.descriptions[c.address()]
 	if c.Kind == Read {
 		return c.Value == TimedOut || r.past.followsChange(c)
 	}
 	removedByEdit := !known && r.cfg.Edited // probably the user's correction; it counts even if an undo has run since
-	hadBadStatus := d.AsSuccess != ""
+	hadBadStatus := d.ResultIfSuccess != ""
 	outputWasRead := d.HasOutput && r.outputUsed[c.address()]
-	return c.Kind == Change && (removedByEdit || hadBadStatus || outputWasRead)
+	return c.Kind == ChangeDone && (removedByEdit || hadBadStatus || outputWasRead)
 }
 
-// mayBeSilentCheck reports whether the script has looked at a command's output, even an empty one, or has run the command
+// isPossibleCheck reports whether the script has looked at a command's output, even an empty one, or has run the command
 // with check = false, presumably to judge the result itself.
-func (r *reviewer) mayBeSilentCheck(c *pastCall) bool {
-	return c.Kind == Change && (r.outputUsed[c.address()] || r.described[c.address()].Unchecked)
+func (r *reviewer) isPossibleCheck(c *pastCall) bool {
+	return c.Kind == ChangeDone && (r.outputUsed[c.address()] || r.descriptions[c.address()].Unchecked)
 }
 
 // partsOfCheck returns last with the other calls of the same check. For a read, these are the reads directly before
 // it. For a command, they are its runs on other machines that had the same result.
 func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall {
 	parts := []*pastCall{last}
-	if r.wasRemoved(last) && slices.ContainsFunc(earlier, r.wasRemoved) {
+	if r.wasEditedOrRemoved(last) && slices.ContainsFunc(earlier, r.wasEditedOrRemoved) {
 		return nil // any of them may have failed, so reviewEdits asks
 	}
-	if last.Kind == Change {
-		result := r.described[last.address()].First.Value
+	if last.Kind == ChangeDone {
+		result := r.descriptions[last.address()].FirstAnswer.Value
 		same := func(c *pastCall) bool {
-			return slices.Contains(earlier, c) && r.described[c.address()].First.Value == result
+			return slices.Contains(earlier, c) && r.descriptions[c.address()].FirstAnswer.Value == result
 		}
-		return append(parts, lists.Filter(r.peersOf(last), same)...)
+		return append(parts, lists.Filter(r.sameCommandElsewhere(last), same)...)
 	}
 	for _, c := range slices.Backward(earlier) {
 		if c.Kind != Read {

@@ -23,7 +23,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	confirmed := r.isConfirmed(c)
 	if !confirmed {
 		nobodyChooses := !r.cfg.Attended && r.choice == noChoice
-		if r.afterCrash && nobodyChooses {
+		if r.untouchedSinceCrash && nobodyChooses {
 			return // an automatic resume cannot ask, so Call.Replay refuses it with ErrLost
 		}
 		r.refuseIfOverwritten(c)
@@ -43,20 +43,20 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 
 // needsOriginalData reports whether the resume depends on data that the run may have changed after reading it.
 func (r *reviewer) needsOriginalData(c *pastCall) bool {
-	executesRead := r.prediction.reached[c.address()] != nil && !r.isInCompletedStep(c)
-	if !executesRead || !r.past.isAltered(c) {
+	executesRead := r.predictedResume.reached[c.address()] != nil && !r.isInCompletedStep(c)
+	if !executesRead || !r.past.runMayHaveOverwritten(c) {
 		return false
 	}
 	// After a crash, a read that would run again even with its first answer needs no question.
-	runsAgainAnyway := c.mustRepeat && c.Kind == Read && !r.past.keepsAnswer(c)
-	return !(r.afterCrash && runsAgainAnyway)
+	runsAgainAnyway := c.invalidated && c.Kind == Read && !r.past.mustPreserveAnswer(c)
+	return !(r.untouchedSinceCrash && runsAgainAnyway)
 }
 
 // followsPollInDoubt reports whether c repeats an earlier read of a polling loop whose answer has changed. The loop
 // may now end sooner, and a later line would then wrongly receive the recorded answer of c.
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
-	return slices.ContainsFunc(r.calls, func(earlier *pastCall) bool {
+	return slices.ContainsFunc(r.recordedCalls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()
-		return isSameRead && earlier.position < c.position && r.factsOf(earlier).AnswerChanged && r.past.isRepeatedLater(earlier)
+		return isSameRead && earlier.position < c.position && r.factsOf(earlier).AnswerChanged && r.past.isPolledAgain(earlier)
 	})
 }

@@ -20,11 +20,11 @@ func (r *reviewer) isConfirmed(c *pastCall) bool {
 	if firstChecksum == "" {
 		return r.isQuotedByRecordedCall(c)
 	}
-	if firstChecksum != r.log.checksumOf(r.presentAnswer(c).Comparable) {
+	if firstChecksum != r.log.checksumOf(r.presentAnswer(c).ChecksumText) {
 		return false
 	}
 	// There was no revert if nobody has intervened since a crash, or if the answer was still the same when the run stopped.
-	if r.afterCrash || firstChecksum == r.log.recordedChecksum(c.atStop) {
+	if r.untouchedSinceCrash || firstChecksum == r.log.recordedChecksum(c.atStop) {
 		return true
 	}
 	return r.isRevertHarmless(c)
@@ -34,9 +34,9 @@ func (r *reviewer) isConfirmed(c *pastCall) bool {
 // harmless if the script has used the answer in its recorded calls, and does not restore it later.
 func (r *reviewer) isRevertHarmless(c *pastCall) bool {
 	now := r.presentAnswer(c)
-	withOtherText := r.dryRunWithAnswer(c, now.Blank)
-	withLongerText := r.dryRunWithAnswer(c, now.Extended)
-	recordDependsOnAnswer := !withOtherText.crashed && len(r.callsMissedBy(withOtherText)) > 0
+	withOtherText := r.dryRunWithAnswer(c, now.WithOtherText)
+	withLongerText := r.dryRunWithAnswer(c, now.WithLongerText)
+	recordDependsOnAnswer := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
 	recordUsesExactText := len(r.callsMissedBy(withLongerText)) > 0
 	restUsesExactText := !r.leavesSameWork(withLongerText)
 	return recordDependsOnAnswer && (recordUsesExactText || !restUsesExactText)
@@ -46,19 +46,19 @@ func (r *reviewer) isRevertHarmless(c *pastCall) bool {
 // field of a table, proves nothing about the rest. Neither does a known secret, which the digest of a call omits.
 func (r *reviewer) isQuotedByRecordedCall(c *pastCall) bool {
 	now := r.presentAnswer(c)
-	whole := strings.TrimSpace(now.Whole)
+	whole := strings.TrimSpace(now.SingleString)
 	// If the script no longer makes one of its finished changes, the present answer may have led it another way.
 	isDropped := func(later *pastCall) bool {
-		return later.Scope == c.Scope && r.isFinishedChange(later) && r.prediction.reached[later.address()] == nil
+		return later.Scope == c.Scope && r.isFinishedChange(later) && r.predictedResume.reached[later.address()] == nil
 	}
 	if whole == "" || now.Secret || slices.ContainsFunc(r.laterChangesAffecting(c), isDropped) {
 		return false
 	}
-	extended := r.dryRunWithAnswer(c, now.Extended)
-	if extended.failed() && !r.prediction.failed() { // A failed dry run misses calls that do not use the answer.
+	extended := r.dryRunWithAnswer(c, now.WithLongerText)
+	if extended.failed() && !r.predictedResume.failed() { // A failed dry run misses calls that do not use the answer.
 		return false
 	}
 	return slices.ContainsFunc(r.callsMissedBy(extended), func(user *pastCall) bool {
-		return slices.ContainsFunc(r.described[user.address()].Arguments, func(text string) bool { return strings.Contains(text, whole) })
+		return slices.ContainsFunc(r.descriptions[user.address()].Arguments, func(text string) bool { return strings.Contains(text, whole) })
 	})
 }

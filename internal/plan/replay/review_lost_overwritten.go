@@ -22,26 +22,26 @@ func (r *reviewer) refuseIfOverwritten(c *pastCall) {
 	if r.refusal != nil || !r.checksumsShowOwnChange(c) {
 		return
 	}
-	d := r.described[c.address()]
-	expectsNewAnswer := c.afresh || d.Volatile // a resume has decided to read again, or it contains the time or random numbers
+	d := r.descriptions[c.address()]
+	expectsNewAnswer := c.mustReadAgain || d.Volatile // a resume has decided to read again, or it contains the time or random numbers
 	if expectsNewAnswer || !r.passesAnswerOn(c) {
 		return
 	}
-	if second, answered := r.fetchAnswerAgain(c); answered && second.Value != r.present[c.address().digest()].Value {
+	if second, answered := r.fetchAnswerAgain(c); answered && second.Value != r.hostAnswers[c.address().digest()].Value {
 		return // the answer differs every time, like a new token
 	}
-	r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Work, Host: d.Host}}
+	r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Label, Host: d.Host}}
 }
 
 // checksumsShowOwnChange tests condition 1. A checksum is "" if this controller does not have it.
 func (r *reviewer) checksumsShowOwnChange(c *pastCall) bool {
-	present := r.log.checksumOf(r.presentAnswer(c).Comparable)
+	present := r.log.checksumOf(r.presentAnswer(c).ChecksumText)
 	first, atStop := r.log.recordedChecksum(c.Entry), r.log.recordedChecksum(c.atStop)
 	if changedSinceStop := atStop != "" && atStop != present; changedSinceStop {
 		return false
 	}
 	if first == "" {
-		return c.atStop.Altered // the controller of the run has made the comparison when the run stopped
+		return c.atStop.DiffersFromFirst // the controller of the run has made the comparison when the run stopped
 	}
 	return first != present
 }
@@ -50,9 +50,9 @@ func (r *reviewer) checksumsShowOwnChange(c *pastCall) bool {
 // argument, a variant leads to as many changes, but not to the same ones.
 func (r *reviewer) passesAnswerOn(c *pastCall) bool {
 	now := r.presentAnswer(c)
-	work := r.dryRunWithAnswer(c, now.Value).remainingWork()
-	return slices.ContainsFunc([]string{now.Extended, now.Blank}, func(variant string) bool {
-		other := r.dryRunWithAnswer(c, variant).remainingWork()
+	work := r.dryRunWithAnswer(c, now.Value).plannedChanges()
+	return slices.ContainsFunc([]string{now.WithLongerText, now.WithOtherText}, func(variant string) bool {
+		other := r.dryRunWithAnswer(c, variant).plannedChanges()
 		return len(other) == len(work) && !slices.Equal(other, work)
 	})
 }
@@ -60,11 +60,11 @@ func (r *reviewer) passesAnswerOn(c *pastCall) bool {
 // fetchAnswerAgain asks the host a second time. The cache of present answers, r.present, keeps the earlier answer.
 func (r *reviewer) fetchAnswerAgain(c *pastCall) (second Answer, answered bool) {
 	digest := c.address().digest()
-	cached := r.present[digest]
-	delete(r.present, digest) // a dry run fetches the answers that are missing
+	cached := r.hostAnswers[digest]
+	delete(r.hostAnswers, digest) // a dry run fetches the answers that are missing
 	r.executeDryRun(&dryRun{replaysAll: true}, nil)
-	second, answered = r.present[digest]
-	r.present[digest] = cached
+	second, answered = r.hostAnswers[digest]
+	r.hostAnswers[digest] = cached
 	return second, answered
 }
 

@@ -21,8 +21,8 @@ import (
 // maxMixedAnswer is the size of the largest answer that is compared word by word.
 const maxMixedAnswer = 2 << 20
 
-// isMixed reports whether an answer that differs from the one at the stop may also show the run's own changes.
-func (r *reviewer) isMixed(c *pastCall) bool {
+// alsoShowsOwnChanges reports whether an answer that differs from the one at the stop may also show the run's own changes.
+func (r *reviewer) alsoShowsOwnChanges(c *pastCall) bool {
 	stop := r.answerAtStop(c)
 	return stop != "" && stop != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 }
@@ -30,7 +30,7 @@ func (r *reviewer) isMixed(c *pastCall) bool {
 // removeOwnChanges takes the run's own changes out of a present answer. In the example, that gives "running, 4 cores".
 func (r *reviewer) removeOwnChanges(c *pastCall) {
 	present := r.presentAnswer(c)
-	if !r.isMixed(c) || present.Failed || len(present.Value) > maxMixedAnswer {
+	if !r.alsoShowsOwnChanges(c) || present.Failed || len(present.Value) > maxMixedAnswer {
 		return
 	}
 	constructed := textdiff.Revert(r.firstAnswer(c), r.answerAtStop(c), present.Value)
@@ -39,7 +39,7 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 	}
 	if r.isSafeConstruction(c, constructed, present.Value) {
 		present.Value = constructed
-		r.derived[c.address()] = present // presentAnswer returns this from now on
+		r.adjustedAnswers[c.address()] = present // presentAnswer returns this from now on
 	}
 }
 
@@ -47,12 +47,12 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 // each change that follows from it must also follow from a real answer: the first or the present one.
 func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) bool {
 	dry := r.dryRunWithAnswer(c, constructed)
-	if dry.failed() && !r.prediction.failed() {
+	if dry.failed() && !r.predictedResume.failed() {
 		return false
 	}
-	realChanges := slices.Concat(r.prediction.remainingWork(), r.dryRunWithAnswer(c, present).remainingWork())
+	realChanges := slices.Concat(r.predictedResume.plannedChanges(), r.dryRunWithAnswer(c, present).plannedChanges())
 	digests := lists.Map(realChanges, address.digest) // a digest stands for a function and its arguments
-	for _, change := range dry.remainingWork() {
+	for _, change := range dry.plannedChanges() {
 		if !slices.Contains(digests, change.digest()) {
 			return false
 		}
@@ -60,17 +60,17 @@ func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) 
 	return true
 }
 
-// looksReverted reports whether the script behaves with the present answer as it did with the first answer, and
+// actsLikeFirstAnswer reports whether the script behaves with the present answer as it did with the first answer, and
 // differently with the answer at the stop. In the example, that would be so if somebody had started the guest again.
-func (r *reviewer) looksReverted(c *pastCall) bool {
-	if !r.isMixed(c) {
+func (r *reviewer) actsLikeFirstAnswer(c *pastCall) bool {
+	if !r.alsoShowsOwnChanges(c) {
 		return false
 	}
 	atStop := r.dryRunWithAnswer(c, r.answerAtStop(c))
-	findsWorkDone := !atStop.failed() && len(atStop.visits) < len(r.prediction.visits) // the script makes fewer calls
+	findsWorkDone := !atStop.failed() && len(atStop.visits) < len(r.predictedResume.visits) // the script makes fewer calls
 	if !findsWorkDone {
 		return false
 	}
 	now := r.dryRunWithAnswer(c, r.presentAnswer(c).Value)
-	return !now.failed() && len(now.visits) == len(r.prediction.visits) && r.leavesSameWork(now)
+	return !now.failed() && len(now.visits) == len(r.predictedResume.visits) && r.leavesSameWork(now)
 }

@@ -29,13 +29,13 @@ func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) 
 		dry := r.dryRunWithPresentAnswers(c)
 		mayBeOverwritten := r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 		// A dry run that fails halfway hides the rest of the script, which might restore the overwritten value.
-		failsHalfway := dry.failed() && len(dry.remainingWork()) > 0
+		failsHalfway := dry.failed() && len(dry.plannedChanges()) > 0
 		switch {
 		case r.passesCheck(dry):
 			answers.harmless = append(answers.harmless, c)
 		case r.altersWork(dry) || (mayBeOverwritten && failsHalfway):
 			answers.doubts = append(answers.doubts, c)
-			r.remarks[c] = r.describeOmitted(dry)
+			r.omissionNotes[c] = r.describeOmitted(dry)
 			if r.mayBeSavedValue(c, dry) {
 				answers.savedValues = append(answers.savedValues, c)
 				c.keepsFirstAnswer = true
@@ -52,7 +52,7 @@ func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) 
 
 // passesCheck reports whether a dry run gets past a check that would stop the resume before its first change.
 func (r *reviewer) passesCheck(dry *dryRun) bool {
-	return dry.getsFurther(r.prediction) && len(r.prediction.remainingWork()) == 0
+	return dry.getsFurther(r.predictedResume) && len(r.predictedResume.plannedChanges()) == 0
 }
 
 // altersWork reports whether a dry run ends differently than r.prediction, or has other changes left to make. Unlike
@@ -62,8 +62,8 @@ func (r *reviewer) altersWork(dry *dryRun) bool {
 		return false
 	}
 	replaced := r.replacedIn(dry)
-	remaining := lists.Filter(dry.remainingWork(), func(at address) bool { return replaced[at] == nil })
-	return dry.failed() != r.prediction.failed() || !slices.Equal(remaining, r.prediction.remainingWork())
+	remaining := lists.Filter(dry.plannedChanges(), func(at address) bool { return replaced[at] == nil })
+	return dry.failed() != r.predictedResume.failed() || !slices.Equal(remaining, r.predictedResume.plannedChanges())
 }
 
 // mayBeSavedValue reports whether the run may still need a first answer that cannot be read again. The run may have
@@ -72,23 +72,23 @@ func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
 	if dry.failed() {
 		return false // the script rejects the present answer, which the first one must not hide
 	}
-	if r.hasDerivedAnswer(c) {
+	if r.hasAdjustedAnswer(c) {
 		return false // the answer already allows for the run's own changes
 	}
 	if !r.hasAnswerAtStop(c) { // nothing shows who has changed the value, so any later change may have
 		return r.sharesMachineWithAny(c, r.laterChangesAffecting(c))
 	}
 	// replacedIn has the finished changes that would get other arguments from the present answer.
-	isCommand := func(at address) bool { return r.described[at].Command }
-	return r.isMixed(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(dry))), isCommand)
+	isCommand := func(at address) bool { return r.descriptions[at].IsCommand }
+	return r.alsoShowsOwnChanges(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(dry))), isCommand)
 }
 
 // describeOmitted names the remaining work that a dry run with a new answer leaves out, or returns "".
 func (r *reviewer) describeOmitted(dry *dryRun) string {
-	omitted := lists.Filter(r.prediction.remainingWork(), func(at address) bool { return dry.reached[at] == nil })
-	if dry.failed() || len(dry.remainingWork()) >= len(r.prediction.remainingWork()) {
+	omitted := lists.Filter(r.predictedResume.plannedChanges(), func(at address) bool { return dry.reached[at] == nil })
+	if dry.failed() || len(dry.plannedChanges()) >= len(r.predictedResume.plannedChanges()) {
 		return ""
 	}
-	names := lists.Map(omitted, func(at address) string { return r.described[at].Work })
+	names := lists.Map(omitted, func(at address) string { return r.descriptions[at].Label })
 	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"
 }

@@ -29,7 +29,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 			r.acceptAsOwnChange(c)
 		}
 		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(answers.savedValues, c) })
-		r.keepFinished(r.dryRunWithPresentAnswers(doubts...))
+		r.skipReplacements(r.dryRunWithPresentAnswers(doubts...))
 	}
 	// Harmless answers are replaced too, because a dry run cannot see what depends on the output of a change.
 	for _, c := range slices.Concat(doubts, answers.harmless) {
@@ -44,7 +44,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 // first answer, and a later resume does not ask again.
 func (r *reviewer) acceptAsOwnChange(c *pastCall) {
 	if now := r.presentAnswer(c); !now.Secret {
-		r.addDecisions(c.decision(AtStop, now.Value))
+		r.addDecisions(c.amendment(AnswerAtStop, now.Value))
 	}
 }
 
@@ -60,7 +60,7 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 // updateRetries corrects how the plan describes the failed calls that new answers have altered or removed. It compares
 // two executions of the script that change nothing: dry has the new answers, and r.prediction still has the first ones.
 func (r *reviewer) updateRetries(dry *dryRun) {
-	before, after := r.prediction.remainingWork(), dry.remainingWork()
+	before, after := r.predictedResume.plannedChanges(), dry.plannedChanges()
 	for i, at := range before {
 		c := r.past.calls[at]
 		isRetry := c != nil && !r.factsOf(c).Finished
@@ -70,9 +70,9 @@ func (r *reviewer) updateRetries(dry *dryRun) {
 		}
 		switch {
 		case len(before) == len(after): // the call at the same place has other arguments now
-			r.described[at] = r.described[after[i]]
+			r.descriptions[at] = r.descriptions[after[i]]
 		case len(before) > len(after): // without a description, the call counts as no longer made
-			delete(r.described, at)
+			delete(r.descriptions, at)
 		}
 	}
 }

@@ -10,22 +10,22 @@ import "slices"
 // selectCallsToRecheck fills r.needsAnswer.
 func (r *reviewer) selectCallsToRecheck() {
 	// A change whose result is lost runs again, and so does the work after it.
-	firstLostChange := slices.IndexFunc(r.calls, func(c *pastCall) bool { return c.Kind == Change && r.isResultLost(c) })
+	firstLostChange := slices.IndexFunc(r.recordedCalls, func(c *pastCall) bool { return c.Kind == ChangeDone && r.isResultLost(c) })
 	stretches := map[string]*readStretch{} // by scope; the loop goes backwards, so each has what follows c
-	for i, c := range slices.Backward(r.calls) {
+	for i, c := range slices.Backward(r.recordedCalls) {
 		if c.Kind != Read || stretches[c.Scope] == nil {
-			stretches[c.Scope] = &readStretch{interrupted: c.Kind == Begun, digests: map[string]bool{}}
+			stretches[c.Scope] = &readStretch{interrupted: c.Kind == ChangeBegun, digests: map[string]bool{}}
 		}
 		stretch, digest := stretches[c.Scope], c.address().digest()
-		isEarlierPoll := !r.isResultLost(c) && stretch.digests[digest] && r.past.isRepeatedLater(c)
+		isEarlierPoll := !r.isResultLost(c) && stretch.digests[digest] && r.past.isPolledAgain(c)
 		stretch.digests[digest] = true
 		if !c.isFinished() || isEarlierPoll {
 			continue
 		}
 		followsLostChange := firstLostChange >= 0 && i >= firstLostChange
-		isRepeatedWork := (c.Kind == Change || c.isPause()) && (c.mustRepeat || followsLostChange)
-		mayGuideRepeatedWork := c.Kind == Read && (c.mustRepeat || stretch.interrupted || r.isResultLost(c))
-		if !r.afterCrash || isRepeatedWork || mayGuideRepeatedWork {
+		isRepeatedWork := (c.Kind == ChangeDone || c.isSleep()) && (c.invalidated || followsLostChange)
+		mayGuideRepeatedWork := c.Kind == Read && (c.invalidated || stretch.interrupted || r.isResultLost(c))
+		if !r.untouchedSinceCrash || isRepeatedWork || mayGuideRepeatedWork {
 			r.needsAnswer[c.address()] = true
 		}
 	}

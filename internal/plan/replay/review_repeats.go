@@ -12,18 +12,18 @@ import (
 
 // markUnpredictedRepeats sets pastCall.mayRepeat. It applies the rules of Call.Replay to the journal alone.
 func (r *reviewer) markUnpredictedRepeats() {
-	reviewed := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decided)))
+	reviewed := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decisions)))
 	var outdated []string // In these scopes, a change runs again for its lost result, and the later changes follow.
-	for _, c := range r.calls {
-		if c.Kind != Change || c.keepsFile || reviewed.staysInCompletedStep(c.Scope) {
+	for _, c := range r.recordedCalls {
+		if c.Kind != ChangeDone || c.keepsFile || reviewed.staysInCompletedStep(c.Scope) {
 			continue
 		}
 		if isLost := r.log.valueOf(c.Entry) == ""; isLost && !slices.Contains(outdated, c.Scope) {
 			outdated = append(outdated, c.Scope)
 		}
 		isOutdated := slices.ContainsFunc(outdated, func(scope string) bool { return r.past.restartsWith(c.Scope, scope) })
-		if r.prediction.reached[c.address()] == nil || r.prediction.replays(c) {
-			c.mayRepeat = isOutdated || reviewed.calls[c.address()].mustRepeat
+		if r.predictedResume.reached[c.address()] == nil || r.predictedResume.reusesResultOf(c) {
+			c.mayRepeat = isOutdated || reviewed.calls[c.address()].invalidated
 		}
 	}
 }
@@ -39,7 +39,7 @@ func (p *past) staysInCompletedStep(scope string) bool {
 // skippedCalls returns Review.skipped.
 func (r *reviewer) skippedCalls() map[address]bool {
 	skipped := map[address]bool{}
-	for _, c := range r.calls {
+	for _, c := range r.recordedCalls {
 		skipped[c.address()] = r.shownDecision(c, *r.factsOf(c)).Action == resume.Skip
 	}
 	return skipped

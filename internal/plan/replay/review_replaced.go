@@ -11,42 +11,42 @@ import "cmp"
 
 // replacedIn maps each change of a dry run to the finished change that it replaces.
 func (r *reviewer) replacedIn(dry *dryRun) map[address]*pastCall {
-	before, after := r.prediction.visitsByScope(), dry.visitsByScope()
+	before, after := r.predictedResume.visitsByScope(), dry.visitsByScope()
 	if len(before) != len(after) {
 		return nil // the calls cannot be paired by their order
 	}
 	replaced := map[address]*pastCall{}
 	for i, v := range after {
 		old := before[i]
-		a, b := r.described[old.address], r.described[v.address]
+		a, b := r.descriptions[old.address], r.descriptions[v.address]
 		samePlace := old.scope == v.scope && a.Function == b.Function && a.Machine == b.Machine
-		bothAreChanges := old.replayed && old.source.Kind == Change && v.changes // source is the record that was replayed
-		notJustReordered := dry.reached[old.address] == nil && r.prediction.reached[v.address] == nil
+		bothAreChanges := old.replayed && old.record.Kind == ChangeDone && v.wouldChange // source is the record that was replayed
+		notJustReordered := dry.reached[old.address] == nil && r.predictedResume.reached[v.address] == nil
 		if samePlace && bothAreChanges && notJustReordered {
-			replaced[v.address] = cmp.Or(r.past.calls[old.address], old.source)
+			replaced[v.address] = cmp.Or(r.past.calls[old.address], old.record)
 		}
 	}
 	return replaced
 }
 
-// keepFinished keeps the resume from making the replacements in a dry run.
-func (r *reviewer) keepFinished(dry *dryRun) {
+// skipReplacements keeps the resume from making the replacements in a dry run.
+func (r *reviewer) skipReplacements(dry *dryRun) {
 	replaced := r.replacedIn(dry)
-	for _, at := range dry.remainingWork() {
+	for _, at := range dry.plannedChanges() {
 		if old := replaced[at]; old != nil {
-			r.recordUnder(at, old)
+			r.moveRecordTo(at, old)
 		}
 	}
 }
 
-// recordUnder moves the record of the finished change old to the address at, so that the call there counts as finished.
-func (r *reviewer) recordUnder(at address, old *pastCall) {
-	copied := Entry{Kind: Change, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
+// moveRecordTo moves the record of the finished change old to the address at, so that the call there counts as finished.
+func (r *reviewer) moveRecordTo(at address, old *pastCall) {
+	copied := Entry{Kind: ChangeDone, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, Subject: old.Subject}
 	storedOnController := old.File != ""
-	r.decided = append(r.decided, pendingEntry{Entry: copied, private: storedOnController})
+	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController})
 	// Redo invalidates a record. Nothing runs because of it, since the script no longer makes the old call.
-	invalidateOld := old.decision(Redo, "")
+	invalidateOld := old.amendment(Invalidated, "")
 	// The new call never ran. Without this entry, a later resume would conclude that somebody has reverted its work.
-	neverInEffect := Entry{Kind: AtStop, Scope: at.scope, Key: at.key, Value: NotInEffect}
+	neverInEffect := Entry{Kind: AnswerAtStop, Scope: at.scope, Key: at.key, Value: NotInEffect}
 	r.addDecisions(invalidateOld, neverInEffect)
 }

@@ -14,9 +14,9 @@ import (
 // r.prediction is a dry run of the script, which shows the calls that the resume would make. r.afterCrash means that
 // the run crashed and nobody has intervened since, so nothing can have been reverted.
 
-// reviewEffect looks for the first sign. The state must be gone now, and the run itself must not be the cause.
-func (r *reviewer) reviewEffect(c *pastCall) {
-	if r.afterCrash || r.presentAnswer(c).Value == InEffect {
+// reviewDeclaredState looks for the first sign. The state must be gone now, and the run itself must not be the cause.
+func (r *reviewer) reviewDeclaredState(c *pastCall) {
+	if r.untouchedSinceCrash || r.presentAnswer(c).Value == InEffect {
 		return
 	}
 	if r.answerAtStop(c) == NotInEffect {
@@ -35,8 +35,8 @@ func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
 		if checkedAtStop && later.position <= c.stopPosition {
 			return false // the state was still in effect after this change
 		}
-		sameSubject := later.On == c.On
-		return sameSubject && !r.described[later.address()].Command
+		sameSubject := later.Subject == c.Subject
+		return sameSubject && !r.descriptions[later.address()].IsCommand
 	})
 }
 
@@ -54,7 +54,7 @@ func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
 // runHadChangedAnswer reports whether there is evidence that a read no longer gave its first answer when the run stopped.
 func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
 	atStop := r.answerAtStop(c)
-	if r.afterCrash || atStop == r.firstAnswer(c) {
+	if r.untouchedSinceCrash || atStop == r.firstAnswer(c) {
 		return false
 	}
 	if checkedAtStop := atStop != ""; checkedAtStop {
@@ -67,15 +67,15 @@ func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
 // "if test -d fails, then mkdir". It pretends that the read had succeeded, and checks that the script would then omit
 // such a change, but have the same remaining work.
 func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
-	answerIfFound := r.described[c.address()].AsSuccess
+	answerIfFound := r.descriptions[c.address()].ResultIfSuccess
 	if answerIfFound == "" {
 		return false // the read did not find anything missing
 	}
 	ifFound := r.dryRunWithSubstitutes([]Entry{c.withAnswer(answerIfFound)})
 	isOmitted := func(later *pastCall) bool {
-		return r.prediction.replays(later) && ifFound.reached[later.address()] == nil
+		return r.predictedResume.reusesResultOf(later) && ifFound.reached[later.address()] == nil
 	}
-	sameRest := ifFound.failed() == r.prediction.failed() && r.leavesSameWork(ifFound)
+	sameRest := ifFound.failed() == r.predictedResume.failed() && r.leavesSameWork(ifFound)
 	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isOmitted)
 }
 
@@ -105,5 +105,5 @@ func (r *reviewer) noteReverted(c *pastCall) {
 		r.decideRetry(c)
 		return
 	}
-	r.addDecisions(c.decision(AtStop, r.presentAnswer(c).Value)) // a later resume does not ask the same question
+	r.addDecisions(c.amendment(AnswerAtStop, r.presentAnswer(c).Value)) // a later resume does not ask the same question
 }

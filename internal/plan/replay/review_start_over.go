@@ -14,18 +14,18 @@ import (
 // startOver adds a Redo entry for each call that resume.Decide starts over. Followers come later in r.calls, so the same
 // loop reaches them after they were marked.
 func (r *reviewer) startOver() {
-	before := len(r.decided)
-	for _, c := range r.calls {
+	before := len(r.decisions)
+	for _, c := range r.recordedCalls {
 		if r.actionFor(c) != resume.StartOver || c.startsOver {
 			continue
 		}
 		c.startsOver = true
-		r.addDecisions(c.decision(Redo, ""))
+		r.addDecisions(c.amendment(Invalidated, ""))
 		if !r.facts[c].FollowsChange { // a follower has no followers of its own
 			r.markFollowers(c)
 		}
 	}
-	if len(r.decided) > before {
+	if len(r.decisions) > before {
 		r.updatePrediction()
 	}
 }
@@ -33,7 +33,7 @@ func (r *reviewer) startOver() {
 // markFollowers marks the later work on the same machine as c, so that it starts over too.
 func (r *reviewer) markFollowers(c *pastCall) {
 	facts := r.facts[c]
-	if c.Kind != Change && !facts.AnswerChanged && !facts.WorkReverted {
+	if c.Kind != ChangeDone && !facts.AnswerChanged && !facts.WorkReverted {
 		return // a read that is merely repeated does not affect later work
 	}
 	around := r.past.stepsAround(c.Scope)
@@ -51,7 +51,7 @@ func (r *reviewer) markFollowers(c *pastCall) {
 // callsAfter lists the calls that followed c. It omits the other items of the same parallel, which do not depend on c.
 func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
 	item := r.past.itemAround(c.Scope)
-	return lists.Filter(r.calls, func(later *pastCall) bool {
+	return lists.Filter(r.recordedCalls, func(later *pastCall) bool {
 		if later.position <= c.position {
 			return false
 		}
@@ -65,14 +65,14 @@ func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
 
 // isFinishedChange reports whether a call has changed a machine or a server, and no earlier event has reverted it.
 func (r *reviewer) isFinishedChange(c *pastCall) bool {
-	holds := !c.mustRepeat || r.isInCompletedStep(c) // a completed step repeats none of its calls
-	return c.Kind == Change && !c.isMessage() && holds
+	holds := !c.invalidated || r.isInCompletedStep(c) // a completed step repeats none of its calls
+	return c.Kind == ChangeDone && !c.isMessage() && holds
 }
 
 // isInCompletedStep reports whether the resume is predicted to reach the call inside a step that stays completed.
 func (r *reviewer) isInCompletedStep(c *pastCall) bool {
-	v := r.prediction.reached[c.address()]
-	return v != nil && v.inFinishedStep
+	v := r.predictedResume.reached[c.address()]
+	return v != nil && v.inCompletedStep
 }
 
 // sharesMachineWithAny reports whether c may work on the same machine as one of the others.
@@ -82,17 +82,17 @@ func (r *reviewer) sharesMachineWithAny(c *pastCall, others []*pastCall) bool {
 
 // shareMachine tests both directions, because a change of a host may alter a guest, but not the reverse.
 func (r *reviewer) shareMachine(a, b *pastCall) bool {
-	return r.machineOf(a).alters(r.machineOf(b)) || r.machineOf(b).alters(r.machineOf(a))
+	return r.machineOf(a).mayAlter(r.machineOf(b)) || r.machineOf(b).mayAlter(r.machineOf(a))
 }
 
 // machineOf returns the host or guest that a call works on. If the script no longer makes the call, it has no
 // description, and the subject in its journal entry (On) is used.
 func (r *reviewer) machineOf(c *pastCall) Subject {
-	if d, known := r.described[c.address()]; known {
+	if d, known := r.descriptions[c.address()]; known {
 		return d.Machine
 	}
-	if c.On == "" && c.Kind != Read { // older records have no subjects
+	if c.Subject == "" && c.Kind != Read { // older records have no subjects
 		return Anything
 	}
-	return c.On.machine()
+	return c.Subject.machine()
 }

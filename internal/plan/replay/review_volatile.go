@@ -15,34 +15,34 @@ import (
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
-	read, now := r.described[c.address()], r.presentAnswer(c)
+	read, now := r.descriptions[c.address()], r.presentAnswer(c)
 	if !read.Volatile || now.Failed {
 		return false
 	}
 	dry := r.dryRunWithAnswer(c, now.Value)
-	before, after := r.prediction.visitsByScope(), dry.visitsByScope()
+	before, after := r.predictedResume.visitsByScope(), dry.visitsByScope()
 	for i := range min(len(before), len(after)) {
 		old := before[i]
 		if old.address == after[i].address {
 			continue // the same call with the same arguments
 		}
-		if !differOnlyIn(r.described[old.address], r.described[after[i].address], read.First.Text, now.Text) {
+		if !differOnlyIn(r.descriptions[old.address], r.descriptions[after[i].address], read.FirstAnswer.Text, now.Text) {
 			return false
 		}
 		if r.steersDryRun(old) {
 			return true // the calls have matched so far, and the later ones cannot be compared
 		}
 	}
-	return len(before) == len(after) && dry.failed() == r.prediction.failed()
+	return len(before) == len(after) && dry.failed() == r.predictedResume.failed()
 }
 
 // steersDryRun reports whether the script may depend on the call's result. With different arguments the call has no
 // recorded result, so the rest of the dry run is then meaningless.
 func (r *reviewer) steersDryRun(v *visit) bool {
-	wasChange := v.replayed && v.source.Kind == Change
-	calledForEffect := r.described[v.address].Reads == ""
-	isRead := !v.changes && !wasChange && !calledForEffect
-	return isRead || v.inFinishedStep || r.outputUsed[v.address]
+	wasChange := v.replayed && v.record.Kind == ChangeDone
+	calledForEffect := r.descriptions[v.address].Reads == ""
+	isRead := !v.wouldChange && !wasChange && !calledForEffect
+	return isRead || v.inCompletedStep || r.outputUsed[v.address]
 }
 
 // differOnlyIn reports whether two calls are equal without the words of two answers. Numbers are ignored, since scripts
@@ -50,7 +50,7 @@ func (r *reviewer) steersDryRun(v *visit) bool {
 func differOnlyIn(a, b Description, first, present string) bool {
 	withoutAnswers := strings.NewReplacer(strings.TrimSpace(first), " ", strings.TrimSpace(present), " ")
 	ownWords := func(d Description) []string {
-		callText := withoutAnswers.Replace(d.Work)
+		callText := withoutAnswers.Replace(d.Label)
 		words := strings.FieldsFunc(callText, func(r rune) bool { return !unicode.IsLetter(r) })
 		// The script may also have used only a part of an answer.
 		return slices.DeleteFunc(words, func(word string) bool { return strings.Contains(first+" "+present, word) })

@@ -30,8 +30,8 @@ type Scope struct {
 	clockReads int
 	// resultsOutdated says that a change was made again, so that the later results of the scope no longer hold.
 	resultsOutdated bool
-	// rerun is set inside a completed step whose function runs again.
-	rerun *rerun
+	// stepReplay is set inside a completed step whose function runs again.
+	stepReplay *stepReplay
 }
 
 type scopeKey struct{}
@@ -49,7 +49,7 @@ func Of(ctx context.Context) *Scope {
 func (s *Scope) Name() string { return s.name }
 
 func (s *Scope) inner(name string) *Scope {
-	return &Scope{Log: s.Log, name: name, outer: s, rerun: s.rerun}
+	return &Scope{Log: s.Log, name: name, outer: s, stepReplay: s.stepReplay}
 }
 
 // Item makes the scope for the nth item of a parallel.
@@ -57,7 +57,7 @@ func (s *Scope) Item(n int) *Scope {
 	item := s.inner(s.name + "/#" + strconv.Itoa(n))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.markAdvanced() // matters only inside a completed step; see rerun.advanced
+	s.forbidStepRestart() // matters only inside a completed step; see rerun.advanced
 	item.clockLag = s.clockLag
 	item.resultsOutdated = s.resultsOutdated
 	return item
@@ -76,9 +76,9 @@ func (s *Scope) BeginStep(name string) *Scope {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clockLag = 0
-	startsOver := s.redone[name] // the step was completed, but Reopen lets it run again
+	startsOver := s.restartedSteps[name] // the step was completed, but Reopen lets it run again
 	step.resultsOutdated = startsOver
-	step.addPending(pendingEntry{Entry: Entry{Kind: Step, Scope: name, Value: s.name}})
+	step.addPending(pendingEntry{Entry: Entry{Kind: StepBegun, Scope: name, Value: s.name}})
 	return step
 }
 
@@ -88,7 +88,7 @@ func (s *Scope) BeginStep(name string) *Scope {
 func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	onlyPlans := !s.Records()
+	onlyPlans := !s.IsRecording()
 	if s.failed || onlyPlans { // the step's reads are written when a change follows
 		s.movePendingToOuter()
 		return !s.failed, nil
@@ -97,10 +97,10 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 	s.pending = nil
 	_, hadResult := s.past.calls[s.resultAddress()]
 	if hadResult || result != "" { // even an empty result must replace that of an earlier attempt
-		entries = append(entries, pendingEntry{Entry: Entry{Kind: Result, Scope: s.name, Value: result}})
+		entries = append(entries, pendingEntry{Entry: Entry{Kind: StepResult, Scope: s.name, Value: result}})
 	}
-	isEmptyStep := len(entries) == 1 && entries[0].Kind == Step // only the entry from BeginStep
-	hasUnwrittenOrder := len(s.turns) > 0                       // of parallel items; write stores it with the entries
+	isEmptyStep := len(entries) == 1 && entries[0].Kind == StepBegun // only the entry from BeginStep
+	hasUnwrittenOrder := len(s.parallelOrder) > 0                    // of parallel items; write stores it with the entries
 	if isEmptyStep && !hasUnwrittenOrder {
 		return true, nil
 	}
@@ -122,5 +122,5 @@ func (s *Scope) resultAddress() address { return address{s.name, ""} }
 func (s *Scope) NoteUndo(ctx context.Context, id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.write(ctx, append(s.takePending(), pendingEntry{Entry: Entry{Kind: Undo, Scope: s.name, Key: id}}))
+	return s.write(ctx, append(s.takePending(), pendingEntry{Entry: Entry{Kind: ScriptUndoAdded, Scope: s.name, Key: id}}))
 }

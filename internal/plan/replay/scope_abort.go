@@ -24,9 +24,9 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 		s.movePendingToOuter()
 	}
 	if s.IsDryRun() && raisedHere {
-		s.dryRun.crashed = !onPurpose // the review of a resume tells bugs from failed checks
+		s.dryRun.hitScriptBug = !onPurpose // the review of a resume tells bugs from failed checks
 	}
-	if s.IsRerun() {
+	if s.InCompletedStep() {
 		return nil // the step was already complete, and its function is only being replayed
 	}
 
@@ -35,9 +35,9 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	if isOrigin := raisedHere || readHasFailed; !isOrigin {
 		return nil
 	}
-	e := Entry{Kind: Restart, Scope: s.name}
+	e := Entry{Kind: UnexplainedError, Scope: s.name}
 	if followsRead || followsFailure {
-		e.Kind = Recheck
+		e.Kind = ExplainedError
 	} else if !onPurpose {
 		e.Value = runtimeError
 	}
@@ -47,7 +47,7 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 // mayExplainError reports whether the entry is a read whose result may have made the script give up: a read of text,
 // a read of a subject such as a host or guest, or a wait that timed out.
 func (e pendingEntry) mayExplainError() bool {
-	hasSubject := e.On != ""
+	hasSubject := e.Subject != ""
 	return e.Kind == Read && (e.mayBeCondition || hasSubject || e.Value == TimedOut)
 }
 
@@ -56,7 +56,7 @@ func (s *Scope) markFailed() {
 	for scope := s; scope != nil; scope = scope.outer {
 		scope.failed = true
 		if scope.caller != nil {
-			scope.caller.failed = true
+			scope.caller.taskFailed = true
 		}
 	}
 }

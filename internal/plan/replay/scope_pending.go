@@ -62,7 +62,7 @@ func (p Poll) Discard() {
 		return
 	}
 	for _, e := range s.pending[p.pendingBefore:] {
-		if e.Kind == Kept {
+		if e.Kind == FileKept {
 			continue // a replayed write keeps its number
 		}
 		// A key is "digest#n" for the nth call with the same arguments. The next attempt must get the same n.

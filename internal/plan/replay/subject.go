@@ -12,14 +12,14 @@ type Subject string
 const (
 	Anything Subject = "*"
 	// Server is the subject of an HTTP request. People is the subject of a message or a report, which affects no read.
-	Server Subject = "server"
-	People Subject = "people"
+	Server       Subject = "server"
+	Notification Subject = "people"
 )
 
-// alters reports whether a change of s may alter the answer to a read.
-func (s Subject) alters(read Subject) bool {
+// mayAlter reports whether a change of s may alter the answer to a read.
+func (s Subject) mayAlter(read Subject) bool {
 	switch {
-	case s == People || read == "":
+	case s == Notification || read == "":
 		return false
 	case s == Anything || read == Anything:
 		return true

@@ -21,7 +21,7 @@ func (s *Scope) NextTurn(label string) Turn {
 	key, _ := s.nextKey(s.name, "turn "+label)
 	s.mu.Unlock()
 	t := Turn{log: s.Log, id: s.digest([]string{s.name, key})[:12], Position: Unordered}
-	if position, recorded := s.past.turns[t.id]; recorded {
+	if position, recorded := s.past.turnPositions[t.id]; recorded {
 		t.Position = position
 	}
 	return t
@@ -33,7 +33,7 @@ func (t Turn) Take() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isNew := t.Position == Unordered
-	if isNew && l.Records() && len(l.turns) < maxPending {
-		l.turns = append(l.turns, t.id)
+	if isNew && l.IsRecording() && len(l.parallelOrder) < maxPending {
+		l.parallelOrder = append(l.parallelOrder, t.id)
 	}
 }

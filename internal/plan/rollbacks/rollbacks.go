@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// Runbook is the built-in runbook, and the value of on_node_failure that runs it.
-	Runbook = "rollback"
-	// Upgrade is the built-in runbook that has the argument on_node_failure.
-	Upgrade = "rolling_upgrade"
+	// RunbookName is the built-in runbook, and the value of on_node_failure that runs it.
+	RunbookName = "rollback"
+	// UpgradeRunbook is the built-in runbook that has the argument on_node_failure.
+	UpgradeRunbook = "rolling_upgrade"
 	// Module installs the older versions.
 	Module = "downgrade"
 )
@@ -40,32 +40,32 @@ func NoteRolledBack(t module.Target, host string) {
 	}
 }
 
-// In reports whether a task is part of a rollback. A node's problems may then be the very reason for the run.
-func In(t module.Target) bool {
+// IsRollback reports whether a task is part of a rollback. A node's problems may then be the very reason for the run.
+func IsRollback(t module.Target) bool {
 	part, ok := t.(Informed)
 	return ok && part.RollsBack()
 }
 
 // Tolerances are the conditions in which a rollback continues, while any other run would stop, wait or warn.
 type Tolerances struct {
-	NoQuorum        bool // the cluster's state cannot be read
-	BrokenNodes     bool // nodes are unreachable, out of service or without their daemons, until the run repairs them
-	BrokenTools     bool // a node's tools, such as qm, fail
-	BrokenBaseline  bool // the baseline includes the update's damage, so it does not show which tools must work
-	DistantTrouble  bool // an incident is unconfirmed, or in another cluster
-	UntriedVersions bool // the versions have run before, so they need no new test
-	PendingReboot   bool // the upgrade has left the records of a reboot
-	CostlyPolicies  bool // guest policies and time limits may cause more downtime than necessary
+	NoQuorum       bool // the cluster's state cannot be read
+	BrokenNodes    bool // nodes are unreachable, out of service or without their daemons, until the run repairs them
+	BrokenTools    bool // a node's tools, such as qm, fail
+	BrokenBaseline bool // the baseline includes the update's damage, so it does not show which tools must work
+	DistantTrouble bool // an incident is unconfirmed, or in another cluster
+	NoVersionTest  bool // the versions have run before, so they need no new test
+	PendingReboot  bool // the upgrade has left the records of a reboot
+	CostlyPolicies bool // guest policies and time limits may cause more downtime than necessary
 }
 
 // Tolerates returns the tolerances of a task. Outside a rollback it has none.
 func Tolerates(t module.Target) Tolerances {
-	if !In(t) {
+	if !IsRollback(t) {
 		return Tolerances{}
 	}
 	return Tolerances{
 		NoQuorum: true, BrokenNodes: true, BrokenTools: true, BrokenBaseline: true, DistantTrouble: true,
-		UntriedVersions: true, PendingReboot: true, CostlyPolicies: true,
+		NoVersionTest: true, PendingReboot: true, CostlyPolicies: true,
 	}
 }
 
@@ -85,7 +85,7 @@ func MayBlockVersionsOn(t module.Target, host string) bool {
 }
 
 // Command rolls back the last upgrade.
-const Command = "pxrun apply " + Runbook
+const Command = "pxrun apply " + RunbookName
 
 // Installing is recorded when a host begins to install an upgrade.
 type Installing struct {
@@ -106,17 +106,17 @@ const (
 	Refused State = "refused"
 	// Failed means that the rollback stopped before its nodes were back in service.
 	Failed State = "failed"
-	// Done means that the nodes are back in service, but the cluster has other problems.
-	Done State = "done"
+	// DoneWithProblems means that the nodes are back in service, but the cluster has other problems.
+	DoneWithProblems State = "done"
 	// Healthy means that the nodes are back in service, and the cluster has passed all checks.
 	Healthy State = "whole"
 )
 
-// Binds reports whether a resume goes on with the rollback, and not with the upgrade.
-func (s State) Binds() bool { return s != "" && s != Refused }
+// ReplacesUpgrade reports whether a resume goes on with the rollback, and not with the upgrade.
+func (s State) ReplacesUpgrade() bool { return s != "" && s != Refused }
 
-// Over reports whether the nodes were rolled back.
-func (s State) Over() bool { return s == Done || s == Healthy }
+// IsRolledBack reports whether the nodes were rolled back.
+func (s State) IsRolledBack() bool { return s == DoneWithProblems || s == Healthy }
 
 // Report is the event that describes a run's automatic rollback of failed nodes. The summary of a failed upgrade
 // contains the last Report.
@@ -130,8 +130,8 @@ type Report struct {
 	Problem string `json:"problem,omitempty"`
 	// Override is the override that a refused rollback offers.
 	Override string `json:"override,omitempty"`
-	// Ahead lists the hosts that still have the run's upgrade and can be rolled back.
-	Ahead []string `json:"ahead,omitempty"`
+	// StillUpgraded lists the hosts that still have the run's upgrade and can be rolled back.
+	StillUpgraded []string `json:"ahead,omitempty"`
 	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
 	Flags string `json:"flags,omitempty"`
 }
@@ -162,10 +162,10 @@ func (h History) With(host string, body any) History {
 	return h
 }
 
-// Ahead returns the hosts that still have the run's upgrade and can be rolled back.
-func (h History) Ahead() []string {
+// StillUpgraded returns the hosts that still have the run's upgrade and can be rolled back.
+func (h History) StillUpgraded() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.Installs)), func(host string) bool {
-		rolledBack := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)
+		rolledBack := h.Last.State.IsRolledBack() && slices.Contains(h.Last.Hosts, host)
 		oldVersionsArchived := h.Installs[host].WayBack
 		return rolledBack || !oldVersionsArchived
 	})

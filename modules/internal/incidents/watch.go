@@ -197,7 +197,7 @@ func (w *Watch) over(t module.Target, how watch.Ending) bool {
 // begin makes the first reading: against the mark of an unfinished update, or for a new mark.
 func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 	rollingBack := earlier != nil && earlier.Update != nil
-	inRollback := rollbacks.In(t)
+	inRollback := rollbacks.IsRollback(t)
 	if inRollback && !rollingBack {
 		w.beginRollback(ctx, t, earlier)
 		return
@@ -361,7 +361,7 @@ func (w *Watch) store(ctx context.Context, t module.Target) error {
 func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
 	fix := fixForward
 	switch {
-	case rollbacks.In(t):
+	case rollbacks.IsRollback(t):
 		fix = fixRollback
 	case incident.CanRollBack(open) && len(t.Site().Clusters) > 1:
 		fix = fixBack + rollbacks.Command + " --cluster " + t.Cluster().Name

@@ -9,15 +9,15 @@ import (
 // canRollBack is false while a rollback is unfinished: the way on is to resume that one.
 func (f *Fleet) canRollBack(run Run, update rollbacks.History) bool {
 	site, _ := f.Site(run.Site) // an unknown site has no runbook
-	book, _ := site.Runbook(rollbacks.Runbook)
+	book, _ := site.Runbook(rollbacks.RunbookName)
 	own := update.Last.State
 	switch {
 	case !book.BuiltIn, run.State == journal.Running, run.Command == "rehearse", run.OldLab:
 		return false
-	case run.Rollbacks.Unfinished() != "", own.Binds() && !own.Over() && len(run.Rollbacks) == 0:
+	case run.Rollbacks.Unfinished() != "", own.ReplacesUpgrade() && !own.IsRolledBack() && len(run.Rollbacks) == 0:
 		return false
 	}
-	return len(run.Rollbacks.Remaining(update.Ahead())) > 0
+	return len(run.Rollbacks.Remaining(update.StillUpgraded())) > 0
 }
 
 // PlanRollback starts to plan the rollback of a run's update, with that run's policies and accepted problems.
@@ -38,7 +38,7 @@ func (f *Fleet) PlanRollback(person, id string) (Plan, error) {
 		return Plan{}, f.public(err)
 	}
 	return f.StartPlan(person, PlanRequest{
-		Site: run.Site, Cluster: run.Cluster, Runbook: rollbacks.Runbook,
+		Site: run.Site, Cluster: run.Cluster, Runbook: rollbacks.RunbookName,
 		Arguments: controller.RollbackArguments(record), Accept: record.Accept,
 	})
 }

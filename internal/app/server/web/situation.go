@@ -48,7 +48,7 @@ func (s situation) Nodes() nodestate.Nodes {
 func (s situation) Active() fleet.Run {
 	return lists.First(s.runs, func(r fleet.Run) bool {
 		hasNode := slices.ContainsFunc(s.Nodes(), func(n nodestate.Node) bool { return n.Run == r.ID })
-		return r.State == journal.Running && (hasNode || r.Runbook == rollbacks.Runbook || r.Runbook == rollbacks.Upgrade)
+		return r.State == journal.Running && (hasNode || r.Runbook == rollbacks.RunbookName || r.Runbook == rollbacks.UpgradeRunbook)
 	})
 }
 
@@ -62,7 +62,7 @@ func (s situation) successor(run fleet.Run) fleet.Run {
 	unfinished := slices.ContainsFunc(s.Nodes(), func(n nodestate.Node) bool { return n.Run == run.ID })
 	return lists.First(s.runs, func(r fleet.Run) bool {
 		// A rollback that found nothing installed, or one by an older pxrun, names no upgrade.
-		unnamed := r.Runbook == rollbacks.Runbook && r.Changes > 0 && len(run.Rollbacks) == 0
+		unnamed := r.Runbook == rollbacks.RunbookName && r.Changes > 0 && len(run.Rollbacks) == 0
 		related := r.Runbook == run.Runbook || len(r.Upgraded) > 0 || unnamed
 		return r.ID > run.ID && related && hasSucceeded(r) && !unfinished
 	})
@@ -89,7 +89,7 @@ func (s situation) Stopped() fleet.Run {
 	}
 	return lists.First(s.runs, func(r fleet.Run) bool {
 		stopped := r.State == journal.Interrupted || (hasFailed(r) && r.Changes > 0)
-		return r.ID == upgrade.ID || (r.Runbook == rollbacks.Upgrade && stopped)
+		return r.ID == upgrade.ID || (r.Runbook == rollbacks.UpgradeRunbook && stopped)
 	})
 }
 
@@ -114,7 +114,7 @@ type choices struct {
 
 func (s situation) choicesFor(run fleet.RunDetail) choices {
 	incident := len(s.Incidents()) > 0
-	isUpgrade := run.CanRollBack || run.Runbook == rollbacks.Upgrade
+	isUpgrade := run.CanRollBack || run.Runbook == rollbacks.UpgradeRunbook
 	switch {
 	case !isUpgrade || run.State == journal.Running:
 		return choices{Resume: run.CanResume}

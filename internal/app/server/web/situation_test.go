@@ -23,7 +23,7 @@ import (
 
 func (w *world) addStoppedUpgrade(lab string) (id string) {
 	run := w.Begin(func(m *journal.Meta) {
-		m.Runbook = rollbacks.Upgrade
+		m.Runbook = rollbacks.UpgradeRunbook
 		m.LabID = lab
 		m.Arguments = []string{"policy=shutdown", "soak=1h"}
 	})
@@ -31,7 +31,7 @@ func (w *world) addStoppedUpgrade(lab string) (id string) {
 	run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Refused:  module.Refusals{{Gate: watch.Gate, Code: reasons.Incident, Saw: "pve3: vm 101 crashed (2026-03-01 02:14:07 UTC)", Fix: "pxrun apply rollback"}},
 		Remedy:   &remedy.Remedy{Accept: []string{"crash:pve3:vm101"}},
-		Rollback: &rollbacks.Report{Ahead: []string{"pve3"}},
+		Rollback: &rollbacks.Report{StillUpgraded: []string{"pve3"}},
 		Nodes:    nodestate.Nodes{{Name: "pve1", State: nodestate.InService}, {Name: "pve3", State: nodestate.Upgraded}},
 	}})
 	run.Kill()
@@ -57,7 +57,7 @@ func TestPagesLeadThroughABadNight(t *testing.T) {
 			t.Helper()
 			assert.NotRegexp(t, `id="(rollback|resume|remedy|again)"`, w.get(path))
 		}
-		back := w.Begin(func(m *journal.Meta) { m.Runbook = rollbacks.Runbook })
+		back := w.Begin(func(m *journal.Meta) { m.Runbook = rollbacks.RunbookName })
 		offersNothing()
 		back.Emit("", "pve3", rollbacks.Restoring{Upgrades: []string{id}})
 		assert.Contains(t, w.get(path), "rollback unfinished")
@@ -75,7 +75,7 @@ func TestPagesLeadThroughABadNight(t *testing.T) {
 
 func TestChoicesFitTheSituation(t *testing.T) {
 	upgrade := func(id, status string) fleet.Run {
-		return fleet.Run{ID: id, Runbook: rollbacks.Upgrade, Status: status, Upgraded: []string{"pve3"}, Created: time.Now()}
+		return fleet.Run{ID: id, Runbook: rollbacks.UpgradeRunbook, Status: status, Upgraded: []string{"pve3"}, Created: time.Now()}
 	}
 	for name, c := range map[string]struct {
 		runs      []fleet.Run
