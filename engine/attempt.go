@@ -238,7 +238,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.saveCommandOutput(ctx, act)
 		r.disconnectRestartedGuest(c)
 		if c.Action == module.Create && act.asked != nil {
-			r.b.ledger.Creates(act.asked.args)
+			r.b.ledger.NoteCreated(act.asked.args)
 		}
 	}
 	r.e.tell(ctx, n.task.Path, c.Host, done)

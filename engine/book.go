@@ -273,7 +273,7 @@ func (e *Engine) selectHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 }
 
 // leavesOut reports whether the run goes on without a host that does not answer.
-func (b *book) leavesOut(host string) bool { return b.ledger.Without(host) || b.isOffline(host) }
+func (b *book) leavesOut(host string) bool { return b.ledger.SkipsNode(host) || b.isOffline(host) }
 
 // limitAllows reports whether a host is within the limit of the run.
 func (e *Engine) limitAllows(host string) bool {

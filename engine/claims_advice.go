@@ -50,8 +50,8 @@ func (b *book) isDeliberateOverride(was, now ownedClaim) bool {
 	first, second := was.owner.node, now.owner.node
 	sameModule := first.spec.Name == second.spec.Name
 	// Two tasks of one module visibly set the same thing, as "stop" and "start" do. That is enough, unless the object
-	// normally belongs to a single task (Sole), as a VM does.
-	if sameModule && !now.Sole {
+	// normally belongs to a single task (SingleTask), as a VM does.
+	if sameModule && !now.SingleTask {
 		return true
 	}
 	// An action between the two tasks, such as a command, may need the first value.

@@ -42,7 +42,7 @@ type claimConflict struct{ earlier, later ownedClaim }
 type claimIndex struct {
 	claims         map[string][]ownedClaim
 	ownersWithWork map[claimOwner]bool // Their plans have changes or are deferred. claims.go uses this to judge a conflict.
-	naturals       []claim.Natural
+	naturals       []claim.KeyedObject
 	naturalOwners  []claimOwner // the owner of each entry in naturals
 }
 
@@ -59,7 +59,7 @@ func (index *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (confli
 			}
 		}
 	}
-	for _, natural := range sheet.Naturals {
+	for _, natural := range sheet.KeyedObjects {
 		index.naturals = append(index.naturals, natural)
 		index.naturalOwners = append(index.naturalOwners, owner)
 	}

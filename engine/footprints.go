@@ -60,6 +60,6 @@ func (b *book) changeOf(n *node, subject, host string, f traits.Footprint) certa
 
 // performsAction reports whether a task does something other than declare a state, such as running a command.
 func (n *node) performsAction() bool {
-	_, works := n.task.Module.NewArgs().(claim.Work)
+	_, works := n.task.Module.NewArgs().(claim.Imperative)
 	return works || n.spec.Purpose != module.State
 }

@@ -29,12 +29,12 @@ import (
 
 // putArgs give a key a value. The empty value deletes it, and "invalid" is rejected before anything is changed.
 type putArgs struct {
-	Key    string `hcl:"key" doc:"The key."`
-	Value  string `hcl:"value" doc:"The value."`
-	Needs  string `hcl:"needs,optional" doc:"A key that must exist."`
-	Ensure string `hcl:"ensure,optional" doc:"With absent, the key is deleted."`
-	Purges string `hcl:"purges,optional" doc:"Another key, which is deleted if it exists."`
-	Sole   bool   `hcl:"sole,optional" doc:"No other task may give the key another value."`
+	Key        string `hcl:"key" doc:"The key."`
+	Value      string `hcl:"value" doc:"The value."`
+	Needs      string `hcl:"needs,optional" doc:"A key that must exist."`
+	Ensure     string `hcl:"ensure,optional" doc:"With absent, the key is deleted."`
+	Purges     string `hcl:"purges,optional" doc:"Another key, which is deleted if it exists."`
+	SingleTask bool   `hcl:"sole,optional" doc:"No other task may give the key another value."`
 }
 
 func (a putArgs) Footprint() traits.Footprint {
@@ -121,9 +121,9 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 			return nil, err
 		}
 	}
-	if a.Sole {
+	if a.SingleTask {
 		object := claim.OnHost(t, a.Key)
-		object.Sole = true
+		object.SingleTask = true
 		object.Set("value", a.Value)
 	}
 	switch have := values[a.Key]; {

@@ -127,7 +127,7 @@ func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {
 					if c.occupied {
 						f.machines["h00"].put("out", "")
 					}
-					return module.Untouched(&watch.DrainedError{Cause: module.Refusals{{Gate: "empty"}}, Passed: c.passed})
+					return module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}, EmptyAgain: c.passed})
 				}
 				b.Steps[1].(*engine.Task).Module = module.Define(module.Spec{Name: "work", Summary: "work"}, module.Funcs[kv, kvOut]{
 					Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {

@@ -88,15 +88,15 @@ func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) 
 	args, value := n.argumentsOf(s)
 	label := cmp.Or(n.task.Label, n.task.Name)
 	setback := salvage.Setback{
-		Subject: "task " + strings.TrimPrefix(n.task.Path, b.rb.Name+"/"),
-		Why:     why,
-		Failed:  status != event.Refused,
-		Task:    n.task.Path,
-		Args:    args,
-		Makes:   depends.Describe(n.task.Module, label, value, nil).Makes,
-		Paths:   depends.Paths(n.task.Module, label, value),
-		Guards:  traits.Of(n.task.Module).Guards, // The task protects later ones.
-		After:   b.failedDependency(n, s),        // the earlier setback that has caused this one, or nil
+		Subject:       "task " + strings.TrimPrefix(n.task.Path, b.rb.Name+"/"),
+		Why:           why,
+		Failed:        status != event.Refused,
+		Task:          n.task.Path,
+		Args:          args,
+		Makes:         depends.Describe(n.task.Module, label, value, nil).Makes,
+		Paths:         depends.Paths(n.task.Module, label, value),
+		IsSafetyCheck: traits.Of(n.task.Module).Guards, // The task protects later ones.
+		After:         b.failedDependency(n, s),        // the earlier setback that has caused this one, or nil
 	}
 	if s.Item != nil {
 		setback.Item = s.Item.Key

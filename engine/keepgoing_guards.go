@@ -65,8 +65,8 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 		return nil
 	}
 	for _, c := range changes {
-		destroys := c.Risk == module.RiskDestructive || c.Impact.Opaque          // The user's own commands may do anything.
-		disrupts := c.Risk == module.RiskDisruptive && !b.ledger.Lifeless.Load() // Lifeless means that no guest runs yet.
+		destroys := c.Risk == module.RiskDestructive || c.Impact.Opaque                // The user's own commands may do anything.
+		disrupts := c.Risk == module.RiskDisruptive && !b.ledger.NoGuestRunsYet.Load() // NoGuestRunsYet means that no guest runs yet.
 		if !destroys && !disrupts {
 			continue
 		}
@@ -76,7 +76,7 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 				return false
 			}
 			hasDisrupted := s.Failed && failed.spec.Risk == module.RiskDisruptive // Failed is false for a mere refusal.
-			isOtherSafetyCheck := s.Guards && failed != n
+			isOtherSafetyCheck := s.IsSafetyCheck && failed != n
 			return isOtherSafetyCheck || (disrupts && hasDisrupted)
 		})
 		if warning != nil {

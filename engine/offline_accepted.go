@@ -25,12 +25,12 @@ func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inve
 	if e.cfg.FindOffline == nil {
 		return nil
 	}
-	// The policy has the user's acceptances. WouldAllow only asks. Excuses also tells noteMatch that an acceptance was used.
+	// The policy has the user's acceptances. AllowsHypothetical only asks. Excuses also tells noteMatch that an acceptance was used.
 	policy := checks.PolicyOf(e.cfg.Accepted, cluster.Name).Observed(e.accepted.noteMatch)
 	readsCluster := b.rb.Cluster != nil && b.rb.Cluster.Name == cluster.Name && slices.ContainsFunc(b.selectedTasks(), (*node).isClusterWide)
 	accepted := lists.Filter(cluster.Nodes, func(name string) bool {
 		concerned := readsCluster || slices.Contains(b.hosts, name)
-		return concerned && policy.WouldAllow(offlineNode{name: name}.problem())
+		return concerned && policy.AllowsHypothetical(offlineNode{name: name}.problem())
 	})
 	silent := e.unresponsiveNodes(ctx, b, accepted)
 	if len(silent) == 0 {

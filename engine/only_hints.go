@@ -39,7 +39,7 @@ func unselectedTaskHint(t depends.Task, problem string, unselected []unselectedT
 	for _, byName := range []bool{true, false} {
 		var flags []string
 		for _, u := range unselected {
-			if u.Provides(t, problem, byName) {
+			if u.ExclusionExplains(t, problem, byName) {
 				flags = append(flags, u.flag)
 			}
 		}

@@ -84,7 +84,7 @@ func (p *planner) handleOutputsError(ctx context.Context, t *target, hp *HostPla
 	switch {
 	case errors.Is(err, sitecode.ErrSkipped): // This plan may not run the site's own code.
 		hp.Deferred = sitecode.ErrSkipped.Error()
-	case depends.IsLater(err): // The module says that the read may succeed later in the run.
+	case depends.NeedsEarlierTask(err): // The module says that the read may succeed later in the run.
 		hp.Deferred = "an earlier task may resolve this error: " + transport.Explain(err)
 	case runWillRetry && p.considersEarlierTasks(): // Drift checks and the saved plans of older versions report the failure.
 		hp.Deferred = "the task currently fails, and the run will retry it: " + transport.Explain(err)

@@ -335,7 +335,7 @@ func setFailure(hp *HostPlan, err error) {
 	hp.Refused = refusals(err)
 	hp.cause = err
 	away := awayOf(err)
-	hp.Unreachable, hp.needsAll = len(away) > 0, depends.IsOnAll(err)
+	hp.Unreachable, hp.needsAll = len(away) > 0, depends.NeedsAllHosts(err)
 	if slices.ContainsFunc(away, func(a Away) bool { return a.Host != hp.Host }) {
 		hp.Away = away
 	}

@@ -10,10 +10,10 @@ import (
 
 // A recovery rebuilds a lost cluster from the site and its backups. It continues past failures, and collects them as
 // setbacks. This file builds its final report. A task whose arguments implement guestReporter reads the state
-// of the guests, and the engine adds the setbacks and the commands to run next (salvage.Way).
+// of the guests, and the engine adds the setbacks and the commands to run next (salvage.NextStep).
 
 // guestReporter has one method, Close, which closes nothing: it builds the closing report on the guests.
-type guestReporter = salvage.Closer
+type guestReporter = salvage.FinalReporter
 
 // recovery builds the final report of a run that rebuilds a lost cluster. The report lists the state of each guest,
 // the skipped work, and the commands with which to continue.
@@ -96,6 +96,6 @@ func (b *book) addSetbacksToReport(report *salvage.Report) {
 			slices.Sort(report.LeftOut[i].Hosts)
 		}
 		// A new run is advised only if at least one such setback exists.
-		report.Again = salvage.Way{Text: "fix the cause or correct the site's files, then run", Command: b.rerunCommand()}
+		report.Again = salvage.NextStep{Text: "fix the cause or correct the site's files, then run", Command: b.rerunCommand()}
 	}
 }

@@ -13,13 +13,13 @@ import (
 )
 
 // The report of a cluster's recovery tells the user how to continue with each guest that was refused. Each way to continue
-// (salvage.Way) is a text and a command line. The command repeats this run's arguments (Runbook.Given), with some changed.
+// (salvage.NextStep) is a text and a command line. The command repeats this run's arguments (Runbook.Given), with some changed.
 
 // commandsForRefusal converts the fix and the override of a refusal into commands that the user can run.
 //
 // The task gives them as a flat list of choices, in which each text is followed by its arguments. For example, the list
 // "use another storage", a=1, b=2, b=3 gives two ways with that text: one with "--arg a=1 --arg b=2", and one with "--arg b=3".
-func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salvage.Way) {
+func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salvage.NextStep) {
 	choices := []module.Choice{{Text: refusal.Fix}}
 	if n.task.Choices != nil {
 		choices = n.task.Choices(refusal)
@@ -29,7 +29,7 @@ func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salv
 	for _, c := range choices {
 		if c.Arguments == "" {
 			settings = nil
-			ways = append(ways, salvage.Way{Text: c.Text})
+			ways = append(ways, salvage.NextStep{Text: c.Text})
 		} else {
 			if slices.Contains(lists.Map(settings, argumentName), argumentName(c.Arguments)) { // a second value needs its own command
 				settings = nil
@@ -40,7 +40,7 @@ func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salv
 		way := &ways[len(ways)-1]
 		way.Command = b.rerunCommand(settings...)
 		if c.Override && c.Arguments != "" { // The argument overrides a safety check, so prefer that check's own remark.
-			p, _ := permit.Of(refusal)
+			p, _ := permit.OverrideOf(refusal)
 			way.Text = cmp.Or(p.Remark(), way.Text)
 		}
 	}

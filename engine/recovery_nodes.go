@@ -31,7 +31,7 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 	if len(unreachable) == len(chosen) { // No node would be left, so let the plan fail with the connection errors.
 		return
 	}
-	isExcluded := b.setbacks().Without
+	isExcluded := b.setbacks().SkipsNode
 	for _, host := range unreachable {
 		_, err := e.links.get(ctx, b.rb.Site, host)
 		away, ok := errors.AsType[*transport.UnreachableError](err)

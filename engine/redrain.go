@@ -18,7 +18,7 @@ const maxRedrains = 3
 func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, machines []inventory.Host, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
 		err := n.rewriteAdvice(r.attempt(ctx, n, subject, machines, item, o))
-		refusal, needsDrain := errors.AsType[*watch.DrainedError](err)
+		refusal, needsDrain := errors.AsType[*watch.NeedsDrainError](err)
 		if !needsDrain || !n.isInRollingBlock() || redrains == maxRedrains {
 			return err
 		}
@@ -30,7 +30,7 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, m
 		if drainErr != nil {
 			return errors.Join(err, drainTask.rewriteAdvice(drainErr))
 		}
-		if emptiedItself := refusal.Passed; !changed && !emptiedItself { // A retry would meet the same guests.
+		if emptiedItself := refusal.EmptyAgain; !changed && !emptiedItself { // A retry would meet the same guests.
 			return err
 		}
 		o.notDone = nil // The next attempt plans these changes again.

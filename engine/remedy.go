@@ -152,7 +152,7 @@ func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *r
 		}
 	}
 	in := e.invocation()
-	in.Again = "" // Advise a resume, not a repetition of the command.
+	in.CommandLine = "" // Advise a resume, not a repetition of the command.
 	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
 }
 

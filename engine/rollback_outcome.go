@@ -18,7 +18,7 @@ import (
 // to the upgrade's summary. The outcome is one of these:
 //
 //	rollbacks.Failed   The rollback has not finished its work on the hosts.
-//	rollbacks.Done     The packages are rolled back, but a problem remains.
+//	rollbacks.DoneWithProblems     The packages are rolled back, but a problem remains.
 //	rollbacks.Healthy  The packages are rolled back, and there is no pending undo or incident.
 
 // recordEnd is called on the second run. failure is why its steps are not all done, or nil. An interrupted rollback has no

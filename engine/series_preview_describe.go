@@ -31,7 +31,7 @@ func (p *Plan) effect(site *inventory.Site) preview.Effect {
 			}
 		}
 	}
-	effect := preview.Effect{Unsure: !hasCertainChange}
+	effect := preview.Effect{MayChangeNothing: !hasCertainChange}
 	for _, host := range hosts {
 		if _, inSite := site.Host(host); inSite {
 			effect.Hosts = append(effect.Hosts, host)
@@ -48,18 +48,18 @@ func previewedTasks(b *book, p *Plan) (tasks []preview.Task) {
 			continue
 		}
 		isClusterWide := n.whole()
-		task := preview.Task{Module: planned.Module, Hosts: planned.On, Whole: isClusterWide, Drains: n.drains()}
+		task := preview.Task{Module: planned.Module, Hosts: planned.On, ClusterWide: isClusterWide, Drains: n.drains()}
 		for _, h := range planned.Hosts {
 			if c := n.calls[callKey{h.Host, h.Item}]; c != nil && c.args != nil {
 				task.Args = n.task.Module.Args().Encode(c.args)
 			}
 			hasNothingToDo := len(h.Changes) == 0
-			task.Idle = task.Idle || hasNothingToDo
+			task.IdleOnSomeHost = task.IdleOnSomeHost || hasNothingToDo
 			for _, c := range acts(h.Changes) {
 				isUsersCommand := c.Impact.Opaque
 				migratesGuests := c.Impact.Moves+len(c.Impact.Migrations) > 0
 				task.Changes = true
-				task.Raw = task.Raw || isUsersCommand
+				task.IsCommand = task.IsCommand || isUsersCommand
 				task.Moves = task.Moves || migratesGuests
 			}
 		}

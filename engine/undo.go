@@ -147,7 +147,7 @@ func (e *Engine) recordUndo(ctx context.Context, site *inventory.Site, p event.P
 		told.Error = failed.Error()
 	} else if _, rest, ok := strings.Cut("\n"+result.stdout, "\n"+module.UndoCaveat); ok {
 		caveat, _, _ := strings.Cut(rest, "\n")
-		told.Summary += prose.IncompleteUndo
+		told.Summary += prose.IncompleteUndoSuffix
 		told.Code = reasons.IncompleteUndo
 		e.tell(ctx, p.Step, told.About, event.Warning{Text: p.Undo.Summary + ": " + caveat})
 	} else if p.Undo.Guest != nil {

@@ -27,8 +27,8 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	call := &preview.Call{Literal: argsShowExactChange}
 	call.Subject, _ = subjectOf(args)
 	if skipsSleep := name == "time.sleep" && !s.preview.Waits(); skipsSleep {
-		// SkipPause fails after many sleeps without a change: the script is polling, perhaps forever.
-		if err := s.preview.SkipPause(); err != nil {
+		// SkipSleep fails after many sleeps without a change: the script is polling, perhaps forever.
+		if err := s.preview.SkipSleep(); err != nil {
 			s.noteGap(l, "waits")
 			return nil, s.meter.end(err)
 		}
@@ -61,7 +61,7 @@ func (s *session) noteGapIfReadMayDiffer(l *lua.LState, f *Func, name string, ar
 		return
 	}
 	isArbitraryCommand := f.Name == "run" || f.Name == "query" // it may also look at other machines
-	read := preview.Read{Source: source, Subject: subject, Raw: isArbitraryCommand}
+	read := preview.Read{Source: source, Subject: subject, IsCommand: isArbitraryCommand}
 	if f.Name == "read" {
 		read.Path = fmt.Sprint(args[1]) // args[0] is the host
 	}

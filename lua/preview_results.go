@@ -29,7 +29,7 @@ func (s *session) placeholders(l *lua.LState, function string, call *preview.Cal
 		switch v := v.(type) {
 		case map[string]Value:
 			p := placeholder{function: function, call: s.lastCall, guessed: maps.Clone(v)}
-			if changed, has := v["changed"]; has && !call.Unsure {
+			if changed, has := v["changed"]; has && !call.MayChangeNothing {
 				p.known = map[string]Value{"changed": changed}
 			}
 			values[i] = p

@@ -26,7 +26,7 @@ func previewed(t *testing.T, text string) (lines []int, err error) {
 		Sleep: func(context.Context, time.Duration) error { return nil },
 		Task: func(ctx context.Context, module string, _ map[string]lua.Value) (map[string]lua.Value, error) {
 			if module != "idle" {
-				preview.Skip(ctx, preview.Effect{Hosts: []string{"a"}, Unsure: module == "forecast"})
+				preview.Skip(ctx, preview.Effect{Hosts: []string{"a"}, MayChangeNothing: module == "forecast"})
 			}
 			return map[string]lua.Value{"changed": module != "idle"}, nil
 		},

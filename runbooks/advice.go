@@ -118,7 +118,7 @@ func argumentIn(attr *hclsyntax.Attribute) string {
 // overrideSettings returns the settings that a refusal's override suggests. Built-in modules give them as values. Only a
 // task of the site can use a third-party module, whose override is text.
 func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
-	override, isValue := permit.Of(r)
+	override, isValue := permit.OverrideOf(r)
 	if !isValue && a.runbook == "" {
 		override = prose.ParseForeignAdvice(r.Override)
 	}
@@ -181,9 +181,9 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 // choices returns the advice of a refusal as data, for callers that offer it to the user as a list of options.
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.flags = false
-	override, _ := permit.Of(r) // an override that is only text yields no preferred settings
+	override, _ := permit.OverrideOf(r) // an override that is only text yields no preferred settings
 	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
-	preferred := remedy.Prefer(override.Settings(), settable)
+	preferred := remedy.FirstOfferable(override.Settings(), settable)
 	fixes := a.choicesIn(r.Fix, a.fixSettings(r), nil, false)
 	return append(fixes, a.choicesIn(r.Override, a.overrideSettings(r), preferred, true)...)
 }
@@ -205,8 +205,8 @@ func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, 
 			Text: userArgument, Override: overrides, Kind: s.Attribute, Preferred: slices.Contains(preferred, s),
 			Arguments: userArgument + "=" + argumentValue(a.withCurrentElements(argument, s.Value)),
 		}
-		if remedy.IsGuestPolicy(s.Word) { // such as "shutdown", which says more than the attribute's name
-			c.Kind = s.Word
+		if remedy.IsGuestPolicy(s.PlainValue) { // such as "shutdown", which says more than the attribute's name
+			c.Kind = s.PlainValue
 		}
 		all = append(all, c)
 	}

@@ -16,7 +16,7 @@ import (
 // for rolling_upgrade, in a defaults block or a schedule. This file passes them on to the other built-in runbooks that
 // drain nodes. A runbook's own arguments take precedence, then the schedules, then the upgrade's defaults.
 //
-// rollbacks.Upgrade and rollbacks.Runbook are the names of the upgrade and rollback runbooks. A `given` is the value of
+// rollbacks.UpgradeRunbook and rollbacks.RunbookName are the names of the upgrade and rollback runbooks. A `given` is the value of
 // an argument with its source.
 
 // runbooksInheritingPolicies are the built-in runbooks that inherit the upgrade's guest policies. replace_node does not: a guest that

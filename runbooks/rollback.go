@@ -17,8 +17,8 @@ import (
 )
 
 // If a node fails in the built-in rolling_upgrade, pxrun suggests a rollback command or, if on_node_failure asks for
-// it, rolls the node back itself. Both need the upgrade's arguments, such as its guest policies. rollbacks.Upgrade and
-// rollbacks.Runbook are the names of the two built-in runbooks.
+// it, rolls the node back itself. Both need the upgrade's arguments, such as its guest policies. rollbacks.UpgradeRunbook and
+// rollbacks.RunbookName are the names of the two built-in runbooks.
 
 // attachRollback sets r.RollbackFlags for the suggested command, and r.Rollback for an automatic rollback. b and
 // content are the HCL source of the rolling block r.

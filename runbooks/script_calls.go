@@ -83,7 +83,7 @@ func (l *loader) calledTasks(script scriptFile) []string {
 	if script.code == nil {
 		return nil
 	}
-	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Holding(script.code.Name).Qualify)
+	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Containing(script.code.Name).Qualify)
 }
 
 // placeInLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
@@ -92,7 +92,7 @@ func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
 	if s.Code == nil {
 		return place
 	}
-	if lib := l.libraries.all.Holding(s.Code.Name); lib != nil {
+	if lib := l.libraries.all.Containing(s.Code.Name); lib != nil {
 		place.Secrets, place.Variables = calls.Names{}, calls.Names{}
 		place.Tasks = slices.Concat(l.opts.Modules.Names(), slices.Sorted(maps.Keys(lib.Tasks)), stockNames())
 		place.ArgumentsOf = func(task string) calls.Names { return l.argumentsInLua(lib.Qualify(task)) }

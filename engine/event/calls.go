@@ -14,15 +14,15 @@ func (f *Folding) addCalls(e Event) {
 		h.Calls = append(h.Calls, b.Entries...)
 	case RunDone:
 		if b.Status != Cancelled { // An interrupted script has not reached its end, just as after a crash.
-			h.addCall(replay.Entry{Kind: replay.Ended})
+			h.addCall(replay.Entry{Kind: replay.RunFailed})
 		}
 	case StageDone:
 		if completedBeforeResume := b.Before; !completedBeforeResume {
-			h.addCall(replay.Entry{Kind: replay.Completed, Scope: b.Stage})
+			h.addCall(replay.Entry{Kind: replay.StepCompleted, Scope: b.Stage})
 		}
 	case UndoRegistered:
 		if p := (Pending{ID: b.ID, Undo: b.Undo}); !p.isOfScript() { // The script records its own undos in a Batch.
-			h.addCall(replay.Entry{Kind: replay.Registered, Key: p.callKey(), Value: e.Step})
+			h.addCall(replay.Entry{Kind: replay.TaskUndoAdded, Key: p.callKey(), Value: e.Step})
 		}
 	case UndoDone:
 		p, known := f.pending[undoKey{e.Host, b.ID}]
@@ -36,11 +36,11 @@ func (f *Folding) addCalls(e Event) {
 // completionEntry returns the log entry for an undo that is no longer pending.
 func (p Pending) completionEntry(done UndoDone) replay.Entry {
 	if done.ByChange { // A later change has made the undo unnecessary.
-		return replay.Entry{Kind: replay.Dropped, Key: p.callKey()}
+		return replay.Entry{Kind: replay.UndoDropped, Key: p.callKey()}
 	}
-	reverted := replay.Entry{Kind: replay.Reverted, Key: p.callKey()}
+	reverted := replay.Entry{Kind: replay.UndoRan, Key: p.callKey()}
 	if p.isOfScript() && p.Undo.Origin.Always { // Such an undo also runs after a success, so the log marks it.
-		reverted.Value = replay.Always
+		reverted.Value = replay.AlwaysUndo
 	}
 	return reverted
 }

@@ -9,7 +9,7 @@ import (
 // Reverted updates h after another run has reverted a temporary change of this run. A resume must then repeat the work
 // that made the change.
 func (h *History) Reverted(p Pending) {
-	h.addCall(replay.Entry{Kind: replay.Reverted, Key: p.callKey()})
+	h.addCall(replay.Entry{Kind: replay.UndoRan, Key: p.callKey()})
 	if p.Undo.Origin == nil { // The undo is from a module, whose next plan finds the work again by itself.
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
-// Chore implements salvage.Incomplete. No backup holds a password, or an account of a node.
+// Chore implements salvage.NeedsManualStep. No backup holds a password, or an account of a node.
 func (a *userArgs) Chore() salvage.Chore {
 	realm := realmOf(a.ID)
 	name := strings.TrimSuffix(a.ID, "@"+realm)
@@ -34,7 +34,7 @@ func (a *userArgs) Chore() salvage.Chore {
 	return salvage.Chore{}
 }
 
-// Chore implements salvage.Incomplete.
+// Chore implements salvage.NeedsManualStep.
 func (a *tokenArgs) Chore() salvage.Chore {
 	if a.Ensure == "absent" || hasExpired(a.Expires) {
 		return salvage.Chore{}
@@ -46,7 +46,7 @@ func (a *tokenArgs) Chore() salvage.Chore {
 	}
 }
 
-// Chore implements salvage.Incomplete.
+// Chore implements salvage.NeedsManualStep.
 func (a *realmArgs) Chore() (chore salvage.Chore) {
 	const lacks = "the realm for %s is missing %s. Set it in the realm's task as %s"
 	binds := a.BindDN != nil && *a.BindDN != ""

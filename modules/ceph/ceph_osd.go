@@ -273,9 +273,9 @@ func mayWipe(m ceph.Match, word string) bool {
 }
 
 // permission is the word to write, after what the runbook has for another state of the disk.
-func permission(m ceph.Match, given string) permit.Permission {
+func permission(m ceph.Match, given string) permit.Advice {
 	condition := blockdev.Outdated(given) + "if you do not need the data on the disk: "
-	return permit.Set("wipe", m.Disk.Word()).After(condition).Then(" for this disk")
+	return permit.Set("wipe", m.Disk.Word()).Prefixed(condition).Then(" for this disk")
 }
 
 // dataDisks are the names under which disks are to be OSDs, by node and device. A disk can have several names.
@@ -312,7 +312,7 @@ func (w *world) suggest(host, device string) string {
 // refuseDisk says why a disk is left alone.
 func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 	want, fix := "an empty disk, or a disk with an OSD of this cluster", ""
-	var override permit.Permission
+	var override permit.Advice
 	switch m.Found {
 	case ceph.Carries:
 		if busy := m.Disk.Busy(); len(busy) > 0 {

@@ -88,7 +88,7 @@ func (w *world) noRemains(gate string) bool {
 	var saw []string
 	where := ""
 	for _, host := range w.nodes {
-		if _, member := pve.NewestConf(w.members).Node(host); !member && w.ledger.Without(host) {
+		if _, member := pve.NewestConf(w.members).Node(host); !member && w.ledger.SkipsNode(host) {
 			continue // a recovery goes on without it
 		}
 		n := w.local[host]

@@ -43,7 +43,7 @@ func (a attendance) formed(cluster string) bool {
 func (a attendance) spared(t module.Target) bool {
 	conf := pve.NewestConf(pve.MembersOf(a.present, t.Cluster().Name))
 	for _, node := range a.absent {
-		if _, member := conf.Node(node); member || !salvage.Of(t).Without(node) {
+		if _, member := conf.Node(node); member || !salvage.Of(t).SkipsNode(node) {
 			return false
 		}
 	}
@@ -57,7 +57,7 @@ func (a attendance) excuse(t module.Target, cluster string) error {
 	switch {
 	case a.spared(t):
 	case a.err != nil && !a.formed(cluster):
-		return depends.OnAll(a.err)
+		return depends.OnAllHosts(a.err)
 	case slices.ContainsFunc(a.absent, t.Selected):
 		return a.err
 	}
@@ -71,7 +71,7 @@ func (a attendance) plan(t module.Target, cluster string, plan func() ([]module.
 	}
 	if a.formed(cluster) {
 		if changes, err := plan(); err != nil || len(changes) > 0 {
-			return nil, depends.OnAll(a.err) // what it refuses may be due to the absence
+			return nil, depends.OnAllHosts(a.err) // what it refuses may be due to the absence
 		}
 	}
 	return nil, a.excuse(t, cluster)

@@ -127,7 +127,7 @@ type problem struct {
 	saw, want, look, cure string
 	warn                  bool
 	// advice is the part of cure that names an argument, if any.
-	advice permit.Permission
+	advice permit.Advice
 	// is names it. Without a Check, check, host and subject do.
 	is      checks.Problem
 	subject string
@@ -147,7 +147,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	a := attend(readNodes(ctx, t, offline.Without(t, t.Cluster().Nodes)))
 	args, harmless := args.inRecovery(t)
 	if a.err != nil && args.For == "running" { // it is asked whether the cluster is whole
-		return depends.OnAll(a.err)
+		return depends.OnAllHosts(a.err)
 	}
 	if err := a.excuse(t, t.Cluster().Name); err != nil {
 		return err
@@ -164,7 +164,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	site.wanted = site.wanted.WithMemberLinks(a.present)
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
-		if !salvage.Of(t).Without(name) && !offline.Skips(t, name) { // the engine reports those
+		if !salvage.Of(t).SkipsNode(name) && !offline.Skips(t, name) { // the engine reports those
 			t.Warn(name, "not checked: the node does not respond and is excluded by --limit")
 		}
 	}

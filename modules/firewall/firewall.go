@@ -129,7 +129,7 @@ func look(ctx context.Context, t module.Target, a args) (*world, error) {
 
 func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
 	scope := claim.Of(t, "/firewall/"+a.place().name, "firewall of "+a.place().String())
-	scope.Hidden, scope.Sole = true, true
+	scope.Hidden, scope.SingleTask = true, true
 	scope.Set("rules and options", a.declared().Normal().String()+fmt.Sprintln("allow_cluster", a.AllowCluster))
 	w, err := look(ctx, t, a)
 	if err != nil {

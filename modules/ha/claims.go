@@ -70,7 +70,7 @@ func (w *world) claimGroup(t module.Target, a haGroupArgs) {
 	}
 	for _, sid := range a.Resources {
 		guest := claimManaged(t, sid)
-		guest.Sole = true // two groups would take it from each other in every run
+		guest.SingleTask = true // two groups would take it from each other in every run
 		guest.Set("group", a.Name)
 	}
 }

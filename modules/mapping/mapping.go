@@ -104,7 +104,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		if !slices.Contains(t.Cluster().Nodes, node) {
 			return s.Refuse(node+" is not a node of the cluster."+diag.DidYouMean(node, t.Cluster().Nodes), "a node", "correct the \"node\" argument")
 		}
-		if len(was) == 0 && len(entries) > 1 && salvage.Of(t).Without(node) { // a later run adds it
+		if len(was) == 0 && len(entries) > 1 && salvage.Of(t).SkipsNode(node) { // a later run adds it
 			continue
 		}
 		found, err := k.look(ctx, t, e)

@@ -36,7 +36,7 @@ func (w *rewiring) refuse(p checks.Diagnosis, look string) {
 }
 
 // allowing is the task's argument allow with one more name.
-func (w *rewiring) allowing(name string) permit.Permission {
+func (w *rewiring) allowing(name string) permit.Advice {
 	return permit.List("allow", append(slices.Clone(w.args.Allow), name)...)
 }
 
@@ -161,7 +161,7 @@ func (w *rewiring) claim(a netip.Addr) string {
 func (w *rewiring) judgeGained(peers []pve.NodeState) {
 	for _, peer := range peers {
 		unread := peer.Err != nil || peer.Unread["addr"] != ""
-		if unread && !salvage.Of(w.t).Without(peer.Host) {
+		if unread && !salvage.Of(w.t).SkipsNode(peer.Host) {
 			w.refuse(checks.Diagnosis{
 				Saw: "the addresses of " + peer.Host + " cannot be read", Want: "no address on two nodes",
 				Fix: "make " + peer.Host + " answer", Allow: "unread:" + peer.Host,

@@ -17,7 +17,7 @@ import (
 
 func (l *lifecycle) claim(t module.Target) {
 	o := claim.Guest(t, l.ID)
-	if o.Sole = true; !o.Ensure(l.Ensure) {
+	if o.SingleTask = true; !o.Ensure(l.Ensure) {
 		return
 	}
 	o.Arguments(l.Life, "state", "pool")

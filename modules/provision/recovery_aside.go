@@ -52,7 +52,7 @@ func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
 		if begun == nil {
 			continue
 		}
-		if r.offline(begun.Node) || salvage.Of(r.t).Without(begun.Node) {
+		if r.offline(begun.Node) || salvage.Of(r.t).SkipsNode(begun.Node) {
 			r.setAside(guest.Guest{ID: id, Kind: "guest"}, r.refuse(
 				"its restore was started on "+begun.Node+", which is down", "a reachable node",
 				"bring that node back, then run the recovery again"))
@@ -61,7 +61,7 @@ func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
 }
 
 // alone lets the run go on if a guest's change fails. other is a way on, besides trying again.
-func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Permission) {
+func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Advice) {
 	ledger, apply := salvage.Of(r.t), c.Apply
 	if ledger == nil {
 		return
@@ -102,7 +102,7 @@ func (r *recovery) noteLife() {
 	}
 	w, err := readGuests(r.ctx, r.t)
 	mayRun := func(g guest.Guest) bool { return g.Status != stateStopped && !g.Template && !g.Unfinished }
-	ledger.Lifeless.Store(err != nil || !slices.ContainsFunc(w.Guests, mayRun)) // fresh nodes are no cluster yet
+	ledger.NoGuestRunsYet.Store(err != nil || !slices.ContainsFunc(w.Guests, mayRun)) // fresh nodes are no cluster yet
 }
 
 // asGuest is the guest as far as it is known.
@@ -111,7 +111,7 @@ func (c *candidate) asGuest() guest.Guest {
 }
 
 // older is the argument that takes the guest's next older backup, if it has one that its storage's key opens.
-func (c *candidate) older() (none permit.Permission) {
+func (c *candidate) older() (none permit.Advice) {
 	b := c.fallback
 	if source, _, _ := c.storage(storageOf(b)); b.Volume == "" || !b.OpensWith(source.Values["encryption-key"]) {
 		return none

@@ -17,11 +17,11 @@ import (
 )
 
 // redirectAdvice tells how an argument of a recovery replaces a storage or a bridge. It is empty outside a recovery.
-func (p *planning) redirectAdvice(argument, missing string) permit.Permission {
+func (p *planning) redirectAdvice(argument, missing string) permit.Advice {
 	if p.restore == nil || !p.restore.recovery {
-		return permit.Permission{}
+		return permit.Advice{}
 	}
-	return permit.Map(argument, missing, "OTHER").After("declare it in the site, or map it to a replacement: ")
+	return permit.Map(argument, missing, "OTHER").Prefixed("declare it in the site, or map it to a replacement: ")
 }
 
 func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (

@@ -19,7 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Close implements salvage.Closer. The table is read from the cluster, so it also has what earlier runs have done.
+// Close implements salvage.FinalReporter. The table is read from the cluster, so it also has what earlier runs have done.
 func (a *recoveryArgs) Close(ctx context.Context, t module.Target) *salvage.Report {
 	if a.Step != "restore" {
 		return nil
@@ -68,7 +68,7 @@ func (r *recovery) table() (*salvage.Report, error) {
 	survivors := slices.ContainsFunc(r.guests.Guests, func(g guest.Guest) bool { return !slices.Contains(ids, g.ID) })
 	report.ByHand = r.chores(record != nil && !survivors)
 	if record != nil {
-		report.ByHand = append(report.ByHand, salvage.Way{
+		report.ByHand = append(report.ByHand, salvage.NextStep{
 			Text:    "check the guests. They are not backed up until you run",
 			Command: "pxrun apply recover_complete",
 		})
@@ -109,7 +109,7 @@ func (r *recovery) row(id int) salvage.Guest {
 	case g.Template:
 		row.Why = string(stopTemplate)
 	case !now.Running():
-		row.Next = []salvage.Way{{Text: r.beforeStart(g), Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}}
+		row.Next = []salvage.NextStep{{Text: r.beforeStart(g), Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}}
 	}
 	return row
 }
@@ -165,11 +165,11 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 }
 
 // chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.
-func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
+func (r *recovery) chores(rebuilt bool) (ways []salvage.NextStep) {
 	ledger, node := salvage.Of(r.t), r.guests.From
 	objects := ledger.Created()
 	if rebuilt {
-		for _, object := range depends.Declared[salvage.Incomplete](r.t) {
+		for _, object := range depends.Declared[salvage.NeedsManualStep](r.t) {
 			objects = append(objects, object)
 		}
 	}
@@ -184,10 +184,10 @@ func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
 				continue
 			}
 		}
-		ways = lists.AppendNew(ways, salvage.Way{Text: chore.Text, Command: chore.Command, Node: node})
+		ways = lists.AppendNew(ways, salvage.NextStep{Text: chore.Text, Command: chore.Command, Node: node})
 	}
 	if rebuilt {
-		ways = append(ways, salvage.Way{
+		ways = append(ways, salvage.NextStep{
 			Text: "if you reinstalled the nodes, they have new certificates and host keys, and no two-factor authentication entries. " +
 				"In that case, register the second factors again, and update clients that pin a fingerprint",
 		})

@@ -127,5 +127,5 @@ func newCall(t module.Target, may access, args map[string]string, limit time.Dur
 	return c
 }
 
-// Works implements claim.Work.
+// Works implements claim.Imperative.
 func (luaArgs) Works() {}

@@ -114,7 +114,7 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 	if a.Ensure == "absent" {
 		return w.planRemoval(a, have, there)
 	}
-	unjoined := func(node string) bool { return salvage.Of(t).Without(node) && !slices.Contains(w.Nodes, node) }
+	unjoined := func(node string) bool { return salvage.Of(t).SkipsNode(node) && !slices.Contains(w.Nodes, node) }
 	if joined := slices.DeleteFunc(slices.Clone(a.Nodes), unjoined); len(joined) > 0 { // a later run adds the others
 		a.Nodes = joined
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
-// Works implements claim.Work.
+// Works implements claim.Imperative.
 func (commandArgs) Works() {}
 
-// Works implements claim.Work.
+// Works implements claim.Imperative.
 func (scriptArgs) Works() {}
 
 // ownToNode matches the links in /etc/pve that lead to another folder on each node.

@@ -141,7 +141,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	}
 	coming, err := a.workplace().needUser(ctx, t)
 	if coming != "" {
-		err = depends.Later(fmt.Errorf("the user %s does not exist yet", a.User))
+		err = depends.OnEarlierTask(fmt.Errorf("the user %s does not exist yet", a.User))
 	}
 	if err != nil {
 		return commandResult{}, err
@@ -167,7 +167,7 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 	keepOutputs(t, r) // for a task that handles the failure
 	if (r.Exit == 127 || lacksSomething.MatchString(string(r.Stderr))) &&
 		forecast.Of(t).On(t.Host().Name).May(forecast.Opaque|forecast.Installs|forecast.Files) {
-		err = depends.Later(err)
+		err = depends.OnEarlierTask(err)
 	}
 	return commandResult{}, err
 }

@@ -114,7 +114,7 @@ func newPackage() module.Module {
 
 func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.Change, error) {
 	a, err := a.resolveDeb(ctx, t)
-	if depends.IsLater(err) {
+	if depends.NeedsEarlierTask(err) {
 		return a.predictDeb(t.Host().Name, err), nil
 	}
 	if err != nil {

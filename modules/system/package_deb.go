@@ -22,7 +22,7 @@ func (a packageArgs) resolveDeb(ctx context.Context, t module.Target) (packageAr
 		return a, err
 	}
 	if coming != "" {
-		return a, depends.Later(fmt.Errorf("the package cannot be read yet: %s", coming))
+		return a, depends.OnEarlierTask(fmt.Errorf("the package cannot be read yet: %s", coming))
 	}
 	r, err := run(ctx, t, transport.Command{Argv: []string{"dpkg-deb", "--field", a.Deb, "Package", "Version"}})
 	if err != nil {

@@ -90,7 +90,7 @@ func TestNewPinsAreNoNewLists(t *testing.T) {
 func TestARollbackDoesNotAnnounceTheKernelThatItRemoves(t *testing.T) {
 	d := decision{
 		restart: true, predicted: "a downgrade comes first", reasons: []string{"kernel 1 → 2"},
-		expected: expect.Reboot{Likelihood: expect.Unexpected},
+		expected: expect.Reboot{Likelihood: expect.NotExpected},
 	}
 	require.NotContains(t, changesOf("n", start{}, rebootArgs{}, d)[0].Summary, "kernel")
 }

@@ -74,7 +74,7 @@ func mayRepair(c forecast.Change) bool {
 func oncePerProblem(all module.Refusals) module.Refusals {
 	offered := map[string]bool{}
 	return slices.DeleteFunc(all, func(r *module.Refusal) bool {
-		if advice, _ := permit.Of(r); advice != permit.Accept(r.Problem) {
+		if advice, _ := permit.OverrideOf(r); advice != permit.Accept(r.Problem) {
 			return false
 		}
 		repeated := offered[r.Problem]

@@ -91,7 +91,9 @@ func fromLedger(ctx context.Context, t module.Target, node string) (o gateOption
 }
 
 // whileDrained is the error of gates that want a drained node to be empty still.
-func whileDrained(refusals module.Refusals) error { return &blockwatch.DrainedError{Cause: refusals} }
+func whileDrained(refusals module.Refusals) error {
+	return &blockwatch.NeedsDrainError{Cause: refusals}
+}
 
 // gatePolicy is what the gates of a task let pass.
 func gatePolicy(t module.Target, tolerate, cephAccept, ignore []string) checks.Policy {

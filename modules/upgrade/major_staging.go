@@ -110,7 +110,7 @@ func fetchStaged(ctx context.Context, t module.Target, sources major.Sources) er
 		fix := permit.Text(
 			"make sure that each repository serves trixie (see the \"mirrors\" argument), and that the archive keyrings are current")
 		if len(unauthorized(string(r.Stdout)+"\n"+string(r.Stderr))) > 0 {
-			fix = permit.Set("channel", "no-subscription").After("renew apt's credentials with pvesubscription update --force, or set ")
+			fix = permit.Set("channel", "no-subscription").Prefixed("renew apt's credentials with pvesubscription update --force, or set ")
 		}
 		return permit.WithFix(&module.Refusal{
 			Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "),

@@ -368,7 +368,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			if d.predicted == comingSettings {
 				c.Summary = "reboot " + host + " for its new kernel settings"
 			}
-			if len(d.reasons) > 0 && d.expected.Likelihood != expect.Unexpected { // a downgrade may remove the reasons
+			if len(d.reasons) > 0 && d.expected.Likelihood != expect.NotExpected { // a downgrade may remove the reasons
 				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
@@ -402,8 +402,8 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	o.Noout, o.QuorumLoss, o.Outage = drained.Noout, drained.QuorumLoss, drained.Outage
 	o.Stay = slices.Concat(drained.Stay, args.Guests)
 	if t.Block() == nil { // in a block, the drain decides which guests stay
-		o.StayOverride = func(sid string) permit.Permission {
-			return permit.List("guests", sid).After("list each guest that may be shut down with the node: ")
+		o.StayOverride = func(sid string) permit.Advice {
+			return permit.List("guests", sid).Prefixed("list each guest that may be shut down with the node: ")
 		}
 	}
 	return o

@@ -49,7 +49,7 @@ func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Ea
 	case demand.Unsure || len(possible) > 0:
 		return expect.Reboot{Likelihood: expect.Possible, Why: humanize.Few(possible, 2)}
 	}
-	return expect.Reboot{Likelihood: expect.Unexpected}
+	return expect.Reboot{Likelihood: expect.NotExpected}
 }
 
 // isUnapproved reports whether the reboot is left out because no approved plan shows it.
@@ -64,7 +64,7 @@ func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 		return !slices.ContainsFunc(module.SituationOf(t).Approved, reboots)
 	}
 	// The plan omits a reboot that it does not expect, unless the pins of a fallback kernel must be removed.
-	unexpected := d.predicted != "" && d.expected.Likelihood == expect.Unexpected
+	unexpected := d.predicted != "" && d.expected.Likelihood == expect.NotExpected
 	return unexpected && !d.unpin
 }
 

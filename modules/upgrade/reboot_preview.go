@@ -17,7 +17,7 @@ import (
 // It does nothing if the node is drained first, because the drain makes the same checks in previewGates.
 func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expected expect.Reboot) (refusals module.Refusals) {
 	host := t.Host().Name
-	if module.Performing(t) || t.Host().Cluster == "" || expected.Likelihood == expect.Unexpected {
+	if module.Performing(t) || t.Host().Cluster == "" || expected.Likelihood == expect.NotExpected {
 		return nil
 	}
 	earlier := forecast.Of(t)

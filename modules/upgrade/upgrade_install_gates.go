@@ -99,9 +99,9 @@ func evaluateInstallGates(ctx context.Context, t module.Target, gate string, o g
 	if len(refusals) == 0 {
 		return nil
 	}
-	// The engine checks the drain after a DrainedError. If the node becomes empty by itself (Passed), the task restarts.
+	// The engine checks the drain after a NeedsDrainError. If the node becomes empty by itself (EmptyAgain), the task restarts.
 	occupied := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
-	return &blockwatch.DrainedError{Cause: refusals, Passed: occupied && becomesEmpty(ctx, t, host, o)}
+	return &blockwatch.NeedsDrainError{Cause: refusals, EmptyAgain: occupied && becomesEmpty(ctx, t, host, o)}
 }
 
 // reconsiderInstallQuorum checks whether the user has accepted the problem of a closed quorum gate. Users accept problems

@@ -63,11 +63,11 @@ func (s *session) describeInvocation(command string) remedy.Invocation {
 	in.Arguments = lists.Filter(typed, func(argument string) bool { return !s.sensitiveArgument(argument) })
 	switch command {
 	case "plan":
-		in.Again = s.repeatCommand(sch.Name, typed)
+		in.CommandLine = s.repeatCommand(sch.Name, typed)
 	case "apply", "run", "resume":
 		in.Resume = "pxrun resume " + s.run.ID() + s.c.Hint(s.req)
 		if s.past == nil {
-			in.Again = s.repeatCommand(sch.Name, typed)
+			in.CommandLine = s.repeatCommand(sch.Name, typed)
 		}
 	}
 	return in

@@ -93,7 +93,7 @@ func addPolicyReview(answer *readiness.Readiness, plan *engine.Plan) {
 			continue
 		}
 		proof, _ := block.Showing.Data.(rolling.Proof)
-		answer.Temporary = append(answer.Temporary, proof.TemporaryProblems()...)
+		answer.NeedNoPolicy = append(answer.NeedNoPolicy, proof.TemporaryProblems()...)
 		for _, f := range proof.Needless {
 			answer.Warnings = lists.AppendNew(answer.Warnings, readiness.Warning{Problem: f.Name, Saw: f.Saw, Fix: f.Remedy})
 		}

@@ -30,7 +30,7 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (condition
 	for _, answer := range v.readiness(ctx) {
 		answer = v.nextRun(ctx).withoutIntendedPause(answer)
 		conditions = slices.Concat(conditions, obstacleConditions(answer, v.known), incompleteCheckConditions(answer))
-		heldPackages = append(heldPackages, answer.Holds...) // as in `apt-mark hold`
+		heldPackages = append(heldPackages, answer.HeldPackages...) // as in `apt-mark hold`
 	}
 	return append(conditions, v.heldBackConditions(ctx, heldPackages, now)...)
 }

@@ -30,7 +30,7 @@ func (s *session) manifest(file string) (*checkout.Manifest, error) {
 		return nil, err
 	}
 	m := s.reads.Manifest(at, s.c.Secrets.Redact)
-	m.Fix(slices.Concat(s.req.Paths(), s.req.VarFiles)) // pins the absolute paths outside the checkout, so that they never move
+	m.PinOutsidePaths(slices.Concat(s.req.Paths(), s.req.VarFiles)) // pins the absolute paths outside the checkout, so that they never move
 	m.File, err = filepath.Abs(file)
 	return m, err
 }
@@ -126,7 +126,7 @@ func (p *SavedPlan) locateOld(dir string, given []string) {
 		newRoot = siteRoot(given)
 	}
 	mover := &checkout.Manifest{Place: checkout.Place{Root: oldRoot}} // serves only to move paths from oldRoot
-	mover.Fix(slices.Concat(p.Paths, p.VarFiles))                     // pins the paths outside oldRoot
+	mover.PinOutsidePaths(slices.Concat(p.Paths, p.VarFiles))         // pins the paths outside oldRoot
 	p.VarFiles = mover.Move(newRoot, p.VarFiles)
 	if slices.ContainsFunc(given, func(path string) bool { return path != newRoot }) { // -i names more than the site's folder
 		p.Paths = given

@@ -62,9 +62,9 @@ func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracke
 	appliesReviewedPlan := s.req.Saved != nil && !s.req.approvesAnyPlan()
 	tracker := &preview.Tracker{
 		// Whether the script's sleeps are real until it plans its first change.
-		Patient: s.req.Script.Stepwise,
+		RealSleeps: s.req.Script.Stepwise,
 		// Whether the run will refuse every change that the plan does not show.
-		Binding: appliesReviewedPlan && len(s.req.Saved.plan.Incomplete) == 0,
+		PlanIsBinding: appliesReviewedPlan && len(s.req.Saved.plan.Incomplete) == 0,
 	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
 	return pass, tracker

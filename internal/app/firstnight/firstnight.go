@@ -60,7 +60,7 @@ func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []stri
 	answer := check(c.Settings)
 	for range mostPlans {
 		before := c.HCL()
-		lasting := lists.Filter(answer.Problems, func(r *module.Refusal) bool { return !slices.Contains(answer.Temporary, r.Problem) })
+		lasting := lists.Filter(answer.Problems, func(r *module.Refusal) bool { return !slices.Contains(answer.NeedNoPolicy, r.Problem) })
 		if err := c.decide(lasting); err != nil {
 			return Settings{}, nil, err
 		}

@@ -93,7 +93,7 @@ func TestARouterGoesDownWithItsNode(t *testing.T) {
 func TestATemporaryProblemGetsNoPolicy(t *testing.T) {
 	settings, _, err := Choose(func(s Settings) readiness.Readiness {
 		answer := withContainer(s)
-		answer.Temporary = answer.Names()
+		answer.NeedNoPolicy = answer.Names()
 		return answer
 	}, nil)
 	require.NoError(t, err)

@@ -33,7 +33,9 @@ func namesSeenFrom(doc *runbooks.Document, path string) editor.Names {
 		return names
 	}
 	files := maps.Clone(doc.Files)
-	maps.DeleteFunc(files, func(name string, _ *hcl.File) bool { return doc.Libraries.Holding(name) != doc.Libraries.Holding(path) })
+	maps.DeleteFunc(files, func(name string, _ *hcl.File) bool {
+		return doc.Libraries.Containing(name) != doc.Libraries.Containing(path)
+	})
 	own := editor.NamesIn(files)
 	names.Of["local"] = own.Of["local"]
 	maps.DeleteFunc(names.Places, func(name string, _ hcl.Range) bool { return strings.HasPrefix(name, "local.") })

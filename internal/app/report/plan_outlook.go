@@ -463,5 +463,5 @@ func roughly(d time.Duration) string {
 // unexpected reports whether a change is a reboot that the plan only allows for.
 func unexpected(c module.Change) bool {
 	reboot, _ := c.Intent.(expect.Reboot)
-	return reboot.Likelihood == expect.Unexpected
+	return reboot.Likelihood == expect.NotExpected
 }

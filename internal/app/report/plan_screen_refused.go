@@ -92,7 +92,7 @@ func (v *planView) adviceFor(r *module.Refusal) string {
 	add := func(label, text string) {
 		lines = append(lines, "    "+label+": "+strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n      "))
 	}
-	given, _ := permit.Of(r)
+	given, _ := permit.OverrideOf(r)
 	hasPolicy := len(remedy.Preferred(r)) > 0 && v.plan.Remedy != nil && len(v.plan.Remedy.Arguments) > 0
 	if r.Fix != "" {
 		add("fix", r.Fix)

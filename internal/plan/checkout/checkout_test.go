@@ -93,7 +93,7 @@ func TestFind(t *testing.T) {
 	} {
 		require.Equal(t, top+row.want, m.Find(top+row.dir, top+row.file), row)
 	}
-	m.Fix([]string{"../typed.vars", top + "a/prod.vars", "/etc/prod.vars"})
+	m.PinOutsidePaths([]string{"../typed.vars", top + "a/prod.vars", "/etc/prod.vars"})
 	require.Equal(t, []string{"/etc/prod.vars"}, m.Fixed)
 }
 

@@ -40,7 +40,7 @@ func (m *Manifest) Differences(r *Reads, at Place, planned bool) (all []string) 
 // missingInputs returns the saved inputs that this process should have read by now, but has not seen.
 func missingInputs(saved map[string]Entry, seen map[string]bool, planned bool) (names []string) {
 	for name, e := range saved {
-		readAtLoad := !e.Late // the others are read during planning
+		readAtLoad := !e.ReadInPlan // the others are read during planning
 		if (planned || readAtLoad) && !seen[name] && !e.Optional {
 			names = append(names, name)
 		}
@@ -62,14 +62,14 @@ func (m *Manifest) fileDiffers(name string, in input) string {
 }
 
 // valueDiffers is fileDiffers for a value, such as a variable. A value may contain the checkout's own path, so it also
-// matches if only that path differs: Entry.Moved is the fingerprint without it.
+// matches if only that path differs: Entry.SumWithoutPath is the fingerprint without it.
 func (m *Manifest) valueDiffers(name string, in input, at Place) string {
 	switch e, known := m.Values[name]; {
 	case !known && in.kind.optional():
 		return ""
 	case !known:
 		return "was not set for the plan"
-	case m.matches(e.Sum, name, in.content), m.matches(e.Moved, name, m.withoutCheckoutPath(at.Root, in.content)):
+	case m.matches(e.Sum, name, in.content), m.matches(e.SumWithoutPath, name, m.withoutCheckoutPath(at.Root, in.content)):
 		return ""
 	}
 	return "has a different value"

@@ -76,8 +76,8 @@ func (m *Manifest) findSiteBelow(top string) string {
 	return ""
 }
 
-// Fix records the command-line paths that do not move with the checkout: absolute paths outside the checkout.
-func (m *Manifest) Fix(paths []string) {
+// PinOutsidePaths records the command-line paths that do not move with the checkout: absolute paths outside the checkout.
+func (m *Manifest) PinOutsidePaths(paths []string) {
 	for _, path := range paths {
 		// If the site is inside the working directory, that directory counts as the top of the checkout.
 		within := inside(m.Root, path) || (inside(m.Dir, m.Root) && inside(m.Dir, path))

@@ -36,11 +36,11 @@ type Manifest struct {
 // Entry is one input.
 type Entry struct {
 	Sum string `json:"sum"`
-	// Moved is set if the value contains the checkout's path. It is the fingerprint of the value without that path.
-	Moved    string `json:"moved,omitempty"`
-	Optional bool   `json:"optional,omitempty"` // compared only if both checkouts have read it
-	// Late means that the input was read during planning, after the site was loaded.
-	Late bool `json:"late,omitempty"`
+	// SumWithoutPath is set if the value contains the checkout's path. It is the fingerprint of the value without that path.
+	SumWithoutPath string `json:"moved,omitempty"`
+	Optional       bool   `json:"optional,omitempty"` // compared only if both checkouts have read it
+	// ReadInPlan means that the input was read during planning, after the site was loaded.
+	ReadInPlan bool `json:"late,omitempty"`
 }
 
 // The methods of fingerprints. Their names and parameters are part of the stored format.
@@ -87,7 +87,7 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, in := range r.inputs {
-		e := Entry{Optional: in.kind.optional(), Late: in.late}
+		e := Entry{Optional: in.kind.optional(), ReadInPlan: in.late}
 		method := methodFor(in, redact)
 		if in.kind.isFile() {
 			name = relative(at.Root, name)
@@ -97,7 +97,7 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 		}
 		e.Sum = m.sum(method, name, in.content)
 		if bare := m.withoutCheckoutPath(at.Root, in.content); bare != in.content {
-			e.Moved = m.sum(method, name, bare)
+			e.SumWithoutPath = m.sum(method, name, bare)
 		}
 		m.Values[name] = e
 	}

@@ -35,13 +35,13 @@ type Entry struct {
 	Accept Acceptability
 	// Levels name the worse forms of a problem, from level 2 on. Without them, the level counts lost parts.
 	Levels []string
-	// NeverFrom, if set, is the lowest level that cannot be accepted.
-	NeverFrom int
-	// FailsLater are patterns of the problems with which a plan would pass, and the run would then fail.
-	FailsLater []string
-	// Outage are patterns of the problems whose acceptance can leave a node unbootable or unreachable, or a guest down.
-	// Only pxrun explain shows how to accept those (ADR 133). NoOutage are exceptions from these patterns.
-	Outage, NoOutage []string
+	// FatalLevel, if set, is the lowest level that cannot be accepted.
+	FatalLevel int
+	// FailsRunAnyway are patterns of the problems with which a plan would pass, and the run would then fail.
+	FailsRunAnyway []string
+	// OutageRisk are patterns of the problems whose acceptance can leave a node unbootable or unreachable, or a guest down.
+	// Only pxrun explain shows how to accept those (ADR 133). NoOutageRisk are exceptions from these patterns.
+	OutageRisk, NoOutageRisk []string
 	// Redundancy means that the check finds the loss of a redundant part of a node, such as a mirrored disk.
 	Redundancy bool
 	// Reads names the reads of a check that needs only one node's answers. The package health judges each of them.

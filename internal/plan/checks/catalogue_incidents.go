@@ -10,7 +10,7 @@ var incidentChecks = []Entry{
 	{Name: "agent", Forms: []string{"agent:NODE:GUEST"}, Accept: ByPattern},
 	{
 		Name: "function", Forms: []string{"function:NODE:FUNCTION"}, Accept: ByPattern,
-		Outage: []string{"function:NODE:qm", "function:NODE:pct", "function:NODE:ha"},
+		OutageRisk: []string{"function:NODE:qm", "function:NODE:pct", "function:NODE:ha"},
 	},
 	{Name: "daemon", Forms: []string{"daemon:NODE:SERVICE"}, Accept: ByPattern},
 	{Name: "kernel", Forms: []string{"kernel:NODE"}, Accept: ByPattern},

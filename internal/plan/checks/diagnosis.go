@@ -10,9 +10,9 @@ type Diagnosis struct {
 	// Saw is what the check saw, and Want is what must hold. Look is the command that shows the cause, and Fix removes it.
 	Saw, Want, Look, Fix string
 	// Advice repeats Fix as a value, if Fix names arguments of the task.
-	Advice permit.Permission
+	Advice permit.Advice
 	// Override has the arguments, if any, that let the task continue although the cause remains.
-	Override permit.Permission
+	Override permit.Advice
 	// Allow is the word, if any, from which the task builds its own override.
 	Allow string
 	// Missing names the object whose absence is the cause, if an earlier task may create that object.

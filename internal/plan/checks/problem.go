@@ -69,22 +69,22 @@ func safeRune(r rune) rune {
 // Acceptable reports whether an acceptance can cover the problem.
 func (p Problem) Acceptable() bool {
 	e := entryOf(p.Check)
-	return e.Accept != Never && (e.NeverFrom == 0 || p.Level < e.NeverFrom)
+	return e.Accept != Never && (e.FatalLevel == 0 || p.Level < e.FatalLevel)
 }
 
 // Advisable reports whether advice may offer to accept the problem. It may not if that risks an outage, or if the plan
 // would pass, and the node's drain or reboot would then fail.
 func (p Problem) Advisable() bool {
-	return p.Acceptable() && !p.RisksOutage() && !p.matchesAny(entryOf(p.Check).FailsLater)
+	return p.Acceptable() && !p.RisksOutage() && !p.matchesAny(entryOf(p.Check).FailsRunAnyway)
 }
 
 // RisksOutage reports whether accepting the problem can leave a node unbootable or unreachable, or a guest down.
 func (p Problem) RisksOutage() bool {
 	e := entryOf(p.Check)
-	return p.Acceptable() && p.matchesAny(e.Outage) && !p.matchesAny(e.NoOutage)
+	return p.Acceptable() && p.matchesAny(e.OutageRisk) && !p.matchesAny(e.NoOutageRisk)
 }
 
-// RisksOutage is Problem.RisksOutage for a name. Every pattern of Entry.Outage that has several parts has the node second.
+// RisksOutage is Problem.RisksOutage for a name. Every pattern of Entry.OutageRisk that has several parts has the node second.
 func RisksOutage(name string) bool {
 	node, _, _ := strings.Cut(Parse(name, "").Subject, ":")
 	return Parse(name, node).RisksOutage()

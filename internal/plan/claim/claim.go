@@ -18,16 +18,16 @@ import (
 
 // Sheet collects the claims of one task for one host and item.
 type Sheet struct {
-	Claims   []Claim
-	Naturals []Natural // objects with values that must be unique; see duplicates.go
+	Claims       []Claim
+	KeyedObjects []KeyedObject // objects with values that must be unique; see duplicates.go
 }
 
 // Keeper is a module.Target that collects claims. Sheet returns nil while a plan is applied.
 type Keeper interface{ Sheet() *Sheet }
 
-// Work is implemented by the arguments of a task whose effect cannot be declared, such as a command. A runbook may set
+// Imperative is implemented by the arguments of a task whose effect cannot be declared, such as a command. A runbook may set
 // a value before such a task and change it again afterwards.
-type Work interface{ Works() }
+type Imperative interface{ Works() }
 
 // Object is something that tasks manage.
 type Object struct {
@@ -38,8 +38,8 @@ type Object struct {
 	Same func(field, a, b string) bool
 	// Hidden keeps the values out of messages.
 	Hidden bool
-	// Sole means that two tasks of one module cannot manage the object in sequence.
-	Sole bool
+	// SingleTask means that two tasks of one module cannot manage the object in sequence.
+	SingleTask bool
 	// Fix, if set, tells the user how to resolve a contradiction with a later task.
 	Fix string
 	// Advice replaces the default advice for a contradiction. Unlike Fix, it does not prevent a later task from overriding

@@ -112,6 +112,6 @@ func TestWhichObjectsAreTwins(t *testing.T) {
 		for _, p := range c.planned {
 			Object{ID: p.ID, sheet: &sheet}.Keys("guest", p.Keys, func() []Thing { return c.existing })
 		}
-		assert.Equal(t, c.want, FindDuplicates(sheet.Naturals, func(id string) bool { return id == c.removed }), name)
+		assert.Equal(t, c.want, FindDuplicates(sheet.KeyedObjects, func(id string) bool { return id == c.removed }), name)
 	}
 }

@@ -15,8 +15,8 @@ type Thing struct {
 	Keys     []Key
 }
 
-// Natural is an object that a task creates or changes, with the natural keys that it will have afterwards.
-type Natural struct {
+// KeyedObject is an object that a task creates or changes, with the natural keys that it will have afterwards.
+type KeyedObject struct {
 	Thing
 	kind     string
 	existing func() []Thing
@@ -26,7 +26,7 @@ type Natural struct {
 // called once for each kind, when the plan is complete, and must not contact hosts.
 func (o Object) Keys(kind string, keys []Key, existing func() []Thing) {
 	if o.sheet != nil {
-		o.sheet.Naturals = append(o.sheet.Naturals, Natural{Thing{o.ID, o.Name, keys}, kind, existing})
+		o.sheet.KeyedObjects = append(o.sheet.KeyedObjects, KeyedObject{Thing{o.ID, o.Name, keys}, kind, existing})
 	}
 }
 
@@ -40,7 +40,7 @@ type Duplicate struct {
 // FindDuplicates finds the planned objects that would share a key with an existing object or an earlier planned one.
 // It ignores an original that the plan removes or that gives up the key, and a key that the planned object already
 // has.
-func FindDuplicates(planned []Natural, removed func(id string) bool) (duplicates []Duplicate) {
+func FindDuplicates(planned []KeyedObject, removed func(id string) bool) (duplicates []Duplicate) {
 	index := keyIndex{removed: removed, planned: map[string][]Key{}, present: map[string][]Key{}, firstOwner: map[Key]Thing{}}
 	for _, object := range planned {
 		index.planned[object.ID] = object.Keys

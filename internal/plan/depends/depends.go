@@ -64,9 +64,9 @@ func (t Task) isPrerequisiteOf(later Task) bool {
 	return (t.traits.CreatesCluster && worksOnCluster) || slices.Contains(later.traits.DependsOn, t.Module)
 }
 
-// Provides is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
+// ExclusionExplains is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
 // run. With byName, the later task must name an object that t creates.
-func (t Task) Provides(later Task, saw string, byName bool) bool {
+func (t Task) ExclusionExplains(later Task, saw string, byName bool) bool {
 	if t.isOnOtherHostThan(later) {
 		return false
 	}

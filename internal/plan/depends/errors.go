@@ -5,22 +5,22 @@ import "errors"
 // A module wraps an error of its plan with these functions to tell the engine what the failure depends on. The text of
 // the error stays the same.
 
-// OnAll marks the error of unreachable hosts that a task needs even if --limit leaves them out.
-func OnAll(err error) error { return onAllError{err} }
+// OnAllHosts marks the error of unreachable hosts that a task needs even if --limit leaves them out.
+func OnAllHosts(err error) error { return allHostsError{err} }
 
-// IsOnAll reports whether an error was marked with OnAll.
-func IsOnAll(err error) bool { return errors.As(err, new(onAllError)) }
+// NeedsAllHosts reports whether an error was marked with OnAllHosts.
+func NeedsAllHosts(err error) bool { return errors.As(err, new(allHostsError)) }
 
-type onAllError struct{ error }
+type allHostsError struct{ error }
 
-func (e onAllError) Unwrap() error { return e.error }
+func (e allHostsError) Unwrap() error { return e.error }
 
-// Later marks the error of a read that an earlier task of the plan may fix. The read is then postponed to the run.
-func Later(err error) error { return laterError{err} }
+// OnEarlierTask marks the error of a read that an earlier task of the plan may fix. The read is then postponed to the run.
+func OnEarlierTask(err error) error { return earlierTaskError{err} }
 
-// IsLater reports whether an error was marked with Later.
-func IsLater(err error) bool { return errors.As(err, new(laterError)) }
+// NeedsEarlierTask reports whether an error was marked with OnEarlierTask.
+func NeedsEarlierTask(err error) bool { return errors.As(err, new(earlierTaskError)) }
 
-type laterError struct{ error }
+type earlierTaskError struct{ error }
 
-func (e laterError) Unwrap() error { return e.error }
+func (e earlierTaskError) Unwrap() error { return e.error }

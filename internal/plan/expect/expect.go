@@ -7,11 +7,11 @@ import "github.com/pxrun/pxrun/engine/module"
 // Likelihood is how sure a plan is that a node reboots.
 type Likelihood int
 
-// The likelihoods. An Unexpected reboot happens only if it turns out to be necessary on a drained node.
+// The likelihoods. A NotExpected reboot happens only if it turns out to be necessary on a drained node.
 const (
 	Possible Likelihood = iota
 	Certain
-	Unexpected
+	NotExpected
 )
 
 // Reboot is the module.Change.Intent of a change that reboots. It tells later tasks and reports how likely the reboot

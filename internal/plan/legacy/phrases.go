@@ -12,9 +12,9 @@ import (
 // A phrase is a part of a change's text in a release, and its present wording. Each %s stands for a value.
 type phrase struct{ released, present string }
 
-// isTranslation reports whether two texts differ only in known phrases. Unlike oldWording it guesses nothing, so it is
+// isKnownRewording reports whether two texts differ only in known phrases. Unlike oldWording it guesses nothing, so it is
 // safe for changes whose text is all that a saved plan has.
-func isTranslation(text, old string) bool {
+func isKnownRewording(text, old string) bool {
 	for _, p := range phrases {
 		if old == text {
 			break

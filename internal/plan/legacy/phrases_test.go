@@ -11,8 +11,8 @@ import (
 func TestAPhraseIsTranslatedOnlyWithTheSameValues(t *testing.T) {
 	fill := func(pattern, value string) string { return strings.ReplaceAll(pattern, "%s", value) + " " + value }
 	for _, p := range phrases {
-		assert.True(t, isTranslation(fill(p.present, "red"), fill(p.released, "red")), p.released)
-		assert.False(t, isTranslation(fill(p.present, "blue"), fill(p.released, "red")), p.released)
+		assert.True(t, isKnownRewording(fill(p.present, "red"), fill(p.released, "red")), p.released)
+		assert.False(t, isKnownRewording(fill(p.present, "blue"), fill(p.released, "red")), p.released)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // phrases.
 func WithReleasedPhrases(c, saved module.Change) module.Change {
 	return mergeTexts(c, saved, func(text, old string) string {
-		if isTranslation(text, old) {
+		if isKnownRewording(text, old) {
 			return old
 		}
 		return text

@@ -142,11 +142,11 @@ func (d *download) readBlobs(ctx context.Context) error {
 }
 
 // writeFiles writes directly to the final folder, because /etc/pve cannot rename a folder that contains files. The
-// library counts as fetched only when proofFile exists, which is written last.
+// library counts as fetched only when gitObjectsFile exists, which is written last.
 //
 //nolint:gosec // the user of a timer or server must be able to read the files
 func (d *download) writeFiles() error {
-	if err := errors.Join(os.RemoveAll(d.proofFile()), os.RemoveAll(d.Dir()), os.MkdirAll(d.Dir(), 0o755)); err != nil {
+	if err := errors.Join(os.RemoveAll(d.gitObjectsFile()), os.RemoveAll(d.Dir()), os.MkdirAll(d.Dir(), 0o755)); err != nil {
 		return err
 	}
 	root, err := os.OpenRoot(d.Dir())
@@ -162,7 +162,7 @@ func (d *download) writeFiles() error {
 	if err := d.protectLineEndings(); err != nil {
 		return err
 	}
-	return os.WriteFile(d.proofFile(), d.proof, 0o644)
+	return os.WriteFile(d.gitObjectsFile(), d.proof, 0o644)
 }
 
 // protectLineEndings stops git from converting the libraries that a site commits. It keeps an existing attributes file.

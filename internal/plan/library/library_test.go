@@ -103,9 +103,9 @@ func TestAlteredFilesAreRefusedAndRestored(t *testing.T) {
 		"empty is missing":          func() { require.NoError(t, os.Remove(s.Dir()+"/empty")) },
 		"belongs to another commit": func() {
 			put(t, s.Dir(), "files/one two", "second\n")
-			proof, err := os.ReadFile(later.proofFile())
+			proof, err := os.ReadFile(later.gitObjectsFile())
 			require.NoError(t, err)
-			put(t, "", s.proofFile(), strings.Replace(string(proof), later.Commit, s.Commit, 1))
+			put(t, "", s.gitObjectsFile(), strings.Replace(string(proof), later.Commit, s.Commit, 1))
 		},
 	} {
 		alter()

@@ -54,7 +54,7 @@ func Open(s Source) (*Library, error) {
 
 // pinnedFiles lists the files of the pinned commit, from the git objects that Fetch has stored beside the library.
 func (s Source) pinnedFiles() (map[string]file, error) {
-	stored, err := os.ReadFile(s.proofFile())
+	stored, err := os.ReadFile(s.gitObjectsFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ErrNotFetched
 	} else if err != nil {
@@ -64,7 +64,7 @@ func (s Source) pinnedFiles() (map[string]file, error) {
 	return s.listFiles(func(key objectKey) ([]byte, error) {
 		content, found := objects[key]
 		if !found {
-			return nil, fmt.Errorf("%w: %s is damaged, or belongs to another commit", ErrAltered, s.proofFile())
+			return nil, fmt.Errorf("%w: %s is damaged, or belongs to another commit", ErrAltered, s.gitObjectsFile())
 		}
 		return content, nil
 	})

@@ -67,8 +67,8 @@ func (s Source) Dir() string {
 	return filepath.Join(s.Base, ".pxrun", "libraries", name)
 }
 
-// proofFile has the git objects that lead from the commit to the IDs of the files.
-func (s Source) proofFile() string { return s.Dir() + ".objects" }
+// gitObjectsFile has the git objects that lead from the commit to the IDs of the files.
+func (s Source) gitObjectsFile() string { return s.Dir() + ".objects" }
 
 func (s Source) localPath() string {
 	if filepath.IsAbs(s.Location) {

@@ -14,9 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Permission is an override. The zero value means no override. Permissions are comparable with ==, so that refusals
+// Advice is an override. The zero value means no override. Permissions are comparable with ==, so that refusals
 // that hold them stay comparable.
-type Permission struct {
+type Advice struct {
 	text string
 	last any // a link, or nil: a slice would not be comparable
 }
@@ -32,8 +32,8 @@ type Setting struct {
 	Attribute string
 	// Value is HCL, or "" if the user must choose one.
 	Value string
-	// Word is the value of a string, or that of the first entry of a map.
-	Word string
+	// PlainValue is the value of a string, or that of the first entry of a map.
+	PlainValue string
 	// From and To are its place in the text.
 	From, To int
 	// Instead says that it begins an alternative to the settings before it.
@@ -46,18 +46,18 @@ type Entry struct{ Key, Value string }
 type scalar interface{ string | bool | int | int64 }
 
 // Set is `attribute = value`.
-func Set[V scalar](attribute string, value V) Permission {
+func Set[V scalar](attribute string, value V) Advice {
 	word, _ := any(value).(string)
 	return Assignment(attribute, hclLiteral(value), word)
 }
 
 // List is `attribute = [elements]`.
-func List[V scalar](attribute string, elements ...V) Permission {
+func List[V scalar](attribute string, elements ...V) Advice {
 	return Assignment(attribute, "["+strings.Join(lists.Map(elements, hclLiteral), ", ")+"]", "")
 }
 
 // Map is `attribute = { key = value }`, with further entries after it.
-func Map(attribute, key, value string, further ...Entry) Permission {
+func Map(attribute, key, value string, further ...Entry) Advice {
 	entries := lists.Map(append([]Entry{{key, value}}, further...), func(e Entry) string {
 		return hclLiteral(e.Key) + " = " + hclLiteral(e.Value)
 	})
@@ -65,28 +65,28 @@ func Map(attribute, key, value string, further ...Entry) Permission {
 }
 
 // Attribute names an attribute, and leaves its value to the user.
-func Attribute(name string) Permission {
-	return Permission{name, link{setting: Setting{Attribute: name, To: len(name)}}}
+func Attribute(name string) Advice {
+	return Advice{name, link{setting: Setting{Attribute: name, To: len(name)}}}
 }
 
-// AcceptFlag is the Attribute of a setting that accepts a problem. Its Word is the problem's name.
+// AcceptFlag is the Attribute of a setting that accepts a problem. Its PlainValue is the problem's name.
 const AcceptFlag = "--accept"
 
 // Accept is one --accept flag for each name.
-func Accept(names ...string) Permission {
-	return Join(" ", lists.Map(names, func(name string) Permission {
+func Accept(names ...string) Advice {
+	return Join(" ", lists.Map(names, func(name string) Advice {
 		text := AcceptFlag + " " + name
-		return Permission{text, link{setting: Setting{Attribute: AcceptFlag, Value: hclLiteral(name), Word: name, To: len(text)}}}
+		return Advice{text, link{setting: Setting{Attribute: AcceptFlag, Value: hclLiteral(name), PlainValue: name, To: len(text)}}}
 	})...)
 }
 
 // Text returns a permission without settings, even if the words look like an assignment.
-func Text(words string) Permission { return Permission{text: words} }
+func Text(words string) Advice { return Advice{text: words} }
 
-// Assignment is `attribute = value` for a value that is already HCL. word becomes Setting.Word.
-func Assignment(attribute, value, word string) Permission {
+// Assignment is `attribute = value` for a value that is already HCL. word becomes Setting.PlainValue.
+func Assignment(attribute, value, word string) Advice {
 	text := attribute + " = " + value
-	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
+	return Advice{text, link{setting: Setting{Attribute: attribute, Value: value, PlainValue: word, To: len(text)}}}
 }
 
 // hclLiteral formats a value as HCL.
@@ -96,7 +96,7 @@ func hclLiteral[V scalar](value V) string {
 }
 
 // Join puts a separator between those parts that are not empty. A separator that ends in "or" makes them alternatives.
-func Join(separator string, parts ...Permission) (all Permission) {
+func Join(separator string, parts ...Advice) (all Advice) {
 	for _, part := range parts {
 		if all.text != "" && part.text != "" {
 			all.text += separator
@@ -114,14 +114,14 @@ func Join(separator string, parts ...Permission) (all Permission) {
 	return all
 }
 
-// After puts words before p.
-func (p Permission) After(words string) Permission { return Join("", Text(words), p) }
+// Prefixed puts words before p.
+func (p Advice) Prefixed(words string) Advice { return Join("", Text(words), p) }
 
 // Then puts words behind p.
-func (p Permission) Then(words string) Permission { return Join("", p, Text(words)) }
+func (p Advice) Then(words string) Advice { return Join("", p, Text(words)) }
 
 // Settings are in the order of the text.
-func (p Permission) Settings() (all []Setting) {
+func (p Advice) Settings() (all []Setting) {
 	for l, ok := p.last.(link); ok; l, ok = l.earlier.(link) {
 		all = append(all, l.setting)
 	}
@@ -141,21 +141,21 @@ func Alternatives(settings []Setting) (groups [][]Setting) {
 }
 
 // Remark is the words after the last setting.
-func (p Permission) Remark() string {
+func (p Advice) Remark() string {
 	last, _ := p.last.(link)
 	return strings.TrimLeft(p.text[last.setting.To:], ",:; ")
 }
 
 // IsZero reports whether there is no permission.
-func (p Permission) IsZero() bool { return p.text == "" }
+func (p Advice) IsZero() bool { return p.text == "" }
 
-func (p Permission) String() string { return p.text }
+func (p Advice) String() string { return p.text }
 
 // MarshalText stores only the text.
-func (p Permission) MarshalText() ([]byte, error) { return []byte(p.text), nil }
+func (p Advice) MarshalText() ([]byte, error) { return []byte(p.text), nil }
 
 // UnmarshalText gives a permission that can be shown, and has no settings.
-func (p *Permission) UnmarshalText(text []byte) error {
+func (p *Advice) UnmarshalText(text []byte) error {
 	*p = Text(string(text))
 	return nil
 }

@@ -19,8 +19,8 @@ type Call struct {
 	Literal bool
 	// Skipped says that the call was planned and not made, so that its results are placeholders.
 	Skipped bool
-	// Unsure means that the plan cannot tell whether the call will change anything.
-	Unsure bool
+	// MayChangeNothing means that the plan cannot tell whether the call will change anything.
+	MayChangeNothing bool
 	// Doubt explains why the run may plan the call differently, in the form of Gap.Why. It is "" if there is no such
 	// reason.
 	Doubt string
@@ -35,8 +35,8 @@ func (c *Call) In(ctx context.Context) context.Context { return context.WithValu
 type Effect struct {
 	// Hosts are empty for a change outside the site.
 	Hosts []string
-	// Unsure has the same meaning as Call.Unsure.
-	Unsure bool
+	// MayChangeNothing has the same meaning as Call.MayChangeNothing.
+	MayChangeNothing bool
 }
 
 // Skip records that the current call was only planned and not executed. It does nothing outside a preview.
@@ -47,7 +47,7 @@ func Skip(ctx context.Context, e Effect) {
 		return
 	}
 	call.Skipped = true
-	call.Unsure = e.Unsure
+	call.MayChangeNothing = e.MayChangeNothing
 
 	tracker.mu.Lock()
 	defer tracker.mu.Unlock()

@@ -30,18 +30,18 @@ const (
 	maxRepeats = 100
 	// maxDifferentCalls ends a loop whose calls differ each time.
 	maxDifferentCalls = 20_000
-	// maxPauses is how many pauses are skipped without a change between them.
-	maxPauses = 20
+	// maxSkippedSleeps is how many pauses are skipped without a change between them.
+	maxSkippedSleeps = 20
 )
 
 // Tracker is the state of one preview. It is safe for concurrent use.
 type Tracker struct {
-	// Patient makes the script's sleeps real until the first change is planned. Up to then, everything that the script
+	// RealSleeps makes the script's sleeps real until the first change is planned. Up to then, everything that the script
 	// reads is accurate.
-	Patient bool
-	// Binding means that a complete plan was approved, so that the run refuses any other change. A read is then assumed to
+	RealSleeps bool
+	// PlanIsBinding means that a complete plan was approved, so that the run refuses any other change. A read is then assumed to
 	// depend only on its own machine, as in the saved plans of earlier releases.
-	Binding bool
+	PlanIsBinding bool
 
 	mu           sync.Mutex
 	skipped      skippedEffects
@@ -107,15 +107,15 @@ func (t *Tracker) Skipped() int {
 }
 
 // Waits reports whether the script's pauses take place.
-func (t *Tracker) Waits() bool { return t.Patient && t.Skipped() == 0 }
+func (t *Tracker) Waits() bool { return t.RealSleeps && t.Skipped() == 0 }
 
-// SkipPause records a skipped sleep. It returns ErrEndless after more than maxPauses sleeps without a change.
-func (t *Tracker) SkipPause() error {
+// SkipSleep records a skipped sleep. It returns ErrEndless after more than maxSkippedSleeps sleeps without a change.
+func (t *Tracker) SkipSleep() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.skipped.paused = true
 	t.pauses++
-	if t.pauses > maxPauses {
+	if t.pauses > maxSkippedSleeps {
 		return ErrEndless
 	}
 	return nil
@@ -127,7 +127,7 @@ func (t *Tracker) Doubt(r Read) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.hasRead = true
-	if t.Binding {
+	if t.PlanIsBinding {
 		r = Read{Source: r.Source, Subject: r.Subject} // drops the fields that extend a read to other machines
 	}
 	return t.skipped.doubt(r)

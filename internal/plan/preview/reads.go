@@ -27,8 +27,8 @@ const (
 type Read struct {
 	Source Source
 	Subject
-	// Raw says that the read is the site's own command, which may see any machine.
-	Raw bool
+	// IsCommand says that the read is the site's own command, which may see any machine.
+	IsCommand bool
 	// Path is the file that is read, if any.
 	Path string
 }
@@ -67,7 +67,7 @@ func (p skippedEffects) doubt(r Read) string {
 func (p skippedEffects) mayAffect(r Read) bool {
 	hostChanged := len(p.hosts) > 0
 	anythingChanged := hostChanged || len(p.guests) > 0 || p.outside
-	if r.Raw || certainty.IsShared(path.Clean(r.Path)) {
+	if r.IsCommand || certainty.IsShared(path.Clean(r.Path)) {
 		return anythingChanged
 	}
 	switch r.Source {

@@ -10,7 +10,7 @@ func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 	reads := map[string]Read{
 		"host":        {Source: Host, Subject: Subject{Host: "pve1"}, Path: "/etc/motd"},
 		"other host":  {Source: Host, Subject: Subject{Host: "pve2"}, Path: "/etc/motd"},
-		"command":     {Source: Host, Subject: Subject{Host: "pve2"}, Raw: true},
+		"command":     {Source: Host, Subject: Subject{Host: "pve2"}, IsCommand: true},
 		"shared file": {Source: Host, Subject: Subject{Host: "pve2"}, Path: "/etc/pve/storage.cfg"},
 		"guest":       {Source: Guest, Subject: Subject{Guest: 100}},
 		"other guest": {Source: Guest, Subject: Subject{Guest: 101}},
@@ -39,7 +39,7 @@ func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 			}
 		}
 		assert.ElementsMatch(t, c.doubted, doubted, name)
-		tracker.Binding = true
+		tracker.PlanIsBinding = true
 		assert.Empty(t, tracker.Doubt(reads["command"]), name)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // doubtAfter explains why an earlier task may invalidate the plan of t. It returns "" if the tasks are unrelated.
 func (t namedTask) doubtAfter(earlier namedTask) string {
-	ranCommand := earlier.Raw
+	ranCommand := earlier.IsCommand
 	if t.Drains && (ranCommand || earlier.aboutGuests()) {
 		return "drains a node whose guests may be affected by the script's earlier changes"
 	}
@@ -35,7 +35,7 @@ func (t namedTask) mayDependOn(earlier namedTask) bool {
 	if sameModule && sameObject {
 		return true
 	}
-	planMayLackChange := t.Idle
+	planMayLackChange := t.IdleOnSomeHost
 	return planMayLackChange && (sameObject || t.mayShareUnnamedObject(earlier))
 }
 
@@ -46,13 +46,13 @@ func (t namedTask) mayShareUnnamedObject(earlier namedTask) bool {
 		return true // guests belong to the cluster, so the hosts do not matter
 	}
 	objectUnknown := len(t.objectNames) == 0 || len(earlier.objectNames) == 0
-	followsHostCommand := earlier.Raw && earlier.Module != guestMethod // a command may change anything on its host
+	followsHostCommand := earlier.IsCommand && earlier.Module != guestMethod // a command may change anything on its host
 	return t.seesHostsOf(earlier) && ((sameModule && objectUnknown) || followsHostCommand)
 }
 
 // seesHostsOf reports whether t shares a host with the earlier task, or reads something that all nodes share.
 func (t namedTask) seesHostsOf(earlier namedTask) bool {
-	clusterWide := t.Whole
+	clusterWide := t.ClusterWide
 	sharedFile := slices.ContainsFunc(t.objectNames, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
 	return clusterWide || sharedFile || overlap(t.Hosts, earlier.Hosts)
 }

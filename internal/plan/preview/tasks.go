@@ -17,13 +17,13 @@ type Task struct {
 	Hosts  []string
 	// Args is an object; cty.NilVal if they are not known.
 	Args cty.Value
-	// Whole means that the task works on the whole cluster, and Drains that it takes a node out of service.
-	Whole, Drains bool
-	// Idle means that on some host the task found nothing to do, or found a problem.
-	Idle bool
-	// Changes means that the task has changes. Raw means that one is the user's own command, and Moves that one migrates
+	// ClusterWide means that the task works on the whole cluster, and Drains that it takes a node out of service.
+	ClusterWide, Drains bool
+	// IdleOnSomeHost means that on some host the task found nothing to do, or found a problem.
+	IdleOnSomeHost bool
+	// Changes means that the task has changes. IsCommand means that one is the user's own command, and Moves that one migrates
 	// guests.
-	Changes, Raw, Moves bool
+	Changes, IsCommand, Moves bool
 }
 
 // Planned records the tasks of the current call. It sets the call's Doubt if the tasks of earlier calls may alter

@@ -10,11 +10,11 @@ import (
 func TestATaskIsInDoubtAfterOneThatChangesTheSameThing(t *testing.T) {
 	busy := func(module, host, name string) Task {
 		args := cty.ObjectVal(map[string]cty.Value{"name": cty.StringVal(name)})
-		return Task{Module: module, Hosts: []string{host}, Args: args, Changes: true, Raw: module == "run", Drains: module == "drain"}
+		return Task{Module: module, Hosts: []string{host}, Args: args, Changes: true, IsCommand: module == "run", Drains: module == "drain"}
 	}
 	idle := func(module, host, name string) Task {
 		task := busy(module, host, name)
-		task.Changes, task.Idle = false, true
+		task.Changes, task.IdleOnSomeHost = false, true
 		return task
 	}
 	for name, c := range map[string]struct {

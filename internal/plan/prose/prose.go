@@ -25,7 +25,7 @@ var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
 //
 // An override is a refusal's advice on how to continue, such as "set force = true". Knowing its attributes lets pxrun
 // show them in another form, for example as flags.
-func ParseForeignAdvice(text string) (parsed permit.Permission) {
+func ParseForeignAdvice(text string) (parsed permit.Advice) {
 	parsedUpTo := 0
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
 		start, end, nameStart, nameEnd := at[0], at[1], at[2], at[3]
@@ -40,7 +40,7 @@ func ParseForeignAdvice(text string) (parsed permit.Permission) {
 		if value, hasValue := strings.CutPrefix(text[nameEnd:end], " = "); hasValue {
 			setting = permit.Assignment(name, value, wordOf(value))
 		}
-		parsed = permit.Join("", parsed, setting.After(text[parsedUpTo:nameStart]))
+		parsed = permit.Join("", parsed, setting.Prefixed(text[parsedUpTo:nameStart]))
 		parsedUpTo = end
 	}
 	return parsed.Then(text[parsedUpTo:])

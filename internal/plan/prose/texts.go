@@ -12,13 +12,13 @@ func WithoutSubject(saw, subject string) string { return strings.TrimPrefix(saw,
 // DoneBefore is the reason for skipping what an earlier process of the run has completed.
 const DoneBefore = "done before the run was resumed"
 
-// IncompleteUndo ends the summary of an undo that ran without an error but did only a part of its work.
-const IncompleteUndo = " (not in full)"
+// IncompleteUndoSuffix ends the summary of an undo that ran without an error but did only a part of its work.
+const IncompleteUndoSuffix = " (not in full)"
 
 // UndoOutcome is the line for an undo that ran without an error.
 func UndoOutcome(summary, code string) string {
 	if code == reasons.IncompleteUndo {
-		return "not completed: " + strings.TrimSuffix(summary, IncompleteUndo) + " (see the warning)"
+		return "not completed: " + strings.TrimSuffix(summary, IncompleteUndoSuffix) + " (see the warning)"
 	}
 	return "reverted: " + summary
 }

@@ -53,12 +53,12 @@ type Readiness struct {
 	Reason   string          `json:"reason,omitempty"`
 	Problems module.Refusals `json:"problems,omitempty"`
 	Remedy   *remedy.Remedy  `json:"remedy,omitempty"`
-	// Holds are the packages that the upgrade's arguments hold.
-	Holds []string `json:"-"`
+	// HeldPackages are the packages that the upgrade's arguments hold.
+	HeldPackages []string `json:"-"`
 	// Warnings do not stop the upgrade.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// Temporary names the Problems that do not justify a lasting guest policy.
-	Temporary []string `json:"-"`
+	// NeedNoPolicy names the Problems that do not justify a lasting guest policy.
+	NeedNoPolicy []string `json:"-"`
 	// Unchecked are the parts of a run that the answer does not cover, such as "your gates".
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Postponed means that the Reason is temporary, such as another active run.

@@ -26,7 +26,7 @@ var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdow
 // IsGuestPolicy reports whether a word is a policy that a refusal can offer for a guest.
 func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, word) }
 
-func isPolicy(c module.Choice) bool { return IsGuestPolicy(c.Kind) }
+func setsGuestPolicy(c module.Choice) bool { return IsGuestPolicy(c.Kind) }
 
 // isUsableInRemedy reports whether a remedy may offer a setting. Package stock classifies the built-in runbooks'
 // arguments.
@@ -35,7 +35,7 @@ func isUsableInRemedy(s permit.Setting) bool {
 		return false
 	}
 	if stock.Policy.Includes(s.Attribute) {
-		return IsGuestPolicy(s.Word)
+		return IsGuestPolicy(s.PlainValue)
 	}
 	return s.Value != "" && stock.Remedy.Includes(s.Attribute)
 }

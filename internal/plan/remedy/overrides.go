@@ -8,7 +8,7 @@ import (
 )
 
 // A refusal may say how to override it, as in "set this attribute, or else pass --accept NAME". Each of these
-// alternatives is a list of permit.Setting values: a task attribute or the flag --accept, with its value in Word. This
+// alternatives is a list of permit.Setting values: a task attribute or the flag --accept, with its value in PlainValue. This
 // file selects what the remedy, which pxrun prints after the refusal, offers of them.
 
 // Preferred returns the runbook arguments that get past a refusal. If its problem risks an outage, only policies for
@@ -18,7 +18,7 @@ func Preferred(r *module.Refusal) []module.Choice {
 		return nil
 	}
 	risky := checks.RisksOutage(r.Problem)
-	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || isPolicy(c)) })
+	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || setsGuestPolicy(c)) })
 }
 
 // NamesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
@@ -26,22 +26,22 @@ func NamesToAccept(r *module.Refusal) (names []string) {
 	if canBeOverridden := r.Override != ""; !canBeOverridden {
 		return nil
 	}
-	// Permission is the structured form of the text in Override. permit.Of would refuse a text that was rewritten for a
+	// Permission is the structured form of the text in Override. permit.OverrideOf would refuse a text that was rewritten for a
 	// built-in runbook.
-	permission, _ := r.Permission.(permit.Permission)
+	permission, _ := r.Permission.(permit.Advice)
 	// An alternative that also sets task attributes is only usable if the refusal offers runbook arguments for them.
 	hasArguments := len(Preferred(r)) > 0
-	for _, s := range Prefer(permission.Settings(), func(string) bool { return hasArguments }) {
-		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.Word) {
-			names = append(names, s.Word)
+	for _, s := range FirstOfferable(permission.Settings(), func(string) bool { return hasArguments }) {
+		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.PlainValue) {
+			names = append(names, s.PlainValue)
 		}
 	}
 	return names
 }
 
-// Prefer returns the first alternative whose settings a remedy can all offer, or nil. settable says whether a runbook
+// FirstOfferable returns the first alternative whose settings a remedy can all offer, or nil. settable says whether a runbook
 // argument can set a task attribute.
-func Prefer(settings []permit.Setting, settable func(attribute string) bool) []permit.Setting {
+func FirstOfferable(settings []permit.Setting, settable func(attribute string) bool) []permit.Setting {
 	for _, alternative := range permit.Alternatives(settings) {
 		if canOfferAll(alternative, settable) {
 			return alternative

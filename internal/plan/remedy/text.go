@@ -27,9 +27,9 @@ const suggestedDays = 30
 // Invocation describes the command or schedule that started a plan or run. A remedy uses it to build a command line
 // and HCL that the user can copy.
 type Invocation struct {
-	// Again is the original command line, without Accept and Arguments. Resume is the command that resumes the run, and is
-	// used if Again is empty.
-	Again, Resume string
+	// CommandLine is the original command line, without Accept and Arguments. Resume is the command that resumes the run, and is
+	// used if CommandLine is empty.
+	CommandLine, Resume string
 	// Accept and Arguments are the values of --accept and --arg. Recorded are the names that a resumed run had already.
 	Accept, Arguments, Recorded []string
 	// Unmatched are the names in Accept that have covered no problem. The text for the site leaves them out.
@@ -61,8 +61,8 @@ func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choi
 	r.Accept, r.Arguments = combined.Accept, combined.Arguments
 	r.Flags, r.Command = combined.Flags, combined.Command
 	r.Site = combined.Site
-	otherChoices := slices.DeleteFunc(slices.Clone(choices), isPolicy)
-	if policies := lists.Filter(choices, isPolicy); len(policies) > 0 {
+	otherChoices := slices.DeleteFunc(slices.Clone(choices), setsGuestPolicy)
+	if policies := lists.Filter(choices, setsGuestPolicy); len(policies) > 0 {
 		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, policies))
 		// The second option shows only the HCL and the risks that it adds to the first. The first already has the
 		// command's own overrides, and creates the defaults block. in is a copy, so the caller sees no change.
@@ -93,8 +93,8 @@ func (in Invocation) buildOption(kind string, names []string, choices []module.C
 	maps.Copy(overrides, needed)
 	option.Arguments = overrides.assignments()
 	option.Flags = strings.TrimSpace(Flags(permit.AcceptFlag, option.Accept) + Flags("--arg", option.Arguments))
-	if in.Again != "" {
-		option.Command = in.Again + Flags("--arg", ordinaryArguments) + " " + option.Flags
+	if in.CommandLine != "" {
+		option.Command = in.CommandLine + Flags("--arg", ordinaryArguments) + " " + option.Flags
 	} else if in.Resume != "" {
 		option.Command = in.Resume + " " + option.Flags
 	}

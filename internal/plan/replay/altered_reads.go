@@ -53,7 +53,7 @@ func (p *past) isPolledAgain(read *pastCall) bool {
 	return false
 }
 
-// repeatsEarlierPoll reports whether a read is a later round of a polling loop. It is stricter than isRepeatedLater,
+// repeatsEarlierPoll reports whether a read is a later round of a polling loop. It is stricter than isPolledAgain,
 // because a mistake would lose an original value: there must be a sleep since the same call, and no change.
 func (p *past) repeatsEarlierPoll(read *pastCall) bool {
 	paused := false

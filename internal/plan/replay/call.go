@@ -116,7 +116,7 @@ func (c *Call) BeginChange(ctx context.Context, raw bool) error {
 }
 
 // holdBackConditions moves the reads that may be the condition of a command, as in "if the user is missing, add it",
-// to heldReads. If the command is interrupted, they are not in the journal, so a resume tests the condition again. A read
+// to conditions. If the command is interrupted, they are not in the journal, so a resume tests the condition again. A read
 // whose result the command may alter stays pending, because its original value would be lost. Call it with mu held.
 func (c *Call) holdBackConditions() {
 	s := c.scope

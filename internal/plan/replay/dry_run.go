@@ -90,7 +90,7 @@ type visit struct {
 // dryRun holds the settings and the results of one dry run.
 type dryRun struct {
 	*findings
-	// replaysAll replays every recorded call, including failures. atStop also ends the script after the last recorded call.
+	// replaysAll replays every recorded call, including failures. endsWithRecord also ends the script after the last recorded call.
 	replaysAll, endsWithRecord bool
 
 	// visits has the calls in their order, and reached has the same calls by address.

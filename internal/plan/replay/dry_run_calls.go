@@ -90,7 +90,7 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	defer c.scope.mu.Unlock()
 	dry := c.scope.dryRun
 	dry.repeats[c.Digest]++
-	// A dry run with atStop only needs the recorded calls. In a parallel, other items may still have some.
+	// A dry run with endsWithRecord only needs the recorded calls. In a parallel, other items may still have some.
 	beyondRecord := dry.endsWithRecord && c.recordedCall() == nil && !inParallel
 	seemsEndless := dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending
 	if beyondRecord || seemsEndless {

@@ -98,7 +98,7 @@ type Entry struct {
 	File  string `json:"file,omitempty"`
 	// Checksum lets a controller without the File recognise the answer to a Read.
 	Checksum string `json:"checksum,omitempty"`
-	// DiffersFromFirst says that the answer in an AtStop differs from the first one. A secret answer has no Checksum to show that.
+	// DiffersFromFirst says that the answer in an AnswerAtStop differs from the first one. A secret answer has no Checksum to show that.
 	DiffersFromFirst bool `json:"altered,omitempty"`
 	// SkippedKey, in a Kept entry, is the Key that the write had when a resume skipped it.
 	SkippedKey string `json:"skipped_key,omitempty"`

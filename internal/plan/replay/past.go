@@ -31,7 +31,7 @@ type past struct {
 	failedAt int
 	// reviewedUpTo is the position up to which a resume has reviewed the failures.
 	reviewedUpTo int
-	// errorPositions has the errors that the script has raised after settledAt.
+	// errorPositions has the errors that the script has raised after reviewedUpTo.
 	errorPositions []int
 	// clocks has the readings of each scope, in order.
 	clocks map[string][]string

@@ -24,7 +24,7 @@ type pastCall struct {
 
 	answerReplaced bool  // a resume has replaced the answer in Entry
 	atStop         Entry // the answer when the run stopped
-	stopPosition   int   // the index of atStop
+	stopPosition   int   // the index of endsWithRecord
 	sourcesAtStop  Entry // a digest of the task's source files when the run stopped
 
 	skippedKey      string // the Key with which the write of a kept file was last skipped

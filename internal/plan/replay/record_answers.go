@@ -35,7 +35,7 @@ func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 }
 
 // fetchMissingAnswers replays the script up to its stop. On the way, it asks the hosts for each needed answer that
-// r.present lacks.
+// r.hostAnswers lacks.
 func (r *reviewer) fetchMissingAnswers() {
 	r.executeDryRun(&dryRun{replaysAll: true, endsWithRecord: true}, nil)
 }

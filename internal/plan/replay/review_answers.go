@@ -9,7 +9,7 @@ import "slices"
 //  3. The answers are equal: has somebody reverted what the run did after the read?
 //  4. The answers differ: is there a harmless explanation? If not, reviewNewAnswers may ask the user.
 //
-// r.prediction shows which calls the resume would reach and replay. r.afterCrash means that the run crashed and nobody
+// r.predictedResume shows which calls the resume would reach and replay. r.untouchedSinceCrash means that the run crashed and nobody
 // has intervened since, so that every difference is the run's own work.
 
 // answerVerdict is the outcome of comparing the answers of one call.

@@ -7,7 +7,7 @@ import "github.com/pxrun/pxrun/internal/base/lists"
 //
 // This file finds it by experiment. It takes each output in turn as the good one, substitutes it for the outputs of the
 // other machines, and executes the script without changes (a dry run). The guess was right if the script gets further
-// than in r.prediction, the dry run with the recorded outputs.
+// than in r.predictedResume, the dry run with the recorded outputs.
 
 // borrowGoodOutputs returns a substitute for each output that the script has rejected, or nil if no guess helps.
 func (r *reviewer) borrowGoodOutputs() []Entry {

@@ -10,7 +10,7 @@ import (
 // is 0. A resume that reused the recorded status would fail again, so it must find that command and retry it.
 //
 // This file finds such calls by experiment. A dry run executes the script without making changes, with some recorded
-// results replaced by better ones. If it gets further than r.prediction, the dry run without the replacements, then those
+// results replaced by better ones. If it gets further than r.predictedResume, the dry run without the replacements, then those
 // results have caused the error.
 
 // findCorrectedResults returns the substituted results that the script needs to get past its error. Their calls are the causes

@@ -11,7 +11,7 @@ import (
 //   - a guard before the work: "if the user is missing, add it";
 //   - a check after the work: "start the service, assert that it runs".
 //
-// It executes the script without changes (a dry run) on the read's present result, and compares that with r.prediction,
+// It executes the script without changes (a dry run) on the read's present result, and compares that with r.predictedResume,
 // the dry run on the recorded result. A guard then leaves out repeated work, and a check raises a new error.
 
 // isConditionOfRepeatedWork reports whether a read is such a guard or check, and must therefore run again.
@@ -41,7 +41,7 @@ func (r *reviewer) checksRepeatedChange(read *pastCall, dry *dryRun) bool {
 	return lastChange != nil && lastChange.position < read.position
 }
 
-// skipsOnlyRepeatedWork reports whether a dry run makes fewer changes than r.prediction, but the same new ones.
+// skipsOnlyRepeatedWork reports whether a dry run makes fewer changes than r.predictedResume, but the same new ones.
 func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
 	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
 	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }

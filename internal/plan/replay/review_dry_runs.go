@@ -8,10 +8,10 @@ import (
 
 // Before a Lua runbook is resumed, the reviewer asks questions such as "what would the script do if this read returned
 // another result?". It answers them with dry runs: it appends trial entries to a copy of the journal, and executes the
-// script on that copy without making changes. This file starts dry runs and compares them with r.prediction, the dry run
+// script on that copy without making changes. This file starts dry runs and compares them with r.predictedResume, the dry run
 // that has only the reviewer's real decisions. The result of a read is called its answer.
 
-// updatePrediction makes r.prediction include the decisions so far.
+// updatePrediction makes r.predictedResume include the decisions so far.
 func (r *reviewer) updatePrediction() { r.predictedResume = r.dryRunWith() }
 
 // dryRunWith performs a dry run with the decisions so far and the additional entries.
@@ -56,12 +56,12 @@ func entriesIn(all []pendingEntry) []Entry {
 	return lists.Map(all, func(e pendingEntry) Entry { return e.Entry })
 }
 
-// leavesSameWork reports whether a dry run would make the same changes as r.prediction.
+// leavesSameWork reports whether a dry run would make the same changes as r.predictedResume.
 func (r *reviewer) leavesSameWork(dry *dryRun) bool {
 	return slices.Equal(r.predictedResume.plannedChanges(), dry.plannedChanges())
 }
 
-// callsMissedBy lists the recorded calls that the script makes in r.prediction, but not in dry.
+// callsMissedBy lists the recorded calls that the script makes in r.predictedResume, but not in dry.
 func (r *reviewer) callsMissedBy(dry *dryRun) []*pastCall {
 	return lists.Filter(r.recordedCalls, func(c *pastCall) bool {
 		return r.predictedResume.reached[c.address()] != nil && dry.reached[c.address()] == nil

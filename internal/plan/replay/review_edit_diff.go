@@ -2,7 +2,7 @@ package replay
 
 import "github.com/pxrun/pxrun/internal/base/lists"
 
-// This file finds out how the calls of an edited Lua script differ from those that its run has recorded (r.calls). The
+// This file finds out how the calls of an edited Lua script differ from those that its run has recorded (r.recordedCalls). The
 // edited script is executed without changes, in a dry run, which lists its calls as "visits".
 //
 // A call's address depends on its arguments, so an edited call looks like one call removed and another added. The two are

@@ -12,7 +12,7 @@ import (
 //  2. An edited command runs again if it is clearly the repair: the only edit, on the machine where the run stopped.
 //  3. Any other edited command may have done its work already, so the user is asked.
 //
-// r.calls are the recorded calls, and r.described has the details of every call that the edited script makes. Both are
+// r.recordedCalls are the recorded calls, and r.descriptions has the details of every call that the edited script makes. Both are
 // identified by an address, which depends on the call's arguments. A dry run executes the script without changes.
 
 // reviewEdits records which finished changes were edited. An edit inside a loop also affects the machines and items

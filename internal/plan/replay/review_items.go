@@ -54,7 +54,7 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 }
 
 // shownDecision returns the action and the reason that the plan shows for a call. The facts have only the findings of this
-// review. If r.prediction, a dry run of the resume, makes a change again for another reason, that reason is added here.
+// review. If r.predictedResume, a dry run of the resume, makes a change again for another reason, that reason is added here.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
 	if c.fileInDoubt { // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}

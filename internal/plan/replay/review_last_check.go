@@ -7,7 +7,7 @@ import (
 )
 
 // If a Lua script has raised an error itself, a resume must retry the calls whose results the script rejected. When the
-// experiments of findCauses cannot identify those calls, this file guesses. Among the calls of the scope (the step or
+// experiments of findCorrectedResults cannot identify those calls, this file guesses. Among the calls of the scope (the step or
 // parallel item) that has raised the error, it takes the first of these:
 //  1. the reads that directly preceded the error;
 //  2. none, if something else explains the error;

@@ -57,7 +57,7 @@ func (r *reviewer) passesAnswerOn(c *pastCall) bool {
 	})
 }
 
-// fetchAnswerAgain asks the host a second time. The cache of present answers, r.present, keeps the earlier answer.
+// fetchAnswerAgain asks the host a second time. The cache of present answers, r.hostAnswers, keeps the earlier answer.
 func (r *reviewer) fetchAnswerAgain(c *pastCall) (second Answer, answered bool) {
 	digest := c.address().digest()
 	cached := r.hostAnswers[digest]

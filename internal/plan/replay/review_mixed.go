@@ -16,7 +16,7 @@ import (
 //	present answer:        stopped, 4 cores   (somebody has added cores)
 //
 // This file separates the two causes. It judges an answer with a dry run, which executes the script with that answer
-// and makes no change, and compares the outcome with r.prediction, the dry run with the first answer.
+// and makes no change, and compares the outcome with r.predictedResume, the dry run with the first answer.
 
 // maxMixedAnswer is the size of the largest answer that is compared word by word.
 const maxMixedAnswer = 2 << 20

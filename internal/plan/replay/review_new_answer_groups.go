@@ -9,7 +9,7 @@ import (
 )
 
 // This file decides whether a new result ("answer") of a read matters to the resume of a Lua script. A dry run executes
-// the script with the new answer, without making changes. It is compared with r.prediction, the dry run with the first
+// the script with the new answer, without making changes. It is compared with r.predictedResume, the dry run with the first
 // answer. The first rule that applies decides:
 //  1. The script now passes a check that would have stopped it before any change. The answer is a repair, and harmless.
 //  2. The remaining changes differ, or an error may hide that they do. The answer is a doubt.
@@ -55,7 +55,7 @@ func (r *reviewer) passesCheck(dry *dryRun) bool {
 	return dry.getsFurther(r.predictedResume) && len(r.predictedResume.plannedChanges()) == 0
 }
 
-// altersWork reports whether a dry run ends differently than r.prediction, or has other changes left to make. Unlike
+// altersWork reports whether a dry run ends differently than r.predictedResume, or has other changes left to make. Unlike
 // leavesSameWork, it ignores finished changes that merely get other arguments.
 func (r *reviewer) altersWork(dry *dryRun) bool {
 	if r.passesCheck(dry) {

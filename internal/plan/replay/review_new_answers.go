@@ -58,7 +58,7 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 }
 
 // updateRetries corrects how the plan describes the failed calls that new answers have altered or removed. It compares
-// two executions of the script that change nothing: dry has the new answers, and r.prediction still has the first ones.
+// two executions of the script that change nothing: dry has the new answers, and r.predictedResume still has the first ones.
 func (r *reviewer) updateRetries(dry *dryRun) {
 	before, after := r.predictedResume.plannedChanges(), dry.plannedChanges()
 	for i, at := range before {

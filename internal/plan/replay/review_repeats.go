@@ -7,7 +7,7 @@ import (
 )
 
 // A command that runs again may overwrite a person's repair, so the plan of a resume must announce it. The plan comes from
-// r.prediction, a dry run that has to guess the output of commands. The real run may therefore take another branch. This
+// r.predictedResume, a dry run that has to guess the output of commands. The real run may therefore take another branch. This
 // file finds the finished changes that would run again there.
 
 // markUnpredictedRepeats sets pastCall.mayRepeat. It applies the rules of Call.Replay to the journal alone.

@@ -6,7 +6,7 @@ import "cmp"
 // read the version 1.0 and run "install 1.0", and that the read now returns 1.1. A resume would take "install 1.1" for new
 // work. This file recognises it as a replacement of the finished change, and can move the record to the new address.
 //
-// It compares the calls ("visits") of two dry runs, which execute the script without changes: r.prediction has the
+// It compares the calls ("visits") of two dry runs, which execute the script without changes: r.predictedResume has the
 // recorded results of reads, and the parameter dry has the new ones.
 
 // replacedIn maps each change of a dry run to the finished change that it replaces.

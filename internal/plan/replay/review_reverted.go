@@ -11,7 +11,7 @@ import (
 //   - A read gives its first result ("answer") again, although it gave another one when the run stopped. For example,
 //     the script found a directory missing and created it, and now the directory is missing again.
 //
-// r.prediction is a dry run of the script, which shows the calls that the resume would make. r.afterCrash means that
+// r.predictedResume is a dry run of the script, which shows the calls that the resume would make. r.untouchedSinceCrash means that
 // the run crashed and nobody has intervened since, so nothing can have been reverted.
 
 // reviewDeclaredState looks for the first sign. The state must be gone now, and the run itself must not be the cause.

@@ -9,9 +9,9 @@ import (
 
 // When the resume of a Lua runbook makes a finished change again, the later work on the same machine must follow. For
 // example, if a configuration file is written again, the restart after it runs again too. This file finds those
-// followers among the recorded calls (r.calls), and records that they start over.
+// followers among the recorded calls (r.recordedCalls), and records that they start over.
 
-// startOver adds a Redo entry for each call that resume.Decide starts over. Followers come later in r.calls, so the same
+// startOver adds a Redo entry for each call that resume.Decide starts over. Followers come later in r.recordedCalls, so the same
 // loop reaches them after they were marked.
 func (r *reviewer) startOver() {
 	before := len(r.decisions)

@@ -10,7 +10,7 @@ import (
 // keeps the first answer without asking, unless the new answer changes the outcome of a condition or a check.
 //
 // To find that out, a dry run executes the script with the new answer and makes no change. Its calls ("visits") are
-// compared with those of r.prediction, the dry run with the first answer. A call that merely has the new date in a file
+// compared with those of r.predictedResume, the dry run with the first answer. A call that merely has the new date in a file
 // name counts as the same call.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.

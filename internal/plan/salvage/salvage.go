@@ -27,8 +27,8 @@ type Setback struct {
 	Args       any
 	// Makes are the names of what the task would have made, and Paths the files and folders among that.
 	Makes, Paths []string
-	// Guards says that the task is there to keep later ones from doing harm.
-	Guards bool
+	// IsSafetyCheck says that the task is there to keep later ones from doing harm.
+	IsSafetyCheck bool
 	// After is the setback because of which the task was not tried, or nil.
 	After *Setback
 
@@ -42,13 +42,13 @@ type Setback struct {
 // SetbackLog collects the setbacks of a recovery. Setbacks are never removed, so the run also skips everything that its
 // plan has skipped. A run that stops at its first failure has a nil SetbackLog.
 type SetbackLog struct {
-	// Lifeless says that no guest runs yet, so that a disruptive change harms nobody.
-	Lifeless atomic.Bool
+	// NoGuestRunsYet says that no guest runs yet, so that a disruptive change harms nobody.
+	NoGuestRunsYet atomic.Bool
 
 	mu       sync.Mutex
 	setbacks []Setback
 	remarks  map[int]string // by guest ID
-	created  []Incomplete
+	created  []NeedsManualStep
 }
 
 // Keeper is a module.Target that provides the run's SetbackLog.
@@ -97,8 +97,8 @@ func (l *SetbackLog) Guest(id int) *Setback {
 	return cmp.Or(l.Find(func(s Setback) bool { return own(s) && s.Failed }), l.Find(own))
 }
 
-// Without reports whether the run goes on without a node.
-func (l *SetbackLog) Without(node string) bool {
+// SkipsNode reports whether the run goes on without a node.
+func (l *SetbackLog) SkipsNode(node string) bool {
 	return node != "" && l.Find(func(s Setback) bool { return s.Node == node }) != nil
 }
 
@@ -122,15 +122,15 @@ func (l *SetbackLog) RemarkOn(guest int) string {
 	return l.remarks[guest]
 }
 
-// Incomplete is implemented by the arguments of a task whose recovered object needs a manual step.
-type Incomplete interface {
+// NeedsManualStep is implemented by the arguments of a task whose recovered object needs a manual step.
+type NeedsManualStep interface {
 	// Chore returns the manual step. Its Text is empty if none is needed.
 	Chore() Chore
 }
 
-// Creates notes that a task has created its object.
-func (l *SetbackLog) Creates(args any) {
-	if object, ok := args.(Incomplete); ok && l != nil {
+// NoteCreated notes that a task has created its object.
+func (l *SetbackLog) NoteCreated(args any) {
+	if object, ok := args.(NeedsManualStep); ok && l != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.created = append(l.created, object)
@@ -138,15 +138,15 @@ func (l *SetbackLog) Creates(args any) {
 }
 
 // Created are the incomplete objects that this run has created.
-func (l *SetbackLog) Created() []Incomplete {
+func (l *SetbackLog) Created() []NeedsManualStep {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clip(l.created)
 }
 
-// Closer is implemented by the arguments of a task that can report the final state of the guests. The engine calls it
+// FinalReporter is implemented by the arguments of a task that can report the final state of the guests. The engine calls it
 // when the run ends.
-type Closer interface {
+type FinalReporter interface {
 	// Close returns nil if the task has nothing to report.
 	Close(ctx context.Context, t module.Target) *Report
 }

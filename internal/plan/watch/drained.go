@@ -1,14 +1,14 @@
 package watch
 
-// DrainedError is a refusal of a task that needs its host drained. The engine then checks that the drain still holds.
-type DrainedError struct {
+// NeedsDrainError is a refusal of a task that needs its host drained. The engine then checks that the drain still holds.
+type NeedsDrainError struct {
 	Cause error
-	// Passed means that the host has since become empty without a new drain. The task then starts again, because
+	// EmptyAgain means that the host has since become empty without a new drain. The task then starts again, because
 	// everything that it has read is outdated.
-	Passed bool
+	EmptyAgain bool
 }
 
-func (e *DrainedError) Error() string { return e.Cause.Error() }
+func (e *NeedsDrainError) Error() string { return e.Cause.Error() }
 
 // Unwrap gives the cause.
-func (e *DrainedError) Unwrap() error { return e.Cause }
+func (e *NeedsDrainError) Unwrap() error { return e.Cause }
