@@ -7,39 +7,27 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/flow"
 )
 
-// The body, rescue and always sections of a block work like try, catch and finally. This file steers each host through them
-// during a run:
+// The body, rescue and always sections of a block work like try, catch and finally. Suppose that the body has the tasks "stop"
+// and "convert", the always section has "start", and "stop" fails on one host:
 //
-//  1. After a task (node), recordBlockFailures adds its failures to run.failures.
-//  2. A failed host normally leaves the run at once. staysForBlock keeps it until the end of the block.
-//  3. Before each later task, skipInBlock decides from the failures whether the host skips that task.
+//  1. recordBlockFailures adds the failure to run.failures.
+//  2. A failed host normally runs no further task. staysForBlock keeps it until the end of the block.
+//  3. skipInBlock makes the host skip "convert", and lets it run "start".
 //
-// An outcome is how a task has ended on one host. A task's enclosingBlocks are all blocks around it. Its handlingBlocks
-// receive its failure: they are the same, except that they end at a rolling block or built-in runbook.
+// The type node is a task, and an outcome is how a task has ended on one host.
 
-// recordBlockFailures marks the outcomes whose failure is ignored or rescued, and records the failures that determine
-// which later tasks of the block run.
+// recordBlockFailures is called after each task, with its outcomes.
 func (r *run) recordBlockFailures(n *node, byHost map[string]*outcome) {
 	if !n.isInBlockOrIgnored() {
 		return
 	}
-	shared := n.clusterWideFailure(byHost)
+	clusterFailure := n.clusterWideFailure(byHost)
 	for host, o := range byHost {
-		cause := o
-		if shared != nil && o.err == nil {
-			cause = shared
-		}
-		if !isFailure(cause.status) {
-			continue
-		}
-		if cause.status != event.Unreachable && n.handlesError(cause.err) {
-			o.handled = n.handledStatus() // event.Ignored or event.Rescued
-		}
-		// In a partial failure, only changes on which nothing depends have failed, so the host need not skip anything.
-		isUnhandled := o.handled == ""
-		continuesAfterPartial := isUnhandled && !n.isInRollingBlock() && isPartial(cause.err)
-		if o.handled != event.Ignored && !continuesAfterPartial {
-			r.failures.add(blockFailure{node: n, host: host, status: cause.status, rescued: o.handled == event.Rescued})
+		switch {
+		case clusterFailure != nil && o.err == nil:
+			r.recordFailureOnHost(n, host, o, clusterFailure.status, clusterFailure.err)
+		case isFailure(o.status):
+			r.recordFailureOnHost(n, host, o, o.status, o.err)
 		}
 	}
 }
@@ -54,8 +42,22 @@ func (n *node) clusterWideFailure(byHost map[string]*outcome) *outcome {
 	return nil
 }
 
-// staysForBlock reports whether a host that has failed in the task failedIn still runs task n, in order to finish the
-// block that contains both tasks.
+// recordFailureOnHost notes in o whether the runbook ignores or rescues the failure. It adds the failure to r.failures, unless
+// the host can simply continue with the next task.
+func (r *run) recordFailureOnHost(n *node, host string, o *outcome, status event.Status, err error) {
+	if status != event.Unreachable && n.handlesError(err) {
+		o.handled = n.handledStatus() // event.Ignored or event.Rescued
+	}
+	if o.handled == event.Ignored {
+		return
+	}
+	if isUnhandled := o.handled == ""; isUnhandled && !n.isInRollingBlock() && isPartial(err) {
+		return // The task has made all of its changes, except for some on which nothing depends.
+	}
+	r.failures.add(blockFailure{node: n, host: host, status: status, rescued: o.handled == event.Rescued})
+}
+
+// staysForBlock reports whether a failed host still takes part in task n. failedIn is the path of the task that has failed.
 func (r *run) staysForBlock(n *node, host, failedIn string) bool {
 	if !n.isInBlock() {
 		return false
@@ -68,17 +70,20 @@ func (r *run) staysForBlock(n *node, host, failedIn string) bool {
 	return o != nil && o.status != event.Unreachable
 }
 
-// mustFinishBlockAfter reports whether a host that has failed in an earlier task still has to finish n's outermost block.
-func (n *node) mustFinishBlockAfter(earlier *node) bool {
+// mustFinishBlockAfter reports whether task n is in a block that a host has to finish despite the failed task.
+func (n *node) mustFinishBlockAfter(failed *node) bool {
 	block := n.handlingBlocks.Outermost()
-	containsEarlier := slices.ContainsFunc(earlier.enclosingBlocks, func(f flow.Frame) bool { return f.Block == block })
-	if !containsEarlier { // The host starts no new block, but finishes one that runs in a parallel branch.
-		runsInParallel := !n.comesAfter(earlier)
+	failedInsideBlock := slices.ContainsFunc(failed.enclosingBlocks, func(f flow.Frame) bool { return f.Block == block })
+	if !failedInsideBlock { // The host starts no new block, but finishes one that runs in a parallel branch.
+		runsInParallel := !n.comesAfter(failed)
 		return block != nil && runsInParallel
 	}
-	// After a failure in a rolling block or built-in runbook within the block, only the cleanup remains.
-	blockReceivesFailure := earlier.handlingBlocks.Outermost() == block
-	return blockReceivesFailure || n.cleansUpAfter(earlier)
+	if blockHandlesFailure := failed.handlingBlocks.Outermost() == block; blockHandlesFailure {
+		return true
+	}
+	// In "block { rolling { failed } }", the block encloses the task, but the rolling block handles the failure. A built-in
+	// runbook does the same. The host then stays only for the block's cleanup.
+	return n.cleansUpAfter(failed)
 }
 
 // outcomeOf returns how the record's task has ended on a host, or nil if it has not.
@@ -108,8 +113,8 @@ func (r *run) skipInBlock(n *node, host string) *outcome {
 	return o
 }
 
-// skipsEverywhere reports whether the block skips a task on all hosts. The task's hosts expression need not be valid
-// then.
+// skipsEverywhere reports whether the block skips a task on all hosts. It is then no error if the expression that selects the
+// task's hosts cannot be evaluated.
 func (r *run) skipsEverywhere(n *node) bool {
 	runs := func(host string) bool { return r.failures.decide(n, host) == flow.Runs }
 	return n.isInBlock() && !slices.ContainsFunc(r.b.hosts, runs)

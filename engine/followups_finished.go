@@ -10,18 +10,14 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// A change stays noted on the hosts until all of its follow-up tasks (handlers) have succeeded. A follow-up that is skipped
-// leaves no note, so the next run could not distinguish it from one that was never reached. At its end, a run therefore notes
-// a follow-up as finished on a host if:
+// Suppose that a task, the source, changes a configuration file, and has two follow-ups: "reload" and "verify". The run skips
+// "reload" because its condition is false, and "verify" fails. A note on the host keeps the change pending, so that the next run
+// follows it up. That run must know that "reload" was dealt with, but a skipped task leaves no note of its own.
 //
-//  1. the run included all of the follow-up and of its source, the task that made the change, and
-//  2. the follow-up's condition could see the change, and
-//  3. the follow-up has succeeded or was skipped, or its block has ignored its failure.
-//
-// A token identifies the changes of one source in one process.
+// So at its end, a run writes a "finished" note for each follow-up that has nothing left to do. The type node is a task.
 
-// recordFinishedFollowUps writes those notes. completedTokens need none: all of their follow-ups have succeeded on all hosts,
-// so their changes are about to be forgotten.
+// recordFinishedFollowUps writes those notes. All changes that one source has made in one process share a token. The changes with
+// completedTokens need no notes, because all of their follow-ups have succeeded.
 func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
 	changesByToken := map[string][]followup.Note{}
 	for _, change := range r.b.followUps.allChanges() {
@@ -51,43 +47,47 @@ func (r *run) writeFinishedNotes(ctx context.Context, host string, changesByToke
 	}
 }
 
-// finishedFollowUps returns the notes for the changes of one token, and one host.
+// finishedFollowUps returns the "finished" notes for one host. All changes have the same token, and thus the same source.
 func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []followup.Note) {
-	first := changes[0]
-	source := r.b.byPath(first.Step)
-	if source == nil || !source.isWhollySelected() {
+	anyChange := changes[0]
+	source := r.b.byPath(anyChange.Step)
+	if source == nil || !source.isWhollySelected() { // The source is gone, or an option such as --tags excludes some of it.
 		return nil
 	}
-	for _, n := range r.b.followUps.followers[first.Step] {
-		if n == source { // The source is listed for its after hook, which gets no such note.
+	for _, followUp := range r.b.followUps.followers[anyChange.Step] {
+		if followUp == source { // A task with an after hook is listed as its own follow-up, but gets no such note.
 			continue
 		}
-		wasIncluded := n.isWhollySelected() && n.includes(host)
-		if wasIncluded && r.followUpSawChanges(n, source, changes, host) && r.followUpEndedWell(n, host) {
-			note := first.Finish(n.task.Path, n.followUpHost(host))
-			note.Sequence = r.b.followUps.lastSequence + 1 // after all notes of earlier processes
+		wasIncluded := followUp.isWhollySelected() && followUp.includes(host)
+		if wasIncluded && r.followUpSawChanges(followUp, source, changes, host) && r.followUpEndedWell(followUp, host) {
+			note := anyChange.Finish(followUp.task.Path, followUp.followUpHost(host))
+			note.Sequence = r.b.followUps.lastSequence + 1 // This orders it after all notes of earlier processes.
 			notes = append(notes, note)
 		}
 	}
 	return notes
 }
 
-// followUpSawChanges is point 2. A failure of the source or --limit can hide a change from the follow-up's condition.
-func (r *run) followUpSawChanges(n, source *node, changes []followup.Note, host string) bool {
+// followUpSawChanges reports whether the follow-up's condition could see all changes that concern it. If it could not, the
+// follow-up may have been skipped for that reason alone, and must stay pending.
+func (r *run) followUpSawChanges(followUp, source *node, changes []followup.Note, host string) bool {
 	for _, change := range changes {
-		if !n.isConcernedByChange(source, change, host) {
-			continue
-		}
-		// The second test is for a note that names no host, as that of a cluster-wide task, or a host that the source no longer has.
-		sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceededEverywhere(source)
-		if !sourceSucceeded || !change.Within(r.e.cfg.Limit) {
+		if followUp.isConcernedByChange(source, change, host) && !r.resultShowsChange(source, change) {
 			return false
 		}
 	}
 	return true
 }
 
-// followUpEndedWell is point 3. A skipped task counts as having succeeded.
+// resultShowsChange is false if a failure of the source, or --limit, may have kept a change out of the source's result.
+func (r *run) resultShowsChange(source *node, change followup.Note) bool {
+	// change.Host is empty for a cluster-wide task, and may be a host that the source no longer has. So success on all of the
+	// source's present hosts counts too.
+	sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceededEverywhere(source)
+	return sourceSucceeded && change.Within(r.e.cfg.Limit)
+}
+
+// followUpEndedWell reports whether follow-up n has succeeded, was skipped, or has a failure that does not matter.
 func (r *run) followUpEndedWell(n *node, host string) bool {
 	succeeded := r.hasSucceededOn(n, host)
 	if n.runsForAllHosts() {
@@ -96,9 +96,9 @@ func (r *run) followUpEndedWell(n *node, host string) bool {
 	return succeeded || r.blockIgnoredFailure(n, host)
 }
 
-// blockIgnoredFailure reports whether n has an ignored failure, and another task of its block or called runbook has made a
-// change. In "stop (may fail), convert, start", the work is then done, and later applies must not repeat it for the sake of the
-// stop.
+// blockIgnoredFailure reports whether n's failure was ignored, and another task of its block or called runbook has made a
+// change. Suppose that a block stops a service, converts its data and starts it, and ignores a failure of the stop. Once the
+// data is converted, later runs must not repeat the block only because the stop has failed.
 func (r *run) blockIgnoredFailure(n *node, host string) bool {
 	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
 		return false

@@ -14,17 +14,54 @@ import (
 )
 
 // Hooks often come in pairs: one silences the monitoring before a drain, and another enables it afterwards. A run that fails
-// between the two must not forget the second. So requireAfterHook records the after hook as a pending undo, which is dropped
-// when that hook has run. There are two kinds of pairs:
+// between the two must not forget the second. So the after hook is recorded as a pending undo when the before hook makes a
+// change, and that undo is dropped once the after hook has run.
 //
-//  1. A single task has a before and an after script. completeAfterHook drops the undo.
-//  2. A rolling block has two HookPoints, each with a list of tasks. recordHookTask drops the undo after the last task.
-//
-// The Origin of an undo says where it came from. Origin.Hook is module.Before for the first kind, and "" for the second.
-// An undo with Origin.Always must run even after a success, so it is never dropped here.
+// This file does so for two kinds of pairs: first for the before and after scripts of a single task (the type node), and then
+// for the hooks of a rolling block, each of which is a list of tasks.
 
-// HookPoint is a point in a rolling block at which the site's hooks run. Points can form pairs of a before hook and an
-// after hook. Once the before hook has made a change, the after hook is recorded as a pending undo until it has run.
+// requireAfterHook is called before a change. If the change belongs to a before hook, it records the after hook as pending.
+func (u *undos) requireAfterHook(ctx context.Context, t *target, c module.Change) error {
+	if isOutsideTask := t.currentCall() == nil; isOutsideTask {
+		return nil
+	}
+	var pending module.Undo
+	switch {
+	case c.Hook == module.Before && t.n.task.After != nil:
+		pending = t.n.afterScriptAsUndo()
+	case t.n.reliesOnAfterHook(c):
+		pending = t.n.afterHookAsUndo()
+	default:
+		return nil
+	}
+	// The origin names the task, host and item, by which the undo is found again.
+	pending.Origin = new(t.completeOrigin(undo.Origin{Kind: undo.AfterHook}, c.Host, c.Hook))
+	return u.registerScriptUndo(ctx, t.n, pending)
+}
+
+func (n *node) afterScriptAsUndo() module.Undo {
+	name := path.Base(n.task.Path)
+	return module.Undo{
+		Summary: fmt.Sprintf("run the after hook of task %q", name),
+		State:   fmt.Sprintf("the \"before\" hook of task %q has run, but its \"after\" hook has not", name),
+	}
+}
+
+// completeAfterHook is called when a task's after script has run on a host. It drops the undos of the before script, even those
+// that an earlier run has left. An undo that is marked Always stays, because it must also run after a success.
+func (u *undos) completeAfterHook(ctx context.Context, t *target, host string) error {
+	if t.currentCall() == nil {
+		return nil
+	}
+	before := t.completeOrigin(undo.Origin{}, host, module.Before)
+	return u.dropWhere(ctx, func(p pendingUndo) bool {
+		o := p.Undo.Origin
+		return o != nil && !o.Always && o.Host == before.Host && o.Task == before.Task && o.Item == before.Item &&
+			o.Hook == before.Hook
+	})
+}
+
+// HookPoint is a point in a rolling block at which the site's own tasks run. Each of these tasks has it as Task.Point.
 type HookPoint struct {
 	Name string // "before_drain"
 	// Counterpart is the matching after hook, which is assumed to revert this hook's changes. It is nil if there is none.
@@ -47,46 +84,23 @@ func (b *book) afterHookTasks(n *node) []*node {
 	return lists.Filter(b.nodes, func(m *node) bool { return m.task.Point == n.matchingAfterHook() })
 }
 
-// requireAfterHook records the after hook that must follow a change, if a before hook is about to make the change.
-func (u *undos) requireAfterHook(ctx context.Context, t *target, c module.Change) error {
-	n := t.n
-	if t.currentCall() == nil { // Only a task can have hooks.
-		return nil
-	}
-	name := path.Base(n.task.Path)
+// reliesOnAfterHook reports whether n is a task of a before hook, and only the matching after hook reverts the change.
+func (n *node) reliesOnAfterHook(c module.Change) bool {
+	isTasksOwnChange := !isFromHook(c) // as opposed to a change by the task's before or after script
 	changesNothing := c.Asks || n.spec.Purpose == module.Check
-	isTasksOwnChange := !isFromHook(c)
-	var hook module.Undo
-	switch {
-	case c.Hook == module.Before && n.task.After != nil:
-		hook.Summary = fmt.Sprintf("run the after hook of task %q", name)
-		hook.State = fmt.Sprintf("the \"before\" hook of task %q has run, but its \"after\" hook has not", name)
-	case isTasksOwnChange && n.matchingAfterHook() != nil && c.Undo == nil && !changesNothing:
-		// The whole task is part of a rolling block's before hook, and only the after hook reverts its change.
-		hook.Summary = fmt.Sprintf("run the hook %s, which follows task %q", n.matchingAfterHook().Name, name)
-		hook.State = fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, n.task.Point.Name, n.matchingAfterHook().Name)
-	default:
-		return nil
-	}
-	hook.Origin = new(t.completeOrigin(undo.Origin{Kind: undo.AfterHook}, c.Host, c.Hook))
-	return u.registerScriptUndo(ctx, n, hook)
+	return isTasksOwnChange && n.matchingAfterHook() != nil && c.Undo == nil && !changesNothing
 }
 
-// completeAfterHook notes that a task's after hook has run on a host. It drops the undos of the before hook, of any run.
-func (u *undos) completeAfterHook(ctx context.Context, t *target, host string) error {
-	if t.currentCall() == nil {
-		return nil
+func (n *node) afterHookAsUndo() module.Undo {
+	name, before, after := path.Base(n.task.Path), n.task.Point.Name, n.matchingAfterHook().Name
+	return module.Undo{
+		Summary: fmt.Sprintf("run the hook %s, which follows task %q", after, name),
+		State:   fmt.Sprintf("task %q of the hook %s has run, but the hook %s has not", name, before, after),
 	}
-	before := t.completeOrigin(undo.Origin{}, host, module.Before)
-	return u.dropWhere(ctx, func(p pendingUndo) bool {
-		o := p.Undo.Origin
-		return o != nil && !o.Always && o.Host == before.Host && o.Task == before.Task && o.Item == before.Item &&
-			o.Hook == before.Hook
-	})
 }
 
-// recordHookTask notes that a task of a hook is complete on a host. After the last task of an after hook, it drops the
-// undos of the matching before hook, of any run.
+// recordHookTask notes that a task of a rolling block's hook is complete on a host. After the last task of an after hook, it
+// drops the undos of the matching before hook, even those that an earlier run has left.
 func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	if n.isDeselected() || u.r.cutShort(n.block, host) { // The hook is incomplete if a task was excluded or cancelled.
 		return
@@ -104,8 +118,8 @@ func (u *undos) isSettledByHook(p pendingUndo, afterHook *HookPoint, host string
 	if beforeTask == nil || origin.Host != host {
 		return false
 	}
-	isOfSingleTask := origin.Hook != ""
-	if origin.Always || isOfSingleTask || beforeTask.matchingAfterHook() != afterHook {
+	isOfTaskScript := origin.Hook != "" // It is "before" or "after" for the scripts of a single task.
+	if origin.Always || isOfTaskScript || beforeTask.matchingAfterHook() != afterHook {
 		return false
 	}
 	for _, afterTask := range u.r.b.afterHookTasks(beforeTask) {
@@ -116,7 +130,7 @@ func (u *undos) isSettledByHook(p pendingUndo, afterHook *HookPoint, host string
 	return true
 }
 
-// taskOfUndo is the task whose hook or script has left a temporary change; nil if the book has none.
+// taskOfUndo returns the task that has registered an undo, or nil if this runbook has no such task.
 func (b *book) taskOfUndo(p event.Pending) *node {
 	if p.Undo.Origin == nil {
 		return nil
@@ -129,10 +143,12 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 	return nil
 }
 
-// hasLeftHook reports whether a failure keeps a host from completing the hook that task n belongs to, so that the hook must not
-// be recorded as done. An unrescued failure always does. A rescued failure does if it skips n, and the rescuing block is larger
-// than the hook: a rescue around the whole drain does not enable the monitoring, whereas one within the hook is part of that
-// job.
+// hasLeftHook reports whether a failure has taken a host out of the hook that contains task n. The run then does not call
+// recordHookTask, so the undo stays pending.
+//
+// A block's rescue section catches a failure, and the rest of the block's body is skipped. If that block is inside the hook,
+// the hook has dealt with its own failure, and counts as complete. If the block is around the whole drain, the host has
+// skipped the hook, and the monitoring is still silenced.
 func (r *run) hasLeftHook(n *node, host string) bool {
 	for _, f := range r.failures.failuresIn(n.handlingBlocks.Outermost()) {
 		if f.host != host {

@@ -12,64 +12,44 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// Suppose that a runbook reads a setting, lowers it, and restores it at the end. The output (answer) of that read-only command
-// (read) is stored only on the controller that ran it. For another controller the answer is lost. If its resume simply read
-// again, it would get the lowered value and "restore" that. So the journal has a checksum of the answer, and the resume:
+// Suppose that a runbook reads a setting as 10, lowers it to 1, and fails before it restores the 10. The output of the read, its
+// answer, is stored only on the controller that ran it. If another controller resumed the run and simply read again, it would
+// get 1 and "restore" that. To prevent this, the journal has a checksum of the original answer.
 //
-//  1. does nothing unless the answer is lost, is still needed, and may have been altered by the run;
-//  2. reads again, and continues if that gives the original answer;
-//  3. otherwise asks the user, even in the automatic resume after a crash;
-//  4. refuses instead of asking, if a later task would write the run's own value, as in the example.
-//
-// An answer that may be secret has no checksum, because many people can read the journal. Its controller keeps a keyed digest
-// instead, and resume_overwritten.go handles that case.
-//
-// Throughout, pc is the read for one host and item, and pc.recorded is what the journal says about it.
+// In this file, read is such a read-only command for one host and item, and read.recorded is its entry in the journal.
 
-// recoverLostAnswer tries to recover a lost answer by reading again. The zero result means that the resume can continue.
-// r is the decision that the journal alone has led to.
-func (w *pastWork) recoverLostAnswer(ctx context.Context, pc pastCall, r resumption) (found externalChange) {
-	// Step 1.
-	isLost := pc.isRead() && r.result.Outputs == cty.NilVal
-	if !isLost || !w.expectsOriginalAnswer(pc, r.decision.Reason) || w.isHandledAsSecret(pc) {
-		return found
+// recoverLostAnswer reads again if the original answer is lost and may have been altered. There are three results:
+//
+//   - The zero value lets the resume continue.
+//   - AnswerChanged makes the resume ask the user.
+//   - overwritten, in addition, makes the resume refuse, as it must in the example.
+func (w *pastWork) recoverLostAnswer(ctx context.Context, read pastCall, fromJournal resumption) externalChange {
+	isLost := read.isRead() && fromJournal.result.Outputs == cty.NilVal
+	if !isLost || !w.expectsOriginalAnswer(read, fromJournal.decision.Reason) || w.isHandledAsSecret(read) {
+		return externalChange{}
 	}
-	machine := pc.node.actsOn(w.book, pc.call.host).Name
-	if !w.laterChangeAffectsRead(pc, machine) {
-		return found
+	machine := read.node.actsOn(w.book, read.call.host).Name
+	if !w.laterChangeAffectsRead(read, machine) {
+		return externalChange{}
 	}
-	// Step 2. The plan reports an unreachable machine by itself.
-	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
-	if w.isOriginalAnswer(pc, now.outputs) || w.engine.links.failed(machine) {
-		return found
+	now := w.engine.checkCall(ctx, w.book, read.node, read.call) // This runs the read again.
+	if w.isOriginalAnswer(read, now.outputs) {
+		return externalChange{}
 	}
-	// Step 3. The question shows both values. With either choice, the read runs again.
-	found = externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(pc, cty.NilVal)}
-	found.AnswerChanged = true
-	if readFails := now.state != progress.Intact; readFails {
-		found.newValue = "does not pass"
-		return found
+	if w.engine.links.failed(machine) { // The plan reports an unreachable machine by itself.
+		return externalChange{}
 	}
-	found.newValue = w.showAnswer(pc, now.outputs)
-	// Step 4.
-	found.overwritten = w.wouldWriteTemporaryValue(ctx, pc, now.outputs)
-	return found
-}
-
-// isHandledAsSecret reports whether resume_overwritten.go handles the read. It does not handle a volatile read, such as
-// one of the time, which therefore comes here even if it has a digest.
-func (w *pastWork) isHandledAsSecret(pc pastCall) bool {
-	return w.originalAnswerDigest(pc) != "" && !footprintOf(pc.call.args).Volatile
+	return w.describeDifferentAnswer(ctx, read, now)
 }
 
 // expectsOriginalAnswer reports whether later tasks rely on the original answer of a read that runs again for the given reason.
-func (w *pastWork) expectsOriginalAnswer(pc pastCall, reason resume.Reason) bool {
+func (w *pastWork) expectsOriginalAnswer(read pastCall, reason resume.Reason) bool {
 	switch reason {
 	case resume.OutputLost: // It runs again only to recover the answer.
-		return w.needsOutput(pc.node, pc.host)
+		return w.needsOutput(read.node, read.host)
 	case resume.FollowsChange: // It runs again because an earlier task does. A user who edits or starts over wants a new answer.
-		hadAnswer := pc.node.outputsUsed() && pc.recorded.Ending == progress.Completed
-		return hadAnswer && w.repeatsUneditedRead(pc) && !w.callStartsOver(pc)
+		hadAnswer := read.node.outputsUsed() && read.recorded.Ending == progress.Completed
+		return hadAnswer && w.repeatsUneditedRead(read) && !w.callStartsOver(read)
 	default:
 		return false
 	}
@@ -77,57 +57,79 @@ func (w *pastWork) expectsOriginalAnswer(pc pastCall, reason resume.Reason) bool
 
 // repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
 // for example by a new session token. After an edit, or a failed assertion on the old answer, a new answer is wanted.
-func (w *pastWork) repeatsUneditedRead(pc pastCall) bool {
-	isEdited := w.runbookEdited && w.compareArguments(pc) == identity.Different
-	return !isEdited && !w.hasFailedAssertionOn(pc.node, pc.host)
+func (w *pastWork) repeatsUneditedRead(read pastCall) bool {
+	isEdited := w.runbookEdited && w.compareArguments(read) == identity.Different
+	return !isEdited && !w.hasFailedAssertionOn(read.node, read.host)
+}
+
+// isHandledAsSecret reports whether the read is left to hasOverwrittenSecret. That function protects secret answers, except
+// for volatile ones, which change by themselves as the time does.
+func (w *pastWork) isHandledAsSecret(read pastCall) bool {
+	return w.originalAnswerDigest(read) != "" && !footprintOf(read.call.args).Volatile
+}
+
+// originalAnswerDigest returns the substitute for the checksum of a secret answer, or "". Many people can read the journal, so a
+// secret has no checksum there. The controller that has read the secret keeps a keyed digest instead.
+func (w *pastWork) originalAnswerDigest(read pastCall) string {
+	return w.engine.loadStored(read.node, read.node.storageKey(read.host, read.call.item)).Answer
 }
 
 // laterChangeAffectsRead reports whether the run may have changed what the read looks at, in a later task.
-func (w *pastWork) laterChangeAffectsRead(pc pastCall, machine string) bool {
-	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
-	isLater := func(change *certainty.Change) bool { return change.Task > pc.node.index }
+func (w *pastWork) laterChangeAffectsRead(read pastCall, machine string) bool {
+	whatItReads := read.node.readerOf(machine, footprintOf(read.call.args))
+	isLater := func(change *certainty.Change) bool { return change.Task > read.node.index }
 	return w.possibleChanges.Affecting(whatItReads, isLater) != nil
 }
 
 // isOriginalAnswer reports whether the controller's digest or the journal's checksum confirms the present answer of a read.
-func (w *pastWork) isOriginalAnswer(pc pastCall, present cty.Value) bool {
+func (w *pastWork) isOriginalAnswer(read pastCall, present cty.Value) bool {
 	if present == cty.NilVal {
 		return false
 	}
-	return w.book.answerDigest(pc.node, present) == w.originalAnswerDigest(pc) ||
-		w.engine.checksumOf(pc.node, present) == pc.recorded.Checksums[pc.call.item]
+	return w.book.answerDigest(read.node, present) == w.originalAnswerDigest(read) ||
+		w.engine.checksumOf(read.node, present) == read.recorded.Checksums[read.call.item]
 }
 
-// originalAnswerDigest returns the digest that this controller has of a secret answer, or "".
-func (w *pastWork) originalAnswerDigest(pc pastCall) string {
-	return w.engine.loadStored(pc.node, pc.node.storageKey(pc.host, pc.call.item)).Answer
+// describeDifferentAnswer prepares the question about a read that now fails, or is not known to give its original answer.
+func (w *pastWork) describeDifferentAnswer(ctx context.Context, read pastCall, now checkResult) externalChange {
+	lostAnswer := cty.NilVal
+	found := externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(read, lostAnswer)}
+	found.AnswerChanged = true
+	if readFails := now.state != progress.Intact; readFails {
+		found.newValue = "does not pass"
+		return found
+	}
+	found.newValue = w.showAnswer(read, now.outputs)
+	found.overwritten = w.wouldWriteTemporaryValue(ctx, read, now.outputs)
+	return found
 }
 
-// wouldWriteTemporaryValue reports whether the resume must refuse, because it would write the run's temporary value in place of the
-// original one.
-func (w *pastWork) wouldWriteTemporaryValue(ctx context.Context, pc pastCall, present cty.Value) bool {
-	read := pc.node
-	if !w.checksumsPointToOwnChange(pc, present) {
+// wouldWriteTemporaryValue recognizes the example: the run itself has caused the present answer, and a later task would write
+// that answer to a host.
+func (w *pastWork) wouldWriteTemporaryValue(ctx context.Context, read pastCall, present cty.Value) bool {
+	if !w.checksumsPointToOwnChange(read, present) {
 		return false
 	}
-	if read.task.OnFailure != Stop || read.isInBlock() { // The runbook could continue past a refusal, so a question is safer.
+	n := read.node
+	if n.task.OnFailure != Stop || n.isInBlock() { // The runbook could continue past a refusal, so a question is safer.
 		return false
 	}
-	isWritten := slices.ContainsFunc(w.book.usersOf(read), w.book.writesUsedResult)
-	// An answer that differs every time, such as a new token, is not a saved value.
-	return isWritten && w.isStableAnswer(ctx, pc, w.book.answerDigest(read, present))
+	laterTaskWritesAnswer := slices.ContainsFunc(w.book.usersOf(n), w.book.writesUsedResult)
+	// isStableAnswer reads once more. An answer that differs every time, such as a new token, is not a setting to restore.
+	return laterTaskWritesAnswer && w.isStableAnswer(ctx, read, w.book.answerDigest(n, present))
 }
 
 // checksumsPointToOwnChange reports whether the run's own work is the only known explanation for a different answer.
-func (w *pastWork) checksumsPointToOwnChange(pc pastCall, present cty.Value) bool {
-	if pc.recorded.Checksums[pc.call.item] == "" {
+func (w *pastWork) checksumsPointToOwnChange(read pastCall, present cty.Value) bool {
+	if read.recorded.Checksums[read.call.item] == "" {
 		return false // Nothing proves that the answer differs.
 	}
-	if footprintOf(pc.call.args).Volatile || w.compareArguments(pc) == identity.Different {
+	if footprintOf(read.call.args).Volatile || w.compareArguments(read) == identity.Different {
 		return false // A read of something like the time, or one with other arguments, is expected to differ.
 	}
-	atStop := w.Checks[pc.work()].Checksum
-	changedSinceStop := atStop != "" && atStop != w.engine.checksumOf(pc.node, present)
+	// A run repeats its reads when it stops. Any change since then is somebody else's.
+	atStop := w.Checks[read.work()].Checksum
+	changedSinceStop := atStop != "" && atStop != w.engine.checksumOf(read.node, present)
 	return !changedSinceStop
 }
 

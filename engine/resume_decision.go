@@ -8,97 +8,69 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// For each call (a task evaluated for one host and for_each item), a resumed run must decide whether to skip it, run it
-// again, or ask the user. Both the planner and the run get that decision from decideResumption, which uses only the journal
-// (pastWork) and the runbook. The planner then checks the decision against the host: see resume_review.go.
+// Suppose that a run creates a VM, executes a command, and then fails. The resume simply plans the VM's task again, because a
+// module for Proxmox VE objects can see that its work is done. It skips the command, because the journal says that it has run.
 //
-// The first of these cases decides:
-//
-//  1. A hook whose effect may be gone, such as one that silences alerts, is planned as in a new run.
-//  2. A finished call is skipped if it cannot be evaluated any more, for example because it used a secret that was not stored.
-//  3. A temporary change runs again, because its undo may have reverted it.
-//  4. A Proxmox module is planned again, because it can read from the hosts whether its work is done.
-//  5. A file that was changed by hand is skipped, if the user has chosen to keep it.
-//  6. For all other commands, files and the like (general tasks), resumeGeneral consults the journal.
-//
-// A read is a read-only command of the site, and its answer is its output.
+// This file makes that decision for one call: a task (node) evaluated for one host and for_each item. A pastCall is a call
+// together with its entry in the journal. No host is read here. The planner does that afterwards, in resume_review.go.
 
-// resumption is the decision on how to resume a task for one host and item.
+// resumption says how to resume a call. The zero value means that the call is planned as in a new run.
 type resumption struct {
-	// decision is the zero value for a task that is simply planned again.
+	// decision is the action (skip, retry, start over or ask) and its reason.
 	decision resume.Decision
-	// oldValue and newValue are shown in a question about a value that has changed.
-	oldValue, newValue string
-	keepsOld           bool // The choice to continue uses the old value.
-	oldLost            bool // The old value is not available.
-	// result is the one that the task had, as far as it is known.
-	result HostResult
-	// skipped says that the call is neither planned nor run again.
+	// refusal, if set, is why this process cannot resume the run at all.
+	refusal error
+
+	// These fields keep work from running again.
+
+	// skipped says that the call is neither planned nor run.
 	skipped bool
-	// assumedCause is a later change of the run that may have altered the call's work, or nil.
-	assumedCause *certainty.Change
-	// made reports whether the command with this change ID has run and must not be repeated. It may be nil.
+	// made reports whether the planned command with this change ID has already run. It may be nil.
 	made func(id string) bool
-	// ownAnswerDigest identifies the answer that the run itself has caused. Suppose that a read printed "on", and a later task
-	// set "off". If the repeated read prints "off", which has this digest, later tasks still get "on".
-	ownAnswerDigest string
+	// replayedFailure is the call's old failure, if that is reported again in place of a retry.
+	replayedFailure *replayedError
+
+	// These fields determine what later tasks see.
+
+	// result is the result that the call had, as far as it is known.
+	result HostResult
 	// ranUnchanged says that the command has run, but its changed_when was false.
 	ranUnchanged bool
-	// replayedFailure is set if the task fails as it did before, and is not tried again.
-	replayedFailure *replayedError
-	// refusal is why the run cannot be resumed by this process.
-	refusal error
+	// ownAnswerDigest hides the run's own changes from a read-only command that runs again. Suppose that the command printed
+	// "on", and a later task set "off". This is then the digest of "off". If the new output matches, later tasks still get "on".
+	ownAnswerDigest string
+
+	// These fields describe a value that has changed since the call ran.
+
+	oldValue, newValue string            // They are shown in the question to the user.
+	keepsOld           bool              // If the user chooses to continue, the old value is used.
+	oldLost            bool              // The old value is not available.
+	assumedCause       *certainty.Change // A later change of this run may be the cause. It is nil if there is none.
 }
 
-// covers reports whether all changes of a plan are commands or restarts that were made before the resume.
-func (r resumption) covers(changes []module.Change) bool {
-	if r.made == nil || len(changes) == 0 {
-		return false
-	}
-	for _, c := range changes {
-		isCommand := c.Imperative && !c.Asks // A question to the user is asked again.
-		if !isCommand || !r.made(c.ID) {
-			return false
-		}
-	}
-	return true
-}
-
-// countsAsChangedEarlier reports whether later tasks see the task as changed, because of an earlier process of the run.
-func (t *target) countsAsChangedEarlier() bool {
-	commandHasRun := t.madeBefore
-	return t.resumed.result.Changed || (commandHasRun && !t.resumed.ranUnchanged)
-}
-
-// decideResumption goes through the six cases. fresh has the tasks that make changes in this process.
+// decideResumption decides how to resume a call. fresh has the tasks that make changes in the present process, which can be a
+// reason to repeat the tasks after them.
 func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) resumption {
-	if isNewRun := w == nil; isNewRun || w.book.repeatsOnResume(n) { // 1
+	if isNewRun := w == nil; isNewRun {
+		return resumption{}
+	}
+	// Most hooks run again, because their effect, such as silenced alerts, may be gone.
+	if w.book.repeatsOnResume(n) {
 		return resumption{}
 	}
 	pc := w.pastCallOf(n, c, s)
-	if result, applies := w.resultWithoutOutput(n, c); applies { // 2
+	// A finished call stays finished if its arguments need an output that is lost, such as a secret.
+	if result, lacksOutput := w.resultWithoutOutput(n, c); lacksOutput {
 		return resumption{skipped: true, result: result}
 	}
-	if w.Temporary[n.task.Path] { // 3
+	// A temporary change is made again, because its undo may have reverted it.
+	if w.Temporary[n.task.Path] {
 		return resumption{decision: decisionWithoutChoice(resume.History{Finished: pc.recorded.IsDone(), Undone: true})}
 	}
-	if !n.usesGeneralModule() { // 4
-		return w.resumeProxmoxTask(pc, fresh)
+	if n.usesGeneralModule() {
+		return w.resumeCommandOrFile(pc, fresh)
 	}
-	if w.keepsFile(pc, fresh) { // 5. WorkReverted is the reason under which the user was asked about the file.
-		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
-	}
-	r := w.resumeGeneral(pc, fresh) // 6
-
-	// The journal knows the items of a loop by position, so it misleads if another item has moved into this one's place.
-	if moved := w.checkSameLoopItem(pc, r.decision); moved != nil {
-		return resumption{refusal: moved}
-	}
-	// A rolling block must return to a finished host if a command runs again there.
-	if w.reopensHost(pc, r.decision, fresh) {
-		w.reopened.Store(blockHost{n.block, c.host}, true)
-	}
-	return r
+	return w.resumeProxmoxTask(pc, fresh)
 }
 
 // resumeProxmoxTask lets a task be planned again. The exception is an outcome that the runbook has already handled, such as
@@ -111,7 +83,25 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	return handledOutcome
 }
 
-// decisionWithoutChoice returns the decision that follows from the facts alone.
+// resumeCommandOrFile decides by what the journal says about the call. resumeGeneral has the detailed rules.
+func (w *pastWork) resumeCommandOrFile(pc pastCall, fresh *freshChanges) resumption {
+	// Somebody has changed the call's file by hand, and the user has chosen to keep that version.
+	if w.keepsFile(pc, fresh) {
+		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
+	}
+	r := w.resumeGeneral(pc, fresh)
+	// The journal knows the items of a loop by position, so it misleads if another item has moved into this one's place.
+	if moved := w.checkSameLoopItem(pc, r.decision); moved != nil {
+		return resumption{refusal: moved}
+	}
+	// A rolling block must return to a finished host if a command runs again there.
+	if w.reopensHost(pc, r.decision, fresh) {
+		w.reopened.Store(blockHost{pc.node.block, pc.call.host}, true)
+	}
+	return r
+}
+
+// decisionWithoutChoice returns the decision that follows from the facts before the user has been asked.
 func decisionWithoutChoice(facts resume.History) resume.Decision {
 	return resume.Decide(facts, resume.NoChoice)
 }
@@ -133,9 +123,11 @@ func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
 func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
 	r := w.loadRecordedResult(pc)
 	r.decision = decision
-	// A read that runs again only because an earlier task does must not report the run's own later changes.
-	if decision.Reason == resume.FollowsChange && r.result.Outputs != cty.NilVal && w.isUnchangedRead(pc) {
-		r.ownAnswerDigest = w.loadAnswer(pc).Digest // the answer when the run stopped
+	followsEarlierTask := decision.Reason == resume.FollowsChange
+	hasOriginalOutput := r.result.Outputs != cty.NilVal
+	if followsEarlierTask && hasOriginalOutput && w.isUnchangedRead(pc) {
+		outputWhenRunStopped := w.loadAnswer(pc)
+		r.ownAnswerDigest = outputWhenRunStopped.Digest
 	}
 	return r
 }
@@ -155,4 +147,25 @@ func (w *pastWork) loadRecordedResult(pc pastCall) resumption {
 // has failed.
 func (w *pastWork) isUnchangedRead(pc pastCall) bool {
 	return pc.isRead() && w.compareArguments(pc) == identity.Same && !w.hasFailedAssertionOn(pc.node, pc.host)
+}
+
+// covers reports whether a call's new plan has only commands or restarts that have already run. The engine then drops those
+// changes, and sets target.madeBefore.
+func (r resumption) covers(changes []module.Change) bool {
+	if r.made == nil || len(changes) == 0 {
+		return false
+	}
+	for _, c := range changes {
+		isCommand := c.Imperative && !c.Asks // A question to the user is asked again.
+		if !isCommand || !r.made(c.ID) {
+			return false
+		}
+	}
+	return true
+}
+
+// countsAsChangedEarlier reports whether later tasks see the task as changed, because of an earlier process of the run.
+func (t *target) countsAsChangedEarlier() bool {
+	commandHasRun := t.madeBefore
+	return t.resumed.result.Changed || (commandHasRun && !t.resumed.ranUnchanged)
 }

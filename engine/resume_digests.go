@@ -7,45 +7,65 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The journal must not contain the arguments or outputs of tasks, yet a resume has to know whether they have changed. So the run
-// records two digests for each call (a task evaluated for one host and item): the identity of its arguments and, for a
-// read-only command (a read), the checksum of its output (answer).
-//
-// Each item has an outcome of its own, with at most one call. joinItems merges those into the outcome of the task on the host,
-// whose digests go into the journal.
+// Suppose that a run executes a command and then fails, and that the user edits the command before the resume. The resume has to
+// notice the edit, yet the journal must not contain the arguments or outputs of tasks. So the journal gets digests of them.
+// This file collects the digests in the outcome of a task.
 
-// performedCall is an item that a task has performed, or has found finished.
+// performedCall has the digests of a call, which is a task (node) evaluated for one host and for_each item. An empty digest is
+// not written to the journal.
 type performedCall struct {
 	call *call
 	item *Item
-	// identity is "" if the journal keeps the identity from an earlier process.
+	// identity is the digest of the arguments.
 	identity string
-	// checksum is "" unless this process has read an answer that is not secret.
+	// checksum is the digest of the output of a read-only command.
 	checksum string
 }
 
-// recordPerformedCall stores the call in the outcome of its item, and returns its identity for the journal. It returns nil if a
-// resume will not compare the arguments: Proxmox modules are planned again anyway, and a Lua script has its own records.
-func (r *run) recordPerformedCall(o *outcome, t *target, c *call, item *Item) *progress.Identities {
-	n := t.n
-	wasFinished := t.resumed.skipped // by an earlier process of the run
-	wasSkipped := wasFinished && t.resumed.result.Status == event.Skipped
-	canStoreKey := r.e.cfg.Outputs != nil // The digest of secret arguments needs a key, which is stored with the outputs.
-	if !n.usesGeneralModule() || r.b.scripted || !canStoreKey {
+// recordPerformedCall stores the call in the outcome of its item. It returns the identity to write to the journal, or nil.
+func (r *run) recordPerformedCall(itemOutcome *outcome, t *target, c *call, item *Item) *progress.Identities {
+	if !r.recordsDigestsOf(t.n) || !c.runs() {
 		return nil
 	}
-	if !c.runs() || wasSkipped {
+	// If this process is itself a resume, the call may keep its old result in place of running again.
+	keepsOldResult := t.resumed.skipped
+	keepsOldFailure := t.resumed.replayedFailure != nil
+	if hasNeverRun := keepsOldResult && t.resumed.result.Status == event.Skipped; hasNeverRun {
 		return nil
 	}
-	o.calls = []performedCall{{call: c, item: item}}
-	isReplayed := wasFinished || t.resumed.replayedFailure != nil // The call does not run again, so its old identity stays.
-	if !isReplayed {
-		o.calls[0].identity = r.b.identities.Of(c.args, n.task.Sensitive)
+	performed := performedCall{call: c, item: item}
+	if !keepsOldResult && !keepsOldFailure { // Otherwise the journal keeps the identity with which the call has run.
+		performed.identity = r.b.identities.Of(c.args, t.n.task.Sensitive)
 	}
-	return o.identities()
+	itemOutcome.calls = []performedCall{performed}
+	return itemOutcome.identities()
 }
 
-// identities returns the identities of a task's calls on one host, by for_each item, or nil if there are none.
+func (r *run) recordsDigestsOf(n *node) bool {
+	isCommandOrFile := n.usesGeneralModule() // A task for a Proxmox VE object is planned again anyway.
+	isInLuaScript := r.b.scripted            // A script has its own log.
+	canStoreKey := r.e.cfg.Outputs != nil    // The digest of secret arguments needs a key, which is stored with the outputs.
+	return isCommandOrFile && !isInLuaScript && canStoreKey
+}
+
+// recordChecksum completes the one call that recordPerformedCall may have stored, once its output is known. Only a read-only
+// command gets a checksum, and only if its output is used and is not secret.
+func (r *run) recordChecksum(n *node, args any, itemOutcome *outcome) {
+	outputs := itemOutcome.result.Outputs
+	if len(itemOutcome.calls) == 0 || outputs == cty.NilVal || !n.outputsUsed() {
+		return
+	}
+	if isRead(footprintOf(args)) && !r.e.mayBeSecret(r.b, n, args, outputs) {
+		itemOutcome.calls[0].checksum = r.e.checksumOf(n, outputs)
+	}
+}
+
+func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
+	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
+}
+
+// identities returns the identities by for_each item, or nil if there are none. The outcome of a whole task has the calls of all
+// of its items.
 func (o *outcome) identities() *progress.Identities {
 	var all *progress.Identities
 	for _, done := range o.calls {
@@ -60,22 +80,7 @@ func (o *outcome) identities() *progress.Identities {
 	return all
 }
 
-// recordChecksum adds the checksum of a read's answer to the outcome of one item.
-func (r *run) recordChecksum(n *node, args any, o *outcome) {
-	outputs := o.result.Outputs
-	if len(o.calls) == 0 || outputs == cty.NilVal || !n.outputsUsed() {
-		return
-	}
-	if isRead(footprintOf(args)) && !r.e.mayBeSecret(r.b, n, args, outputs) {
-		o.calls[0].checksum = r.e.checksumOf(n, outputs)
-	}
-}
-
-func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
-	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
-}
-
-// checksums returns the checksums of a task's outputs on one host, by for_each item, or nil if there are none.
+// checksums does the same for the checksums.
 func (o *outcome) checksums() *progress.Checksums {
 	var all *progress.Checksums
 	for _, done := range o.calls {

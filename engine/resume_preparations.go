@@ -9,116 +9,125 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Consider three tasks: mount a disk, copy files to it, and unmount it. The mount prepares the copy, and the unmount cleans up.
-// If a resume runs the copy again after the cleanup, it needs the mount again too.
+// Consider three tasks: mount a disk, copy files to it, and unmount it. If a resume runs the copy again after the unmount, it
+// needs the mount again too, although the mount has finished.
 //
-// pxrun cannot know what a command does. So it asks the user about each finished command that may be such a preparation, because
-// later work runs again for one of three reasons:
+// pxrun cannot know what a command does. So it asks the user about a finished command (the mount) if later work (the copy) runs
+// again, and something that could be a cleanup (the unmount) has run since. That happens in three situations:
 //
-//  1. A later block has failed, and has run its rescue or always section (failedBlockAfter).
-//  2. A later finished task was edited, and tasks after it have run (editedTaskAfter).
-//  3. A later task has failed, and the run went on to make changes (changesAfterFailure).
+//  1. The copy has failed in a block, and the unmount is in that block's rescue or always section.
+//  2. All three tasks have finished, and then the user has edited the copy.
+//  3. The copy has failed, and the run has continued to the unmount, as with keep_going.
 //
-// Each function returns a label for that failure or edit, so that the user is asked about it only once. The label of a failure
-// is a stop count: the number of times that the run had stopped by then.
-//
-// In this file, pc is the finished command on one host, a node is a task, and LastChange is a position in the journal.
+// The type node is a task. LastChange is the position of a task's last change in the journal, so a higher one is more recent.
 
-// noQuestionLabel means that a reason does not apply.
-const noQuestionLabel = ""
-
-// addPreparation adds the three reasons to h, the facts from which the resume decides about the command.
-func (w *pastWork) addPreparation(h *callHistory, pc pastCall) {
-	if !w.mayAsk(pc.node) || !pc.isFinishedCommand() {
+// addPreparation adds to facts whether the command is in one of these situations. Each situation has a label that identifies
+// its failure or edit, and is "" if there is none. The user is asked only once for each label.
+func (w *pastWork) addPreparation(facts *callHistory, command pastCall) {
+	if !w.mayAsk(command.node) || !command.isFinishedCommand() {
 		return
 	}
-	if w.isDecidedByGuard(pc) || w.mayBeReverted(pc.node, pc.host) { // The command's guard or its own block decides.
+	if w.isDecidedByGuard(command) {
 		return
 	}
-	h.labels[resume.MayHavePrepared] = w.failedBlockAfter(pc) + w.editedTaskAfter(pc) // Reasons 1 and 2 share a question.
-	h.labels[resume.ChangesAfterFailure] = w.changesAfterFailure(pc)
-	h.MayHavePrepared = h.labels[resume.MayHavePrepared] != noQuestionLabel
-	h.ChangesAfterFailure = h.labels[resume.ChangesAfterFailure] != noQuestionLabel
+	if w.mayBeReverted(command.node, command.host) { // The cleanup of the command's own block has run, which has its own rule.
+		return
+	}
+	// Situations 1 and 2 share a question. The joined label changes if either part does.
+	blockOrEdit := w.failedBlockAfter(command) + w.editedTaskAfter(command)
+	facts.MayHavePrepared = blockOrEdit != ""
+	facts.labels[resume.MayHavePrepared] = blockOrEdit
+
+	failure := w.failedTaskAfter(command)
+	facts.ChangesAfterFailure = failure != ""
+	facts.labels[resume.ChangesAfterFailure] = failure
 }
 
 // isDecidedByGuard reports whether a command's guard (creates or unless) showed that its work was still in effect when the
 // run ended.
-func (w *pastWork) isDecidedByGuard(pc pastCall) bool {
-	return footprintOf(pc.call.args).HasGuard() && w.stateAtStop(pc.node, pc.work()) == progress.Intact
+func (w *pastWork) isDecidedByGuard(command pastCall) bool {
+	return footprintOf(command.call.args).HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
 }
 
-// failedBlockAfter checks reason 1. w.awaitsRetry has the tasks of such blocks, each with the stop count of the failure.
-func (w *pastWork) failedBlockAfter(pc pastCall) (label string) {
+// failedBlockAfter looks for a later block that has failed since the command ran (situation 1). A run that is resumed can stop
+// several times. The stops are numbered, and the label is the number of the last stop with such a block.
+func (w *pastWork) failedBlockAfter(command pastCall) (label string) {
 	latest := 0
-	for key, stopCount := range w.awaitsRetry {
-		if key.Host != pc.host && !pc.node.once() { // A run_once command may have prepared any host.
-			continue
-		}
-		task := w.book.byPath(key.Step)
-		failedBlock := task.handlingBlocks.Outermost()
-		containsCommand := failedBlock == pc.node.enclosingBlocks.Outermost() // even if a rolling block stands in between
-		if task.index > pc.node.index && !containsCommand {
-			latest = max(latest, stopCount)
+	for taskOfFailedBlock, stopNumber := range w.awaitsRetry {
+		concernsHost := taskOfFailedBlock.Host == command.host || command.node.once() // A run_once command may prepare any host.
+		if concernsHost && w.book.byPath(taskOfFailedBlock.Step).isInLaterBlockThan(command.node) {
+			latest = max(latest, stopNumber)
 		}
 	}
-	if latest <= w.StopsBefore(pc.recorded.LastChange) { // No block has failed since the command ran.
-		return noQuestionLabel
+	if latest <= w.StopsBefore(command.recorded.LastChange) {
+		return ""
 	}
 	return strconv.Itoa(latest)
 }
 
-// editedTaskAfter checks reason 2. The label is the digest of the edited arguments.
-func (w *pastWork) editedTaskAfter(pc pastCall) (label string) {
+// isInLaterBlockThan reports whether n follows the command, and the block that handles n's failure is not the command's block.
+func (n *node) isInLaterBlockThan(command *node) bool {
+	return n.index > command.index && n.handlingBlocks.Outermost() != command.enclosingBlocks.Outermost()
+}
+
+// editedTaskAfter looks for a later finished task that was edited (situation 2). The label is the digest of its new arguments.
+func (w *pastWork) editedTaskAfter(command pastCall) (label string) {
 	if !w.runbookEdited {
-		return noQuestionLabel
+		return ""
 	}
-	for _, later := range w.book.nodes[pc.node.index+1:] {
+	for _, later := range w.book.nodes[command.node.index+1:] {
 		isCommandOrFile := later.usesGeneralModule() // as opposed to a task for a Proxmox VE object
-		ranAfterCommand := w.progressOf(later, pc.host).LastChange >= pc.recorded.LastChange
-		if !isCommandOrFile || !ranAfterCommand || !w.mayLackPreparation(later, pc) {
+		ranAfterCommand := w.progressOf(later, command.host).LastChange >= command.recorded.LastChange
+		if !isCommandOrFile || !ranAfterCommand || !w.mayHaveCleanedUpAfter(later, command) {
 			continue
 		}
-		for _, item := range w.callsOf(later, pc.host, w.originalResults()) {
+		for _, item := range w.callsOf(later, command.host, w.originalResults()) {
 			if item.recorded.IsDone() && w.compareArguments(item) == identity.Different {
 				return w.book.identities.Of(item.call.args, later.task.Sensitive)
 			}
 		}
 	}
-	return noQuestionLabel
+	return ""
 }
 
-// mayLackPreparation reports whether anything that could be a cleanup has run after task n. In the example, n is the copy.
-func (w *pastWork) mayLackPreparation(n *node, pc pastCall) bool {
-	host := pc.host
-	// The cleanup could be in a rescue or always section, or be a reaction to the result of n.
-	if w.mayBeReverted(n, host) || (n.keepsGoing() && w.lastReactionTo(n, host) > 0) {
+// mayHaveCleanedUpAfter reports whether anything that could be the unmount has run after n, the copy.
+func (w *pastWork) mayHaveCleanedUpAfter(n *node, command pastCall) bool {
+	host := command.host
+	// A rescue or always section has made a change after n.
+	if w.mayBeReverted(n, host) {
 		return true
 	}
-	// If n is a command, the cleanup could be any later task of the user that has changed more than a file.
+	// n has keep_going, so a later task may be meant to clean up even if n fails.
+	if n.keepsGoing() && w.lastPossibleCleanup(n, host) > 0 {
+		return true
+	}
+	// n is itself a command, and both n and a later task have done more than write a file.
 	hasActed := func(task *node) bool {
 		return task.changesMoreThanFiles() && task.isUserTask() && w.progressOf(task, host).HasMade(progress.AnyItem)
 	}
 	if n.hasImperativeModule() && hasActed(n) && slices.ContainsFunc(w.book.nodes[n.index+1:], hasActed) {
 		return true
 	}
-	// If n shares a block with pc, the cleanup could be a later change in that block.
-	return n.handlingBlocks.Outermost() == pc.node.handlingBlocks.Outermost() && w.hasLaterChangeInBlock(n, host)
+	// The mount and the copy are in one block, which has made a further change.
+	inSameBlock := n.handlingBlocks.Outermost() == command.node.handlingBlocks.Outermost()
+	return inSameBlock && w.hasLaterChangeInBlock(n, host)
 }
 
-// changesAfterFailure checks reason 3.
-func (w *pastWork) changesAfterFailure(pc pastCall) (label string) {
-	if !w.failedHosts[pc.host] {
-		return noQuestionLabel
+// failedTaskAfter looks for a later failed task that was followed by a possible cleanup (situation 3). The label is the number
+// of stops before that cleanup.
+func (w *pastWork) failedTaskAfter(command pastCall) (label string) {
+	if !w.failedHosts[command.host] {
+		return ""
 	}
-	for _, later := range w.book.nodes[pc.node.index+1:] {
-		if !w.retriesAfterFailure(later, pc.host) || !later.isUserTask() {
+	for _, later := range w.book.nodes[command.node.index+1:] {
+		if !w.retriesAfterFailure(later, command.host) || !later.isUserTask() {
 			continue
 		}
-		if position := w.lastReactionTo(later, pc.host); position > pc.recorded.LastChange {
+		if position := w.lastPossibleCleanup(later, command.host); position > command.recorded.LastChange {
 			return strconv.Itoa(w.StopsBefore(position))
 		}
 	}
-	return noQuestionLabel
+	return ""
 }
 
 // retriesAfterFailure reports whether a task runs again because it has failed, or an assertion on its result has.
@@ -129,8 +138,9 @@ func (w *pastWork) retriesAfterFailure(n *node, host string) bool {
 	return w.hasFailedAssertionOn(n, host)
 }
 
-// lastReactionTo returns the journal position of the last change that may have cleaned up after task n, or 0 if there is none.
-func (w *pastWork) lastReactionTo(n *node, host string) (position int) {
+// lastPossibleCleanup returns the journal position of the last change that may have cleaned up after task n, or 0 if there is
+// none. It counts the tasks whose condition may use n's result and, if n has keep_going, all that change more than files.
+func (w *pastWork) lastPossibleCleanup(n *node, host string) (position int) {
 	for _, later := range w.book.nodes[n.index+1:] {
 		recorded := w.progressOf(later, host)
 		if hasMadeChange := len(recorded.Made) > 0 && later.affectsLaterTasks(); !hasMadeChange {

@@ -2,34 +2,45 @@ package event
 
 import "github.com/pxrun/pxrun/internal/plan/replay"
 
-// A resumed Lua runbook runs again from its beginning, and must skip the calls that have already run. History.Calls is the log
-// for that. This file is the part of the type Folding, the builder of a History, that fills the log. The script records its own
-// calls as replay.Batch events. The ends of steps and runs, and the fate of undos, are derived from the engine's events.
+// A resumed Lua runbook runs again from its first line, and skips the calls that the log History.Calls lists as done. The
+// calls alone are not enough. Suppose that a script stops a service, registers an undo that starts it, and fails. If that undo
+// has run, the resume must stop the service again. So the log also says what became of each undo, of each step and of the run.
+//
+// Folding builds a History from the events of a journal. This file builds the log.
 
-// addCalls updates History.Calls from one journal event.
+// addCalls adds what one event means for the log.
 func (f *Folding) addCalls(e Event) {
-	h := &f.h
-	switch b := e.Body.(type) {
-	case replay.Batch:
-		h.Calls = append(h.Calls, b.Entries...)
-	case RunDone:
-		if b.Status != Cancelled { // An interrupted script has not reached its end, just as after a crash.
-			h.addCall(replay.Entry{Kind: replay.RunFailed})
-		}
-	case StageDone:
-		if completedBeforeResume := b.Before; !completedBeforeResume {
-			h.addCall(replay.Entry{Kind: replay.StepCompleted, Scope: b.Stage})
+	history := &f.h
+	switch body := e.Body.(type) {
+	case replay.Batch: // The script has written these entries itself.
+		history.Calls = append(history.Calls, body.Entries...)
+	case StageDone: // A Lua step has ended.
+		if completedBeforeResume := body.Before; !completedBeforeResume {
+			history.addCall(replay.Entry{Kind: replay.StepCompleted, Scope: body.Stage})
 		}
 	case UndoRegistered:
-		if p := (Pending{ID: b.ID, Undo: b.Undo}); !p.isOfScript() { // The script records its own undos in a Batch.
-			h.addCall(replay.Entry{Kind: replay.TaskUndoAdded, Key: p.callKey(), Value: e.Step})
+		pending := Pending{ID: body.ID, Undo: body.Undo}
+		if !pending.isOfScript() { // The script's own undos arrive in a Batch.
+			history.addCall(replay.Entry{Kind: replay.TaskUndoAdded, Key: pending.callKey(), Value: e.Step})
 		}
 	case UndoDone:
-		p, known := f.pending[undoKey{e.Host, b.ID}]
-		ownRun := b.Of == "" || b.Of == e.Run // Of names the run that registered the undo.
-		if known && ownRun && b.Error == "" {
-			h.addCall(p.completionEntry(b))
+		pending, wasPending := f.pending[undoKey{e.Host, body.ID}]
+		registeredByThisRun := body.Of == "" || body.Of == e.Run
+		if wasPending && registeredByThisRun && body.Error == "" {
+			history.addCall(pending.completionEntry(body))
 		}
+	case RunDone:
+		// After a RunFailed entry, a resume retries the failed calls. A cancelled run gets none, just like a run that has crashed.
+		if body.Status != Cancelled {
+			history.addCall(replay.Entry{Kind: replay.RunFailed})
+		}
+	}
+}
+
+// addCall appends an entry if a script has begun the log. An HCL runbook has the same events, but its log stays empty.
+func (h *History) addCall(e replay.Entry) {
+	if len(h.Calls) > 0 {
+		h.Calls = append(h.Calls, e)
 	}
 }
 
@@ -45,15 +56,15 @@ func (p Pending) completionEntry(done UndoDone) replay.Entry {
 	return reverted
 }
 
-// addCall appends an entry that was derived from an event. It does nothing unless a script has already recorded a
-// call.
-func (h *History) addCall(e replay.Entry) {
-	if len(h.Calls) > 0 {
-		h.Calls = append(h.Calls, e)
+// callKey identifies a pending undo in the log.
+func (p Pending) callKey() string {
+	if p.isOfScript() {
+		return p.Undo.Origin.Key
 	}
+	return p.Undo.Host + " " + p.ID
 }
 
-// isOfScript reports whether the script of the runbook has registered the undo itself.
+// isOfScript reports whether the runbook's script has registered the undo directly, and not through a task that it has called.
 func (p Pending) isOfScript() bool {
 	origin := p.Undo.Origin
 	if origin == nil { // One of pxrun's own modules has registered it.
@@ -61,12 +72,4 @@ func (p Pending) isOfScript() bool {
 	}
 	isFromTask, hasKeyFromScript := origin.Task != "", origin.Key != ""
 	return !isFromTask && hasKeyFromScript
-}
-
-// callKey identifies a pending undo in the log.
-func (p Pending) callKey() string {
-	if p.isOfScript() {
-		return p.Undo.Origin.Key
-	}
-	return p.Undo.Host + " " + p.ID
 }

@@ -18,99 +18,121 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// Request says what to do, and on which site. The journal keeps it, without sensitive values, so that a run can be resumed.
+// Request says what to do, and on which site. For example, `pxrun apply -i prod --limit pve1` sets Files and Limit. Most
+// requests set only a few fields.
+//
+// The journal keeps the part that a resume needs: session.meta stores that part, and withRecordedRun restores it. The JSON form
+// serves to pass a request to a background process.
 type Request struct {
+	// Which site to load.
+
 	// Files are the files and folders of the site; none means the current folder.
 	Files    []string
 	VarFiles []string
-	// Vars and Arguments are NAME=VALUE; a later one wins.
-	Vars, Arguments []string
-	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
-	ArgumentsInFile bool `json:"-"`
-	// ArgumentsSchedule names the schedule whose arguments come first in Arguments. It is also set if a person plans or
-	// starts that schedule.
-	ArgumentsSchedule string `json:"-"`
-	// SpareArguments fill gaps in a resume: sensitive arguments, which are not recorded, and those that a node may have forged.
-	SpareArguments []string
-	// OnDoubt answers the questions of a resume.
-	OnDoubt resume.Choice `json:",omitempty"`
-	// Question limits OnDoubt to the doubts with this QuestionID; "" for any doubts.
-	Question string `json:",omitempty"`
+	// Vars are NAME=VALUE; a later one wins.
+	Vars []string
 	// Unsaved are texts that an editor has not written yet, by path.
 	Unsaved map[string][]byte
 	// CheckUnused also validates the hooks and gates that none of the loaded runbooks uses.
 	CheckUnused bool `json:"-"`
 	// SecretsOf are the runbooks whose secrets are read; nil means all. See also NoRunbooks.
 	SecretsOf []string
-	// optionalNotify tolerates notify blocks whose secret cannot be read. withoutGates keeps the site's gates from blocking
-	// the shutdown of a cluster.
-	optionalNotify, withoutGates bool
-	// guests are the guests that tags have selected. Selecting them reloads the site, and keptSecrets avoids a second
-	// prompt for secrets.
-	guests      taggedGuests
-	keptSecrets *runbooks.KeptSecrets
-	// timestamp is the value of timestamp() in the run. It is zero until a new run is prepared.
-	timestamp time.Time
+
+	// What to run.
 
 	// Runbook may be "" if the site has only one, or one with the name "site".
-	Runbook               string
-	Limit, Tags, SkipTags []string
-	// Accept are the names of the problems that this command accepts, beside those of the site.
-	Accept []string
+	Runbook string
+	Script  Script
+	// Arguments are the runbook's arguments as NAME=VALUE; a later one wins.
+	Arguments []string
+	// ArgumentsInFile says that Arguments come from a schedule or a script, not from --arg.
+	ArgumentsInFile bool `json:"-"`
+	// ArgumentsSchedule names the schedule whose arguments come first in Arguments, even if a person starts that schedule.
+	ArgumentsSchedule string `json:"-"`
+	Tags, SkipTags    []string
 	// Only limits the run to these tasks, written as TASK or TASK[KEY], and to the tasks that they need.
-	Only        []string
+	Only []string
+
+	// Where to run it.
+
+	// Cluster replaces the cluster that the runbook names, unless it is "".
+	Cluster     string
+	Limit       []string
 	Parallelism int
+	// Lab selects the lab's simulated hosts. It is recorded, so that such a run is never resumed or reverted on real hosts.
+	Lab bool
+	// Scripted tells the lab that the runbook is a Lua script, whose commands are not known in advance.
+	Scripted bool `json:"-"`
+	// Rehearsal marks a run of `pxrun rehearse` on a simulated copy of the cluster. It sends nothing to the outside.
+	Rehearsal bool
+
+	// How the plan is approved.
+
 	AutoApprove bool
+	// Accept names the problems that this command tolerates, besides those that the site accepts.
+	Accept []string
 	// Changelogs shows the changelogs of the package updates after the plan.
 	Changelogs bool `json:",omitempty"`
 	// Saved is the plan to apply exactly; nil for whatever the plan is now.
-	Saved  *SavedPlan
-	Script Script
-	// inCombinedPlan is true if the plan is shown together with other clusters' plans.
-	// combinedPlanApproved is true once they are all approved.
-	inCombinedPlan, combinedPlanApproved bool
-	// beforeApply says that the plan is made for a run that follows.
-	beforeApply bool
-	// Scripted tells Connect that the runbook is a Lua script, so that a lab cannot know its commands in advance.
-	Scripted bool `json:"-"`
-	// splitByCluster is true if Parts created the request, which then covers only Cluster.
-	splitByCluster bool
+	Saved *SavedPlan
 
-	// Cluster is the cluster to run the runbook on; "" for its own.
-	Cluster string
-	// Schedule names the schedule that starts the run; "" if a person does.
-	Schedule string
-	// Firing begins the IDs of the scheduled run's messages, and Claim is the token of this process's claim. FailedBefore is
-	// true if the previous scheduled run did not succeed.
-	Firing, Claim string
-	FailedBefore  bool
+	// How to resume.
+
+	// OnDoubt answers the questions of a resume.
+	OnDoubt resume.Choice `json:",omitempty"`
+	// Question limits OnDoubt to the doubts with this QuestionID; "" for any doubts.
+	Question string `json:",omitempty"`
+	// SpareArguments are used only where the run's record has no trusted value, as for a sensitive argument.
+	SpareArguments []string
 	// Takeover marks an automatic resume outside a schedule, such as after a reboot.
 	Takeover bool
-	// KeepSources refuses a resume if the site has changed since the approval; AcceptChanges lets AutoApprove cover that.
-	KeepSources, AcceptChanges bool
+	// KeepSources refuses a resume if the site's files have changed since the approval.
+	KeepSources bool
+	// AcceptChanges lets AutoApprove cover a resume with changed files.
+	AcceptChanges bool
+
+	// What the scheduler adds.
+
+	// Schedule names the schedule that starts the run; "" if a person does.
+	Schedule string
+	// Firing is the prefix for the IDs of the scheduled run's notifications.
+	Firing string
+	// Claim is the token with which this process has reserved the run on the board.
+	Claim string
+	// FailedBefore says that the previous scheduled run did not succeed.
+	FailedBefore bool
 	// BeginBy is the end of the schedule's window. Work on a host starts only if it is expected to finish by then. The time is
 	// not recorded, so it does not bind a person who resumes.
 	BeginBy time.Time
-	// Tested binds a new run to the package versions of another cluster. The journal keeps them. May be nil.
+	// Tested, if set, makes a new run install the package versions that another cluster has tested.
 	Tested *module.TestedPackages `json:"-"`
-	// Starting is called with the run's id once the plan is approved. An error abandons the run. May be nil.
+
+	// Callbacks, each of which may be nil.
+
+	// Starting is called with the run's ID once the plan is approved. An error abandons the run.
 	Starting func(ctx context.Context, id string) error `json:"-"`
-	// Locked is called after each attempt to take the run's first lease. other describes the run that holds the lease, or
-	// is nil. Locked may be nil.
+	// Locked is called after each attempt to take the run's first lease. other is the run that holds the lease, or nil.
 	Locked func(other *engine.LockedError) `json:"-"`
-	// Superseded reports whether another controller has taken the run over. If so, its failure here is not notified. May be nil.
+	// Superseded reports whether another controller has taken the run over. If so, a failure here is not notified.
 	Superseded func(ctx context.Context) bool `json:"-"`
 
-	// Lab is recorded and passed to Connect, so that a run in a lab is never resumed or reverted on real hosts.
-	Lab bool
-	// Rehearsal marks a run of `pxrun rehearse` on a simulated copy of the cluster. It sends nothing to the outside.
-	Rehearsal bool
+	// What the controller sets while it works on the request.
+
+	optionalNotify       bool                  // A notify block whose secret cannot be read is no error.
+	withoutGates         bool                  // The site's gates must not block the shutdown of a cluster.
+	guests               taggedGuests          // These guests were selected by their tags, after which the site is loaded again.
+	keptSecrets          *runbooks.KeptSecrets // That second load uses these secrets, and does not prompt again.
+	timestamp            time.Time             // This is the value of timestamp() in HCL. It is zero until a new run is prepared.
+	beforeApply          bool                  // The plan is made for a run that follows.
+	splitByCluster       bool                  // The request is one cluster's part of a request for several clusters.
+	inCombinedPlan       bool                  // Its plan is shown together with those of the other clusters.
+	combinedPlanApproved bool                  // All of those plans are approved.
 }
 
-// Script is the part of a Request that stands in for the runbook block of a file which the site does not declare.
+// Script describes the Lua file of `pxrun run FILE.lua`, which has no runbook block to hold these settings.
 type Script struct {
 	File    string
-	Words   []string // become its table args
+	Words   []string // the arguments, which the script sees in the Lua table args
 	Cluster string
 	HTTP    bool
 	Timeout time.Duration
@@ -136,42 +158,7 @@ func (r Request) Paths() []string {
 	return paths
 }
 
-// withRecordedSite puts the files, variables and accepted problems of a recorded run before those of r.
-func (r Request) withRecordedSite(m journal.Meta) Request {
-	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
-	r.Files, r.VarFiles, r.Vars, r.Lab = slices.Concat(m.Files, r.Files), slices.Concat(m.VarFiles, r.VarFiles), append(vars, r.Vars...), m.Lab
-	r.Accept = lists.AppendNew(slices.Clone(m.Accept), r.Accept...)
-	r.guests = recordedGuests(m)
-	return r
-}
-
-// withRecordedRun returns the request of a recorded run, overridden by the values of r.
-func (r Request) withRecordedRun(m journal.Meta) Request {
-	// The user's -i normally adds to the recorded paths. It replaces them if the site has moved, or if the run began on
-	// another controller: its paths are then merely those of the command that first fetched its record.
-	if len(r.Files) > 0 && (!m.BeganHere() || slices.ContainsFunc(m.Files, isMissingFile)) {
-		m.Files = nil
-	}
-	r = r.withRecordedSite(m)
-	r.timestamp = recordedTimestamp(m)
-	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
-	if m.Command != "run" { // a runbook of the site; `pxrun run` executes a script file
-		r.Runbook, r.Cluster, r.Arguments = m.Runbook, m.Cluster, slices.Concat(m.Arguments, r.Arguments)
-		return r
-	}
-	r.Script = Script{
-		File: cmp.Or(r.Script.File, m.Extra[extraScript]), Words: slices.Concat(m.Arguments, r.Arguments),
-		Cluster: m.Cluster, HTTP: m.Extra[extraHTTP] == "true",
-		Stepwise: true, // as in every `pxrun run`
-	}
-	r.Arguments = nil // a script file has no --arg; these values have just been added to its Words
-	if d, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
-		r.Script.Timeout = d
-	}
-	return r
-}
-
-// meta returns the journal metadata that a resume needs to repeat this invocation.
+// meta returns what the journal keeps of the request. Of a sensitive value it keeps only the name, in Withheld.
 func (s *session) meta(command string) (journal.Meta, error) {
 	files, err := Absolute(s.req.Paths())
 	if err != nil {
@@ -186,9 +173,10 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		folder = ""
 	}
 	m := journal.Meta{
-		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles, Limit: s.req.Limit, Tags: s.req.Tags,
-		SkipTags: s.req.SkipTags, Arguments: s.publicArguments(), Withheld: s.withheld(), Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, Vars: map[string]string{},
-		Only: s.req.Only, Accept: s.req.Accept, LabID: labOf(s.net),
+		Command: command, Schedule: s.req.Schedule, Files: files, Folder: folder, Runbook: s.book.Name, VarFiles: varFiles,
+		Limit: s.req.Limit, Tags: s.req.Tags, SkipTags: s.req.SkipTags, Only: s.req.Only, Accept: s.req.Accept,
+		Arguments: s.publicArguments(), Withheld: s.withheld(), Vars: map[string]string{},
+		Version: s.c.Version, Controller: s.c.Owner, Lab: s.req.Lab, LabID: labOf(s.net),
 	}
 	s.req.guests.recordIn(&m)
 	s.req.recordTimestamp(&m)
@@ -202,6 +190,55 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		}
 	}
 	return m, nil
+}
+
+// withRecordedRun returns the request for a resume: that of the recorded run, plus the files and values that r gives.
+func (r Request) withRecordedRun(m journal.Meta) Request {
+	if len(r.Files) > 0 && hasUnreliableSitePaths(m) {
+		m.Files = nil // The user's paths replace the recorded ones.
+	}
+	r = r.withRecordedSite(m)
+	r.timestamp = recordedTimestamp(m)
+	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
+	if isScriptFile := m.Command == "run"; isScriptFile {
+		return r.withRecordedScriptFile(m)
+	}
+	r.Runbook, r.Cluster = m.Runbook, m.Cluster
+	r.Arguments = slices.Concat(m.Arguments, r.Arguments)
+	return r
+}
+
+// hasUnreliableSitePaths reports whether a run began on another controller, or its site has moved since.
+func hasUnreliableSitePaths(m journal.Meta) bool {
+	return !m.BeganHere() || slices.ContainsFunc(m.Files, isMissingFile)
+}
+
+// withRecordedSite puts the files, variables and accepted problems of a recorded run before those of r.
+func (r Request) withRecordedSite(m journal.Meta) Request {
+	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
+	vars = append(vars, r.Vars...)
+	r.Vars = vars
+	r.Files = slices.Concat(m.Files, r.Files)
+	r.VarFiles = slices.Concat(m.VarFiles, r.VarFiles)
+	r.Accept = lists.AppendNew(slices.Clone(m.Accept), r.Accept...)
+	r.Lab = m.Lab
+	r.guests = recordedGuests(m)
+	return r
+}
+
+func (r Request) withRecordedScriptFile(m journal.Meta) Request {
+	r.Script = Script{
+		File:     cmp.Or(r.Script.File, m.Extra[extraScript]),
+		Words:    slices.Concat(m.Arguments, r.Arguments),
+		Cluster:  m.Cluster,
+		HTTP:     m.Extra[extraHTTP] == "true",
+		Stepwise: true, // as in every `pxrun run`
+	}
+	r.Arguments = nil // A script file gets its arguments as Words.
+	if timeout, err := time.ParseDuration(m.Extra[extraTime]); err == nil {
+		r.Script.Timeout = timeout
+	}
+	return r
 }
 
 // Absolute converts paths to absolute paths.

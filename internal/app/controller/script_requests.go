@@ -12,11 +12,13 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// A script can act on other things than hosts: it can send an HTTP request or a message, or save a report. Such an
-// outside.Action is planned, approved and recorded like a change on a host. Reports and messages only inform people
-// (Kind.Informs), so the rules for them are looser.
+// Suppose that a Lua script opens a ticket with an HTTP POST. No host changes, but the request should still appear in the plan,
+// need approval, and not be sent again by a resume. So this file turns such an outside.Action into a task.
+//
+// A script is executed twice: in a preview, which makes its plan, and then in the run. Messages and reports are actions too.
+// They only inform people (Kind.Informs), so the rules for them are looser.
 
-// sendHTTPRequest handles every HTTP request of a script.
+// sendHTTPRequest handles every HTTP request of a script. send does the actual sending.
 func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send func(context.Context) error) error {
 	a := outside.HTTP(r.Method, r.Server, r.Changes)
 	if r.Changes && s.previews {
@@ -26,66 +28,84 @@ func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send fun
 	return s.runExternalAction(ctx, a, send)
 }
 
-// runExternalAction runs an action that does not go through a host, such as an HTTP request. Unless it only reads, the
-// action becomes a task.
+// runExternalAction adds the action to the plan in a preview, and sends it in the run. A mere read is sent in both.
 func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, send func(context.Context) error) error {
 	if a.Reads {
-		return outside.DoorOf(s.series.Target()).Send(ctx, a, send)
+		sender := outside.DoorOf(s.series.Target()) // It calls send, except in a rehearsal.
+		return sender.Send(ctx, a, send)
 	}
-	path := s.path(ctx, a.Name)
-	call := replay.CallOf(ctx)           // the entry in the log that a resume replays; Begin marks it as a change
-	const imperative = true              // like a command, the action cannot tell whether it is needed
-	if !a.Kind.Informs() && s.previews { // a preview never calls beforeSending, so the call is marked here
-		s.noteCall(ctx, call, path)           // lets the run match this call with its approved task
-		_ = call.BeginChange(ctx, imperative) // cannot fail, since a preview writes no journal
+	task := externalActionTask{action: a, path: s.path(ctx, a.Name), call: replay.CallOf(ctx)}
+	if !a.Kind.Informs() && s.previews {
+		s.noteCall(ctx, task.call, task.path) // This lets the run find the call in the approved plan.
+		_ = task.markAsChange(ctx)            // It cannot fail, since a preview writes no journal.
 	}
-	beforeSending := func(ctx context.Context, p *engine.Plan) error {
-		if err := s.approveSending(ctx, a, p); err != nil {
-			if !errors.Is(err, engine.ErrInterrupted) { // keep the error for a warning, since the script may catch it
-				task := unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err}
-				s.updateNotes(func(n *scriptNotes) { n.unstarted = append(n.unstarted, task) })
-			}
-			return err
-		}
-		if err := call.BeginChange(ctx, imperative); err != nil {
-			return err
-		}
-		// No other machine takes over `pxrun run FILE.lua`, and a repeated report or message does no harm.
-		if fromCommandLine := !s.declared(); fromCommandLine || a.Kind.Informs() {
-			return nil
-		}
-		return s.recordOnHosts(ctx)
-	}
-	return s.series.Send(ctx, path, a, beforeSending, send)
+	beforeSending := func(ctx context.Context, p *engine.Plan) error { return s.approveAndRecordAction(ctx, task, p) }
+	return s.series.Send(ctx, task.path, a, beforeSending, send) // A preview calls neither function.
 }
 
-// recordOnHosts starts the run's record on those of its hosts that answer. Without one, a machine that takes the run over
-// would send the requests of completed steps again.
-func (s *scriptRun) recordOnHosts(ctx context.Context) error {
+// externalActionTask is the task that stands for an action.
+type externalActionTask struct {
+	action outside.Action
+	path   string       // the task's name in the plan
+	call   *replay.Call // the script's call, in the log from which a resume learns what has run
+}
+
+// markAsChange notes in that log that the call begins a change.
+func (t externalActionTask) markAsChange(ctx context.Context) error {
+	const imperative = true // Like a command, the action cannot tell whether it is needed.
+	return t.call.BeginChange(ctx, imperative)
+}
+
+// approveAndRecordAction must succeed before an action is sent. p is the plan of just this action.
+func (s *scriptRun) approveAndRecordAction(ctx context.Context, task externalActionTask, p *engine.Plan) error {
+	if err := s.approveSending(ctx, task.action, p); err != nil {
+		if !errors.Is(err, engine.ErrInterrupted) { // The script may catch the error, so keep it for a warning.
+			unstarted := unstartedTask{strings.TrimPrefix(task.path, s.book.Name+"/"), err}
+			s.updateNotes(func(n *scriptNotes) { n.unstarted = append(n.unstarted, unstarted) })
+		}
+		return err
+	}
+	if err := task.markAsChange(ctx); err != nil {
+		return err
+	}
+	return s.recordForTakeover(ctx, task.action)
+}
+
+// approveSending returns nil if the action may be sent.
+func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) error {
+	hasApprovedPlan := s.approvedPlan != nil
+	canGetApproval := hasApprovedPlan || s.c.Prompter != nil || s.req.AutoApprove
+	switch {
+	case hasApprovedPlan && a.Kind.Informs(): // A report or message depends on results that the plan may lack.
+		return nil
+	case canGetApproval:
+		return s.approveChanges(ctx, p, replay.CallOf(ctx))
+	case a.Kind.Informs():
+		return nil
+	default: // Allow the request, because cron jobs that change no host do not pass --auto-approve.
+		return s.warnOnceOfUnapprovedRequests(ctx)
+	}
+}
+
+func (s *scriptRun) warnOnceOfUnapprovedRequests(ctx context.Context) (err error) {
+	s.unasked.Do(func() {
+		const text = "requests are sent without approval, since there is no terminal; use --auto-approve, or --check to preview them"
+		err = s.bus.Emit(ctx, "", "", event.Warning{Text: text})
+	})
+	return err
+}
+
+// recordForTakeover starts to copy the run's journal to its hosts. Without that copy, another controller that takes the run
+// over would send the requests of completed steps again.
+func (s *scriptRun) recordForTakeover(ctx context.Context, a outside.Action) error {
+	// No other controller takes over `pxrun run FILE.lua`, and a repeated report or message does no harm.
+	if fromCommandLine := !s.declared(); fromCommandLine || a.Kind.Informs() {
+		return nil
+	}
 	hosts := s.run.History().Hosts
 	if s.book.Cluster == nil && s.script.Hosts != nil {
 		hosts = s.script.Hosts
 	}
-	s.mirror.AddCandidates(hosts) // the hosts that may keep the record
+	s.mirror.AddCandidates(hosts)
 	return s.mirror.Start(ctx)
-}
-
-// approveSending asks for approval of an external action, as for any task. p is the plan of just this action. If the script
-// has neither an approved plan nor a terminal, the action is allowed with one warning for the whole run, because cron jobs
-// that change no host do not pass --auto-approve.
-func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) (err error) {
-	scriptApproved := s.approvedPlan != nil
-	if scriptApproved && a.Kind.Informs() { // a report or message depends on results that the plan may lack
-		return nil
-	}
-	if scriptApproved || s.c.Prompter != nil || s.req.AutoApprove {
-		return s.approveChanges(ctx, p, replay.CallOf(ctx))
-	}
-	if !a.Kind.Informs() {
-		s.unasked.Do(func() {
-			const text = "requests are sent without approval, since there is no terminal; use --auto-approve, or --check to preview them"
-			err = s.bus.Emit(ctx, "", "", event.Warning{Text: text})
-		})
-	}
-	return err
 }

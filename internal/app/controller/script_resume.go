@@ -13,58 +13,54 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// Before a script is resumed, pxrun checks whether its finished work is still valid, because the script or the hosts
-// may have changed. Package replay decides that from trials. Three terms build on each other:
-//
-//   - A preview executes a script, but only plans its tasks.
-//   - A trial (a dry run, in package replay) is a silent preview that does not even plan them. It reveals the script's calls.
-//   - A probe is the exception: a finished task that a trial does plan, to see whether its state is still in place.
+// Suppose that a Lua script writes a file and then fails. Before the resume, somebody may edit the script, or the file on the
+// host. Package replay looks for such differences, and decides what runs again. To learn which calls the script would make now,
+// it executes the script in dry runs, which print nothing and change nothing. This file provides those dry runs.
 
-// stopReadTime bounds the reads that are repeated when a script has stopped.
-const stopReadTime = 30 * time.Second
-
-// errNoState ends the probe of a task that declares no lasting state, such as a reboot.
-var errNoState = errors.New("the task declares no state")
-
-// reviewScript decides what the resume of a script does. It returns a *resume.DoubtError if a person must choose.
+// reviewScript decides what the resume of a script does, and stores that in s.scriptReview. It returns a *resume.DoubtError if a
+// person must choose.
 func (s *session) reviewScript(ctx context.Context) error {
 	if s.past == nil || len(s.past.Calls) == 0 {
 		return nil
 	}
-	series := s.engine.Preview(ctx, s.book)
-	s.scriptReview = replay.ReviewPast(s.replayConfig(), s.req.OnDoubt, s.followsCrash, s.newTrialRunner(series.Context(), series))
+	series := s.engine.Preview(ctx, s.book) // This series only plans the tasks that it gets.
+	dryRun := s.newDryRunner(series.Context(), series)
+	s.scriptReview = replay.ReviewPast(s.replayConfig(), s.req.OnDoubt, s.followsCrash, dryRun)
 	if err := series.EndPreview(ctx, &engine.Plan{}); err != nil {
-		return Exit(engine.ExitInterrupted) // the report has said so
+		return Exit(engine.ExitInterrupted) // The user has already seen a message.
 	}
+	// The resume is refused if it needs a value that the script has read and then overwritten.
 	if refusal, ok := errors.AsType[*replay.OverwrittenError](s.scriptReview.Refusal); ok {
 		refusal.Read = s.shortenItem(refusal.Read)
 		return Fail(engine.ExitRefused, refusal)
 	}
 	s.scriptReview.Items = lists.Map(s.scriptReview.Items, s.shortenItem)
-	return doubtError(&engine.Plan{Resume: s.scriptReview.Items})
+	return doubtError(&engine.Plan{Resume: s.scriptReview.Items}) // It is nil if no item needs a choice.
 }
 
-// recordAnswers repeats the reads of a script that has stopped, and stores their output (the answers). Its resume can then
-// recognise other people's changes.
+const recordAnswersWithin = 30 * time.Second
+
+// recordAnswers prepares that review when a script stops. It repeats the script's reads and stores their outputs (answers), so
+// that the resume can tell the script's own changes from those that other people make afterwards.
 func (s *session) recordAnswers(series *engine.Series) {
-	ctx, cancel := context.WithTimeout(series.Context(), stopReadTime)
+	ctx, cancel := context.WithTimeout(series.Context(), recordAnswersWithin)
 	defer cancel()
 	cfg := s.replayConfig()
 	cfg.Past = s.run.History().Calls
 	cfg.Sleep = series.Target().Sleep
 	cfg.Write = s.writeBatch
-	_ = replay.RecordAnswers(ctx, cfg, s.newTrialRunner(ctx, series)) // without them, the resume compares with the first answers
+	_ = replay.RecordAnswers(ctx, cfg, s.newDryRunner(ctx, series)) // without them, the resume compares with the first answers
 }
 
-// newTrialRunner returns a function that runs one trial.
-func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) replay.DryRunFunc {
+// newDryRunner returns a function that executes the script once, as a dry run.
+func (s *session) newDryRunner(ctx context.Context, series *engine.Series) replay.DryRunFunc {
 	began := module.WallTime(series.Target())
-	identities := &identity.Digester{Store: s.run} // fingerprints the arguments of probed tasks
+	identities := &identity.Digester{Store: s.run} // It computes the digests of task arguments.
 	return func(root *replay.Scope) error {
 		pass := s.newScriptRun(series)
 		pass.previews = true
 		pass.silent = true
-		pass.trial = true
+		pass.trial = true // This sends the script's tasks to trySteps.
 		pass.identities = identities
 		tracker := &preview.Tracker{}
 		pass.clock = preview.NewClock(tracker, began)
@@ -74,27 +70,37 @@ func (s *session) newTrialRunner(ctx context.Context, series *engine.Series) rep
 	}
 }
 
-// trySteps handles a task that the script calls in a trial. Only a probe is planned; any other task is assumed to make a change.
+// trySteps handles a task that the script calls in a dry run. Normally the task is not even planned, and is assumed to make a
+// change. Package replay marks a call as a probe if it wants to know whether the task's finished work is still in place.
 func (s *scriptRun) trySteps(ctx context.Context, steps []engine.Step) (result engine.TaskResult, err error) {
 	call := replay.CallOf(ctx)
 	if call.IsProbe() {
-		// A probe must not assume the changes that another probe has planned. So probes run one at a time, and forget those.
-		s.probing <- struct{}{}
+		s.probing <- struct{}{} // Probes share s.series, so only one runs at a time.
 		defer func() { <-s.probing }()
-		s.series.Forget()
-		earlier := len(s.series.Planned().Tasks)
-		result, err = s.series.Do(ctx, steps, nil)
-		if runsCommands(&engine.Plan{Tasks: s.series.Planned().Tasks[earlier:]}) {
-			err = errNoState
-		}
+		result, err = s.planProbedTask(ctx, steps)
 	} else {
 		result.Changed = true
-		preview.Skip(ctx, preview.Effect{}) // notes that the call was not executed
+		preview.Skip(ctx, preview.Effect{}) // Note that the call was not executed.
 	}
 	if result.Changed {
 		s.changed.Add(1)
 		const imperative = false
-		_ = call.BeginChange(ctx, imperative) // marks the call as a change; cannot fail, since a trial writes no journal
+		_ = call.BeginChange(ctx, imperative) // Mark the call as a change. That cannot fail, since a dry run writes no journal.
+	}
+	return result, err
+}
+
+// errNoState says that a probe is impossible, because the host cannot show whether the task has run, as with a bare command.
+var errNoState = errors.New("the task declares no state")
+
+// planProbedTask plans a task against the hosts as they are now. A changed result means that its work is no longer in place.
+func (s *scriptRun) planProbedTask(ctx context.Context, steps []engine.Step) (engine.TaskResult, error) {
+	s.series.Forget() // Do not assume the changes that earlier probes have planned.
+	countBefore := len(s.series.Planned().Tasks)
+	result, err := s.series.Do(ctx, steps, nil)
+	ownTasks := s.series.Planned().Tasks[countBefore:]
+	if runsCommands(&engine.Plan{Tasks: ownTasks}) {
+		return result, errNoState
 	}
 	return result, err
 }
