@@ -19,8 +19,8 @@ var loggedRead = lazy.Compile(`^((h|u|i|f|ha|boot|well|zfs|ceph)_\w+|ceph|osds|m
 
 // Log returns the tracer for one connection. It writes the masked answers of health checks and upgrades to a log, whenever they change.
 //
-// It adds the credentials in all answers to found, with which the caller masks the log. They are kept apart from the run's
-// secrets, because a wrong guess there would also mask the commands of undos.
+// It adds the credentials in those answers and in settings files to found, with which the caller masks the log. They are kept apart
+// from the run's secrets, because a wrong guess there would also mask the commands of undos.
 func Log(log *slog.Logger, secrets, found *secret.Redactor) func(transport.Traced) {
 	var last sync.Map // of Answer, by Question
 	return func(t transport.Traced) {
@@ -29,13 +29,17 @@ func Log(log *slog.Logger, secrets, found *secret.Redactor) func(transport.Trace
 		}
 		reads := split(t)
 		for _, q := range sortedQuestions(reads) {
+			routine := loggedRead.MatchString(q.Name) && !strings.Contains(q.Command, "cat /etc/pve/storage.cfg") // plugins keep credentials there
+			isLogged := routine || reads[q].Unread != ""
+			if !isLogged && !isSettingsFile(q) {
+				continue
+			}
 			stored, _ := last.Swap(q, reads[q])
 			if before, known := stored.(Answer); known && before.repeats(reads[q]) {
 				continue
 			}
 			Learn(q, secrets.Redact(strings.Join(slices.Concat(reads[q].Output, reads[q].Stderr), "\n")), found)
-			routine := loggedRead.MatchString(q.Name) && !strings.Contains(q.Command, "cat /etc/pve/storage.cfg") // plugins keep credentials there
-			if reads[q].Unread == "" && !routine {
+			if !isLogged {
 				continue
 			}
 			a := maskAnswer(q, reads[q], secrets)
@@ -43,3 +47,7 @@ func Log(log *slog.Logger, secrets, found *secret.Redactor) func(transport.Trace
 		}
 	}
 }
+
+// isSettingsFile reports whether a question reads a whole file of /etc. Searching all other answers for credentials, such as
+// the lists of packages, would slow every command down.
+func isSettingsFile(q Question) bool { return strings.Contains(q.Command, "cat /etc/") }
