@@ -2,6 +2,7 @@ package packages
 
 import (
 	"context"
+	_ "embed"
 	"maps"
 	"slices"
 	"strings"
@@ -26,6 +27,15 @@ set -- $(printf '%s\n' "$out" | sed -n 's/^Inst \([^ ]*\) [^(]*(\([^ ]*\) .*/\1=
 [ $# = 0 ] || { cd /proc && apt-get -qq -o Debug::NoLocking=1 --print-uris download "$@"; } ||
 	apt-get -y -qq -o Debug::NoLocking=1 -o Dir::Cache::archives=/nonexistent --print-uris dist-upgrade || true`)}
 
+//go:embed up_to_date.sh
+var upToDateScript string
+
+// upToDateRead is a quick simulation that succeeds only on a host without updates.
+var upToDateRead = frame.Read{
+	Name: "up_to_date", Seconds: querySeconds,
+	Command: shellescape.QuoteCommand(append([]string{"sh", "-c", upToDateScript, "sh", "apt-get"}, Simulate("dist-upgrade")...)),
+}
+
 // emptyUpgrade is the simulation of an upgrade that has nothing to do.
 const emptyUpgrade = "0 upgraded, 0 newly installed, 0 to remove and 0 not upgraded.\n"
 
@@ -35,6 +45,23 @@ func (p *stepwiseProbe) addUpgrade(ctx context.Context) error {
 		p.setUpgrade(known)
 		return nil
 	}
+	if p.last.upgrade != nil { // the run has probably fetched new lists, so updates are likely
+		return p.listUpgrade(ctx)
+	}
+	answers, err := p.askHost(ctx, upToDateRead)
+	if err != nil {
+		return err
+	}
+	text := string(answers.Text(upToDateRead.Name))
+	if !strings.Contains(text, "\n"+emptyUpgrade) {
+		return p.listUpgrade(ctx)
+	}
+	p.setUpgrade(newSolution(text))
+	return nil
+}
+
+// listUpgrade runs the solver alone, and simulates the upgrade only if that answer is not enough.
+func (p *stepwiseProbe) listUpgrade(ctx context.Context) error {
 	answers, err := p.askHost(ctx, listing)
 	if err != nil {
 		return err

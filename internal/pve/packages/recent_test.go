@@ -1,7 +1,9 @@
 package packages
 
 import (
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve"
@@ -32,7 +34,7 @@ func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 		{"a simulation is kept", "unrelated", "", 0},
 		{"a pin", "etc/apt/preferences.d/one", "Package: one\nPin: version 1:*\nPin-Priority: -1\n", 1},
 		{"broken dependencies", statusOfRoot, stanza("one", "1.0", "Status: install ok installed\nDepends: absent\n"), 2},
-		{"a failure is not kept", "unrelated", "", 2},
+		{"a failure is not kept", "unrelated", "", 3},
 	} {
 		h.write(change.file, change.text)
 		r, err := conn.Run(t.Context(), Probe())
@@ -42,6 +44,33 @@ func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 		require.NoError(t, err)
 		h.solverRuns()
 		require.Equal(t, outlook(t, alone), outlook(t, r), change.why)
+	}
+}
+
+func TestTheSolverSkipsTheListsOnlyIfTheyOfferNothing(t *testing.T) {
+	t.Parallel()
+	current := offer("one", "1.0") + offer("two", "1.0")
+	essential := strings.Replace(offer("new", "1"), "Size:", "Essential: yes\nSize:", 1)
+	for name, tc := range map[string]struct {
+		list, pins string
+		skipsLists bool
+	}{
+		"up to date":                        {list: current + offer("new", "1"), skipsLists: true},
+		"a new essential package":           {list: current + essential},
+		"a version that is the same number": {list: offer("one", "1.0e0")},
+		"a pinned downgrade":                {list: offer("one", "0.9"), pins: "Package: one\nPin: version 0.9\nPin-Priority: 1001\n"},
+	} {
+		h := newAptRoot(t)
+		h.write(listOfRoot, tc.list)
+		h.write("etc/apt/preferences", tc.pins)
+		answers, err := frame.Ask(t.Context(), Memoize("pve1", frame.Packing("pve1", h)), Probe())
+		require.NoError(t, err)
+		sim, err := ParseSimulation(string(answers.Text("simulation")))
+		require.NoError(t, err)
+		require.Equal(t, tc.skipsLists, sim.Nothing(), name)
+		calls, err := os.ReadFile(filepath.Join(h.dir, "calls"))
+		require.NoError(t, err)
+		require.Equal(t, tc.skipsLists, !strings.Contains(string(calls), "--print-uris"), name)
 	}
 }
 
