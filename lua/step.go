@@ -103,7 +103,7 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 		}
 	}()
 	results := callForResults(l, f)
-	encoded, err := s.storeResults(l, scope, results)
+	encoded, err := s.encodeStepResults(l, scope, results)
 	if err != nil {
 		l.RaiseError("step: the result of %q cannot be stored in the journal: %s", name, err)
 	}

@@ -34,7 +34,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	if !replayed {
 		return s.handleFailedReplay(l, name, f, scope, recorded)
 	}
-	now, err := s.storeResults(l, scope, results)
+	now, err := s.encodeStepResults(l, scope, results)
 	equalsRecord := now.exact != "" && now.exact == recorded.exact
 	if err == nil && (equalsRecord || scope.FollowsRetry()) {
 		return s.restoreResults(l, name, now)

@@ -22,9 +22,9 @@ type stepResults struct {
 	findGuest func(id int, fields any) *lua.LTable
 }
 
-// storeResults encodes the results of a step. scope is the step's part of the call record, or nil if calls are not
+// encodeStepResults encodes the results of a step. scope is the step's part of the call record, or nil if calls are not
 // recorded.
-func (s *session) storeResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (encoded stepResults, err error) {
+func (s *session) encodeStepResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (encoded stepResults, err error) {
 	for _, v := range results {
 		s.resolvePlaceholdersIn(l, v)
 	}

@@ -27,20 +27,20 @@ import (
 func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
 	c.l = l
 	c.addNewFields()
-	frozenSlotChanged := slices.ContainsFunc(c.usedSlots, func(place *slot) bool { return !place.tracked && c.differs(place) })
-	for _, place := range c.usedSlots {
-		if !c.differs(place) {
+	frozenSlotChanged := slices.ContainsFunc(c.usedSlots, func(entry *slot) bool { return !entry.tracked && c.differs(entry) })
+	for _, entry := range c.usedSlots {
+		if !c.differs(entry) {
 			continue
 		}
-		isEmptied := !isEmpty(place.value) && isEmpty(place.read())
+		isEmptied := !isEmpty(entry.value) && isEmpty(entry.read())
 		switch {
-		case !place.tracked: // rule 1
-			ignored = append(ignored, place)
-		case frozenSlotChanged && c.mayNeedOldValue(place): // rule 2
-			ignored = append(ignored, place)
+		case !entry.tracked: // rule 1
+			ignored = append(ignored, entry)
+		case frozenSlotChanged && c.mayNeedOldValue(entry): // rule 2
+			ignored = append(ignored, entry)
 		case beforeRead && isEmptied: // rule 3
 		default:
-			c.copyAssignment(place)
+			c.copyAssignment(entry)
 		}
 	}
 	if c.s.preview != nil { // a preview stores no record, and must not read results that are not known yet
@@ -53,41 +53,41 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 }
 
 // mayNeedOldValue reports whether overwriting a slot could lose something that the undo needs.
-func (c *undoCapture) mayNeedOldValue(place *slot) bool {
-	isNewField := !place.isVariable && isEmpty(place.value) // such as stopped[id] = true, which overwrites nothing
-	return !isNewField && (c.changeMade || place.updated)
+func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
+	isNewField := !entry.isVariable && isEmpty(entry.value) // such as stopped[id] = true, which overwrites nothing
+	return !isNewField && (c.changeMade || entry.updated)
 }
 
 // copyAssignment gives the undo the current value of a slot.
-func (c *undoCapture) copyAssignment(place *slot) {
-	place.value = place.read()
-	place.updated = true
+func (c *undoCapture) copyAssignment(entry *slot) {
+	entry.value = entry.read()
+	entry.updated = true
 	laterValuesAreForNewerUndo := c.superseded && c.changeMade
-	place.tracked = !laterValuesAreForNewerUndo
+	entry.tracked = !laterValuesAreForNewerUndo
 	c.outdated = true
-	c.s.undos.updated[c.id] = true
+	c.s.undos.updatedIDs[c.id] = true
 }
 
 // markFirstChange applies rule 4, before the script's first change after the registration.
 func (c *undoCapture) markFirstChange() {
 	c.changeMade = true
-	for _, place := range c.usedSlots {
-		atDefinition := c.s.undos.declared[c.name][place.slotKey] // the slot as undo.define saw it
-		isLocal := place.upvalue != nil
-		setBeforeRegistration := atDefinition != nil && atDefinition.value != place.value && !place.updated
+	for _, entry := range c.usedSlots {
+		atDefinition := c.s.undos.slotsAtDefinition[c.name][entry.slotKey] // the slot as undo.define saw it
+		isLocal := entry.upvalue != nil
+		setBeforeRegistration := atDefinition != nil && atDefinition.value != entry.value && !entry.updated
 		if isLocal && setBeforeRegistration {
-			place.tracked = false
+			entry.tracked = false
 		}
 	}
 }
 
 // freezeSupersededSlots applies rule 5, when the function of c is registered again.
 func (c *undoCapture) freezeSupersededSlots() {
-	for _, place := range c.usedSlots {
-		hasItsValue := !isEmpty(place.value)
-		assignedForNewUndo := place.isVariable && c.differs(place)
+	for _, entry := range c.usedSlots {
+		hasItsValue := !isEmpty(entry.value)
+		assignedForNewUndo := entry.isVariable && c.differs(entry)
 		if hasItsValue || assignedForNewUndo {
-			place.tracked = false
+			entry.tracked = false
 		}
 	}
 }
@@ -97,26 +97,26 @@ func (c *undoCapture) addNewFields() {
 	for _, t := range c.usedTables {
 		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
 			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
-				place := c.slotAt(key)
-				place.value = lua.LNil
-				t.fields = append(t.fields, place)
-				c.usedSlots = append(c.usedSlots, place)
+				entry := c.slotAt(key)
+				entry.value = lua.LNil
+				t.fields = append(t.fields, entry)
+				c.usedSlots = append(c.usedSlots, entry)
 			}
 		}
 	}
 }
 
 // differs reports whether the script has assigned another value than the undo gets.
-func (c *undoCapture) differs(place *slot) bool {
-	now := place.read()
-	if now == place.value {
+func (c *undoCapture) differs(entry *slot) bool {
+	now := entry.read()
+	if now == entry.value {
 		return false
 	}
-	if t := c.tables[place.table]; t != nil && t.guest[place.key.String()] != nil { // a guest's methods update its fields
+	if t := c.tables[entry.table]; t != nil && t.guest[entry.key.String()] != nil { // a guest's methods update its fields
 		return false
 	}
-	bothNumbers := now.Type() == lua.LTNumber && place.value.Type() == lua.LTNumber
-	return !bothNumbers || now.String() != place.value.String() // as text, because NaN is unequal to itself
+	bothNumbers := now.Type() == lua.LTNumber && entry.value.Type() == lua.LTNumber
+	return !bothNumbers || now.String() != entry.value.String() // as text, because NaN is unequal to itself
 }
 
 // isEmpty reports whether a value is nil, false, 0, "" or a table without fields.

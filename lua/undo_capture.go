@@ -19,7 +19,7 @@ import (
 
 // captureUndo records what a function needs at the time of its registration.
 func (s *session) captureUndo(l *lua.LState, name string) (*undoCapture, error) {
-	c := s.newCapture(l, name, s.undos.preambles[name])
+	c := s.newCapture(l, name, s.undos.recreatable[name])
 	if err := c.encodeVariables(); err != nil {
 		return nil, err
 	}
@@ -139,9 +139,9 @@ func (s *session) scanUndoVariables(l *lua.LState, name string) *undoCapture {
 
 // notePreamble remembers what the functions of undo.define can reach when the preamble ends.
 func (s *session) notePreamble(l *lua.LState) {
-	s.undos.preambles = map[string]map[string]lua.LValue{}
+	s.undos.recreatable = map[string]map[string]lua.LValue{}
 	for name := range s.undos.defined {
-		s.undos.preambles[name] = s.scanUndoVariables(l, name).preamble
+		s.undos.recreatable[name] = s.scanUndoVariables(l, name).preamble
 	}
 }
 

@@ -53,11 +53,11 @@ func (s *session) addLiteralLookups() {
 // captureLookups stores the results of the lookups in the undo's record, except for failures and possible secrets.
 func (c *undoCapture) captureLookups() {
 	s := c.s
-	if !s.undos.scanned {
-		s.undos.scanned = true
+	if !s.undos.hasLiteralLookups {
+		s.undos.hasLiteralLookups = true
 		s.addLiteralLookups()
 	}
-	c.lookupCount = len(s.undos.lookups)
+	c.recordedLookups = len(s.undos.lookups)
 	c.record.Lookups = map[string]any{}
 	for key, call := range s.undos.lookups {
 		if values, err := call.f.Call(s.meter.ctx, call.args); err == nil {

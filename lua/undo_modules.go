@@ -11,7 +11,7 @@ import (
 // another process, where require must return the same values as in the original run. This file records and restores the
 // state of the loaded Lua modules. record.Modules alternates their names and their encoded values.
 //
-// session.undos.invocation is set only while an undo runs. undos.preambles has, for each undo function, the values that
+// session.undos.invocation is set only while an undo runs. undos.recreatable has, for each undo function, the values that
 // the other process can recreate itself, by paths such as require("lib").stop.
 
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
@@ -33,7 +33,7 @@ func (s *session) noteModule(l *lua.LState, name string) error {
 		return s.restoreModule(name)
 	}
 	s.undos.modules = append(s.undos.modules, name)
-	for function, preamble := range s.undos.preambles {
+	for function, preamble := range s.undos.recreatable {
 		for path, v := range s.scanUndoVariables(l, function).preamble {
 			if strings.HasPrefix(path, modulePath(name)) {
 				preamble[path] = v

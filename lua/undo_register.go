@@ -40,11 +40,11 @@ func defineUndo(s *session, l *lua.LState, args []Value) int {
 	}
 	if s.undos.defined == nil {
 		s.undos.defined = map[string]*Function{}
-		s.undos.declared = map[string]map[slotKey]*slot{}
-		s.undos.updated = map[string]bool{}
+		s.undos.slotsAtDefinition = map[string]map[slotKey]*slot{}
+		s.undos.updatedIDs = map[string]bool{}
 	}
 	s.undos.defined[name] = args[1].(*Function)
-	s.undos.declared[name] = s.scanUndoVariables(l, name).slots // to see later which variables the script has set
+	s.undos.slotsAtDefinition[name] = s.scanUndoVariables(l, name).slots // to see later which variables the script has set
 	return 0
 }
 
@@ -128,7 +128,7 @@ func (s *session) addUndo(l *lua.LState, u Undo, name string, args []Value) (id 
 func (s *session) undoID(identity string) string {
 	for {
 		identity = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
-		if !s.undos.updated[identity] {
+		if !s.undos.updatedIDs[identity] {
 			return identity
 		}
 	}

@@ -108,8 +108,8 @@ func (invocation *undoInvocation) replayClock(actual float64) float64 {
 	if hasRecordedTime := invocation.record.Now != 0; !hasRecordedTime {
 		return actual
 	}
-	if invocation.firstReading == 0 {
-		invocation.firstReading = actual
+	if invocation.clockResumedAt == 0 {
+		invocation.clockResumedAt = actual
 	}
-	return invocation.record.Now + (actual - invocation.firstReading)
+	return invocation.record.Now + (actual - invocation.clockResumedAt)
 }

@@ -79,18 +79,18 @@ type undoState struct {
 	// invocation is set only in a session that Script.Undo has started to run an undo function.
 	invocation *undoInvocation
 
-	// preambles has what cannot be recorded of each function's variables, as it was when the preamble ended.
-	preambles map[string]map[string]lua.LValue
-	// declared has each function's variables as they were at undo.define.
-	declared map[string]map[slotKey]*slot
-	// updated has the IDs of the undos whose variables have changed since the registration.
-	updated map[string]bool
-	modules []string          // in the order in which they were loaded
-	sources []*textSource     // output that may come from protected files
-	private []privateText     // possible secrets, which are stored only on the controller
-	tracked []*undoCapture    // the registered undos whose records follow later assignments
-	lookups map[string]lookup // the script's calls of var() and hosts()
-	scanned bool              // lookups includes the calls found in the script's source
+	// recreatable has what cannot be recorded of each function's variables, as it was when the preamble ended.
+	recreatable map[string]map[string]lua.LValue
+	// slotsAtDefinition has each function's variables as they were at undo.define.
+	slotsAtDefinition map[string]map[slotKey]*slot
+	// updatedIDs has the IDs of the undos whose variables have changed since the registration.
+	updatedIDs        map[string]bool
+	modules           []string          // in the order in which they were loaded
+	sources           []*textSource     // output that may come from protected files
+	private           []privateText     // possible secrets, which are stored only on the controller
+	tracked           []*undoCapture    // the registered undos whose records follow later assignments
+	lookups           map[string]lookup // the script's calls of var() and hosts()
+	hasLiteralLookups bool              // lookups includes the calls found in the script's source
 	// clockReadings are the times that the preamble has read, and lastReading the latest of all.
 	clockReadings []float64
 	lastReading   float64
@@ -106,8 +106,8 @@ type undoInvocation struct {
 	// hasUntrustedWords means that the function gets single words (see plainWord) from a record that a node could have forged.
 	// hasUntrustedText means that it gets arbitrary strings from such a record.
 	hasUntrustedWords, hasUntrustedText bool
-	// firstReading is the real time at which the script's clock continued from record.Now; 0 until then.
-	firstReading float64
+	// clockResumedAt is the real time at which the script's clock continued from record.Now; 0 until then.
+	clockResumedAt float64
 
 	restorer *decoder         // kept for the modules that the function loads later
 	restored map[slotKey]bool // the variables that have got their recorded values

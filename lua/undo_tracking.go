@@ -30,12 +30,12 @@ type trackingState struct {
 	changeMade bool
 	// superseded says that the function was registered again.
 	superseded bool
-	// ended says that it was registered again with the same values, after a change. The record is then final.
-	ended bool
+	// final says that it was registered again with the same values, after a change. The record is then final.
+	final bool
 	// outdated says that the slots differ from the record, and unsaved that the record differs from the journal.
 	outdated, unsaved bool
-	// lookupCount says how many of the script's lookups in the site, such as var("x"), the record has.
-	lookupCount int
+	// recordedLookups says how many of the script's lookups in the site, such as var("x"), the record has.
+	recordedLookups int
 }
 
 // startTracking begins to track the variables of a new registration. Assignments that prepared this registration are
@@ -47,7 +47,7 @@ func (s *session) startTracking(c *undoCapture) {
 			continue
 		}
 		old.superseded = true
-		old.ended = old.ended || (old.call == c.call && old.changeMade)
+		old.final = old.final || (old.call == c.call && old.changeMade)
 		old.freezeSupersededSlots()
 	}
 	s.undos.tracked = append(s.undos.tracked, c)
@@ -61,7 +61,7 @@ func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
 		return nil
 	}
 	for _, c := range s.undos.tracked {
-		if c.ended || !c.registered {
+		if c.final || !c.registered {
 			continue
 		}
 		ignored, err := c.applyAssignments(l, !beforeChange)
@@ -101,7 +101,7 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 		}
 		c.unsaved = false
 	}
-	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.ended })
+	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.final })
 	return nil
 }
 
@@ -119,7 +119,7 @@ func (s *session) finishTracking(failed bool) {
 	defer func() { s.meter.over = endingErr }()
 	const beforeRead = false
 	for _, c := range s.undos.tracked {
-		if c.ended {
+		if c.final {
 			continue
 		}
 		if ignored, err := c.applyAssignments(s.state, beforeRead); err != nil {
@@ -142,7 +142,7 @@ func (c *undoCapture) refreshRecord() error {
 		}
 		c.outdated, c.unsaved = false, true
 	}
-	if !c.superseded && c.lookupCount != len(c.s.undos.lookups) {
+	if !c.superseded && c.recordedLookups != len(c.s.undos.lookups) {
 		c.captureLookups()
 		c.unsaved = true
 	}

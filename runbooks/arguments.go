@@ -217,7 +217,7 @@ func (bu *builder) itemsFunc(
 				"Iterate over values that are not secret, and use each.key to look up the secret.", at)
 		}
 		items, diags := itemsOf(v, marks, at)
-		if u.takesAllItems() {
+		if u.usesWholeCollection() {
 			items = inListOrder(items)
 		}
 		return items, nil, diags

@@ -89,8 +89,8 @@ func (b *binding) collectUses() {
 		return
 	}
 	// A task that uses the binding inherits its tests of task.NAME.changed and task.NAME.failed (see follow_ups.go).
-	asksChange := changeAttributes.areReadBy(syntax)
-	asksFailure := failureAttributes.areReadBy(syntax)
+	asksChange := changeAttributes.isReadBy(syntax)
+	asksFailure := failureAttributes.isReadBy(syntax)
 	seen := map[taskUse]bool{}
 	for _, use := range b.uses.tasks {
 		use.indirect = true

@@ -52,7 +52,7 @@ func (b *binding) dependenciesFor(consumer resultUsage) uses {
 	deps := b.uses
 	deps.reading.task = consumer.task
 	deps.reading.block = consumer.block
-	deps.reading.selectsItems = consumer.selectsItems
+	deps.reading.isForEach = consumer.isForEach
 	return deps
 }
 

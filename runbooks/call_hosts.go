@@ -24,7 +24,7 @@ import (
 // rolling block, that block selects the hosts instead of the caller's attribute.
 func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, pos position) {
 	bu.hosts = content.Attributes["hosts"]
-	if bu.hosts == nil && caller.hosts != nil && !pos.ownsRolling() {
+	if bu.hosts == nil && caller.hosts != nil && !pos.inOwnRollingBlock() {
 		bu.hosts = caller.hosts
 		bu.hostsOwner = cmp.Or(caller.hostsOwner, caller)
 	}
@@ -109,7 +109,7 @@ func (bu *builder) hostsAt(pos position) []string {
 		return bu.knownHosts()
 	}
 	over, _, _ := pos.rolling.Over(engine.Scope{})
-	if pos.ownsRolling() { // the block is in this runbook, and not in a caller, so it overrides the runbook's hosts
+	if pos.inOwnRollingBlock() { // the block is in this runbook, and not in a caller, so it overrides the runbook's hosts
 		return over
 	}
 	return sharedHosts(over, bu.knownHosts())

@@ -33,7 +33,7 @@ type enclosingCalls struct {
 // insideCall is the position of the first step of the runbook that a task calls.
 func (pos position) insideCall(call *hcl.Block) position {
 	inner := position{rolling: pos.rolling, parallel: pos.parallel, hook: pos.hook, calledIn: pos.calledIn}
-	if pos.ownsRolling() {
+	if pos.inOwnRollingBlock() {
 		inner.calledIn.rolling = describeCall(call, fmt.Sprintf("the rolling block %q (%s)", pos.rolling.Name, place(pos.rolling.Range)))
 	}
 	if pos.parallel != nil && pos.calledIn.parallel == "" {
@@ -42,8 +42,8 @@ func (pos position) insideCall(call *hcl.Block) position {
 	return inner
 }
 
-// ownsRolling reports whether a step is in a rolling block of its own runbook, rather than in that of a caller.
-func (pos position) ownsRolling() bool { return pos.rolling != nil && pos.calledIn.rolling == "" }
+// inOwnRollingBlock reports whether a step is in a rolling block of its own runbook, rather than in that of a caller.
+func (pos position) inOwnRollingBlock() bool { return pos.rolling != nil && pos.calledIn.rolling == "" }
 
 func describeCall(call *hcl.Block, construct string) string {
 	return fmt.Sprintf("The task at %s calls the runbook %q in %s.", place(call.DefRange), call.Labels[0], construct)

@@ -34,7 +34,7 @@ func slotItemIdentity(slot *binding, current engine.Scope) cty.Value {
 	}
 	key, value := each.GetAttr("key"), each.GetAttr("value")
 	_, isListIndex := inNumericOrder([]string{key.AsString()})
-	mayContainResult := slot.uses.takesAllItems() && !value.Type().IsPrimitiveType() // as with for_each = task.NAME.items
+	mayContainResult := slot.uses.usesWholeCollection() && !value.Type().IsPrimitiveType() // as with for_each = task.NAME.items
 	if isListIndex && !mayContainResult {
 		return each
 	}

@@ -49,7 +49,7 @@ func (a *arguments) checkReferences(l *loader, expr hcl.Expression, sc scope) []
 // checkDynamic checks one dynamic block, and returns its references. a.dynamics gets nil if the block has an error.
 func (a *arguments) checkDynamic(l *loader, b *hclsyntax.Block, bodySchema *schema.Body, sc scope) []hcl.Traversal {
 	firstNew := len(a.wrong)
-	d, diags := a.dynamicIn(b, bodySchema)
+	d, diags := a.parseDynamicArgument(b, bodySchema)
 	a.wrong = append(a.wrong, diags...)
 	a.dynamics[b] = nil // an invalid block; replaced below if all checks pass
 	if d == nil {       // the block is malformed, but its content may have further errors

@@ -30,15 +30,15 @@ type dynamicBlock struct {
 	content  *hclsyntax.Body
 }
 
-// dynamicIn parses a dynamic block in a task's arguments. bodySchema has the block types that the module allows there.
-func (a *arguments) dynamicIn(b *hclsyntax.Block, bodySchema *schema.Body) (*dynamicBlock, diag.List) {
+// parseDynamicArgument parses a dynamic block in a task's arguments. bodySchema has the block types that the module allows there.
+func (a *arguments) parseDynamicArgument(b *hclsyntax.Block, bodySchema *schema.Body) (*dynamicBlock, diag.List) {
 	if len(b.Labels) != 1 {
 		return nil, diag.Error("Wrong number of labels", `A dynamic block must have the form dynamic "<type of block>" { … }. `+
 			"To give labels to the generated blocks, set labels = [ … ].", b.DefRange())
 	}
 	for _, header := range hcldec.ImpliedSchema(bodySchema.Spec()).Blocks {
 		if header.Type == b.Labels[0] {
-			return readDynamic(b, header)
+			return parseDynamic(b, header)
 		}
 	}
 	return nil, diag.List{a.unknownGeneratedType(b)}
@@ -60,8 +60,8 @@ func (a *arguments) unknownGeneratedType(b *hclsyntax.Block) *hcl.Diagnostic {
 	return surroundings.unknown(problem)
 }
 
-// readDynamic checks the form of a dynamic block. It returns nil if that is wrong.
-func readDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
+// parseDynamic checks the form of a dynamic block. It returns nil if that is wrong.
+func parseDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
 	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
 		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+
 			"a single content { … } block, next to for_each.", header.Type), b.DefRange())

@@ -29,7 +29,7 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 
 // generateCommonBlocks checks and expands one dynamic block. After an error, which it reports, it returns no blocks.
 func (bu *builder) generateCommonBlocks(b *hclsyntax.Block, header hcl.BlockHeaderSchema, each cty.Value) (blocks hclsyntax.Blocks) {
-	dynamic, diags := readDynamic(b, header)
+	dynamic, diags := parseDynamic(b, header)
 	if dynamic != nil {
 		available := bu.fixedScope() // neither the host nor task results
 		available.each = each != cty.NilVal

@@ -93,10 +93,10 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 // tasksTestedByExpr returns the paths of the tasks that an expression tests for the outcome, directly or through
 // iterators.
 func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
-	isTested := outcome.areReadBy(expr)
+	isTested := outcome.isReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
-		readsAttribute := isTested || outcome.areReadInBinding(t)
-		if !outcome.areContainedIn(t) || !readsAttribute {
+		readsAttribute := isTested || outcome.isReadInBinding(t)
+		if !outcome.isContainedIn(t) || !readsAttribute {
 			continue
 		}
 		for _, shape := range t.shapes() { // the task blocks that the reference may mean; each has one or more engine tasks

@@ -13,18 +13,18 @@ import (
 
 func (outcome statusAttributes) isChange() bool { return slices.Equal(outcome, changeAttributes) }
 
-// areContainedIn reports whether the value of a reference task.NAME.ATTR contains the outcome.
-func (outcome statusAttributes) areContainedIn(t taskUse) bool {
+// isContainedIn reports whether the value of a reference task.NAME.ATTR contains the outcome.
+func (outcome statusAttributes) isContainedIn(t taskUse) bool {
 	wholeResult := t.attr == ""
 	return wholeResult || t.attr == "results" || t.attr == "items" || slices.Contains(outcome, t.attr)
 }
 
-// areReadBy reports whether an expression reads one of the attributes from any value, including a loop variable.
-func (outcome statusAttributes) areReadBy(expr hclsyntax.Expression) bool {
-	return slices.ContainsFunc(syntaxNodesIn(expr), outcome.areReadByNode)
+// isReadBy reports whether an expression reads one of the attributes from any value, including a loop variable.
+func (outcome statusAttributes) isReadBy(expr hclsyntax.Expression) bool {
+	return slices.ContainsFunc(syntaxNodesIn(expr), outcome.isReadByNode)
 }
 
-func (outcome statusAttributes) areReadByNode(n hclsyntax.Node) bool {
+func (outcome statusAttributes) isReadByNode(n hclsyntax.Node) bool {
 	switch n := n.(type) {
 	case *hclsyntax.LiteralValueExpr: // as in lookup(task.conf, "changed", false)
 		mainAttribute := outcome[0]
@@ -42,9 +42,9 @@ func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
 	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
 }
 
-// areReadInBinding reports whether the test is inside a local value or an argument through which the task is
+// isReadInBinding reports whether the test is inside a local value or an argument through which the task is
 // referenced.
-func (outcome statusAttributes) areReadInBinding(t taskUse) bool {
+func (outcome statusAttributes) isReadInBinding(t taskUse) bool {
 	if outcome.isChange() {
 		return t.asksChange
 	}

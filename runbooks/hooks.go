@@ -121,7 +121,7 @@ func (bu *builder) warnOfSkippedHooks() {
 }
 
 // checkHooks reports hooks for runbooks that do not exist. Those of built-in runbooks that this document does not use are
-// checked where they are used, and by checkUnused.
+// checked where they are used, and by validateExtensions.
 func (l *loader) checkHooks() {
 	for _, b := range l.decls.hooks {
 		if _, ok := l.callable(b.Labels[0]); !ok && !l.inUnusableLibrary(b.Labels[0]) {

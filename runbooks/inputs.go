@@ -22,9 +22,9 @@ func (d *Document) Inputs(key []byte) map[string]string {
 	return prints
 }
 
-// reportReads registers the site's files, and all files and inputs that are read later, with the context's checkout
+// recordReads registers the site's files, and all files and inputs that are read later, with the context's checkout
 // recorder. A saved plan uses that record to detect changed inputs.
-func (l *loader) reportReads() {
+func (l *loader) recordReads() {
 	reads := checkout.Of(l.ctx)
 	for _, name := range l.src.order {
 		reads.File(l.src.open(name), l.src.files[name].Bytes)
@@ -34,8 +34,8 @@ func (l *loader) reportReads() {
 	l.around.inputs.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
 }
 
-// reportVariable registers a variable's value with the same recorder, if the context has one.
-func (l *loader) reportVariable(v *Variable) {
+// recordVariable registers a variable's value with the same recorder, if the context has one.
+func (l *loader) recordVariable(v *Variable) {
 	reads := checkout.Of(l.ctx)
 	if reads == nil {
 		return

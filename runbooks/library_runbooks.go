@@ -20,7 +20,7 @@ func (l *loader) describeLibraryRunbooks() {
 		l.report(diags)
 		info := RunbookInfo{Name: name, Range: b.DefRange, Arguments: argumentsOf(l.declareArguments(content))}
 		l.attributes(content, constantScope).text("description", &info.Description)
-		l.scriptOf(b) // compiles the script, if there is one, and reports its errors
+		l.cachedScriptFile(b) // compiles the script, if there is one, and reports its errors
 		l.libraryInfos = append(l.libraryInfos, info)
 	}
 }

@@ -173,7 +173,7 @@ func newLoader(ctx context.Context, o Options, src *sources) *loader {
 		selves:      &sync.Map{},
 	}
 	l.around.budget = src.budget
-	l.reportReads()
+	l.recordReads()
 	if o.Now != nil {
 		l.around.now = o.Now()
 	}
@@ -254,7 +254,7 @@ func (l *loader) load(buildRunbooks func()) {
 	l.loadAcceptances()
 	l.loadBMCs()
 	if l.opts.CheckUnused {
-		l.checkUnused()
+		l.validateExtensions()
 		l.checkScheduledLibraries()
 	}
 	l.report(l.around.seen.jinja.takeWarnings())
@@ -271,7 +271,7 @@ func (l *loader) setVariables() {
 	l.variables = vars
 	for _, v := range vars {
 		l.variableBy[v.Name] = v
-		l.reportVariable(v)
+		l.recordVariable(v)
 		if v.Sensitive {
 			l.hidden.add(v.Value)
 		}

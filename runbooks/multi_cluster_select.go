@@ -45,7 +45,7 @@ func (l *loader) clustersOfCallees(b *hcl.Block) (clusters []string) {
 			inner, _, _ := called.Body.PartialContent(runbookSchema)
 			allowed := l.allowedClusters(called)
 			clusters = lists.AppendNew(clusters, allowed...)
-			needed = needed || (allowed != nil && usesCallersTargets(called, inner))
+			needed = needed || (allowed != nil && usesDefaultTargets(called, inner))
 		}
 	}
 	if !needed {

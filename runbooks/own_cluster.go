@@ -65,7 +65,7 @@ func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos
 		own = ownCluster{called.Labels[0], intended[0], content.Attributes["hosts"].Range}
 	}
 	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(intended, c) })
-	if i < 0 || !usesCallersTargets(called, content) {
+	if i < 0 || !usesDefaultTargets(called, content) {
 		return nil
 	}
 	return own.requireSameCluster(targets[i], "the task at "+place(task.DefRange), task.DefRange)
@@ -85,8 +85,8 @@ func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeN
 	return clusters
 }
 
-// usesCallersTargets reports whether a runbook uses the hosts or the cluster that it is given.
-func usesCallersTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
+// usesDefaultTargets reports whether a runbook uses the hosts or the cluster that it is given.
+func usesDefaultTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
 	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
 }
 
@@ -100,7 +100,7 @@ func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*h
 		}
 		visited[called] = true
 		inner, _, _ := called.Body.PartialContent(runbookSchema)
-		if inner.Attributes["hosts"] != nil && usesCallersTargets(called, inner) {
+		if inner.Attributes["hosts"] != nil && usesDefaultTargets(called, inner) {
 			l.quietly(func() { found = l.runbookCluster(inner, called.Body) })
 		}
 		if found == nil {

@@ -22,7 +22,7 @@ import (
 func (usage resultUsage) seesAllItems(outputs []string) bool {
 	asksForStatus := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
 	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
-	onlyByKey := !usage.takesAllItems
+	onlyByKey := !usage.usesWholeCollection
 	return onlyByKey || (asksForStatus && !takesOutputs)
 }
 
@@ -37,14 +37,14 @@ func (usage resultUsage) seesFailedItem(attrs map[string]cty.Value, outputs []st
 		return !has
 	}
 	hasOutputs := len(outputs) > 0 && !slices.ContainsFunc(outputs, isMissing)
-	isForEach := usage.selectsItems
+	isForEach := usage.isForEach
 	return hasOutputs && !isForEach
 }
 
 // forItemsOf marks usage as that of a task's for_each. If the task's body reads each.value.ATTR, the rules above treat ATTR
 // as read by the for_each itself.
 func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
-	usage.selectsItems = true
+	usage.isForEach = true
 	body, isSyntax := task.(*hclsyntax.Body)
 	if !isSyntax || usage.names == nil {
 		return usage

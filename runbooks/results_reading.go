@@ -21,11 +21,11 @@ type resultUsage struct {
 	block *engine.Rolling
 	// names has all attribute names that the expressions read from any value. nullable has the names tested for null.
 	names, nullable map[string]bool
-	// takesAllItems means that task.NAME.items is used as a whole, and onlyLoopsOverItems that this happens only in for
+	// usesWholeCollection means that task.NAME.items is used as a whole, and onlyLoopsOverItems that this happens only in for
 	// expressions. usesItemKeys means that a key is used, in such a loop or as an index.
-	takesAllItems, onlyLoopsOverItems, usesItemKeys bool
-	// selectsItems says that the expression is the for_each of a task.
-	selectsItems bool
+	usesWholeCollection, onlyLoopsOverItems, usesItemKeys bool
+	// isForEach says that the expression is the for_each of a task.
+	isForEach bool
 }
 
 // analyzeResultUsage analyzes an expression or a body.
@@ -45,7 +45,7 @@ func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUs
 		}
 	}
 	wholeUses, loops := countWholeItemsUses(nodes)
-	usage.takesAllItems = wholeUses > 0
+	usage.usesWholeCollection = wholeUses > 0
 	usage.onlyLoopsOverItems = loops > 0 && loops == wholeUses
 	usage.usesItemKeys = slices.ContainsFunc(nodes, nodeUsesItemKey)
 	return usage

@@ -112,7 +112,7 @@ func (l *loader) prepareRunbooks() {
 	}
 	l.optional = false
 	for _, name := range l.decls.runbooks.order {
-		l.scriptOf(l.decls.runbooks.byName[name]) // its problems concern no cluster in particular
+		l.cachedScriptFile(l.decls.runbooks.byName[name]) // its problems concern no cluster in particular
 	}
 }
 
@@ -214,7 +214,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu.bind(declared, values, at, rb.Name)
 	bu.declareLocals(content)
 	info.known = at != hcl.Range{}
-	info.script = bu.script(b)
+	info.script = bu.buildScript(b)
 	bu.collectTasks(content.Blocks)
 	bu.collectHooks()
 	steps, made := bu.steps(content.Blocks, position{})
@@ -365,7 +365,7 @@ func (bu *builder) steps(blocks hcl.Blocks, p position) ([]engine.Step, map[stri
 			add(bu.buildApplyRunbook(b, p))
 			continue
 		}
-		hooks := p.ownsRolling() && b.Type == "task" && !p.hook
+		hooks := p.inOwnRollingBlock() && b.Type == "task" && !p.hook
 		if hooks {
 			add(bu.hookedAt(p, module.Before, b))
 		}

@@ -42,8 +42,8 @@ type scriptFile struct {
 	uses []lua.Use
 }
 
-// scriptOf reads the script of a runbook once. It is zero if there is none, or something is wrong with it.
-func (l *loader) scriptOf(runbook *hcl.Block) scriptFile {
+// cachedScriptFile reads the script of a runbook once. It is zero if there is none, or something is wrong with it.
+func (l *loader) cachedScriptFile(runbook *hcl.Block) scriptFile {
 	file, known := l.scripts[runbook]
 	if !known {
 		if file.code = l.compileScript(runbook); file.code != nil {
@@ -80,14 +80,14 @@ func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
 	return code
 }
 
-// script builds the body of a runbook that has the attribute script. For any other it returns nil.
-func (bu *builder) script(runbook *hcl.Block) *Script {
+// buildScript builds the body of a runbook that has the attribute script. For any other it returns nil.
+func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 	l := bu.l
 	l.report(bu.rejectMixedBody())
 	if bu.content.Attributes["script"] == nil {
 		return nil
 	}
-	file := l.scriptOf(runbook)
+	file := l.cachedScriptFile(runbook)
 	args := bu.env.base.Variables["arg"].AsValueMap()
 	for name, v := range args {
 		args[name] = secret.Spread(v)
@@ -103,7 +103,7 @@ func (bu *builder) script(runbook *hcl.Block) *Script {
 			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))
 	}
 	bu.gateTasks("") // reads the gates' scripts, which are inputs of the runbook's plans
-	l.report(calls.Check(file.uses, bu.placeOfRunbook(s)))
+	l.report(calls.Check(file.uses, bu.namesForRunbook(s)))
 	return s
 }
 

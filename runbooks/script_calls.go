@@ -14,21 +14,21 @@ import (
 // misspelled module in task("servcie"). It needs a calls.Place, which lists the hosts, variables, secrets and tasks
 // that the script may name. This file builds the Place for a script runbook, and for the script of a single task.
 
-// placeInSite returns the variables and hosts that every Lua script of the runbook can use.
-func (bu *builder) placeInSite() calls.Place {
+// namesInSite returns the variables and hosts that every Lua script of the runbook can use.
+func (bu *builder) namesInSite() calls.Place {
 	return calls.Place{NoCluster: bu.cluster == nil, Variables: calls.KeysOf(bu.l.variableBy), Hosts: bu.env.hostNames.hosts}
 }
 
-func (bu *builder) placeOfRunbook(s *Script) calls.Place {
+func (bu *builder) namesForRunbook(s *Script) calls.Place {
 	l := bu.l
-	place := bu.placeInSite()
+	place := bu.namesInSite()
 	place.Kind = calls.Runbook
 	place.HTTP = s.HTTP
 	place.Secrets = calls.KeysOf(l.secretBy)
 	place.Arguments = append(calls.Names{}, bu.args...)
 	place.Tasks = slices.Concat(l.tasks.Names(), l.decls.runbooks.order, l.libraries.runbooks, stockNames())
 	place.ArgumentsOf = l.argumentsInLua
-	return l.placeInLibrary(place, s)
+	return l.restrictToLibrary(place, s)
 }
 
 // argumentsInLua returns the argument names that Lua's task() accepts for a module or a runbook.
@@ -61,7 +61,7 @@ func (bu *builder) checkCalls(a *arguments, s engine.Scope) diag.List {
 	if v, _ = v.UnmarkDeep(); !v.IsKnown() || !v.Type().IsObjectType() {
 		return nil
 	}
-	place := bu.placeInSite()
+	place := bu.namesInSite()
 	place.NoCluster = len(bu.l.skeleton.clusters) == 0 // a caller may give the runbook one
 	place.Secrets = keysIn(v.AsValueMap()["secrets"])
 	return a.known(s).(callChecker).CheckCalls(place)
@@ -86,9 +86,9 @@ func (l *loader) calledTasks(script scriptFile) []string {
 	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Containing(script.code.Name).Qualify)
 }
 
-// placeInLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
+// restrictToLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
 // secrets, variables, modules or runbooks.
-func (l *loader) placeInLibrary(place calls.Place, s *Script) calls.Place {
+func (l *loader) restrictToLibrary(place calls.Place, s *Script) calls.Place {
 	if s.Code == nil {
 		return place
 	}

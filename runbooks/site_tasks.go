@@ -82,7 +82,7 @@ func (s taskSearch) findTasks() (all rights.Tasks) {
 		}
 		for _, name := range s.hostsOf(t) {
 			host, _ := s.d.Site.Host(name)
-			all = append(all, itemsOn(t, engine.Scope{Host: &host, Results: ids.resultsFor(t)})...)
+			all = append(all, taskPerItem(t, engine.Scope{Host: &host, Results: ids.resultsFor(t)})...)
 		}
 	}
 	return all

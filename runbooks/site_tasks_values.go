@@ -20,8 +20,8 @@ import (
 //
 // If the items or arguments cannot be evaluated, the task is Opaque: it may declare any object of its module.
 
-// itemsOn returns one entry for each for_each item of a task on one host, or a single entry without for_each.
-func itemsOn(t *engine.Task, host engine.Scope) (all rights.Tasks) {
+// taskPerItem returns one entry for each for_each item of a task on one host, or a single entry without for_each.
+func taskPerItem(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 	opaque := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
 	scopes := []engine.Scope{host}
 	if t.Items != nil {

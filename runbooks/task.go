@@ -193,7 +193,7 @@ func (bu *builder) taskHosts(t *engine.Task, content *hcl.BodyContent, p positio
 	switch {
 	case own:
 		return bu.hostsFunc(attr, p, t.Name)
-	case p.ownsRolling(), p.rolling != nil && bu.hosts == nil, p.inherited.replacesHosts:
+	case p.inOwnRollingBlock(), p.rolling != nil && bu.hosts == nil, p.inherited.replacesHosts:
 		return func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return nil, nil, nil }
 	case bu.hosts != nil:
 		return bu.runbookHosts(t.Name)

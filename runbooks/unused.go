@@ -2,10 +2,10 @@ package runbooks
 
 import "slices"
 
-// checkUnused validates the site's hooks, gates and defaults even if the current command does not use them. It builds
+// validateExtensions validates the site's hooks, gates and defaults even if the current command does not use them. It builds
 // the built-in runbooks that they extend, and keeps only the diagnostics. It does so for the first cluster, and for
 // each cluster that has its own defaults.
-func (l *loader) checkUnused() {
+func (l *loader) validateExtensions() {
 	names := slices.Clone(l.decls.defaults.order)
 	for _, b := range l.decls.hooks {
 		names = append(names, b.Labels[0])

@@ -114,7 +114,7 @@ func (s updateSearch) inRunbook(name string) bool {
 		return false
 	}
 	s.visited[b] = true
-	return s.inBody(b.Body) || slices.ContainsFunc(s.l.calledTasks(s.l.scriptOf(b)), s.inModuleOrRunbook)
+	return s.inBody(b.Body) || slices.ContainsFunc(s.l.calledTasks(s.l.cachedScriptFile(b)), s.inModuleOrRunbook)
 }
 
 func (s updateSearch) inModuleOrRunbook(name string) bool {
