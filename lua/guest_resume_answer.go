@@ -33,11 +33,13 @@ func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer 
 	for _, item := range unwrapStoredList(stored.Values) {
 		table, _ := item.(map[string]any)
 		if fields, isGuest := table["guest"].(map[string]any); isGuest {
-			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root)
+			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root) // edits stored in place
 		}
 	}
-	answer := s.answerFromStored(l, nil, stored.text())
-	// Unavailable keeps this answer out of the journal when the run stops. recordGuestsAtFailure already saves that state.
+	var noArguments []Value
+	answer := s.answerFromStored(l, noArguments, stored.text())
+	// Answers are also collected when a run stops, and replay journals all but the Unavailable ones. This one is not needed
+	// there, because recordGuestsAtFailure saves the same state.
 	answer.DoNotRecord = true
 	return answer
 }
@@ -72,7 +74,7 @@ func (c *guestChecks) updateFields(table map[string]any, selected map[string]Val
 		if !slices.Contains(selectingFields, key) || now[key] == nil || fmt.Sprint(before[key]) == fmt.Sprint(now[key]) {
 			continue
 		}
-		if list, isList := pairs[i].(map[string]any); isList {
+		if list, isList := pairs[i].(map[string]any); isList { // such as the tags: {"items": [...]}
 			list["items"] = now[key]
 		} else {
 			pairs[i] = now[key]

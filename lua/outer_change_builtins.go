@@ -17,6 +17,8 @@ import (
 //   - c.setField(tables, slot, values) stands for an assignment, and reports it if a table may be from outside the step.
 //     computedSlot is the field with an unknown key.
 //   - c.entries(tables) returns all their keys and values.
+//   - c.rawField(tables, name) returns the values of one field, and c.hold(slot, values) adds to what a slot may contain.
+//   - unknownOuter is a value from outside the step that cannot be inspected.
 //   - site is the call in the source, and goResult{site} stands for any new table that this call returns.
 
 // callBuiltin describes the Go functions that modify their arguments, or return existing tables.
@@ -39,7 +41,9 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 		for metatable := range others {
 			c.rejectMetamethods(metatable)
 		}
-		c.setField(c.rawField(others, "__newindex"), computedSlot, nil) // that table receives the assignments
+		// With __newindex = t, any later assignment may go to t, so t counts as modified from here on.
+		redirectedTo := c.rawField(others, "__newindex")
+		c.setField(redirectedTo, computedSlot, nil)
 		return first
 	case "getmetatable":
 		c.reportChange() // The result may be a shared metatable, or any value of its field __metatable.
@@ -59,7 +63,9 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 		return c.requiredValue(site)
 	case "parallel": // calls a function for each item, or the items themselves, and returns a new list of the results
 		list := referents{goResult{site}: true}
-		c.setField(list, computedSlot, c.callBack(unionOf(others, c.entries(first)), c.entries(first)))
+		functions := unionOf(others, c.entries(first))
+		results := c.callBack(functions, c.entries(first))
+		c.setField(list, computedSlot, results)
 		return list
 	}
 	if strings.HasPrefix(name, "list.") {
@@ -137,7 +143,9 @@ func iteratorsOf(tables referents) referents {
 // callProtected handles pcall(f, ...) and xpcall(f, handler, ...). Besides the results of f, they may return any value
 // that was passed to error, or what the handler makes of it.
 func (c *changeSearch) callProtected(site ast.Expr, name string, args referentList) referents {
-	if len(args.first) == 0 { // pcall may be calling itself, with an unknown number of arguments
+	// In pcall(...), no argument has a known position, so f may be pcall again and again. The search could not end, and assumes
+	// the worst.
+	if len(args.first) == 0 {
 		c.reportChange()
 		return nil
 	}

@@ -9,6 +9,10 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// A resume may skip a completed step(name, fn) only if fn modifies nothing outside itself. findOuterChange checks that in
+// fn's source. This file is its model of values and tables: after `local t = {list = outer}`, the slot "list" of t holds
+// outer, so `t.list[1] = 0` is reported as a change.
+
 // referents is the set of tables and functions that an expression may refer to, as findOuterChange sees it without running
 // the step. A lua.LValue or unknownOuter is from outside the step. The step's own values are represented by the code that
 // creates them: *ast.TableExpr, sourceFunction, goResult and tableIterator.
@@ -21,7 +25,8 @@ type (
 	goResult struct{ call ast.Expr }
 	// tableIterator is the result of pairs(table).
 	tableIterator struct{ table any }
-	// sourceFunction is a function's source. within is the existing closure that is, or creates, this function.
+	// sourceFunction is a function's source. within is the live closure that supplies its outer variables: the function itself
+	// if it exists already, or else the one whose code contains it.
 	sourceFunction struct {
 		definition *ast.FunctionExpr
 		within     *lua.LFunction
@@ -55,7 +60,7 @@ func (l referentList) from(i int) referentList {
 
 func (l referentList) all() referents { return unionOf(unionOf(l.first...), l.rest) }
 
-// valueSlot is a variable of a declaration, or a field of one of the step's own tables.
+// valueSlot is a variable or a table field. owner is the variable's declaration in the source, or the table.
 type valueSlot struct {
 	owner any
 	name  string
@@ -103,11 +108,11 @@ func (c *changeSearch) setField(tables referents, name string, values referents)
 
 // field returns what table[name] may be, including what the tables inherit through __index.
 func (c *changeSearch) field(tables referents, name string) referents {
-	tables = unionOf(tables)
+	tables = unionOf(tables) // a copy, to which the loop adds the __index tables until there are no more
 	values := c.addedStringFields(name)
 	for known := 0; known < len(tables); {
 		known = len(tables)
-		for table := range unionOf(tables) {
+		for table := range maps.Clone(tables) {
 			one := referents{table: true}
 			maps.Copy(values, c.rawField(one, name))
 			if t, isOuter := table.(*lua.LTable); isOuter && t.RawGetString(name) != lua.LNil {
@@ -131,6 +136,7 @@ func (c *changeSearch) addedStringFields(name string) referents {
 	return fields
 }
 
+// rawField returns what table[name] may be without __index: what it was before the step, and what the step may assign.
 func (c *changeSearch) rawField(tables referents, name string) referents {
 	values := referents{}
 	for table := range tables {
@@ -148,14 +154,17 @@ func (c *changeSearch) rawField(tables referents, name string) referents {
 		case keysSlot, metatableSlot:
 			maps.Copy(values, c.held[valueSlot{table, name}])
 		case computedSlot:
+			// t[k] may read any field.
 			maps.Copy(values, c.held[valueSlot{table, fieldsSlot}])
 		default:
+			// t.name may also have been assigned as t[k].
 			maps.Copy(values, unionOf(c.held[valueSlot{table, name}], c.held[valueSlot{table, computedSlot}]))
 		}
 	}
 	return values
 }
 
+// outerField reads a slot from a live table, which existed before the step.
 func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 	values := referents{}
 	switch name {
@@ -177,7 +186,8 @@ func (c *changeSearch) entries(tables referents) referents {
 	return unionOf(c.rawField(tables, keysSlot), c.rawField(tables, computedSlot))
 }
 
-// outerValue returns nothing for a value that cannot be modified, such as a string.
+// outerValue converts a live value to referents, of which an immutable value has none. Merely using a table may call its
+// metamethods, so they are checked here.
 func (c *changeSearch) outerValue(value lua.LValue) referents {
 	switch v := value.(type) {
 	case *lua.LTable:

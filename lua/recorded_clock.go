@@ -21,19 +21,25 @@ func timeNow(s *session, l *lua.LState, _ []Value) int {
 // readClock gives the script the time, in seconds since 1970. Every function that tells the time uses it.
 func (s *session) readClock(l *lua.LState) float64 {
 	if s.preview != nil {
-		s.preview.NoteRead()
+		s.preview.NoteRead() // the plan now depends on a value from outside the script
 	}
 	seconds := float64(s.environment().Now().UnixMilli()) / 1000
+	return s.trackClockReading(s.recordedTime(l, seconds)) // undo functions need the same times too
+}
+
+// recordedTime returns the time that an earlier execution got at the current line, or else actual.
+func (s *session) recordedTime(l *lua.LState, actual float64) float64 {
 	scope := s.scopeOf(l)
-	if scope == nil {
-		return s.trackClockReading(seconds)
+	if isRecording := scope != nil; !isRecording {
+		return actual
 	}
+	// A plan that has used an unknown value may take another path through the script than its run.
 	isIncompletePlan := s.preview != nil && len(s.preview.Gaps()) > 0
-	seconds, ok := scope.ReadClock(s.currentLineKey(l), seconds, isIncompletePlan)
-	if !ok { // the completed step did not read the clock here
+	seconds, ok := scope.ReadClock(s.currentLineKey(l), actual, isIncompletePlan)
+	if !ok { // a resume is replaying a completed step(name, fn), which originally read no clock here
 		s.raiseDiverged(l)
 	}
-	return s.trackClockReading(seconds)
+	return seconds
 }
 
 // currentLineKey identifies the current line by its text, so that edits of other lines do not change the key.

@@ -13,10 +13,11 @@ import (
 // This file turns the result of a script's call into a replay.Outcome, from which a resume can return the same result
 // without making the call again. The journal is copied to nodes, so results with secrets must stay out of it.
 
-// outcomeOf encodes the results or the error of a call for the record. It fills these fields with JSON:
-//   - Value, which a resume returns to the script, if there is no known secret in it.
-//   - Withheld otherwise. Only its checksum is stored, and only on the controller.
-//   - Comparable, whose checksum goes to the journal, if nothing in it even looks like a secret.
+// outcomeOf encodes the results or the error of a call as JSON. The fields that get it depend on what it contains:
+//
+//	a known secret           Withheld, of which only a checksum is stored, on the controller
+//	what looks like a secret Value, which a resume returns to the script
+//	neither                  Value and Comparable, whose checksum goes to the journal
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
 	// By default, the journal gets the results of changes but not of reads. Confidential and Harmless override that.
 	outcome := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
@@ -24,7 +25,7 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	var stored storedResults
 	if len(args) > 0 {
 		if g, isGuest := args[0].(guestObject); isGuest {
-			stored.Guest = g.Fields()
+			stored.Guest = g.Fields() // a method such as guest:migrate also updates its receiver
 		}
 	}
 	if failure != nil {
@@ -65,32 +66,41 @@ var harmlessCalls = []string{
 	"guest:can_snapshot",
 }
 
-// expectResult lets a command or a request record its result as soon as it has one. result makes the table of strings and
-// numbers that the script gets. It runs on another goroutine, so the interpreter is not involved.
-func expectResult(ctx context.Context, confidential bool, result func(any) Value) {
+// expectResult lets a command or a request record its result before its change is reported as done, so that a crash cannot
+// separate the two. toTable converts the raw output to the table that the script gets.
+func expectResult(ctx context.Context, confidential bool, toTable func(any) Value) {
 	call := replay.CallOf(ctx)
-	call.Expect(func(given any) replay.Outcome {
+	call.Expect(func(output any) replay.Outcome {
 		outcome := replay.Outcome{Confidential: confidential}
-		lastTableID, hasSecret := 0, false
-		var store func(v Value) any
-		store = func(v Value) any {
-			switch v := v.(type) {
-			case string:
-				hasSecret = hasSecret || call.IsSecret(v)
-				return storedString(v)
-			case map[string]Value:
-				lastTableID++
-				t := &storedTable{ID: lastTableID}
-				for _, name := range keysOf(v) {
-					t.Pairs = append(t.Pairs, name, store(v[name]))
-				}
-				return t
-			}
-			return v
-		}
-		if text := (storedResults{Values: []any{store(result(given))}}).text(); !hasSecret && !call.IsSecret(text) {
+		e := outputEncoder{isSecret: call.IsSecret}
+		text := storedResults{Values: []any{e.encode(toTable(output))}}.text()
+		if !e.hasSecret && !call.IsSecret(text) {
 			outcome.Value = text
 		}
 		return outcome
 	})
+}
+
+// outputEncoder writes the format of encoder from Go values. It runs on the command's goroutine, which must not use the
+// interpreter.
+type outputEncoder struct {
+	isSecret    func(string) bool
+	hasSecret   bool
+	lastTableID int
+}
+
+func (e *outputEncoder) encode(v Value) any {
+	switch v := v.(type) {
+	case string:
+		e.hasSecret = e.hasSecret || e.isSecret(v)
+		return storedString(v)
+	case map[string]Value:
+		e.lastTableID++
+		t := &storedTable{ID: e.lastTableID}
+		for _, name := range keysOf(v) {
+			t.Pairs = append(t.Pairs, name, e.encode(v[name]))
+		}
+		return t
+	}
+	return v
 }

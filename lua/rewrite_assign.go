@@ -14,6 +14,9 @@ import (
 // r.inRegister reports whether an expression is a local variable of the current function. In `t[n] = g()`, Lua reads
 // such a t or n late: after it has called g. The parameter f is the enclosing block, which sums up the memory cost of
 // its statements. Generated variables have names in parentheses, which no script can use.
+//
+// A new node takes its line number from an existing node, pos: declaration(pos, names, values...), variable(name, pos),
+// call(helper, pos, args...), doBlock(pos, statements...) and at(node, pos). single(e) is Lua's (e): exactly one value.
 
 // assign rewrites an assignment in the syntax tree, so that it is evaluated in Lua 5.1's order and new table fields
 // count against the memory limit. Where gopher-lua would miscompile the assignment, it uses temporary variables.
@@ -29,12 +32,13 @@ func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
 // canAssignDirectly reports whether a value can go to its target without a temporary.
 func (r *rewriter) canAssignDirectly(target, value ast.Expr) bool {
 	if field, ok := target.(*ast.AttrGetExpr); ok {
+		// The assignment becomes set(t, n, g()), which reads t and n early. That is wrong if g can change them.
 		readsLate := r.inRegister(field.Object) || r.inRegister(field.Key)
 		return !readsLate || (hasNoSideEffects(field.Key) && hasNoSideEffects(value))
 	}
 	switch value.(type) {
 	case *ast.LogicalOpExpr, *ast.FuncCallExpr, *ast.Comma3Expr:
-		// The compiler would compute these in the local's register, and harm it or its neighbours.
+		// The compiler would compute these in the local's register, and overwrite it or the next locals too early.
 		return !r.inRegister(target)
 	}
 	return true
@@ -42,8 +46,12 @@ func (r *rewriter) canAssignDirectly(target, value ast.Expr) bool {
 
 // hasNoSideEffects reports whether an expression is a constant or a name, so that evaluating it changes nothing.
 func hasNoSideEffects(e ast.Expr) bool {
+	return isConstant(e) || is[*ast.IdentExpr](e)
+}
+
+func isConstant(e ast.Expr) bool {
 	_, constant := constantTruth(e)
-	return constant || is[*ast.IdentExpr](e)
+	return constant
 }
 
 // assignInSteps evaluates tables, keys and values from left to right, and then assigns from right to left, as Lua does.
@@ -65,10 +73,9 @@ func (r *rewriter) assignInSteps(s *ast.AssignStmt) ast.Stmt {
 		switch target := target.(type) {
 		case *ast.AttrGetExpr:
 			for _, part := range []*ast.Expr{&target.Object, &target.Key} {
-				_, constant := constantTruth(*part)
 				if r.inRegister(*part) {
 					late = append(late, part)
-				} else if !constant {
+				} else if !isConstant(*part) {
 					moveToTemporary(part)
 				}
 			}

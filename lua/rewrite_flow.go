@@ -5,7 +5,7 @@ import "github.com/yuin/gopher-lua/ast"
 // The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count memory and to avoid
 // bugs of that compiler. This file handles loops and conditions. The parameter f is the enclosing block, which sums up
 // the memory cost of its statements. Generated variables have names in parentheses, which no script can use. There are
-// two bugs with jumps:
+// two bugs with jumps. rewrite.go inserts the statements that avoid them, and this file prepares labels and conditions:
 //
 // The compiler closes too few upvalues (locals that a closure has captured) on a break, and too many on a goto.
 // So the rewritten code closes them at the jump's target.
@@ -19,7 +19,8 @@ func (r *rewriter) loop(s ast.Stmt, f *frame) ast.Stmt {
 	defer func() { r.scope = outer }()
 	switch s := s.(type) {
 	case *ast.WhileStmt:
-		condition := frame{names: f.names}
+		// The condition's cost is counted apart: f pays for the first test, and the body for each further one.
+		condition := frame{names: f.names} // the set of identifiers in use stays shared
 		s.Condition = r.expr(s.Condition, &condition)
 		if !is[*ast.TrueExpr](s.Condition) { // `while true` compiles to no test
 			s.Condition = nonConstantCondition(s.Condition)
@@ -41,13 +42,14 @@ func (r *rewriter) loop(s ast.Stmt, f *frame) ast.Stmt {
 	return s
 }
 
-// bound rewrites the start, limit or step of a loop, which may be a string.
+// bound rewrites the start, limit or step of a loop. Lua accepts `for i = 1, "3"`, so a helper converts possible strings.
 func (r *rewriter) bound(e ast.Expr, f *frame) ast.Expr {
 	switch e.(type) {
 	case nil, *ast.NumberExpr, *ast.UnaryLenOpExpr, *ast.UnaryMinusOpExpr, *ast.ArithmeticOpExpr:
 		return r.expr(e, f)
 	}
-	return single(call(boundName, e, single(r.expr(e, f))))
+	position, value := e, single(r.expr(e, f)) // single keeps only the first result of a call
+	return single(call(boundName, position, value))
 }
 
 // hoistIterator moves the expressions of `for … in EXPRESSIONS` into three locals before the loop. In the loop's head,
@@ -92,7 +94,7 @@ func foldLogical(e *ast.LogicalOpExpr) ast.Expr {
 	switch {
 	case !constant:
 		return e
-	case truth == (e.Operator == "or"):
+	case truth && e.Operator == "or", !truth && e.Operator == "and": // Lua skips the right side
 		return e.Lhs
 	}
 	return single(e.Rhs)

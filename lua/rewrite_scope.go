@@ -48,8 +48,11 @@ func (r *rewriter) local(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 	return []ast.Stmt{s}
 }
 
-// singleLocal rewrites `local f = value`. In Lua, the new f is not visible inside the value, but gopher-lua makes it
-// visible if the value is a function.
+// singleLocal rewrites `local g = value`. In Lua, a g inside the value means an outer g, but gopher-lua takes the new one if
+// the value is a function. The rewrite hides the new g, yet lets the function call itself if no outer g exists:
+//
+//	local g = function() … end, nil                            -- if it does not call g
+//	local SELF = function() (g or SELF)() end; local g = SELF  -- if it does; SELF is selfName("g")
 func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 	itself := selfName(s.Names[0])
 	outer := r.scope
@@ -58,10 +61,10 @@ func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 	}
 	r.exprs(s.Exprs, f)
 	r.scope = outer
-	if !is[*ast.FunctionExpr](s.Exprs[0]) {
+	if !is[*ast.FunctionExpr](s.Exprs[0]) { // r.exprs may have replaced the value
 		return []ast.Stmt{s}
 	}
-	if f.names[itself] { // the function calls itself through the generated name; see callee
+	if callsItself := f.names[itself]; callsItself { // f.names has the identifiers that the block uses
 		return []ast.Stmt{declaration(s, []string{itself}, s.Exprs...), declaration(s, s.Names, variable(itself, s))}
 	}
 	// With a second value, the compiler no longer treats the statement as `local function`.
@@ -72,8 +75,8 @@ func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
 // selfName is the generated variable through which the function in `local name = function…` can call itself.
 func selfName(name string) string { return "(function " + name + ")" }
 
-// callee rewrites the name in a call so that `local f = function() f() end` calls itself if no other f exists. Standard
-// Lua would fail, but existing sites rely on this behavior.
+// callee rewrites the g in `local g = function() g() end` to `(g or SELF)`. Without an outer g, standard Lua would fail, but
+// existing sites rely on the recursion.
 func (r *rewriter) callee(e ast.Expr) ast.Expr {
 	name, ok := e.(*ast.IdentExpr)
 	if !ok || slices.Contains(r.locals, name.Value) || !slices.Contains(r.locals, selfName(name.Value)) {

@@ -19,7 +19,8 @@ type stepResults struct {
 	plain Value
 	exact string
 	// findGuest finds the script's own table for a stored guest, or nil. Guests are not copied, so that they work as keys.
-	findGuest func(id int, fields any) *lua.LTable
+	// A run finds the table by its number in the encoding, and a resume by the guest's stored fields.
+	findGuest func(tableID int, fields any) *lua.LTable
 }
 
 // encodeStepResults encodes the results of a step. scope is the step's part of the call record, or nil if calls are not
@@ -49,7 +50,7 @@ func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.L
 		return "", nil, err
 	}
 	if len(values) == 1 && isPlainJSON(values[0]) {
-		if plain, err = s.exactValue(results[0]); err == nil && writable(plain) == nil {
+		if plain, err = s.plainForm(results[0]); err == nil {
 			return "", plain, nil
 		}
 	}
@@ -62,13 +63,21 @@ func (s *session) encodeResults(e *encoder, scope *replay.Scope, results []lua.L
 	if e.hasSharedTable && scope != nil { // plain JSON would repeat such a table, perhaps without an end
 		return exact, nil, nil
 	}
-	if plain, err = s.exactValue(results[0]); err == nil {
-		err = writable(plain)
-	}
+	plain, err = s.plainForm(results[0])
 	if err != nil && scope != nil { // the exact form suffices, unless the script has exceeded a limit
-		return exact, nil, s.meter.over
+		limitErr := s.meter.over
+		return exact, nil, limitErr
 	}
 	return exact, plain, err
+}
+
+// plainForm converts a result for ordinary JSON. It fails for functions, secrets and oversized values.
+func (s *session) plainForm(result lua.LValue) (Value, error) {
+	v, err := s.exactValue(result)
+	if err != nil {
+		return v, err
+	}
+	return v, writable(v)
 }
 
 // restoreResults decodes the results of the named step into new Lua values.
@@ -89,6 +98,8 @@ func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults
 		if object["guest"] == nil {
 			return nil, false, nil
 		}
+		// d.tables resolves later references to this table number. The stored fields go into a copy, so that the script's own table
+		// is not overwritten.
 		copied := d.table(id)
 		d.tables[id] = cmp.Or(encoded.findGuest(int(id), object["guest"]), copied)
 		_, err := d.decodeTable(copied, object, old) // other results may refer to the tables in it

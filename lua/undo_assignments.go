@@ -17,13 +17,16 @@ import (
 // A slot is either tracked, so that assignments are copied to it (it is then "updated"), or frozen.
 //
 //  1. A slot that is new, or was empty at the registration, is tracked. All others are frozen.
-//  2. A script that overwrites a frozen slot seems to reuse its variables. Tracked slots then keep needed values too.
-//  3. The emptying of a slot is not copied before a mere read: the script may be preparing its next registration.
-//  4. An empty value that was set on purpose, such as was_enabled = false, is frozen at the first change to a host.
+//  2. A script that overwrites a frozen slot seems to reuse its variables, as in `id, old = 101, 7` for the next guest.
+//     The tracked slot old then also keeps its value, if the undo may need it.
+//  3. `stopped = {}` is not copied before a call that only reads a host: it may prepare the next registration.
+//  4. A local that was set between undo.define and undo.call is frozen at the first change to a host, even if it is
+//     empty. An example is was_enabled = false.
 //  5. If the function is registered again, the older ("superseded") undo tracks only slots that still await a value.
 
 // applyAssignments applies rules 1 to 3 to each slot that the script has changed, and updates the record. It returns the
 // changed slots that keep their old value.
+// It runs before each call that leaves the script, and at the script's end.
 func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
 	c.l = l
 	c.addNewFields()
@@ -55,6 +58,7 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 // mayNeedOldValue reports whether overwriting a slot could lose something that the undo needs.
 func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
 	isNewField := !entry.isVariable && isEmpty(entry.value) // such as stopped[id] = true, which overwrites nothing
+	// Before any change or update, the slot still has its empty initial value, and there is nothing to restore.
 	return !isNewField && (c.changeMade || entry.updated)
 }
 

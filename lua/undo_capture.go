@@ -14,6 +14,9 @@ import (
 // a closure). Functions and secrets are not recorded. They are recreated by running the script's preamble (the code
 // before the first call that may access a host or a server) again.
 //
+//	undo.define("start", function() guest:start() end)  -- names the function, in the preamble
+//	undo.call("start")                                  -- registers it, and records the variable guest
+//
 // This file has the data structures. undo_encode.go fills them, and undo_tracking.go updates them after the
 // registration.
 
@@ -40,7 +43,7 @@ type undoRecord struct {
 	Globals  []any `json:"globals,omitempty"`
 	// Modules alternates the names and values of the loaded modules, if the function uses require.
 	Modules []any `json:"modules,omitempty"`
-	// Private names the file on the controller for each {"private": INDEX}.
+	// A string that may be secret is encoded as {"private": INDEX}. Private names its file on the controller, by INDEX.
 	Private map[int]string `json:"private,omitempty"`
 	// Lookups are the results of var and hosts by their arguments, and the fields of hosts.
 	Lookups map[string]any `json:"lookups,omitempty"`
@@ -70,7 +73,7 @@ type undoCapture struct {
 	name    string // the name given to undo.define
 	trackingState
 
-	// preamble has the functions, secrets and texts by their paths, as they were at the end of the preamble.
+	// preamble has the functions, secrets and strings that existed when the preamble ended, by paths such as "config.token".
 	preamble map[string]lua.LValue
 	// scanOnly says that the capture only serves to fill preamble and slots.
 	scanOnly bool
@@ -86,8 +89,7 @@ type reachedValues struct {
 	usedSlots   []*slot
 	usedTables  []*capturedTable
 	usesRequire bool
-	// postponed encodes the values that were set after the registration. They come last, so that a table which they
-	// share with another variable is stored where the preamble has its functions and secrets.
+	// postponed encodes the values that were assigned after the registration: see step 4 in undo_encode.go.
 	postponed []func() error
 }
 
@@ -119,9 +121,9 @@ type slot struct {
 // capturedTable is a table that the undo function can reach, with a slot for each field.
 type capturedTable struct {
 	table *lua.LTable
-	// shell stands for the table in the encoder. It has no fields.
+	// shell is an empty table from which the encoder takes the identity and the metatable. The contents come from fields.
 	shell  *lua.LTable
-	guest  map[string]Value
+	guest  map[string]Value // the guest that the table represents, or nil
 	fields []*slot
 }
 
@@ -150,12 +152,13 @@ func (s *session) globalKey(name string) slotKey {
 }
 
 // slotAt returns the slot for a key, and creates it with the current value if necessary. A new slot is tracked if it is
-// empty, or if it appears after the registration, when the undo has an ID.
+// empty, because the script has yet to fill it, or if it appears after the registration.
 func (c *undoCapture) slotAt(key slotKey) *slot {
 	if c.slots[key] == nil {
+		afterRegistration := c.id != ""
 		c.slots[key] = &slot{
 			slotKey: key, value: key.read(), isVariable: key.upvalue != nil || key.table == c.s.state.G.Global,
-			tracked: c.id != "" || isEmpty(key.read()),
+			tracked: afterRegistration || isEmpty(key.read()),
 		}
 	}
 	return c.slots[key]
@@ -178,7 +181,7 @@ func (c *undoCapture) captureTable(t *lua.LTable) *capturedTable {
 	return captured
 }
 
-// variablesText identifies the recorded variables; "" if the function uses none.
+// variablesText is the variables' share of the undo's ID. It is "" if the function uses none.
 func (c *undoCapture) variablesText() string {
 	if len(c.usedSlots) == 0 {
 		return ""

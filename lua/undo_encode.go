@@ -14,18 +14,22 @@ import (
 //  1. its upvalues, which are the outer local variables that it uses;
 //  2. the globals that it reads;
 //  3. the loaded modules, if it uses require;
-//  4. the values that were assigned after the registration. They come last, so that a table which they share with an
-//     older variable is stored under that variable, where the other process finds the table's functions and secrets.
+//  4. the values that were assigned after the registration.
+//
+// Step 4 is last because of assignments such as `current = config`. A table is stored under the first name that reaches it.
+// Secrets are not stored: the other process reruns the script's first lines, which set config.token but not current.token.
+// So the table must be stored under config.
 //
 // A slot is one variable or table field, with the value that the undo gets. A path names it, such as "config.token".
 // Each value goes to c.encoder, whose hook encodeSpecial calls encodeTable and encodeFunction for nested values.
 
 // encodeVariables writes the values of the slots to the record. It adds a slot for each variable and field that has none.
+// It is called again after assignments, so it first resets the record and reachedValues (c.functions, c.globals, c.postponed).
 func (c *undoCapture) encodeVariables() (err error) {
 	c.reachedValues = reachedValues{functions: map[*lua.LFunction]bool{}}
 	c.encoder = &encoder{s: c.s, encodeHook: c.encodeSpecial}
 	c.record.Globals, c.record.Modules = nil, nil
-	c.record.Private = map[int]string{}
+	c.record.Private = map[int]string{}           // the files of strings that may be secret
 	if f := c.s.undos.defined[c.name].f; !f.IsG { // IsG marks a function written in Go, which has no variables to record
 		c.record.Function, err = c.encodeFunction("", f)
 	}
@@ -97,13 +101,14 @@ func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error)
 func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
 	// The shell is an empty stand-in, for which the encoder assigns an ID, or returns a reference if it has seen it
 	// before. The fields come from the slots, because the script may have changed the real table since.
-	shell, err := c.encoder.encodeTable(path, t.shell)
-	stored, isFirst := shell.(*storedTable)
+	encoded, err := c.encoder.encodeTable(path, t.shell)
+	stored, isFirst := encoded.(*storedTable)
 	if err != nil || !isFirst {
-		return shell, err
+		return encoded, err
 	}
 	c.usedTables = append(c.usedTables, t)
-	stored.List, stored.Guest = c.s.emptyLists[t.table], t.guest
+	stored.List = c.s.emptyLists[t.table] // distinguishes [] from {}
+	stored.Guest = t.guest
 	c.encoder.depth++
 	defer func() { c.encoder.depth-- }()
 	for _, field := range t.fields {

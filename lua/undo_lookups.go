@@ -44,7 +44,11 @@ func (s *session) addLiteralLookups() {
 			continue
 		}
 		f := &s.call.API.Funcs[i]
-		if arg, err := f.Params[0].convert(append(use.Args, nil)[0]); err == nil {
+		var firstArg Value // nil for hosts()
+		if len(use.Args) > 0 {
+			firstArg = use.Args[0]
+		}
+		if arg, err := f.Params[0].convert(firstArg); err == nil {
 			s.noteLookup(f, []Value{arg})
 		}
 	}
@@ -89,6 +93,7 @@ func (c *undoCapture) namesField(name string) bool {
 	return false
 }
 
+// addLookup converts one result to Lua and records it. A marker replaces each secret in it.
 func (c *undoCapture) addLookup(key, name string, result Value) {
 	value, err := c.s.lua(c.l, result)
 	if err != nil {
@@ -97,7 +102,8 @@ func (c *undoCapture) addLookup(key, name string, result Value) {
 	e := &encoder{s: c.s, encodeHook: func(path string, v lua.LValue) (any, bool, error) {
 		text, isText := v.(lua.LString)
 		hidden := isText && (c.s.isSecretText(string(text)) || looksSecret(path, string(text)))
-		return fromPreamble, hidden || isSecret(v), nil
+		marker, useMarker := fromPreamble, hidden || isSecret(v)
+		return marker, useMarker, nil
 	}}
 	if stored, err := e.encode(name, value); err == nil {
 		c.record.Lookups[key] = stored
@@ -106,14 +112,14 @@ func (c *undoCapture) addLookup(key, name string, result Value) {
 
 // replayField gives an undo the value that the field of an object had in its run.
 func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LValue) lua.LValue {
-	if s.undos.invocation == nil {
+	if !s.undos.isRunningUndo() {
 		return now
 	}
 	stored, known := s.undos.invocation.record.Lookups[lookupKey(name, []Value{o})]
 	if !known {
 		return now
 	}
-	value, err := s.newRestorer(l).decode(stored, now)
+	value, err := s.newRestorer(l).decode(stored, now) // the current value supplies the secrets
 	s.must(l, err)
 	return value
 }
@@ -130,7 +136,7 @@ func (s *session) replayLookup(l *lua.LState, f *Func, args []Value) bool {
 		now, err = s.lua(l, values[0])
 		s.must(l, err)
 	}
-	value, err := s.newRestorer(l).decode(stored, now)
+	value, err := s.newRestorer(l).decode(stored, now) // the current value supplies the secrets
 	if err != nil {
 		s.raise(l, f.Name, err)
 	}

@@ -29,21 +29,23 @@ func (c *undoCapture) encodeModule(name string) error {
 // noteModule is called after require has loaded a module. While an undo runs, it restores the module's state. Otherwise
 // it marks the module's functions as values that need no recording, because an undo can load the module again.
 func (s *session) noteModule(l *lua.LState, name string) error {
-	if invocation := s.undos.invocation; invocation != nil && invocation.restorer != nil {
+	// Until the undo's variables are restored, there is no restorer. restoreModules catches up on the modules loaded by then.
+	if s.undos.isRunningUndo() && s.undos.invocation.restorer != nil {
 		return s.restoreModule(name)
 	}
 	s.undos.modules = append(s.undos.modules, name)
-	for function, preamble := range s.undos.recreatable {
-		for path, v := range s.scanUndoVariables(l, function).preamble {
+	for function, recreatable := range s.undos.recreatable {
+		reachableNow := s.scanUndoVariables(l, function).preamble
+		for path, v := range reachableNow {
 			if strings.HasPrefix(path, modulePath(name)) {
-				preamble[path] = v
+				recreatable[path] = v
 			}
 		}
 	}
 	return nil
 }
 
-// restoreModules also decodes the modules that are not loaded yet, since variables may share their tables.
+// restoreModules restores all recorded modules, and keeps d for those that the undo function loads later.
 func (s *session) restoreModules(d *decoder) error {
 	invocation := s.undos.invocation
 	invocation.restorer = d
@@ -56,6 +58,8 @@ func (s *session) restoreModules(d *decoder) error {
 	return nil
 }
 
+// restoreModule combines a module's recorded data with the functions and secrets of the loaded module. A module that is not
+// loaded yet is decoded too, because the decoder remembers its tables, which variables may share.
 func (s *session) restoreModule(name string) error {
 	invocation := s.undos.invocation
 	old, isLoaded := s.loaded[name]

@@ -21,8 +21,10 @@ import (
 //	undo.drop(id)                                  -- cancels a registration
 //
 // A registration is written to the journal. A function may run later in another process, so its variables are written
-// too. The types of args are already checked against undo.go. s.raise raises a Lua error and does not return, and
-// s.outside lets other Lua threads run during a wait.
+// too, and later assignments such as stopped[id] = true update them there. That process finds the function by running the
+// script's preamble: the code before the first access to a host or a server.
+//
+// The types of args are already checked. s.raise does not return, and s.outside lets other Lua threads run during a wait.
 
 // defineUndo implements undo.define(name, fn).
 func defineUndo(s *session, l *lua.LState, args []Value) int {
@@ -30,7 +32,7 @@ func defineUndo(s *session, l *lua.LState, args []Value) int {
 	switch {
 	case s.undos.fromPrompt:
 		l.RaiseError("undo.define: a function entered at the prompt cannot be reloaded later: use undo.run")
-	case s.undos.preambleEndedBy != "": // the name of the first call that has accessed a host or a server
+	case !s.undos.isInPreamble():
 		l.RaiseError("undo.define: move this call above the first call of %s, because an undo runs the script only up to that point",
 			s.undos.preambleEndedBy)
 	case name == "":
@@ -123,8 +125,8 @@ func (s *session) addUndo(l *lua.LState, u Undo, name string, args []Value) (id 
 	return u.ID, nil
 }
 
-// undoID hashes an identity, so that equal registrations get the same ID. If assignments have updated the undo with
-// that ID, it is no longer equal, and the hash is hashed again.
+// undoID hashes an identity, so that a repeated registration replaces the earlier one. An undo that assignments have updated
+// must not be replaced, so its ID is skipped by hashing again.
 func (s *session) undoID(identity string) string {
 	for {
 		identity = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
@@ -149,7 +151,7 @@ func (s *session) registerUndo(l *lua.LState, u Undo, name string, args []Value)
 			if err := scope.NoteUndo(ctx, u.ID); err != nil {
 				return nil, err
 			}
-			ctx = scope.NewUnrecordedCall(texts).In(ctx) // identifies the call for the approval
+			ctx = scope.NewUnrecordedCall(texts).In(ctx) // a registration is never replayed, but the approval needs its digest
 		}
 		return nil, s.environment().Undos.Register(within(ctx, step), u)
 	})

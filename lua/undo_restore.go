@@ -40,6 +40,13 @@ func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoR
 }
 
 // newRestorer makes a decoder that takes code and secrets from the preamble that has just run.
+// old is the value that the preamble has put in the same place. The hook handles three stored forms:
+//
+//	{"private": INDEX}   a possible secret, which is kept in a file on the controller
+//	{"upvalues": [...]}  a function: old, with these upvalues
+//	{"preamble": true}   old itself
+//
+// classifyRestoredText notes strings that differ from old, since a node could have forged them.
 func (s *session) newRestorer(l *lua.LState) *decoder {
 	d := &decoder{s: s, l: l, compare: s.undos.invocation.classifyRestoredText}
 	d.decodeHook = func(stored map[string]any, old lua.LValue) (lua.LValue, bool, error) {
@@ -49,12 +56,15 @@ func (s *session) newRestorer(l *lua.LState) *decoder {
 		}
 		upvalues, isFunction := stored["upvalues"].([]any)
 		if !isFunction && stored["preamble"] == nil {
-			return nil, false, nil
+			return nil, false, nil // ordinary data
 		}
-		if f, isStillFunction := old.(*lua.LFunction); isFunction && isStillFunction && !f.IsG {
+		if !isFunction {
+			return old, true, nil
+		}
+		if f, isStillFunction := old.(*lua.LFunction); isStillFunction && !f.IsG {
 			return f, true, restoreUpvalues(d, f, upvalues)
 		}
-		// old is nil if an edit has removed the value from the script. That fails only if the value is still used.
+		// An edit has removed the function from the script. That fails only if it is still used.
 		// Any upvalues are decoded and discarded, because other variables may refer to the tables in them.
 		withoutUpvalues := &lua.LFunction{Proto: &lua.FunctionProto{}}
 		return old, true, restoreUpvalues(d, withoutUpvalues, upvalues)
@@ -74,7 +84,7 @@ func restoreUpvalues(d *decoder, f *lua.LFunction, stored []any) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if index >= 0 && !slices.Contains(hiddenNames, name) {
+		if index >= 0 && !slices.Contains(hiddenNames, name) { // those are helpers that pxrun has inserted
 			f.Upvalues[index].SetValue(value)
 			d.s.undos.invocation.restored[slotKey{upvalue: f.Upvalues[index]}] = true
 		}
@@ -85,7 +95,7 @@ func restoreUpvalues(d *decoder, f *lua.LFunction, stored []any) error {
 // refuseUnrecorded fails if an edit has given the function a variable whose value in the run is not known.
 func (s *session) refuseUnrecorded(l *lua.LState) error {
 	invocation := s.undos.invocation
-	if invocation.inputs.Record == "" {
+	if hasRecord := invocation.inputs.Record != ""; !hasRecord {
 		return nil
 	}
 	for _, place := range s.scanUndoVariables(l, invocation.function).usedSlots {

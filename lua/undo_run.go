@@ -22,14 +22,17 @@ import (
 // Undo calls a function that the script has given to undo.define. For that it runs the script's preamble: all that
 // comes before the first call that may reach a host or a server.
 //
-// The values may come from a node, and must not be able to redirect an HTTP request. If there are any values, the
-// function can only contact servers that appear in the script's files or in one of the strings in named.
-func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, named []string) error {
+// After undo.call("start", {node = "pve1"}), function is "start", and values is the table, which becomes its argument. The
+// outer variables that the function uses come from the record in ctx.
+//
+// The values may come from a node, and must not be able to redirect an HTTP request. If there are any, the function can only
+// contact servers that appear in the script's files or in siteTexts, which are trusted strings of the site.
+func (s *Script) Undo(ctx context.Context, call Call, function string, values map[string]Value, siteTexts []string) error {
 	if err := checkUndoValues(values); err != nil {
 		return fmt.Errorf("cannot use the recorded values of %q: %w", function, err)
 	}
 	invocation := &undoInvocation{
-		function: function, values: values, trustedTexts: slices.Clone(named),
+		function: function, values: values, trustedTexts: slices.Clone(siteTexts),
 		hasUntrustedWords: len(values) > 0, inputs: undo.InputsOf(ctx),
 	}
 	if invocation.inputs.Record != "" {
@@ -56,11 +59,12 @@ func (s *Script) runUndoSession(ctx context.Context, call Call, invocation *undo
 	run.undos.invocation = invocation
 	run.turn.Lock() // only the holder of this lock may execute Lua
 	defer run.turn.Unlock()
-	_, err := run.run(func(run *session) error {
-		// The script has reached its last line without accessing a host or a server, so all of it was preamble.
-		run.endPreamble(run.state, invocation.function)
+	// If the script reaches its last line without accessing a host or a server, all of it was preamble.
+	afterLastLine := func(ended *session) error {
+		ended.endPreamble(ended.state, invocation.function)
 		return nil
-	})
+	}
+	_, err := run.run(afterLastLine)
 	if invocation.called {
 		// The function's own result replaces errUndone. It does not count as a failure if the function only lacked
 		// the response to an HTTP request that was skipped on purpose.
@@ -79,7 +83,7 @@ type undoState struct {
 	// invocation is set only in a session that Script.Undo has started to run an undo function.
 	invocation *undoInvocation
 
-	// recreatable has what cannot be recorded of each function's variables, as it was when the preamble ended.
+	// recreatable has the values that the preamble creates, such as functions and secrets, by undo function and variable path.
 	recreatable map[string]map[string]lua.LValue
 	// slotsAtDefinition has each function's variables as they were at undo.define.
 	slotsAtDefinition map[string]map[slotKey]*slot
@@ -96,6 +100,10 @@ type undoState struct {
 	lastReading   float64
 }
 
+func (u *undoState) isRunningUndo() bool { return u.invocation != nil }
+
+func (u *undoState) isInPreamble() bool { return u.preambleEndedBy == "" }
+
 // undoInvocation is the execution of one recorded undo.call.
 type undoInvocation struct {
 	function     string
@@ -104,7 +112,7 @@ type undoInvocation struct {
 	inputs       undo.Inputs // the stored record, and how far it can be trusted
 	record       undoRecord  // inputs.Record, decoded
 	// hasUntrustedWords means that the function gets single words (see plainWord) from a record that a node could have forged.
-	// hasUntrustedText means that it gets arbitrary strings from such a record.
+	// hasUntrustedText means that it gets arbitrary strings from such a record. checkAccess restricts its calls accordingly.
 	hasUntrustedWords, hasUntrustedText bool
 	// clockResumedAt is the real time at which the script's clock continued from record.Now; 0 until then.
 	clockResumedAt float64
@@ -131,13 +139,12 @@ func isAllowedInPreamble(f *Func, name string) bool {
 
 // beforeCall precedes each function of the API, both in an ordinary run and in a session of Script.Undo.
 func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) {
-	preambleIsRunning := s.undos.preambleEndedBy == ""
-	if preambleIsRunning && !isAllowedInPreamble(f, name) {
+	if s.undos.isInPreamble() && !isAllowedInPreamble(f, name) {
 		s.endPreamble(l, name)
 		s.must(l, s.meter.over) // does not return if endPreamble has ended the script
 	}
 	var err error
-	if runsUndo := s.undos.invocation != nil; runsUndo {
+	if s.undos.isRunningUndo() {
 		err = s.undos.invocation.checkAccess(name, args)
 	} else {
 		err = s.collectUndoInputs(l, f, name, args)
@@ -164,7 +171,7 @@ func (s *session) collectUndoInputs(l *lua.LState, f *Func, name string, args []
 // script.
 func (s *session) endPreamble(l *lua.LState, callName string) {
 	s.undos.preambleEndedBy = callName
-	if s.undos.invocation == nil && len(s.undos.defined) > 0 {
+	if !s.undos.isRunningUndo() && len(s.undos.defined) > 0 {
 		s.notePreamble(l)
 	}
 	if invocation := s.undos.invocation; invocation != nil && !invocation.called {
@@ -205,7 +212,7 @@ func (s *session) undoErrorOf(err error) error {
 	case verdict == nil:
 		return s.failure(s.script.Name, err)
 	case verdict.Outcome != Pass:
-		return &Error{File: s.script.Name, Message: verdict.Reading}
+		return &Error{File: s.script.Name, Message: verdict.Reading} // the text given to fail()
 	}
 	return nil
 }

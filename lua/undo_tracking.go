@@ -15,7 +15,8 @@ import (
 //
 //	script's variables --applyAssignments--> slots --refreshRecord--> record --saveUndoRecords--> journal
 //
-// A slot is the undo's copy of one variable or table field. undo_assignments.go decides which assignments are copied.
+// A slot is the undo's copy of one variable or table field. applyAssignments (undo_assignments.go) decides which assignments
+// are copied and which are "ignored", and then calls refreshRecord.
 
 // undoRecorder has the additional methods of pxrun's own implementation of Undos.
 type undoRecorder = undo.Recorder
@@ -28,9 +29,9 @@ type trackingState struct {
 	registered bool
 	// changeMade says that the script has made a change since the registration.
 	changeMade bool
-	// superseded says that the function was registered again.
+	// superseded says that the function was registered again, as by undo.call("start", {id = id}) in a loop.
 	superseded bool
-	// final says that it was registered again with the same values, after a change. The record is then final.
+	// final says that this happened after a change, and with the same id. No assignment reaches the record any more.
 	final bool
 	// outdated says that the slots differ from the record, and unsaved that the record differs from the journal.
 	outdated, unsaved bool
@@ -38,8 +39,8 @@ type trackingState struct {
 	recordedLookups int
 }
 
-// startTracking begins to track the variables of a new registration. Assignments that prepared this registration are
-// not copied to earlier registrations of the same function.
+// startTracking begins to track the variables of a new registration. In `id = 101; undo.call("start")`, the assignment is
+// for this registration, so it is not copied to earlier ones of the same function.
 func (s *session) startTracking(c *undoCapture) {
 	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(old *undoCapture) bool { return old.id == c.id })
 	for _, old := range s.undos.tracked {
@@ -56,6 +57,7 @@ func (s *session) startTracking(c *undoCapture) {
 // noteAssignments updates all tracked undos before each call that accesses the outside world. It also runs before
 // replayed calls, so that a resume produces the same records. beforeChange is false before a read-only call.
 func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
+	beforeRead := !beforeChange
 	recorder, ok := s.environment().Undos.(undoRecorder)
 	if !ok {
 		return nil
@@ -64,11 +66,11 @@ func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
 		if c.final || !c.registered {
 			continue
 		}
-		ignored, err := c.applyAssignments(l, !beforeChange)
+		ignored, err := c.applyAssignments(l, beforeRead)
 		if err != nil {
 			return err
 		}
-		if !beforeChange { // ignored assignments matter only once something must be reverted
+		if beforeRead { // ignored assignments matter only once something must be reverted
 			continue
 		}
 		if err := c.refuseAmbiguity(ignored); err != nil {
@@ -115,7 +117,7 @@ func (s *session) finishTracking(failed bool) {
 	// error that ended the script is set aside, and the next check of the limits is postponed.
 	endingErr := s.meter.over
 	s.meter.over = nil
-	s.meter.next = s.meter.steps + maxUndoRecord
+	s.meter.next = s.meter.steps + maxUndoRecord // the step count at which the limits are checked next
 	defer func() { s.meter.over = endingErr }()
 	const beforeRead = false
 	for _, c := range s.undos.tracked {
@@ -135,7 +137,7 @@ func (s *session) finishTracking(failed bool) {
 
 // refreshRecord encodes the variables and the lookups again if they have changed.
 func (c *undoCapture) refreshRecord() error {
-	if c.outdated || c.hasUnrecordedModule() {
+	if c.outdated || c.hasUnrecordedModule() { // require may have loaded another file since
 		c.outdated = true
 		if err := c.encodeVariables(); err != nil {
 			return err
@@ -149,8 +151,8 @@ func (c *undoCapture) refreshRecord() error {
 	return nil
 }
 
-// refuseAmbiguity fails if an ignored assignment may be meant for the undo. It is clearly not if the slot is frozen (not
-// tracked), and the change that the undo reverts has already been made.
+// refuseAmbiguity fails if an ignored assignment may be meant for the undo. After `limit = 5; undo.call("restore")`, `limit
+// = 9` is ambiguous before the first change to a host. After that change, 5 is clearly the value to restore.
 func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
 	if c.superseded { // the new values belong to the newer registration
 		return nil

@@ -22,19 +22,20 @@ var providedTo = map[string]string{
 	"arg":      " Use args for the script's arguments, and three dots (...) for a function's arguments.",
 }
 
-// UnsetGlobals warns of each global that the script, or a file that it requires, reads and none of them sets. Api and given are the
-// globals that a run provides. Nothing is executed.
+// UnsetGlobals warns of globals that are read but never assigned, in the script and the files that it requires. The globals
+// of api and those named in given count as assigned. Nothing is executed.
 func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
 	// A session that runs nothing supplies the names of the built-in globals.
 	empty := newSession(context.Background(), s, Call{API: api, Limits: DefaultLimits()})
 	defer empty.meter.cancel(context.Canceled)
+	// A built-in global whose name the script uses for its own variable starts as nil (see commonNames).
 	known := slices.DeleteFunc(empty.globalNames(), func(name string) bool { return slices.Contains(s.assigns, name) })
 	known = append(known, given...)
 	files, incomplete := s.withRequired()
-	var literals []string
+	var literals []string // strings in the source, which may name a global through _G[name]
 	for _, f := range files {
 		known, literals = append(known, f.globals.defined...), append(literals, f.globals.literals...)
-		incomplete = incomplete || f.globals.dynamic
+		incomplete = incomplete || f.globals.dynamic // the file computes names
 	}
 	slices.Sort(known)
 	known = slices.Compact(known)
@@ -68,7 +69,8 @@ func (s *Script) unsetGlobalHint(name, similar string) string {
 	if similar == "" && slices.Contains(s.globals.updated, name) {
 		similar = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", name)
 	}
-	return cmp.Or(elsewhere[name], providedTo[name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", name))
+	libraryReplacement := elsewhere[name] // for standard Lua libraries that scripts do not have
+	return cmp.Or(libraryReplacement, providedTo[name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", name))
 }
 
 // maxUnsetGlobals is how many globals are reported for one script.
@@ -111,6 +113,7 @@ func (r *Runtime) required(name string) *Script {
 func (s *Script) wordAt(line int, name string) diag.Range {
 	at := diag.Line(s.Name, s.text, line)
 	written := s.text[at.Start.Byte:at.End.Byte]
+	// The pattern skips t.name, t:name and "name", but accepts the concatenation x..name.
 	if m := regexp.MustCompile(`(?:^|\.\.|[^\w.:"'])(` + regexp.QuoteMeta(name) + `)\b`).FindSubmatchIndex(written); m != nil {
 		at.Start.Column, at.Start.Byte = at.Start.Column+utf8.RuneCount(written[:m[2]]), at.Start.Byte+m[2]
 		at.End.Column, at.End.Byte = at.Start.Column+len(name), at.Start.Byte+len(name)

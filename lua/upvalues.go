@@ -8,9 +8,13 @@ import (
 
 // catch is l.PCall for a caller whose script goes on after an error.
 //
-// On an error the interpreter closes all open upvalues of the thread, also those of functions that go on running. Such a
-// function and its closures would then have a copy each of a shared local. So their upvalues are set aside during the call.
-// The call cannot miss them: a function opens and closes only the upvalues of its own locals.
+// It works around a bug of gopher-lua. An upvalue is a local that a closure has captured. It is open while it points to the
+// stack, and closing it makes a copy. On an error, gopher-lua closes all upvalues, even those of functions that continue:
+//
+//	local n = 0; local function add() n = n + 1 end
+//	pcall(error); add()  -- increments the copy, so n stays 0
+//
+// So the callers' open upvalues are hidden during the call. That is safe, since a function opens and closes only its own.
 func catch(l *lua.LState, arguments, results int) error {
 	open := openUpvalues(l)
 	outer := *open

@@ -34,7 +34,7 @@ type advice struct {
 	flags  bool
 	values cty.Value
 	// passed maps the arguments of a called runbook to the arguments of the outermost runbook that supply them. It is nil
-	// in the outermost runbook.
+	// in the outermost runbook. If that calls this one with `limit = arg.max`, passed["limit"] is "max".
 	passed map[string]string
 }
 
@@ -60,7 +60,8 @@ func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
 			a.arguments[attr.Name] = ""
 		}
 	}
-	for _, name := range bu.args { // advice may name an attribute of the block or of a later task
+	// Advice may name an attribute of the block or of a later task. The argument of the same name is assumed to set it.
+	for _, name := range bu.args {
 		a.arguments[name] = name
 	}
 	for _, f := range t.Module.Args().Fields() {
@@ -157,7 +158,8 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 	text, copiedUpTo := "", 0
 	for _, s := range a.knownSettings(settings) {
 		argument := a.arguments[s.Attribute]
-		replacement := argument + advised[s.From+len(s.Attribute):s.To]
+		equalsValue := advised[s.From+len(s.Attribute) : s.To] // " = value"
+		replacement := argument + equalsValue
 		switch {
 		case argument == "":
 			replacement = advised[s.From:s.To]
@@ -165,6 +167,7 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 				missing = append(missing, s.Attribute)
 			}
 		case a.flags:
+			// A flag replaces the whole argument, so a suggested list must repeat the current elements.
 			replacement = "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
 		}
 		text += advised[copiedUpTo:s.From] + replacement
@@ -180,7 +183,7 @@ func (a advice) translate(advised string, settings []permit.Setting) string {
 
 // choices returns the advice of a refusal as data, for callers that offer it to the user as a list of options.
 func (a advice) choices(r *module.Refusal) []module.Choice {
-	a.flags = false
+	a.flags = false                     // options are selected, not pasted into a shell
 	override, _ := permit.OverrideOf(r) // an override that is only text yields no preferred settings
 	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.FirstOfferable(override.Settings(), settable)

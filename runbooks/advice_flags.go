@@ -14,21 +14,27 @@ import (
 // When a built-in runbook refuses to run, its message suggests flags of the form --arg NAME=VALUE (see advice.go). This
 // file formats those flags so that the user can paste them into a shell. Values arrive as HCL source.
 
-// Users paste suggested flags into a shell, so no punctuation may follow a flag. These patterns find separators, which
-// are removed, and remarks, which become shell comments.
+// flagPattern matches --arg NAME=VALUE, where the value is either in shell quotes or one word.
+const flagPattern = `--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+)`
+
+// These patterns find the punctuation between two flags, and between a flag and a remark, the prose that follows it.
 var (
 	flagSeparator = lazy.Compile(`[,;] ((?:or )?--arg )`)
-	flagRemark    = lazy.Compile(`(--arg \w+=(?:(?:'[^']*'|\\')+|[^\s']+))[,:;] `)
+	flagRemark    = lazy.Compile(`(` + flagPattern + `)[,:;] `)
 )
 
 // makeFlagsPasteable removes the punctuation after each --arg flag in a text, and turns remarks into shell comments.
+// For example, "--arg a=1, which is slow, or --arg b=2" becomes:
+//
+//	--arg a=1  # which is slow
+//	or --arg b=2
 func makeFlagsPasteable(text string) string {
 	text = flagSeparator.ReplaceAllString(text, " $1")
 	text = flagRemark.ReplaceAllString(text, "$1  # ")
 	return moveFlagsOutOfComments(text)
 }
 
-// moveFlagsOutOfComments starts a new line for each flag that follows a comment, at its "or" if it has one.
+// moveFlagsOutOfComments starts a new line for each flag that follows a comment. An "or" before the flag moves with it.
 func moveFlagsOutOfComments(text string) string {
 	flags, comment, _ := strings.Cut(text, "  #")
 	end := strings.Index(comment, " --arg ")

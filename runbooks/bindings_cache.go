@@ -14,14 +14,14 @@ import (
 // it. This file computes one binding's value, and keeps it for as long as it stays valid:
 //
 //  1. A value that uses neither facts nor task results is kept for the whole run, in b.cache.
-//  2. An alias of a task's result, such as `out = task.a.stdout`, is not kept, because results adapt to their consumer.
+//  2. An alias of a task's result, such as `out = task.a.stdout`, is not kept. A missing output is null for a consumer that
+//     tests `local.out == null`, but an error for others.
 //  3. Any other value is kept while one consumer is evaluated, in the map `evaluated`.
 //
-// current has the host, its facts and the task results so far. A resultUsage (consumer, deps.reading) lists the
-// attributes of results that an expression reads (names), and those that it tests for null (nullable).
+// A resultUsage describes how an expression reads task results.
 
 // value returns the binding's value from a cache, or else evaluates it.
-func (b *binding) value(current engine.Scope, consumer resultUsage, evaluated map[*binding]bindingResult) bindingResult {
+func (b *binding) value(current engine.Scope, consumerUsage resultUsage, evaluated map[*binding]bindingResult) bindingResult {
 	if b.invalid { // the error was reported when the site was loaded
 		return bindingResult{value: cty.DynamicVal}
 	}
@@ -32,14 +32,14 @@ func (b *binding) value(current engine.Scope, consumer resultUsage, evaluated ma
 		evaluated[b] = b.compute(current)
 		return evaluated[b]
 	}
-	deps := b.dependenciesFor(consumer)
+	deps := b.dependenciesFor(consumerUsage)
 	seesResults := len(b.taskResults) > 0 && len(current.Results) > 0
 	seesFacts := b.uses.facts && (hasFacts(current.Facts) || current.FactsOf != nil)
 	switch {
 	case !seesResults && !seesFacts:
 		return b.evaluateOncePerHost(current, deps, evaluated)
 	case seesResults && b.isAlias():
-		deps.reading = deps.reading.throughAlias(consumer, b.name)
+		deps.reading = deps.reading.throughAlias(consumerUsage, b.name)
 		return b.evaluate(current, deps, evaluated)
 	default:
 		evaluated[b] = b.evaluate(current, deps, evaluated)
@@ -48,11 +48,12 @@ func (b *binding) value(current engine.Scope, consumer resultUsage, evaluated ma
 }
 
 // dependenciesFor returns what the binding's expression uses, as if it were written in the consumer's task.
-func (b *binding) dependenciesFor(consumer resultUsage) uses {
+// Which results and items are visible depends on that task, on its rolling block, and on whether a for_each reads them.
+func (b *binding) dependenciesFor(consumerUsage resultUsage) uses {
 	deps := b.uses
-	deps.reading.task = consumer.task
-	deps.reading.block = consumer.block
-	deps.reading.isForEach = consumer.isForEach
+	deps.reading.task = consumerUsage.task
+	deps.reading.block = consumerUsage.block
+	deps.reading.isForEach = consumerUsage.isForEach
 	return deps
 }
 
@@ -82,17 +83,18 @@ func (b *binding) isAlias() bool {
 
 // throughAlias combines how an alias uses a task's result with how the consumer uses the alias. With `out =
 // task.a.stdout`, the expression `local.out == null` thus counts as a test of stdout for null.
-func (usage resultUsage) throughAlias(consumer resultUsage, alias string) resultUsage {
-	usage.nullable = maps.Clone(consumer.nullable)
-	if consumer.nullable[alias] {
+func (usage resultUsage) throughAlias(consumerUsage resultUsage, alias string) resultUsage {
+	usage.nullable = maps.Clone(consumerUsage.nullable)
+	if consumerUsage.nullable[alias] {
 		maps.Copy(usage.nullable, usage.names)
 	}
 	usage.names = maps.Clone(usage.names)
-	maps.Copy(usage.names, consumer.names)
+	maps.Copy(usage.names, consumerUsage.names)
 	return usage
 }
 
 // evaluate evaluates the binding's expression. For an argument, it also checks the value against the declaration.
+// Any error is a failure. A violated declaration is also a rejection, which try() cannot catch.
 func (b *binding) evaluate(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) bindingResult {
 	// withBindings supplies `local` and `arg`. withMoment adds `self`, `each` and `task`.
 	ctx := b.env.withMoment(b.env.withBindings(current, deps, evaluated), current, deps)

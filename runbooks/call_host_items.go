@@ -24,13 +24,14 @@ type hostItems struct {
 	forEach *hclsyntax.Attribute
 	// each has the values of the HCL variable `each`, by key and then by host.
 	each map[string]map[string]cty.Value
-	// invalid says why for_each has no value for a host that the run may or may not select.
+	// invalid has the errors of for_each by host, if only the run selects the hosts. The condition of onlyHostsWith raises them
+	// on the hosts that are selected.
 	invalid map[string]diag.List
 }
 
 // itemsByHost evaluates for_each for each host of a task that uses a runbook. It returns nil unless for_each depends on
 // the host, and on nothing that only a run knows.
-func (bu *builder) itemsByHost(called, call *hcl.Block, body *hclsyntax.Body, pos position) *hostItems {
+func (bu *builder) itemsByHost(runbook, call *hcl.Block, body *hclsyntax.Body, pos position) *hostItems {
 	attr := body.Attributes["for_each"]
 	if u := bu.env.usesOf(attr.Expr.Variables()); !u.self || u.facts || len(u.tasks) > 0 {
 		return nil
@@ -40,7 +41,7 @@ func (bu *builder) itemsByHost(called, call *hcl.Block, body *hclsyntax.Body, po
 	sc := bu.scope(pos, "")
 	sc.self = true
 	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, pos)
-	steps := bu.stepsOfAnyItem(called, call, body, pos)
+	steps := bu.stepsOfAnyItem(runbook, call, body, pos)
 	hosts, hostsAreKnown := bu.l.possibleHosts(steps)
 	for _, name := range hosts {
 		host, _ := bu.l.site.Host(name)
@@ -82,12 +83,12 @@ func (h *hostItems) add(host string, items []engine.Item) {
 
 // stepsOfAnyItem builds the called runbook for a placeholder item, only to find out which hosts it runs on. It uses a
 // copy of the builder, so that the steps are not added to the caller.
-func (bu *builder) stepsOfAnyItem(called, call *hcl.Block, body *hclsyntax.Body, pos position) []engine.Step {
+func (bu *builder) stepsOfAnyItem(runbook, call *hcl.Block, body *hclsyntax.Body, pos position) []engine.Step {
 	caller := *bu
 	caller.info = &RunbookInfo{}
 	caller.blockNames = map[string]bool{}
 	caller.checks = nil
-	steps, _ := caller.expand(called, callForItem(call, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), pos)
+	steps, _ := caller.expand(runbook, callForItem(call, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), pos)
 	delete(bu.env.tasks, call.Labels[1]+"[0]") // the copy shares env, in which expand has registered the call
 	return steps
 }
@@ -146,11 +147,13 @@ func (bu *builder) onlyHostsWith(h *hostItems, key string, pos position) positio
 	when := h.forEach.AsHCLAttribute()
 	when.Expr = dependingOnHost(h.forEach.Expr, func(host string, _ *hcl.EvalContext) (cty.Value, diag.List) {
 		_, has := h.each[key][host]
+		// The diagnostics are copied, because callers annotate them in place.
 		diags := valuesOf(h.invalid[host], func(d *hcl.Diagnostic) *hcl.Diagnostic { return new(*d) })
-		return knownUnless(host == "", cty.BoolVal(has)), diags
+		hostIsUnknown := host == ""
+		return knownUnless(hostIsUnknown, cty.BoolVal(has)), diags
 	})
 	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
-	pos.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key)
+	pos.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key) // the plan's text, which so far quotes for_each
 	return pos
 }
 

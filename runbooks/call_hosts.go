@@ -22,9 +22,10 @@ import (
 
 // chooseHosts gives a called runbook its own hosts attribute, or else the caller's. If the call is inside the caller's
 // rolling block, that block selects the hosts instead of the caller's attribute.
-func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, pos position) {
+// bu builds the callee, and callPos is the position of the calling task.
+func (bu *builder) chooseHosts(caller *builder, content *hcl.BodyContent, callPos position) {
 	bu.hosts = content.Attributes["hosts"]
-	if bu.hosts == nil && caller.hosts != nil && !pos.inOwnRollingBlock() {
+	if bu.hosts == nil && caller.hosts != nil && !callPos.inOwnRollingBlock() {
 		bu.hosts = caller.hosts
 		bu.hostsOwner = cmp.Or(caller.hostsOwner, caller)
 	}
@@ -40,7 +41,7 @@ func (bu *builder) limitOwnHosts(callee *builder, content *hcl.BodyContent, task
 		return
 	}
 	usesArgument := callee.env.usesOf(callee.hosts.Expr.Variables()).arguments
-	sameAttribute := bu.hosts != nil && bu.hosts.Range == callee.hosts.Range // apply_runbook copies it to the caller
+	sameAttribute := bu.hosts != nil && bu.hosts.Range == callee.hosts.Range // a task "apply_runbook" adopts its callee's hosts
 	if usesArgument || sameAttribute {
 		return
 	}
@@ -78,6 +79,7 @@ func (bu *builder) reportHostsDroppedByCallee(callee *builder, calleeHosts []str
 
 // runbookHosts evaluates the hosts attribute that applies to the runbook, once for all tasks. An inherited attribute
 // is evaluated in the runbook that contains it, with the arguments of that runbook.
+// task names the first task that needs the hosts, for messages.
 func (bu *builder) runbookHosts(task string) hostSelector {
 	owner := cmp.Or(bu.hostsOwner, bu)
 	if owner.defaultHosts == nil {
@@ -96,7 +98,7 @@ func (bu *builder) knownHosts() (names []string) {
 	if bu.hosts == nil {
 		return nil
 	}
-	ownerCopy := *cmp.Or(bu.hostsOwner, bu)
+	ownerCopy := *cmp.Or(bu.hostsOwner, bu) // this extra evaluation must leave the builder unchanged
 	bu.l.quietly(func() {
 		names, _, _ = ownerCopy.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
 	})

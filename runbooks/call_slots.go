@@ -18,15 +18,15 @@ import (
 // onlyIfFilled adds the condition that skips an empty slot.
 
 // bindSlot declares the lazily evaluated value of `each` for a slot. The value is null if the slot is empty.
-func (bu *builder) bindSlot(r *resultLoop, call *hcl.Block, slot string) *binding {
-	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slot + "]"}, expr: r.forEach.Expr, env: bu.env}
+func (bu *builder) bindSlot(loop *resultLoop, call *hcl.Block, slotKey string) *binding {
+	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slotKey + "]"}, expr: loop.forEach.Expr, env: bu.env}
 	b.collectUses()
 	b.compute = func(current engine.Scope) bindingResult {
-		items, diags := r.assignItems(current)
+		items, diags := loop.assignItems(current)
 		if items == nil { // for_each is not known yet, or has failed
 			return bindingResult{value: cty.DynamicVal, failure: firstError(diags)}
 		}
-		if item, filled := items[slot]; filled {
+		if item, filled := items[slotKey]; filled {
 			return bindingResult{value: eachOf(&item)}
 		}
 		return bindingResult{value: cty.NullVal(cty.DynamicPseudoType)}
@@ -49,17 +49,17 @@ func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expressi
 }
 
 // onlyIfFilled returns pos with the added condition that the slot has an item. Steps built at pos inherit the condition.
-func (bu *builder) onlyIfFilled(r *resultLoop, slot *binding, call *hcl.Block, pos position) position {
-	when := r.forEach.AsHCLAttribute()
-	when.Expr = dependingOnSlot(slot, r.forEach.Expr, slotIsFilled)
+func (bu *builder) onlyIfFilled(loop *resultLoop, slot *binding, call *hcl.Block, pos position) position {
+	when := loop.forEach.AsHCLAttribute() // so that messages about the condition point to for_each
+	when.Expr = dependingOnSlot(slot, loop.forEach.Expr, slotIsFilled)
 	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
-	everyTask := pos.inherited.taskFields   // these fields are copied to each task of the call
-	everyTask.Condition += " has this item" // the text for the plan, which so far quotes for_each
-	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem)
-	pos.inherited.hasItem = pos.inherited.when // for hostsWithItem
+	everyTask := pos.inherited.taskFields                       // these fields are copied to each task of the call
+	everyTask.Condition += " has this item"                     // the text for the plan, which so far quotes for_each
+	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem) // tells the engine which item the slot has got
+	pos.inherited.hasItem = pos.inherited.when                  // for hostsWithItem
 	// Some tasks are not allowed in such a loop. call_places.go refuses them with this information.
 	pos.calledIn.loop = describeCall(call, "a loop over results")
-	pos.calledIn.numbered = pos.calledIn.numbered || r.numbered
+	pos.calledIn.numbered = pos.calledIn.numbered || loop.numbered // the slots are positions, because no keys are known
 	return pos
 }
 

@@ -19,14 +19,15 @@ import (
 // apply_runbook is not a module. The builder replaces the task with an engine.Checkpoint, at which the user approves a
 // new plan, followed by the steps of the named runbook.
 //
-// A recovery applies the runbook in three parts (see partNames), with one task for each `part`. The checkpoint then
-// follows the first part. With `part` or `on_failure`, the run continues after failed tasks.
+// A recovery applies the runbook in three parts: before the guests are restored, before they start, and afterwards. It has
+// one task for each `part`, and the checkpoint follows the first. With `part` or `on_failure`, the run continues after
+// failed tasks.
 
 // applyRunbook is the first label of such a task.
 const applyRunbook = "apply_runbook"
 
 // isApplyRunbook reports whether a block is an apply_runbook task. In the site's files, the site's own module or
-// runbook of that name takes precedence.
+// runbook of that name takes precedence. In a library's files, only the library's own does.
 func (bu *builder) isApplyRunbook(b *hcl.Block) bool {
 	if b.Type != "task" || b.Labels[0] != applyRunbook {
 		return false
@@ -51,18 +52,16 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, pos position) ([]engine.Step,
 			content.Attributes["part"].Expr.Range()))
 		return nil, nil
 	case partIndex > 0: // the task for the first part has built the steps of all parts
-		return bu.parts[traits.BeforeRestore+traits.Part(partIndex)], map[string]taskInfo{b.Labels[1]: {any: true}}
+		laterPart := traits.BeforeRestore + traits.Part(partIndex) // partNames is in the order of the constants
+		unknownOutputs := taskInfo{any: true}
+		return bu.parts[laterPart], map[string]taskInfo{b.Labels[1]: unknownOutputs}
 	}
 	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil { // a library names one of its own runbooks
 		name = lib.Name + "." + name
 	}
 	called, found := l.decls.runbooks.get(name)
 	if !found {
-		// A runbook that is only being validated has no argument values, so the name may be missing without an error.
-		argumentsKnown := bu.env.base.Variables["arg"].IsWhollyKnown()
-		calledWithLazyArguments := len(bu.env.bindings["arg"]) > 0
-		nameIsFinal := argumentsKnown || (name != "" && calledWithLazyArguments)
-		if nameIsFinal && !diags.HasErrors() {
+		if bu.isFinalRunbookName(name) && !diags.HasErrors() {
 			l.report(diag.Error(diag.Unknown("runbook"),
 				fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.",
 					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
@@ -79,11 +78,19 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, pos position) ([]engine.Step,
 		l.keepGoing(steps)
 	}
 	if part != "" {
-		delete(bu.env.tasks, b.Labels[1]) // its tasks run later
+		delete(bu.env.tasks, b.Labels[1]) // task.NAME has no result yet, because some of its tasks run in later parts
 		bu.parts = l.splitIntoRecoveryParts(steps)
 		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), tasks
 	}
 	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), tasks
+}
+
+// isFinalRunbookName reports whether a run would use this name. If the runbook is only validated, `name = arg.setup` has no
+// value. A real call can have unknown arguments too, those that depend on the host, but then a name that has a value is
+// final.
+func (bu *builder) isFinalRunbookName(name string) bool {
+	hasLateArguments := len(bu.env.bindings["arg"]) > 0
+	return bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && hasLateArguments)
 }
 
 // expandOnOwnHosts builds the named runbook as if task called it without arguments, and without restricting its hosts.
@@ -92,7 +99,7 @@ func (bu *builder) expandOnOwnHosts(name string, called, task *hcl.Block, pos po
 	bu.l.askForSecrets(called.Body)
 	caller := *bu
 	caller.hosts = content.Attributes["hosts"]
-	caller.hostsOwner = nil
+	caller.hostsOwner = nil // the attribute counts as not inherited
 	call := &hcl.Block{Type: task.Type, Labels: []string{name, task.Labels[1]}, Body: hcl.EmptyBody(), DefRange: task.DefRange, LabelRanges: task.LabelRanges}
 	steps, tasks := caller.expand(called, call, pos)
 	bu.checks = caller.checks // keep the validations that the copy has deferred

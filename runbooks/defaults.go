@@ -30,7 +30,9 @@ func (l *loader) evaluateDefaults(blocks *named) siteDefaults {
 	all := siteDefaults{}
 	for _, name := range blocks.order {
 		b, _ := blocks.get(name)
-		if _, own := l.decls.runbooks.get(name); own && !slices.Contains(l.libraries.runbooks, name) {
+		_, isDeclared := l.decls.runbooks.get(name)
+		fromLibrary := slices.Contains(l.libraries.runbooks, name) // the site cannot edit such a runbook, as the warning advises
+		if isDeclared && !fromLibrary {
 			detail := fmt.Sprintf("The site declares its own runbook %q, so this block has no effect. Set \"default\" in that runbook's argument blocks.", name)
 			l.report(diag.Warning("Defaults without effect", detail, b.LabelRanges[0]))
 			continue
@@ -59,7 +61,8 @@ func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {
 	values := map[string]given{}
 	for name, attr := range content.Attributes {
 		if v, at, ok := l.attributes(content, scope{}).value(name); ok {
-			values[name] = given{value: v, from: "the defaults block", at: at, wider: refersToObject(attr.Expr)}
+			allowsExtraAttributes := refersToObject(attr.Expr) // a host, for example, has more than the argument's type lists
+			values[name] = given{value: v, from: "the defaults block", at: at, wider: allowsExtraAttributes}
 		}
 	}
 	return values
@@ -78,7 +81,7 @@ func (d *Document) ArgumentsWithDefaults(runbook string) []Argument {
 	if d == nil {
 		return nil
 	}
-	values := d.defaults.inheritedBy(runbook)
+	values := d.defaults.inheritedBy(runbook) // from the defaults of rolling_upgrade
 	maps.Copy(values, d.defaults[runbook])
 	if len(values) == 0 {
 		return nil
@@ -101,6 +104,7 @@ func (d *Document) SetsDefault(runbook, argument string) bool {
 // TakesDefaults reports whether a defaults block can set the arguments of a runbook, and whether the site has that block.
 func (d *Document) TakesDefaults(runbook string) (allowed, hasBlock bool) {
 	allowed = slices.Contains(stockNames(), runbook)
+	// Both `defaults "NAME"` and `runbook "NAME"` are listed under this key. The latter replaces the built-in runbook.
 	for _, part := range d.declarationsByName()["runbook."+runbook] {
 		if b, ok := part.(*hclsyntax.Block); ok {
 			allowed = allowed && b.Type != "runbook"

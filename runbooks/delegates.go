@@ -18,6 +18,7 @@ import (
 // delegateProblems has the diagnostics of delegate_to, by host.
 type delegateProblems map[string]diag.List
 
+// unknownDelegate is the summary by which requireDelegates recognizes a problem that another load may not have.
 const unknownDelegate = "Delegate not known"
 
 // setDelegates evaluates delegate_to. If it uses self, it is evaluated for every host of the site, because a result may
@@ -36,22 +37,22 @@ func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, pos po
 		}
 		return nil
 	}
-	unknown := diag.Error(unknownDelegate, "pxrun must know the delegate before it connects to any host. "+
+	unknownErr := diag.Error(unknownDelegate, "pxrun must know the delegate before it connects to any host. "+
 		"delegate_to can use self.name and self.vars, but no facts or results.", attr.Expr.Range())
 	sc := bu.scope(pos, t.Name)
 	sc.self = true
 	invalid := bu.l.check(attr.Expr, sc)
 	if len(deps.tasks) > 0 {
-		invalid = unknown
+		invalid = unknownErr
 	}
 	if bu.l.report(invalid); invalid.HasErrors() {
 		return nil
 	}
-	return bu.setDelegatesByHost(t, attr, deps, unknown)
+	return bu.setDelegatesByHost(t, attr, deps, unknownErr)
 }
 
-// setDelegatesByHost fills t.Delegates. unknown is the error for a delegate that cannot be determined yet.
-func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps uses, unknown diag.List) delegateProblems {
+// setDelegatesByHost fills t.Delegates. unknownErr is the error for a delegate that cannot be determined yet.
+func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps uses, unknownErr diag.List) delegateProblems {
 	t.Delegates = map[string]string{}
 	problems := delegateProblems{}
 	for _, host := range bu.l.site.Hosts {
@@ -59,13 +60,13 @@ func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps 
 		switch {
 		case diags.HasErrors(): // recorded below
 		case v.IsNull(): // this host does not delegate
-		case namesKnown(v) || v.IsWhollyKnown():
+		case namesKnown(v) || v.IsWhollyKnown(): // a host's name suffices, even if its address is an unread secret
 			t.Delegates[host.Name], diags = bu.selectDelegate(v, attr)
 		case deps.facts:
-			bu.l.report(unknown)
+			bu.l.report(unknownErr)
 			return nil
-		default: // the site is loaded again with the missing argument or secret
-			diags = diag.List{new(*unknown[0])}
+		default: // this load lacks an argument or a secret, which the load for a run will have
+			diags = diag.List{new(*unknownErr[0])} // a copy, which annotateErrors may edit
 		}
 		problems[host.Name] = annotateErrors(diags, host.Name)
 	}

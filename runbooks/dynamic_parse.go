@@ -52,15 +52,16 @@ func (a *arguments) unknownGeneratedType(b *hclsyntax.Block) *hcl.Diagnostic {
 	plain.TypeRange = b.LabelRanges[0]
 	plain.Labels = nil
 	if len(b.Body.Blocks) > 0 {
-		plain.Body = b.Body.Blocks[0].Body
+		plain.Body = b.Body.Blocks[0].Body // content { … }, whose arguments get suggestions too
 	}
-	problem := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
-	surroundings := a.placeOf(problem)
-	surroundings.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{plain}}
-	return surroundings.unknown(problem)
+	// placeOf finds the names that are valid at a diagnostic's position, and unknown writes the error for the block there.
+	atLabel := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
+	explainer := a.placeOf(atLabel)
+	explainer.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{plain}}
+	return explainer.unknown(atLabel)
 }
 
-// parseDynamic checks the form of a dynamic block. It returns nil if that is wrong.
+// parseDynamic parses a dynamic block that generates blocks with this header. It returns nil after an error.
 func parseDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlock, diag.List) {
 	if len(b.Body.Blocks) != 1 || b.Body.Blocks[0].Type != "content" {
 		return nil, diag.Error("One content block needed", fmt.Sprintf("Put the arguments and blocks of each %s in "+

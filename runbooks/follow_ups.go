@@ -22,7 +22,7 @@ import (
 //  2. It reads an attribute that reveals the outcome, such as `changed`, from any value.
 
 // statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. The main attribute
-// comes first.
+// comes first: it alone also counts as a string, as in lookup(task.conf, "changed").
 type statusAttributes []string
 
 var (
@@ -64,22 +64,22 @@ func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, outcome statusAttri
 // resultsIn returns the references in an expression that may lead to task results. An iterator is replaced by its entry
 // in sources.
 func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
-	seen := map[string]bool{}
+	expandedIterators := map[string]bool{}
 	for _, t := range expr.Variables() {
 		root := t.RootName()
 		// An iterator may shadow `local` or `arg`. itemKind is the item of a runbook call in a loop over results.
 		isLocalOrArgument := sources[root] == nil && (root == "local" || root == "arg")
 		if root == "task" || root == itemKind || isLocalOrArgument {
 			used = append(used, t)
-		} else if !seen[root] {
-			seen[root] = true
+		} else if !expandedIterators[root] {
+			expandedIterators[root] = true
 			used = append(used, sources[root]...)
 		}
 	}
 	return used
 }
 
-// linkRollingFollowUps makes the tasks of a rolling block follow-ups of the tasks whose changes its `over` tests.
+// linkRollingFollowUps handles a rolling block whose `over` tests task.conf.changed: all its tasks become follow-ups of conf.
 func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, pos position) {
 	if syntax, ok := over.(hclsyntax.Expression); ok {
 		for _, t := range (&engine.Runbook{Steps: r.Steps}).Tasks() {
@@ -93,10 +93,11 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 // tasksTestedByExpr returns the paths of the tasks that an expression tests for the outcome, directly or through
 // iterators.
 func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
-	isTested := outcome.isReadBy(expr)
+	readsDirectly := outcome.isReadBy(expr)
 	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
-		readsAttribute := isTested || outcome.isReadInBinding(t)
-		if !outcome.isContainedIn(t) || !readsAttribute {
+		refersToOutcome := outcome.isContainedIn(t)                   // point 1
+		readsAttribute := readsDirectly || outcome.isReadInBinding(t) // point 2
+		if !refersToOutcome || !readsAttribute {
 			continue
 		}
 		for _, shape := range t.shapes() { // the task blocks that the reference may mean; each has one or more engine tasks

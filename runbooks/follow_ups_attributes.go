@@ -9,7 +9,10 @@ import (
 
 // A task that tests task.conf.changed is a follow-up of conf, and one that tests task.conf.failed handles its failure
 // (see follow_ups.go). This file recognizes such tests in the syntax. The receiver lists the attributes that reveal one
-// of the two outcomes, such as changed, any_changed and status. A taskUse is one reference to a task's result.
+// of the two outcomes: {changed, any_changed, status} or {failed, any_failed, status}.
+//
+// A reference to a task's result (a taskUse) is a test if the outcome isContainedIn it, and either isReadBy the expression
+// or isReadInBinding.
 
 func (outcome statusAttributes) isChange() bool { return slices.Equal(outcome, changeAttributes) }
 
@@ -27,9 +30,9 @@ func (outcome statusAttributes) isReadBy(expr hclsyntax.Expression) bool {
 func (outcome statusAttributes) isReadByNode(n hclsyntax.Node) bool {
 	switch n := n.(type) {
 	case *hclsyntax.LiteralValueExpr: // as in lookup(task.conf, "changed", false)
-		mainAttribute := outcome[0]
+		mainAttribute := outcome[0] // a string such as "status" is too common to count
 		return n.Val.RawEquals(cty.StringVal(mainAttribute))
-	case *hclsyntax.ObjectConsExpr:
+	case *hclsyntax.ObjectConsExpr: // a possible read makes a follow-up, but is not enough to treat a failure as handled
 		return outcome.isChange() && slices.ContainsFunc(n.Items, passesWholeResult)
 	default:
 		return slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(outcome, name) })
@@ -43,7 +46,7 @@ func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
 }
 
 // isReadInBinding reports whether the test is inside a local value or an argument through which the task is
-// referenced.
+// referenced. binding.collectUses has applied isReadBy there, and stored the answers in t.
 func (outcome statusAttributes) isReadInBinding(t taskUse) bool {
 	if outcome.isChange() {
 		return t.asksChange

@@ -41,6 +41,7 @@ func (d *Document) policyEntries(cluster string, sources []policySource) (entrie
 	for _, source := range sources {
 		for _, id := range policyIDs(source.value) {
 			entry := guestrule.Entry{ID: id, Place: source.place}
+			// An entry without a cluster means that the guest may be in any of them.
 			if !source.shared || len(d.Site.Clusters) == 1 {
 				entry.Cluster = cluster
 			}
@@ -60,7 +61,8 @@ func (d *Document) policiesInDefaultsAndSchedules(cluster string) (sources []pol
 	}
 	for _, s := range d.Schedules {
 		if s.Cluster == cluster {
-			sources = append(sources, policySource{value: s.policies(), place: "the schedule at " + place(s.Range), shared: s.Family != ""})
+			forSeveralClusters := s.Family != ""
+			sources = append(sources, policySource{value: s.policies(), place: "the schedule at " + place(s.Range), shared: forSeveralClusters})
 		}
 	}
 	return sources
@@ -103,7 +105,7 @@ func (d *Document) drainPolicies(rb *engine.Runbook) (all []cty.Value) {
 	return all
 }
 
-// policyIDs reads { "104" = "shutdown" } and ["vm:104"]. Other arguments of the same name have other forms.
+// policyIDs returns the guest IDs in a value of `guests`. It ignores other elements, since any runbook may use that name.
 func policyIDs(v cty.Value) (ids []int) {
 	v, _ = v.UnmarkDeep()
 	if !v.IsWhollyKnown() || v.IsNull() || !v.CanIterateElements() {
@@ -114,13 +116,17 @@ func policyIDs(v cty.Value) (ids []int) {
 		if value.IsNull() || value.Type() != cty.String {
 			continue
 		}
-		_, number, _ := strings.Cut(value.AsString(), ":")
-		if key.Type() == cty.String && slices.Contains(guestrule.Names, value.AsString()) {
-			number = key.AsString()
-		}
-		if id, err := strconv.Atoi(number); err == nil {
+		if id, err := guestIDOfPolicy(key, value.AsString()); err == nil {
 			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+func guestIDOfPolicy(key cty.Value, value string) (int, error) {
+	if key.Type() == cty.String && slices.Contains(guestrule.Names, value) { // { "104" = "shutdown" }
+		return strconv.Atoi(key.AsString())
+	}
+	_, id, _ := strings.Cut(value, ":") // ["vm:104"]
+	return strconv.Atoi(id)
 }

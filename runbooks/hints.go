@@ -23,7 +23,7 @@ import (
 // means source_ports, although it resembles "ports".
 func (p bodyPlace) hint(name string, isBlock bool) string {
 	var forms []string
-	if typo := diag.Slip(name, p.known(isBlock)); typo != "" {
+	if typo := diag.Slip(name, p.known(isBlock)); typo != "" { // one wrong keystroke; diag.Suggest guesses more widely
 		forms = append(forms, strconv.Quote(typo))
 	}
 	translation := p.meaning(name)
@@ -33,7 +33,7 @@ func (p bodyPlace) hint(name string, isBlock bool) string {
 	if len(forms) > 0 || translation.Remark != "" {
 		return didYouMean(strings.Join(forms, " or "), translation.Remark)
 	}
-	if hint := p.equivalent(name); hint != "" {
+	if hint := p.equivalent(name); hint != "" { // a whole sentence about another tool's feature, rather than a name
 		return hint
 	}
 	return p.looseHint(name, isBlock)
@@ -69,7 +69,7 @@ func (p bodyPlace) meaning(name string) words.Meaning {
 	return m
 }
 
-// suggestedNames are the known names that the hint offers.
+// suggestedNames are the known names that the hint offers. Callers do not report these as missing too.
 func (p bodyPlace) suggestedNames(name string, isBlock bool) []string {
 	known := p.known(isBlock)
 	return []string{diag.Slip(name, known), cmp.Or(p.meaning(name).Name, diag.Suggest(name, known))}
@@ -86,6 +86,8 @@ func (p bodyPlace) blockContentHint(at hcl.Range) string {
 	if i < 0 {
 		return ""
 	}
+	// Use the vocabulary of pxrun's block of this name, or else of the block that the name translates to. Without either, the
+	// arguments belong in the enclosing body.
 	inside := p.words.Block(body.Blocks[i].Type)
 	if m, _ := p.words.Meaning(body.Blocks[i].Type); inside == nil {
 		inside = m.Inside
@@ -100,6 +102,7 @@ func (p bodyPlace) blockContentHint(at hcl.Range) string {
 // vocabularies of the block and of the enclosing body.
 func translations(b *hclsyntax.Block, around, inside *words.Place) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(b.Body.Attributes)) {
+		// An explicit entry for BLOCK.ARGUMENT wins over the general meaning of the argument's name.
 		m, ok := inside.Listed(b.Type + "." + name)
 		if !ok {
 			m, ok = around.Listed(b.Type + "." + name)
@@ -108,7 +111,7 @@ func translations(b *hclsyntax.Block, around, inside *words.Place) (all []string
 			m, _ = inside.Meaning(name)
 		}
 		renamed := m.Form != strconv.Quote(name)
-		movesOutOfBlock := inside == around
+		movesOutOfBlock := inside == around // pxrun has no such block
 		if m.Form != "" && (renamed || movesOutOfBlock) {
 			all = append(all, name+" becomes "+m.Form)
 		}

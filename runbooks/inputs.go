@@ -10,6 +10,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
+// A saved plan is valid only for the inputs from which it was made: files, variables, arguments and the environment. This
+// file collects them. Package checkout keeps their fingerprints in a recorder, which travels in the context.
+
 // Inputs fingerprints the values that shaped a document but are not in its files: the runbook's arguments, as "--arg NAME",
 // and the environment variables that env() found, as "$NAME". key is the HMAC key, as for Digest. The result is never nil.
 func (d *Document) Inputs(key []byte) map[string]string {
@@ -27,11 +30,12 @@ func (d *Document) Inputs(key []byte) map[string]string {
 func (l *loader) recordReads() {
 	reads := checkout.Of(l.ctx)
 	for _, name := range l.src.order {
-		reads.File(l.src.open(name), l.src.files[name].Bytes)
+		path := l.src.open(name)
+		reads.File(path, l.src.files[name].Bytes)
 	}
-	// The loader tracks files in seen, and arguments and environment variables in inputs. Both pass new entries to also.
-	l.around.seen.also = reads.File
-	l.around.inputs.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
+	files, values := l.around.seen, l.around.inputs // each calls its hook `also` on every later read
+	files.also = reads.File
+	values.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
 }
 
 // recordVariable registers a variable's value with the same recorder, if the context has one.
@@ -42,7 +46,7 @@ func (l *loader) recordVariable(v *Variable) {
 	}
 	kind := checkout.Public
 	if v.Sensitive || secret.Is(v.Value) {
-		kind = checkout.Private
+		kind = checkout.Private // its fingerprint is too short to identify the value
 	}
 	reads.Value("var."+v.Name, kind, canonical(v.Value))
 }

@@ -15,8 +15,7 @@ import (
 // This file suppresses the error on such hosts, and validates the items of the other hosts.
 
 // skipInvalidItems wraps t.Items so that an error in for_each is ignored on hosts where the task's condition is false.
-// when lists what the condition depends on.
-func skipInvalidItems(t *engine.Task, when uses) {
+func skipInvalidItems(t *engine.Task, conditionUses uses) {
 	evaluate := t.Items
 	if evaluate == nil {
 		return
@@ -26,10 +25,13 @@ func skipInvalidItems(t *engine.Task, when uses) {
 		if !diags.HasErrors() || current.Host == nil || t.When == nil {
 			return items, unknown, diags
 		}
-		// There are no items, so evaluate the condition without one. If only an item could decide it, the error stands.
+		// There are no items, so evaluate the condition without one. There are three outcomes:
+		//   - It holds, fails, or needs an item: the error stands.
+		//   - It awaits facts or results: the items are undecided too.
+		//   - It is false: the host has no items.
 		current.Item = nil
 		holds, undecided, problems := t.When(current)
-		needsItem := undecided != nil && when.each && !when.awaitsRun(current)
+		needsItem := undecided != nil && conditionUses.each && !conditionUses.awaitsRun(current)
 		if holds || needsItem || problems.HasErrors() {
 			return nil, nil, diags
 		}
@@ -59,11 +61,12 @@ func (bu *builder) dryRunEachHost(t *engine.Task, a *arguments, when condition, 
 			checked = true
 			bu.dryRunItems(a, when, []string{name}, items)
 		}
-		if annotateErrors(bu.l.diags[first:], name).HasErrors() {
+		ofHost := annotateErrors(bu.l.diags[first:], name) // adds the host's name in place
+		if ofHost.HasErrors() {
 			return
 		}
 	}
-	if !checked || len(undecided) > 0 { // validate what does not depend on the item
+	if !checked || len(undecided) > 0 { // even without hosts or items, the rest of the arguments can be validated
 		bu.dryRunItems(a, when, undecided, nil)
 	}
 }

@@ -22,6 +22,7 @@ func (s *taskShape) engineTasks() []*taskShape {
 
 // joinedValue returns the value of task.NAME for a block that became one engine task per item (see items.go). If any
 // item runs on the current host, the items of other hosts count as skipped there.
+// usage says how the expression reads the result, and withHostResults adds task.NAME.results, the results by host.
 func (s *taskShape) joinedValue(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
 	unordered := usage // the items must stay keyed objects until they are merged
 	unordered.onlyLoopsOverItems = false
@@ -35,8 +36,9 @@ func (s *taskShape) joinedValue(current engine.Scope, usage resultUsage, withHos
 		results = append(results, result)
 	}
 	joined := joinResults(results).AsValueMap()
-	if items, has := joined["items"]; has && s.parts[0].items {
-		joined["items"] = usage.inOrder(items)
+	hasForEach := s.parts[0].items // otherwise "items" is an output of the module
+	if items, has := joined["items"]; has && hasForEach {
+		joined["items"] = usage.inOrder(items) // a loop gets "2" before "10"
 	}
 	return cty.ObjectVal(joined)
 }
@@ -48,8 +50,7 @@ func (s *taskShape) asSkipped(result cty.Value, current engine.Scope, usage resu
 	for _, name := range s.outputs {
 		delete(attrs, name)
 	}
-	// An item that ran on exactly one other host stays visible, except within the same rolling block, where its presence
-	// would depend on the order of the hosts.
+	// Hide the item if it ran on several hosts, or in the same rolling block, where it would depend on the order of the hosts.
 	sameBlock := s.block != nil && s.block == usage.block
 	if s.items && (sameBlock || len(current.Results[s.name].Hosts) > 1) {
 		attrs["items"] = cty.EmptyObjectVal
@@ -84,7 +85,7 @@ func joinAttribute(name string, values []cty.Value) cty.Value {
 	return last
 }
 
-// statusRank orders statuses for merging: failures are lowest, followed by changed, ok and skipped.
+// statusRank orders statuses for merging: failures, which are not listed, get -1, followed by changed, ok and skipped.
 func statusRank(status cty.Value) int {
 	return slices.Index([]event.Status{event.Changed, event.OK, event.Skipped}, event.Status(status.AsString()))
 }

@@ -21,10 +21,11 @@ func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent
 	if attr == nil {
 		return passed, false
 	}
-	passed = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: refersToObject(attr.Expr)}
+	allowsExtraAttributes := refersToObject(attr.Expr) // a host, for example, has more than the argument's type lists
+	passed = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: allowsExtraAttributes}
 	if bu.env.usesOf(attr.Expr.Variables()).constant() {
 		passed.value, _, ok = bu.attributes(content).value(attr.Name)
-		// If the caller is only validated, its own arguments are unknown. Passing one on still satisfies a required argument.
+		// During validation, `disk = arg.disk` has an unknown value. That must not be reported as a missing argument.
 		required := declared.Default == cty.NilVal
 		return passed, ok || (required && !passed.value.IsKnown())
 	}
@@ -39,18 +40,21 @@ func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent
 }
 
 // bindLateArguments makes the arguments that depend on the host or on a result known to the runbook's expressions.
-// defaults are the values that the site gives them in place of null.
+// defaults come from the site's defaults block, and apply where an argument evaluates to null.
 func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[string]given) {
 	for _, v := range declared {
 		passed := values[v.Name]
 		if passed.late == nil {
 			continue
 		}
-		a := lateArgument{declared: *v, given: passed, functions: bu.l.functions(v.Range.Filename), hidden: bu.l.hidden, libraries: bu.l.libraries}
+		a := lateArgument{
+			declared: *v, passed: passed,
+			functions: bu.l.functions(v.Range.Filename), hidden: bu.l.hidden, libraries: bu.l.libraries,
+		}
 		if fallback, set := defaults[v.Name]; set {
 			a.declared.Default = fallback.value
 		}
-		passed.late.validate = a.accept
+		passed.late.validate = a.convert
 		bu.env.bindings.add(passed.late)
 	}
 }
@@ -58,21 +62,22 @@ func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[
 // lateArgument applies the declaration of an argument to the value of each host.
 type lateArgument struct {
 	declared  Variable
-	given     given // where the calling task sets the argument
+	passed    given // where the calling task sets the argument
 	functions map[string]function.Function
 	hidden    *hiddenTexts // collects sensitive values, to mask them in output
 	libraries libraries
 }
 
-// accept converts and validates one value of the argument. It changes only its copy of the receiver, so it is safe for
+// convert converts and validates one value of the argument. It changes only its copy of the receiver, so it is safe for
 // concurrent use.
-func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
+func (a lateArgument) convert(value cty.Value) (cty.Value, diag.List) {
 	v := &a.declared
 	// A library's runbook may read the files whose paths the site passes to it.
-	a.libraries.grantPaths(v, given{value: value, at: a.given.at})
+	a.libraries.grantPaths(v, given{value: value, at: a.passed.at})
 	if value.IsNull() {
 		if v.Default == cty.NilVal {
-			return cty.DynamicVal, diag.Error("Value is null", fmt.Sprintf("The argument %q has no default, and the task sets it to null.", v.Name), a.given.at)
+			return cty.DynamicVal, diag.Error("Value is null",
+				fmt.Sprintf("The argument %q has no default, and the task sets it to null.", v.Name), a.passed.at)
 		}
 		value = v.Default
 	}
@@ -84,8 +89,8 @@ func (a lateArgument) accept(value cty.Value) (cty.Value, diag.List) {
 		}
 		return unknown, nil
 	}
-	a.given.value = value
-	if diags := v.accept(a.given, a.functions); diags.HasErrors() {
+	a.passed.value = value
+	if diags := v.accept(a.passed, a.functions); diags.HasErrors() { // on success, it sets v.Value
 		return cty.DynamicVal, diags
 	}
 	if v.Sensitive {

@@ -50,8 +50,8 @@ func (l *loader) readLibraries() {
 }
 
 func (l *loader) readLibrary(source library.Source) error {
-	dir := source.Dir()
-	source.Base = l.src.open(source.Base)
+	dir := source.Dir()                   // as the user wrote it, for the file names in messages
+	source.Base = l.src.open(source.Base) // open only resolves a path against the site's base folder
 	lib, err := library.Open(source)
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (l *loader) readLibrary(source library.Source) error {
 	if lib.Files, err = l.src.readLibraryFiles(dir); err != nil {
 		return err
 	}
-	l.around.seen.add(lib.Root, lib.Digest) // the whole library counts as one file that the site has read
+	l.around.seen.add(lib.Root, lib.Digest) // an edit of the library changes the site's digest
 	var bodies []hcl.Body
 	for _, name := range lib.Files {
 		l.libraries.byFile[name] = lib
@@ -79,8 +79,8 @@ func (l *loader) readLibrary(source library.Source) error {
 
 // LibrarySources lists the library blocks of a site. It evaluates nothing else, so it works before they are fetched.
 func LibrarySources(ctx context.Context, paths []string, home string) ([]library.Source, diag.List) {
-	src := readSources(ctx, paths, "", nil)
-	defer src.budget.Loaded()
+	src := readSavedSources(ctx, paths)
+	defer src.budget.Loaded() // ends the limits that apply to the load as a whole
 	if src.diags.HasErrors() {
 		return nil, src.diags
 	}

@@ -48,13 +48,14 @@ func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Docum
 	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
 		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
 	for _, site := range s.sites[key] {
-		// A load reads only the secrets that its runbook needs. Reuse a site only if it lacks the same ones for both loads.
+		// A load reads only the secrets that its runbook needs, so the cached site may lack some that o needs. Those that its own
+		// load needed and did not get are no obstacle: a new load would lack them too.
 		if slices.Equal(site.missingSecrets(o), site.missingSecrets(site.base.opts)) {
 			return site.document(o)
 		}
 	}
 	l := newLoader(ctx, o, readSources(ctx, paths, o.BaseDir, nil))
-	defer l.src.budget.Loaded() // after the load, an evaluation that exceeds a limit fails alone
+	defer l.src.budget.Loaded() // ends the limits that apply to the load as a whole
 	site := newSharedSite(l)
 	s.sites[key] = append(s.sites[key], site)
 	return site.document(o)
@@ -79,7 +80,7 @@ type cachedBuild struct {
 
 func newSharedSite(l *loader) *sharedSite {
 	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*cachedBuild{}}
-	l.load(func() {
+	l.load(func() { // runs in place of the stage that builds the runbooks
 		for _, name := range l.decls.runbooks.order {
 			l.clustersToBuildFor(l.decls.runbooks.byName[name]) // fills a cache that all builds share
 		}
@@ -125,17 +126,17 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	if l.taskCount > maxExpandedTasks || l.stopped() {
 		return nil, nil
 	}
-	return l.document(), l.shown()
+	return l.document(), l.shown() // the diagnostics to display
 }
 
 // build returns the cached build of a runbook other than Options.Runbook, and creates it on first use.
 func (s *sharedSite) build(name string, o Options) *cachedBuild {
-	key := buildKey{runbook: name}
+	key := buildKey{runbook: name} // a runbook without a list of clusters has one build for all
 	if clusters := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); clusters != nil {
 		key.cluster = o.Cluster
 		clusterExists := s.base.skeleton.clusterBy[o.Cluster] != nil
 		if clusterExists && !slices.Contains(clusters, o.Cluster) {
-			key.cluster = clusters[0] // as in loadForClusters, if the runbook is not for the chosen cluster
+			key.cluster = clusters[0] // the runbook cannot run here, and is only validated, for its first cluster
 		}
 	}
 	if s.builds[key] == nil {
@@ -170,10 +171,11 @@ func (l *loader) mergeBuild(b *cachedBuild) {
 	for _, block := range b.stock { // the built-in runbooks that the build has parsed
 		l.src.files[block.DefRange.Filename] = b.src.files[block.DefRange.Filename]
 	}
-	// Count toward maxExpandedTasks as builder.expand does: only the first call of each runbook is free.
+	// The limit maxExpandedTasks exempts the first call of each runbook, whose tasks are in usedOnce instead of taskCount. If
+	// both l and b have exempted a call of the same runbook, one of the two must now count.
 	l.taskCount += b.taskCount
 	for used, tasks := range b.usedOnce {
-		l.taskCount += l.usedOnce[used] // zero, unless an earlier build has had the free call
+		l.taskCount += l.usedOnce[used]
 		l.usedOnce[used] = tasks
 	}
 }

@@ -31,6 +31,7 @@ func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 // buildOncePerCluster builds a runbook for each of the clusters, but lists it only once, with the tags of all builds.
 func (l *loader) buildOncePerCluster(b *hcl.Block, clusters []string) {
 	name, first := b.Labels[0], len(l.runbooks)
+	// usedOnce has the tasks of each runbook's first call, which taskCount omits.
 	taskCountBefore, usedOnceBefore := l.taskCount, l.usedOnce
 	l.forClusters(clusters, func(c *clusterDecl) {
 		// The limit on tasks applies to one run, so each build starts with the same counters.
@@ -57,20 +58,23 @@ func rejectOtherCluster(runbook string, clusters []string, cluster, who string, 
 		runbook, enumerate(clusters), who, where), at)
 }
 
-// skipCallOnCluster reports whether a call is omitted because the called runbook is not for the current cluster. That
-// is an error unless the runbook is for another of the caller's clusters.
+// skipCallOnCluster reports whether a call is omitted because the called runbook is not for the current cluster. If the
+// caller is for a and b, a callee for b is silently omitted on a. A callee with `clusters = ["c"]` could never run, which is
+// an error.
 func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
 	l, cluster := bu.l, ""
 	if bu.cluster != nil {
 		cluster = bu.cluster.name
 	}
-	allowed := l.allowedClusters(called)
-	isClusterOfCaller := func(c string) bool { return slices.Contains(bu.many, c) }
+	allowed := l.allowedClusters(called) // from `cluster` or `clusters`
+	callerClusters := bu.many
+	isClusterOfCaller := func(c string) bool { return slices.Contains(callerClusters, c) }
 	belongsToOtherBuild := !slices.Contains(allowed, cluster) && slices.ContainsFunc(allowed, isClusterOfCaller)
 	if belongsToOtherBuild {
 		bu.info.Uses = append(bu.info.Uses, called.Labels[0]) // the runbook still counts as used
 		return true
 	}
+	// Only `clusters` is checked here. checkCallCluster reports a wrong `cluster`.
 	refused := rejectOtherCluster(called.Labels[0], l.clustersToBuildFor(called), cluster, "this task", task.DefRange)
 	l.report(refused)
 	return refused != nil

@@ -15,7 +15,8 @@ import (
 //
 //  1. A runbook with `clusters = ["prod-*"]` is built for the clusters that match.
 //  2. A runbook with `cluster` or `hosts`, or in a site with only one cluster, is built once.
-//  3. Any other runbook is built for the clusters of the runbooks that it calls.
+//  3. Any other runbook is built for the clusters of the runbooks that it calls, if one of those depends on the run's
+//     cluster or default hosts. If all their tasks name their own hosts, it is built once.
 
 // clustersToBuildFor returns the clusters of the runbook b, or nil if it is built only once. l.many caches the results.
 func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
@@ -39,16 +40,16 @@ func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 
 // clustersOfCallees lists the clusters of the runbooks that b calls, or nil if one run can serve all of them.
 func (l *loader) clustersOfCallees(b *hcl.Block) (clusters []string) {
-	needed := false // runbooks whose tasks all name their hosts can share one run
+	needsRunPerCluster := false
 	for _, task := range taskBlocksIn(b) {
 		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
 			inner, _, _ := called.Body.PartialContent(runbookSchema)
 			allowed := l.allowedClusters(called)
 			clusters = lists.AppendNew(clusters, allowed...)
-			needed = needed || (allowed != nil && usesDefaultTargets(called, inner))
+			needsRunPerCluster = needsRunPerCluster || (allowed != nil && usesDefaultTargets(called, inner))
 		}
 	}
-	if !needed {
+	if !needsRunPerCluster {
 		return nil
 	}
 	return clusters

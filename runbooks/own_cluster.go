@@ -64,6 +64,9 @@ func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos
 	} else if len(intended) > 0 { // its hosts imply a cluster, so the message points to them
 		own = ownCluster{called.Labels[0], intended[0], content.Attributes["hosts"].Range}
 	}
+	if len(intended) == 0 {
+		return nil
+	}
 	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(intended, c) })
 	if i < 0 || !usesDefaultTargets(called, content) {
 		return nil
@@ -78,6 +81,7 @@ func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeN
 	if callee.hasOwnHosts() { // it does not inherit the caller's hosts, so only the run's cluster still matters
 		clusters = slices.DeleteFunc(clusters, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
 	}
+	// The run's cluster counts if it would replace the callee's `cluster`, or if its nodes are the caller's hosts.
 	callerUsesAllNodes := bu.hosts == nil
 	if bu.cluster != nil && (calleeNamesCluster || callerUsesAllNodes) {
 		clusters = append(clusters, bu.cluster.name)
@@ -85,9 +89,11 @@ func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeN
 	return clusters
 }
 
-// usesDefaultTargets reports whether a runbook uses the hosts or the cluster that it is given.
+// usesDefaultTargets reports whether a runbook's steps depend on its hosts or cluster, be they its own or inherited.
 func usesDefaultTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
-	return tasksWithoutHosts(content.Blocks) || usesOwnCluster(runbook.Body) || len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
+	readsCluster := usesOwnCluster(runbook.Body) // cluster.nodes, cluster.name or cluster.vars
+	hasRollingBlock := len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
+	return tasksWithoutHosts(content.Blocks) || readsCluster || hasRollingBlock
 }
 
 // clusterOfCalledRunbook finds a cluster for a runbook that names none: the cluster of a called runbook with its own

@@ -6,15 +6,25 @@ import (
 	"slices"
 )
 
-// Peek lists the runbooks that files declare, without evaluating anything; isSite is false if they declare nothing at all. Pipes are left
-// unread, since they can be read only once.
+// Peek lists the runbooks that files declare, without evaluating anything. The command line uses it to tell runbook names
+// from paths. isSite says that the files declare something, or may do so: pipes, which can be read only once, and missing
+// paths are left to Load.
 func Peek(paths []string) (names []string, isSite bool) {
 	files := slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
 		info, err := os.Stat(path)
 		return err != nil || (!info.IsDir() && !info.Mode().IsRegular())
 	})
-	decls, _ := declare(readSources(context.Background(), files, "", nil).bodies()) // Load reports what is wrong
-	return decls.runbooks.order, decls.blocks > 0 || len(files) < len(paths)
+	bodies := readSavedSources(context.Background(), files).bodies()
+	decls, _ := declare(bodies) // indexes the top-level blocks; Load reports what is wrong
+	skippedSome := len(files) < len(paths)
+	return decls.runbooks.order, decls.blocks > 0 || skippedSome
+}
+
+// readSavedSources parses files as they are on disk, relative to the working directory.
+func readSavedSources(ctx context.Context, paths []string) *sources {
+	const baseDir = ""
+	var unsavedEdits map[string][]byte
+	return readSources(ctx, paths, baseDir, unsavedEdits)
 }
 
 // IsBuiltIn reports whether pxrun comes with a runbook of this name.

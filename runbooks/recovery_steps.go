@@ -15,7 +15,8 @@ import (
 // asks for, and the steps that it depends on.
 //
 // A task inside a guest requires AfterStart, and a task that names guests requires BeforeStart. Otherwise its module
-// declares the part. A module that declares ByPlace or Late requires none, so the task's place in the runbook decides.
+// declares the part. Two declarations fix none: ByPlace follows the task's place in the runbook, and Late, for objects that
+// guests do not need, starts out the same but may be postponed by recovery_parts.go.
 
 // initialParts returns, for each step, the latest part of its tasks, and whether all of them require their part.
 func (l *loader) initialParts(steps []engine.Step) (parts []traits.Part, fixed []bool) {
@@ -24,12 +25,12 @@ func (l *loader) initialParts(steps []engine.Step) (parts []traits.Part, fixed [
 	defaultPart := traits.BeforeRestore
 	for i, step := range steps {
 		for _, t := range tasksIn(step) {
-			part, required := l.partOf(t)
-			if !required {
+			part, isFixed := l.partOf(t)
+			if !isFixed {
 				part = defaultPart
 				fixed[i] = false
 			} else if part == traits.BeforeStart {
-				defaultPart = traits.AfterStart // a command that follows a guest's task may need that guest
+				defaultPart = traits.AfterStart // this task declares a guest, which later commands may need running
 			}
 			parts[i] = max(parts[i], part)
 		}
@@ -39,7 +40,7 @@ func (l *loader) initialParts(steps []engine.Step) (parts []traits.Part, fixed [
 
 // partOf returns the part of a task, and whether the task must stay in that part.
 func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
-	hosts := possibleDelegates(t, nil)
+	hosts := possibleDelegates(t, nil) // those of any host, unless the task names its hosts
 	if t.Hosts != nil {
 		own, _, _ := t.Hosts(engine.Scope{}) // hosts that are unknown before the run are assumed to be nodes
 		hosts = slices.Concat(own, possibleDelegates(t, own))
@@ -83,7 +84,8 @@ func stepDependencies(steps []engine.Step) [][]int {
 			if t.Refers == nil {
 				continue
 			}
-			for _, ref := range t.Refers(nil) {
+			var anyItem *engine.Item
+			for _, ref := range t.Refers(anyItem) {
 				dependencies[i] = append(dependencies[i], stepOfTask[ref.Path])
 			}
 		}
@@ -91,12 +93,17 @@ func stepDependencies(steps []engine.Step) [][]int {
 	return dependencies
 }
 
+// poolDeclaration is implemented by the arguments of the pool module.
+type poolDeclaration interface {
+	Members(taskLabel string) (pool string, guestIDs []int)
+}
+
 // poolOf is the resource pool that a task declares, if that is known without a run.
 func poolOf(t *engine.Task) (pool string) {
 	if traits.Of(t.Module).Makes.Thing != traits.Pool || t.Items != nil || t.KnownArgs == nil {
 		return ""
 	}
-	if args, ok := t.KnownArgs(engine.Scope{}).(interface{ Members(string) (string, []int) }); ok {
+	if args, ok := t.KnownArgs(engine.Scope{}).(poolDeclaration); ok {
 		pool, _ = args.Members(cmp.Or(t.Label, t.Name))
 	}
 	return pool

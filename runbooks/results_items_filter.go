@@ -9,27 +9,28 @@ import (
 )
 
 // A for_each item that was skipped or has failed may lack outputs, which would break `[for i in task.a.items : i.stdout]`.
-// So task.NAME.items includes such an item only if the reading expression can handle it:
+// So task.NAME.items includes such an item only if the reading expression can handle it. Any one of these suffices:
 //
 //  1. The expression looks items up by key, and never uses the whole collection.
 //  2. It reads the items' outcome, but none of their outputs.
 //  3. The item has failed, and the expression checks for failures.
-//  4. The item has failed but has all outputs. This does not apply to a for_each, whose task would act as if it had succeeded.
+//  4. The item has failed but has all outputs, and the expression is not another task's for_each. That task would act
+//     on the item as if it had succeeded.
 //
 // usage.names has the attributes that the expression reads, and outputs names the outputs of the task's module.
 
 // seesAllItems applies rules 1 and 2: it reports whether the expression gets all skipped and failed items.
 func (usage resultUsage) seesAllItems(outputs []string) bool {
-	asksForStatus := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
+	readsOutcome := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
 	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
 	onlyByKey := !usage.usesWholeCollection
-	return onlyByKey || (asksForStatus && !takesOutputs)
+	return onlyByKey || (readsOutcome && !takesOutputs)
 }
 
 // seesFailedItem applies rules 3 and 4 to a failed item with these attributes.
 func (usage resultUsage) seesFailedItem(attrs map[string]cty.Value, outputs []string) bool {
-	asksForStatus := usage.names["status"] && !slices.Contains(outputs, "status") // a module's own "status" reveals no failure
-	if asksForStatus || usage.names["failed"] || usage.names["exit"] {
+	readsItemStatus := usage.names["status"] && !slices.Contains(outputs, "status") // a module's own "status" reveals no failure
+	if readsItemStatus || usage.names["failed"] || usage.names["exit"] {
 		return true
 	}
 	isMissing := func(name string) bool {
@@ -37,8 +38,7 @@ func (usage resultUsage) seesFailedItem(attrs map[string]cty.Value, outputs []st
 		return !has
 	}
 	hasOutputs := len(outputs) > 0 && !slices.ContainsFunc(outputs, isMissing)
-	isForEach := usage.isForEach
-	return hasOutputs && !isForEach
+	return hasOutputs && !usage.isForEach
 }
 
 // forItemsOf marks usage as that of a task's for_each. If the task's body reads each.value.ATTR, the rules above treat ATTR
@@ -53,7 +53,8 @@ func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
 		if !isEach(t) || len(t) < 3 {
 			continue
 		}
-		if name, _ := step(t, 2); name != "changed" { // changed is false for a success too, so it reveals no failure
+		// A body that tests only each.value.changed cannot tell a failed item from an unchanged one, so it must not get it by rule 2.
+		if name, _ := step(t, 2); name != "changed" {
 			usage.names[name] = true
 		}
 	}

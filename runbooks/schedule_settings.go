@@ -20,8 +20,8 @@ import (
 // references from the schedule's runbook, and collects the content of each block, value and file that it reaches in
 // w.found, by name.
 
-// ScheduleSettings fingerprints everything outside a schedule block that determines what its run does: the parts that
-// Sources covers, the defaults in effect, and the accepted problems. The result does not depend on secrets.
+// ScheduleSettings fingerprints everything outside a schedule block that determines what its run does: the runbook and all
+// that it refers to, the defaults in effect, and the accepted problems. The result does not depend on secrets.
 // The files and environment variables of hooks are included only if the document was loaded for the schedule's runbook.
 func (d *Document) ScheduleSettings(s Schedule) map[string]string {
 	parts := d.declarationsByName()
@@ -34,7 +34,8 @@ func (d *Document) ScheduleSettings(s Schedule) map[string]string {
 	w.addDefaults(s)
 	for _, a := range d.Acceptances {
 		if a.Cluster == "" || a.Cluster == s.Cluster {
-			w.found["accept "+a.Name] = append(w.found["accept "+a.Name], a.Until...)
+			key, expiry := "accept "+a.Name, []byte(a.Until)
+			w.found[key] = append(w.found[key], expiry...)
 		}
 	}
 	prints := map[string]string{}
@@ -68,7 +69,7 @@ func isDefaultsBlock(node hclsyntax.Node) bool {
 func (w *sourceWalk) addDefaults(s Schedule) {
 	defaults := w.d.defaults.overlaidWith(w.d.clusterDefaults[s.Cluster])
 	for _, runbook := range w.runbooks {
-		values := map[string]given{}
+		values := map[string]given{} // each with the place where it is written
 		maps.Copy(values, defaults.inheritedBy(runbook))
 		maps.Copy(values, defaults[runbook])
 		for name, g := range values {
@@ -104,11 +105,11 @@ func (w *sourceWalk) stableValue(g given) []byte {
 	if expr, problems := hclsyntax.ParseExpression(text, g.at.Filename, hcl.InitialPos); !problems.HasErrors() {
 		sources.reachReferences(expr)
 	}
-	text = fmt.Appendf(text, "%s", sources.found)
+	withSources := fmt.Appendf(text, "%s", sources.found)              // fmt sorts the map by key
 	usesSecret := !g.value.IsWhollyKnown() || g.value.ContainsMarked() // an unread secret is unknown
-	usesClock := bytes.Contains(text, []byte("timestamp"))
+	usesClock := bytes.Contains(withSources, []byte("timestamp"))      // the HCL function
 	if usesSecret || usesClock {
-		return text
+		return withSources
 	}
 	return canonical(g.value)
 }

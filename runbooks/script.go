@@ -23,6 +23,7 @@ import (
 type Script struct {
 	// Code is nil without Options.Compile.
 	Code *lua.Script
+	// HTTP allows the script to send HTTP requests.
 	HTTP bool
 	// Timeout is 0 if the runbook sets none.
 	Timeout time.Duration
@@ -75,7 +76,8 @@ func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
 		return nil
 	}
 	path := files.locate(name)
-	code, problems := l.optionsFor(path).Compile(module.Script{Path: path, Text: Normalize([]byte(text)), Uses: l.around.seen.add})
+	addToDigest := l.around.seen.add // called for each file that the script requires
+	code, problems := l.optionsFor(path).Compile(module.Script{Path: path, Text: Normalize([]byte(text)), Uses: addToDigest})
 	l.report(problems)
 	return code
 }
@@ -90,7 +92,7 @@ func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 	file := l.cachedScriptFile(runbook)
 	args := bu.env.base.Variables["arg"].AsValueMap()
 	for name, v := range args {
-		args[name] = secret.Spread(v)
+		args[name] = secret.Spread(v) // the elements of a secret list or map stay secret when Lua takes it apart
 	}
 	s := &Script{Code: file.code, Args: cty.ObjectVal(args), Installs: l.installsUpdates(bu.name), tasks: l.calledTasks(file)}
 	a := bu.attributes(bu.content)
@@ -98,11 +100,13 @@ func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 	a.duration("timeout", &s.Timeout)
 	if bu.hosts != nil {
 		s.Hosts, _, _ = bu.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
-	} else if bu.cluster == nil && len(l.skeleton.clusters) > 1 && !bu.clusterIsWrong() {
+	} else if bu.cluster == nil && len(l.skeleton.clusters) > 1 && !bu.clusterIsWrong() { // an unknown cluster is already reported
 		l.report(diag.Error("Which cluster?",
 			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))
 	}
-	bu.gateTasks("") // reads the gates' scripts, which are inputs of the runbook's plans
+	// The gates' scripts are inputs of the runbook's plans. Building the gates reads them, and the tasks are not needed.
+	const noTaskPath = ""
+	bu.gateTasks(noTaskPath)
 	l.report(calls.Check(file.uses, bu.namesForRunbook(s)))
 	return s
 }

@@ -13,6 +13,8 @@ import (
 // While the site is loaded, package calls checks Lua scripts without running them, and finds mistakes such as a
 // misspelled module in task("servcie"). It needs a calls.Place, which lists the hosts, variables, secrets and tasks
 // that the script may name. This file builds the Place for a script runbook, and for the script of a single task.
+//
+// A nil calls.Names means that the names are unknown, so any is accepted. An empty one accepts none.
 
 // namesInSite returns the variables and hosts that every Lua script of the runbook can use.
 func (bu *builder) namesInSite() calls.Place {
@@ -25,7 +27,7 @@ func (bu *builder) namesForRunbook(s *Script) calls.Place {
 	place.Kind = calls.Runbook
 	place.HTTP = s.HTTP
 	place.Secrets = calls.KeysOf(l.secretBy)
-	place.Arguments = append(calls.Names{}, bu.args...)
+	place.Arguments = append(calls.Names{}, bu.args...) // never nil
 	place.Tasks = slices.Concat(l.tasks.Names(), l.decls.runbooks.order, l.libraries.runbooks, stockNames())
 	place.ArgumentsOf = l.argumentsInLua
 	return l.restrictToLibrary(place, s)
@@ -57,12 +59,12 @@ func (bu *builder) checkCalls(a *arguments, s engine.Scope) diag.List {
 	if _, scripted := a.module.NewArgs().(callChecker); !scripted {
 		return nil
 	}
-	v, _, _ := a.read(s)
+	v, _, _ := a.read(s) // the arguments as an HCL value; a.known decodes the known ones into the module's struct
 	if v, _ = v.UnmarkDeep(); !v.IsKnown() || !v.Type().IsObjectType() {
 		return nil
 	}
 	place := bu.namesInSite()
-	place.NoCluster = len(bu.l.skeleton.clusters) == 0 // a caller may give the runbook one
+	place.NoCluster = len(bu.l.skeleton.clusters) == 0 // a runbook without a cluster may inherit one from its caller
 	place.Secrets = keysIn(v.AsValueMap()["secrets"])
 	return a.known(s).(callChecker).CheckCalls(place)
 }
@@ -83,7 +85,8 @@ func (l *loader) calledTasks(script scriptFile) []string {
 	if script.code == nil {
 		return nil
 	}
-	return valuesOf(calls.Tasks(script.uses), l.libraries.all.Containing(script.code.Name).Qualify)
+	lib := l.libraries.all.Containing(script.code.Name) // nil for a script of the site, whose names Qualify leaves unchanged
+	return valuesOf(calls.Tasks(script.uses), lib.Qualify)
 }
 
 // restrictToLibrary adjusts the names against which a script is validated: a library's script cannot use the site's

@@ -17,36 +17,36 @@ import (
 // In doubt, the search includes a task. It looks at each runbook in two ways:
 //
 //  1. As a schedule runs it. If the schedule passes arguments, they may change any task, so the tasks are Opaque.
-//  2. As it was loaded. This is skipped for a runbook that is complete only when called, since its callers contain its tasks.
+//  2. As it was loaded. This is skipped for a runbook that gets its arguments or cluster from callers, which contain its tasks.
 
 // Tasks returns a function that searches all runbooks for the tasks of given modules on given hosts, without running
 // anything. It shows which objects the site declares. running names the runbooks that the current command plans.
 func (d *Document) Tasks(running ...string) rights.Site {
 	return func(hosts []string, modules ...string) (all rights.Tasks) {
-		for _, first := range d.built {
-			runs := slices.Contains(running, first.Name)
-			for _, rb := range append([]*engine.Runbook{first}, d.further[first.Name]...) { // one build for each cluster
+		for _, firstBuild := range d.built {
+			isRunning := slices.Contains(running, firstBuild.Name)
+			for _, rb := range append([]*engine.Runbook{firstBuild}, d.further[firstBuild.Name]...) { // one build for each cluster
 				search := taskSearch{d: d, rb: rb, hosts: hosts, modules: modules}
-				all = append(all, search.findInAllRuns(runs)...)
+				all = append(all, search.findInAllRuns(isRunning)...)
 			}
 		}
 		return all
 	}
 }
 
-// findInAllRuns returns the runbook's tasks with the arguments of its schedules, and then as it was loaded. planned says
+// findInAllRuns returns the runbook's tasks with the arguments of its schedules, and then as it was loaded. isRunning says
 // that the current command plans the runbook.
-func (s taskSearch) findInAllRuns(planned bool) (all rights.Tasks) {
+func (s taskSearch) findInAllRuns(isRunning bool) (all rights.Tasks) {
 	for _, t := range s.findInScheduledRuns() {
 		t.Runbook = s.rb.Name
 		all = append(all, t)
 	}
-	if !planned && s.d.dependsOnCaller(s.rb) {
+	if !isRunning && s.d.dependsOnCaller(s.rb) {
 		return all
 	}
 	for _, t := range s.findTasks() {
 		t.Runbook = s.rb.Name
-		t.Running = planned && !t.Off // Off means that its condition is always false
+		t.Running = isRunning && !t.Off // Off means that its condition is always false
 		all = append(all, t)
 	}
 	return all
@@ -75,7 +75,8 @@ func (s taskSearch) findTasks() (all rights.Tasks) {
 		return s.findInScript(script)
 	}
 	tasks := s.rb.Tasks()
-	ids := newKnownIDs(tasks, s.hosts[0]) // stands in for the IDs that tasks read from earlier results
+	// An argument may read the ID of an object from an earlier task's result. Nothing has run, so ids predicts such results.
+	ids := newKnownIDs(tasks, s.hosts[0])
 	for _, t := range tasks {
 		if !slices.Contains(s.modules, t.Module.Spec().Name) {
 			continue
@@ -101,15 +102,15 @@ func (s taskSearch) matchingHosts(hosts []string) []string {
 
 // hostsOf returns the hosts for which the search evaluates a task. If the task's hosts are unknown, any host may match.
 func (s taskSearch) hostsOf(t *engine.Task) []string {
-	var own []string
+	var own []string // nil selects the runbook's hosts
 	if t.Hosts != nil {
 		if own, _, _ = t.Hosts(engine.Scope{}); own == nil {
-			own = s.hosts
+			own = s.hosts // only a run knows the task's hosts
 		}
 	}
 	search := s
 	isSearched := func(host string) bool { return slices.Contains(s.hosts, host) }
-	if slices.ContainsFunc(possibleDelegates(t, nil), isSearched) { // the task acts on a searched host on behalf of others
+	if slices.ContainsFunc(possibleDelegates(t, nil), isSearched) { // with delegate_to, any host's task may act on a searched host
 		search = s.onAllSiteHosts()
 	}
 	hosts := search.matchingHosts(own)

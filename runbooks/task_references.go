@@ -33,13 +33,15 @@ func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, pos po
 
 // directRefs returns the references that are written in node, for one item of t. item may be nil.
 func (e *environment) directRefs(t *engine.Task, node hclsyntax.Node, item *engine.Item, earlier visibleTasks) (refs []engine.Ref) {
-	// keys has the KEY of each task.NAME.items[KEY], by the range of task.NAME.items, which the loop reaches afterwards.
+	// In task.NAME.items[KEY], the loop meets the index first, and task.NAME.items afterwards. keys carries KEY from one to the
+	// other, by the source range of task.NAME.items.
 	keys := map[hcl.Range]hcl.Expression{}
 	for _, n := range syntaxNodesIn(node) {
 		switch n := n.(type) {
 		case *hclsyntax.Attribute:
-			// With for_each = task.NAME.items, each item depends only on the item with the same key.
-			loopsOverTask := n.Name == "for_each" && t.ItemsOf != "" && forEachOf(node) == n
+			// `for_each = task.NAME.items`, for which t.ItemsOf is set, is treated like task.NAME.items[each.key].
+			isOwnForEach := n.Name == "for_each" && forEachOf(node) == n // and not that of a dynamic block
+			loopsOverTask := isOwnForEach && t.ItemsOf != ""
 			if loopsOverTask && item != nil {
 				keys[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
 			}
@@ -103,6 +105,10 @@ func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
 }
 
 // refs returns references to the engine tasks that produce the item with this key, which may be anyItemKey.
+// The task block is one of these:
+//   - a call of a runbook for each item: all tasks of that item's call count, or of all calls if it cannot be identified;
+//   - one engine task that runs all items: the reference has the key;
+//   - one engine task for each item, or a block without for_each: whole tasks count.
 func (s *taskShape) refs(key string) (refs []engine.Ref) {
 	if s.loop != nil && s.loop.numbered {
 		key = anyItemKey // in a loop over results, only the run decides which call gets an item (call_loops.go)

@@ -49,11 +49,13 @@ func (v visibleTasks) names() (all []string) {
 	return all
 }
 
-// branch returns the same set with a log of its own. It is for tasks that the next step must not see, which would
-// otherwise have to copy the log.
+// branch returns the same set, but tasks that are added to it go to a new log. That spares the other branches the copy that
+// `with` makes of a log with foreign entries.
 func (v visibleTasks) branch() visibleTasks { return visibleTasks{outer: &v} }
 
 // with returns the set that also holds some more tasks.
+// Appending to the shared log changes no other set, since each sees only its first count entries. Entries beyond v.count
+// become visible too, so the log is reused only if all of them are in done.
 func (v visibleTasks) with(done map[string]taskInfo) visibleTasks {
 	log := v.log
 	foreign := func(name string) bool { _, ours := done[name]; return !ours }
@@ -71,9 +73,9 @@ func (v visibleTasks) with(done map[string]taskInfo) visibleTasks {
 
 // otherBranches are the tasks that run at the same time as one branch of a parallel block. It is nil outside of such blocks.
 type otherBranches struct {
-	branchOf map[string]int
-	own      int
-	outer    *otherBranches
+	branchOf map[string]int // the branch of each task in the block
+	own      int            // the branch that is being built
+	outer    *otherBranches // of the enclosing parallel block
 }
 
 func (o *otherBranches) has(name string) bool {

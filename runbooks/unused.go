@@ -11,28 +11,28 @@ func (l *loader) validateExtensions() {
 		names = append(names, b.Labels[0])
 	}
 	if len(l.decls.gates.order) > 0 {
-		names = append(names, "rolling_upgrade")
+		names = append(names, "rolling_upgrade") // building it builds all gates
 	}
 	if len(l.skeleton.clusters) == 0 {
 		return
 	}
 	runbooks, infos := l.runbooks, l.infos
-	defer func() { l.runbooks, l.infos = runbooks, infos }()
-	l.buildUnused(names, l.skeleton.clusters[0])
+	defer func() { l.runbooks, l.infos = runbooks, infos }() // discards the builds
+	l.validateBuiltIns(names, l.skeleton.clusters[0])
 	for _, c := range l.skeleton.clusters {
-		if own := l.decls.clusterDefaults[c.name]; own != nil {
-			l.buildUnused(own.order, c)
+		if defaults := l.decls.clusterDefaults[c.name]; defaults != nil {
+			l.validateBuiltIns(defaults.order, c)
 		}
 	}
 }
 
-func (l *loader) buildUnused(names []string, c *clusterDecl) {
+func (l *loader) validateBuiltIns(names []string, c *clusterDecl) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if _, own := l.decls.runbooks.get(name); own || name == l.opts.Runbook {
+		if _, inSite := l.decls.runbooks.get(name); inSite || name == l.opts.Runbook { // the ordinary load covers these
 			continue
 		}
-		if b, ok := l.stockRunbook(name); ok {
-			l.loadRunbook(b, c)
+		if builtIn, ok := l.stockRunbook(name); ok {
+			l.loadRunbook(builtIn, c)
 		}
 	}
 }

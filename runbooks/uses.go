@@ -97,7 +97,8 @@ func (u *uses) addNamed(r ref, all bindings) {
 
 // usesWholeCollection reports whether the items of a task are used as a whole, directly or in a binding.
 func (u uses) usesWholeCollection() bool {
-	return u.reading.usesWholeCollection || slices.ContainsFunc(u.tasks, func(t taskUse) bool { return t.indirect && t.attr == "items" && t.item == "" })
+	return u.reading.usesWholeCollection ||
+		slices.ContainsFunc(u.tasks, func(t taskUse) bool { return t.indirect && t.attr == "items" && t.item == "" })
 }
 
 // usesIn is usesOf for one expression of a task.

@@ -11,6 +11,7 @@ import (
 // Trait is a property of an argument of the rolling upgrade. A comment declares it: `argument "hold" { # @remedy`.
 type Trait string
 
+// When an upgrade is refused or fails, pxrun suggests a command with --arg flags, to retry it or to roll it back.
 // docs/internals/recipes.md says how to choose the traits of a new argument.
 const (
 	Inherited   Trait = "@inherited"    // other runbooks that drain nodes take it from the upgrade's defaults and schedules
@@ -27,8 +28,10 @@ func (t Trait) Includes(argument string) bool {
 }
 
 var (
+	// traitComment is removed from a runbook before users see it.
 	traitComment = lazy.Compile(` # @.*`)
-	declaration  = lazy.Compile(`  argument "(\w+)" \{(?: # (@.*))?\n(?: +type += (list))?`)
+	// declaration matches `argument "hold" { # @remedy`, and `type = list` if that is the next line.
+	declaration = lazy.Compile(`  argument "(\w+)" \{(?: # (@.*))?\n(?: +type += (list))?`)
 )
 
 var argumentsByTrait = sync.OnceValue(func() map[Trait][]string {
@@ -43,8 +46,11 @@ var argumentsByTrait = sync.OnceValue(func() map[Trait][]string {
 	return names
 })
 
-// selectArguments expands the argument list of a sharedLine. For example, "@drain -containers" selects all arguments
-// with the trait @drain, except containers.
+// selectArguments expands the last label of a line by which another built-in runbook borrows the upgrade's arguments:
+//
+//	arguments "rolling_upgrade" "@drain -bring_home" {}
+//
+// This selects all with the trait @drain, except bring_home. Traits that only form such groups have no constant.
 func selectArguments(words string) (names []string) {
 	for word := range strings.FieldsSeq(words) {
 		if omitted, ok := strings.CutPrefix(word, "-"); ok {

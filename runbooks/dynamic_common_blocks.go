@@ -9,7 +9,7 @@ import (
 )
 
 // withCommonBlocks returns a copy of a task's body in which blocks such as `dynamic "check" { … }` are replaced by the
-// blocks that they generate. It handles only the block types that all tasks have, which common lists: retry, check,
+// blocks that they generate. It handles only the block types that all tasks have (the schema common): retry, check,
 // before and after. Unlike a module's own blocks, these must be known while the site is loaded.
 //
 // each is the task's for_each item, or cty.NilVal if the blocks do not depend on the item.
@@ -18,7 +18,7 @@ func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema
 	plain.Blocks = nil
 	for _, b := range body.Blocks {
 		i := slices.IndexFunc(common.Blocks, func(h hcl.BlockHeaderSchema) bool { return h.Type == generatedBlockType(b) })
-		if i < 0 {
+		if i < 0 { // a static block, or a dynamic block of the module
 			plain.Blocks = append(plain.Blocks, b)
 		} else {
 			plain.Blocks = append(plain.Blocks, bu.generateCommonBlocks(b, common.Blocks[i], each)...)
@@ -42,14 +42,16 @@ func (bu *builder) generateCommonBlocks(b *hclsyntax.Block, header hcl.BlockHead
 	if diags.HasErrors() {
 		return nil
 	}
-	expander := &blockExpander{evaluate: bu.l.src.budget.Together()}
+	expander := &blockExpander{evaluate: bu.l.src.budget.Together()} // all elements share one limit on memory and time
 	ctx := bu.env.fixedContext(bodyVariables(b.Body))
-	generated, _, diags := expander.generate(dynamic, withName(ctx, "each", each)) // only a secret that was not read is unknown
+	// The second result says that for_each is unknown. Here only an unread secret causes that, which is not an error.
+	generated, _, diags := expander.generate(dynamic, withName(ctx, "each", each))
 	bu.l.report(diags)
 	for _, g := range generated {
 		// The content is evaluated later, so each expression must carry the value of its iterator.
 		g.block.Body = rewriteAttributes(dynamic.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-			return withBoundName(attr.Expr, dynamic.iterator, g.iterator)
+			name, value := dynamic.iterator, g.iterator
+			return withBoundName(attr.Expr, name, value)
 		})
 		blocks = append(blocks, g.block)
 	}
