@@ -10,10 +10,15 @@ import (
 // A saved plan may be applied in another copy ("checkout") of the site's files, for example in a later CI job. This
 // file finds the site in that copy. The plan's Manifest has the paths at the time of the plan: Root is the site's
 // folder, Dir the working directory, and File the saved plan itself.
+// For example, with Dir /job1 and Root /job1/site, a plan that is applied from /job2 finds /job2/site.
 
-// Find returns the site's root for a saved plan in file that is applied from dir. It tries the checkout of dir, then
-// the checkout that contains the file, then the one in which the plan was made. It does not compare contents, because
-// an edit would then make it choose another checkout.
+// Find returns the site's root for a saved plan in file that is applied from dir. It looks in this order:
+//  1. in or below dir;
+//  2. elsewhere in the checkout of dir, such as in ../site;
+//  3. in the checkout that contains file;
+//  4. where the plan was made.
+//
+// It compares only the names of files. An edited site must be found and reported, and not passed over for an unedited copy.
 func (m *Manifest) Find(dir, file string) string {
 	if dir == m.Dir && hasSite(m.Root) {
 		return m.Root
@@ -23,9 +28,9 @@ func (m *Manifest) Find(dir, file string) string {
 	}
 	planFolder := filepath.Dir(file)
 	candidates := []string{
-		filepath.Join(dir, relative(m.Dir, m.Root)), // the same relative path from the working directory
+		filepath.Join(dir, pathFrom(m.Dir, m.Root)), // the same relative path from the working directory
 		m.findSiteAround(dir),
-		filepath.Join(planFolder, relative(filepath.Dir(m.File), m.Root)), // the same relative path from the saved plan
+		filepath.Join(planFolder, pathFrom(filepath.Dir(m.File), m.Root)), // the same relative path from the saved plan
 		planFolder,
 		m.findSiteAround(planFolder),
 	}
@@ -37,10 +42,10 @@ func (m *Manifest) Find(dir, file string) string {
 	return m.Root
 }
 
-// RootIn finds the site in a folder that is the plan's working directory in another checkout, or the site's own
-// folder. It returns "" if the folder is neither.
+// RootIn finds the site in or below dir, or returns "". At the planned path below dir, any site counts. Elsewhere, a site
+// must have a file that the plan knows.
 func (m *Manifest) RootIn(dir string) string {
-	if below := filepath.Join(dir, relative(m.Dir, m.Root)); inside(m.Dir, m.Root) && hasSite(below) {
+	if below := filepath.Join(dir, pathFrom(m.Dir, m.Root)); folderContains(m.Dir, m.Root) && hasSite(below) {
 		return below
 	}
 	if m.hasPlannedSiteFile(dir) {
@@ -53,7 +58,7 @@ func (m *Manifest) RootIn(dir string) string {
 func (m *Manifest) findSiteAround(dir string) string {
 	for top := dir; top != filepath.Dir(top); top = filepath.Dir(top) {
 		if _, err := os.Lstat(filepath.Join(top, ".git")); err == nil {
-			if inside(top, m.Root) { // the plan was made in this checkout
+			if folderContains(top, m.Root) { // the plan was made in this checkout
 				return m.Root
 			}
 			return m.RootIn(top)
@@ -65,7 +70,7 @@ func (m *Manifest) findSiteAround(dir string) string {
 // findSiteBelow searches for the site of another checkout under top. It tries ever shorter suffixes of the site's path
 // at the time of the plan.
 func (m *Manifest) findSiteBelow(top string) string {
-	if inside(top, m.Root) { // any other match there would be a different site of the same checkout
+	if folderContains(top, m.Root) { // any other match there would be a different site of the same checkout
 		return ""
 	}
 	for tail := filepath.ToSlash(m.Root); tail != ""; _, tail, _ = strings.Cut(tail, "/") {
@@ -80,7 +85,7 @@ func (m *Manifest) findSiteBelow(top string) string {
 func (m *Manifest) PinOutsidePaths(paths []string) {
 	for _, path := range paths {
 		// If the site is inside the working directory, that directory counts as the top of the checkout.
-		within := inside(m.Root, path) || (inside(m.Dir, m.Root) && inside(m.Dir, path))
+		within := folderContains(m.Root, path) || (folderContains(m.Dir, m.Root) && folderContains(m.Dir, path))
 		if filepath.IsAbs(path) && !within {
 			m.Fixed = append(m.Fixed, filepath.Clean(path))
 		}
@@ -88,7 +93,7 @@ func (m *Manifest) PinOutsidePaths(paths []string) {
 }
 
 func (m *Manifest) relocate(root, path string) string {
-	return filepath.Join(root, relative(m.Root, path))
+	return filepath.Join(root, pathFrom(m.Root, path))
 }
 
 // Move translates the paths of a saved plan to another checkout, whose site is at root.

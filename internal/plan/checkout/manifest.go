@@ -73,7 +73,7 @@ func (m *Manifest) matches(sum, name, content string) bool {
 // site, such as /home/a/repo, that folder moves with the site, and is replaced too.
 func (m *Manifest) withoutCheckoutPath(root, value string) string {
 	value = strings.ReplaceAll(value, root, "\x00root")
-	savedFromAbove := inside(m.Dir, m.Root)
+	savedFromAbove := folderContains(m.Dir, m.Root)
 	movedDir := m.relocate(root, m.Dir) // /ci/repo in the example
 	if savedFromAbove && movedDir != "/" {
 		value = strings.ReplaceAll(value, movedDir, "\x00dir")
@@ -90,7 +90,7 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 		e := Entry{Optional: in.kind.optional(), ReadInPlan: in.late}
 		method := methodFor(in, redact)
 		if in.kind.isFile() {
-			name = relative(at.Root, name)
+			name = pathFrom(at.Root, name)
 			e.Sum = m.sum(method, name, in.content)
 			m.Files[name] = e
 			continue

@@ -142,14 +142,14 @@ func absolute(path string) string {
 	return path
 }
 
-// relative is a path as seen from a folder. Both are absolute.
-func relative(folder, path string) string {
+// pathFrom is a path as seen from a folder. Both are absolute.
+func pathFrom(folder, path string) string {
 	if rel, err := filepath.Rel(folder, path); err == nil {
 		return rel
 	}
 	return path
 }
 
-func inside(folder, path string) bool {
-	return folder != "" && filepath.IsLocal(relative(folder, path))
+func folderContains(folder, path string) bool {
+	return folder != "" && filepath.IsLocal(pathFrom(folder, path))
 }

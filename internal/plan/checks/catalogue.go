@@ -30,23 +30,25 @@ const (
 // Entry describes one check. Its text is the file pages/NAME.md of the package internal/app/explain.
 type Entry struct {
 	Name string
-	// Forms are the names of its problems, with placeholders in capitals.
+	// Forms are the names of its problems, with placeholders in capitals, such as "zfs:NODE:POOL".
 	Forms  []string
 	Accept Acceptability
-	// Levels name the worse forms of a problem, from level 2 on. Without them, the level counts lost parts.
+	// A problem has a level of severity, which starts at 1. Levels names the levels from 2 on, as in "disk:pve1:/+critical".
+	// Without such names, the level is the number of lost parts, as in "raid:pve1:md0+2".
 	Levels []string
 	// FatalLevel, if set, is the lowest level that cannot be accepted.
 	FatalLevel int
 	// FailsRunAnyway are patterns of the problems with which a plan would pass, and the run would then fail.
+	// They can be accepted, but pxrun does not suggest that.
 	FailsRunAnyway []string
 	// OutageRisk are patterns of the problems whose acceptance can leave a node unbootable or unreachable, or a guest down.
 	// Only pxrun explain shows how to accept those (ADR 133). NoOutageRisk are exceptions from these patterns.
 	OutageRisk, NoOutageRisk []string
 	// Redundancy means that the check finds the loss of a redundant part of a node, such as a mirrored disk.
 	Redundancy bool
-	// Reads names the reads of a check that needs only one node's answers. The package health judges each of them.
+	// Reads is for a check that judges each node alone. It names the probes, such as "h_zfs", whose output package health judges.
 	Reads []string
-	// OwnNode means that the outage of another node cannot cause the problems that Reads find.
+	// OwnNode means that such a problem has its cause on the node itself, and never in the outage of another node.
 	OwnNode bool
 	// Transient means that the check's problems end without intervention.
 	Transient bool

@@ -1,9 +1,14 @@
 package checks
 
-// These tables declare checks for the catalogue. Forms shows how the problems of a check are named. Accept says whether
-// a user may continue despite such a problem; without it, nobody may. Entry describes the other fields.
+// These tables declare checks for the catalogue:
+//   - Forms shows how the problems are named. Capitals are placeholders; CURE is what must be restarted.
+//   - Accept says whether a user may continue despite a problem, by its full name or also by a wildcard. Without it, nobody may.
+//   - Levels names the degrees of severity from 2 on. From FatalLevel on, a problem cannot be accepted.
+//   - OutageRisk and FailsRunAnyway match the problems that pxrun never suggests accepting.
+//   - Redundancy marks the loss of a redundant part, Unread an unreadable node, and OwnNode a fault that no other node can cause.
+//   - Reads names the probes whose output the check judges.
 
-// healthChecks are those that pxrun status makes.
+// healthChecks are made both by pxrun status and by runs that need a healthy cluster.
 var healthChecks = []Entry{
 	{Name: Offline, Forms: []string{"offline:NODE"}, Accept: ByFullName},
 	{Name: "reachable", Forms: []string{"reachable:NODE"}, Accept: ByFullName, Unread: true},

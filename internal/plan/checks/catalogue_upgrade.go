@@ -1,17 +1,20 @@
 package checks
 
-// These tables declare the checks of an upgrade. Forms shows how the problems of a check are named. Accept says whether
-// a user may continue despite such a problem; without it, nobody may. Entry describes the other fields.
+// This table declares the checks of an upgrade. `pxrun explain NAME` describes each.
+//   - Forms shows how the problems are named. Transient problems end by themselves.
+//   - Accept says whether a user may continue despite a problem, by its full name or also by a wildcard. Without it, nobody may.
+//   - Levels names the degrees of severity from 2 on. From FatalLevel on, a problem cannot be accepted.
+//   - OutageRisk (except for NoOutageRisk) and FailsRunAnyway match the problems that pxrun never suggests accepting.
 
 // upgradeChecks are made only before or after the work on a node.
 var upgradeChecks = []Entry{
-	{Name: "votes", Forms: []string{"votes:NODE"}},
+	{Name: "votes", Forms: []string{"votes:NODE"}}, // no quorum without the node
 	{Name: "corosync_restart", Forms: []string{"corosync_restart:NODE"}, Accept: ByFullName, OutageRisk: everyProblem},
-	{Name: "ceph_stop", Forms: []string{"ceph_stop:NODE"}},
+	{Name: "ceph_stop", Forms: []string{"ceph_stop:NODE"}}, // Ceph cannot tolerate the loss of the node
 	{Name: "ceph_recovery", Forms: []string{"ceph_recovery"}, Transient: true},
-	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}},
-	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, OutageRisk: everyProblem},
-	{Name: "guest", Forms: []string{"guest:GUEST"}},
+	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}},                                                         // the firewall blocks Ceph
+	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, OutageRisk: everyProblem}, // such as a backup
+	{Name: "guest", Forms: []string{"guest:GUEST"}},                                                                  // it cannot leave its node
 	{
 		Name: "infrastructure", Accept: ByFullName,
 		Forms: []string{
@@ -36,7 +39,7 @@ var upgradeChecks = []Entry{
 		NoOutageRisk:   []string{"next_boot:NODE:service:pvestatd", "next_boot:NODE:service:pvescheduler"},
 	},
 	{Name: "major_upgrade", Forms: []string{"major_upgrade:NODE:FINDING"}},
-	{Name: "upgraded", Forms: []string{"upgraded:NODE:PART"}, Accept: ByPattern},
-	{Name: "shutdown", Forms: []string{"shutdown:SUBJECT"}, Accept: ByFullName},
-	{Name: "unverified", Forms: []string{"unverified:NODE:GATE"}},
+	{Name: "upgraded", Forms: []string{"upgraded:NODE:PART"}, Accept: ByPattern}, // the new version is not running
+	{Name: "shutdown", Forms: []string{"shutdown:SUBJECT"}, Accept: ByFullName},  // the cluster cannot stop cleanly
+	{Name: "unverified", Forms: []string{"unverified:NODE:GATE"}},                // a gate cannot read its data
 }

@@ -9,11 +9,13 @@ import (
 type Diagnosis struct {
 	// Saw is what the check saw, and Want is what must hold. Look is the command that shows the cause, and Fix removes it.
 	Saw, Want, Look, Fix string
-	// Advice repeats Fix as a value, if Fix names arguments of the task.
+	// Advice is Fix in structured form, if Fix names arguments of the task, as in "set a lower mtu".
 	Advice permit.Advice
-	// Override has the arguments, if any, that let the task continue although the cause remains.
+	// Override has the arguments, if any, that let the task continue although the cause remains, such as force = true.
 	Override permit.Advice
-	// Allow is the word, if any, from which the task builds its own override.
+	// The module that made the check reads the next two fields itself; Refusal ignores them.
+	//
+	// Allow is the word, if any, that the user can add to the task's list `allow` to continue.
 	Allow string
 	// Missing names the object whose absence is the cause, if an earlier task may create that object.
 	Missing string

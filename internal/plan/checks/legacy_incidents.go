@@ -13,6 +13,9 @@ import (
 // An incident is a failure after an update, which stops the upgrade unless the user accepts it by name. Earlier
 // releases took those names in the argument accept_incidents, and named some incidents differently:
 // "redundancy:pve1:md0" is now "raid:pve1:md0". This file keeps the argument and the former names working.
+//
+// Those releases reported one incident, NAME@TIME, for each lost part, such as a disk. Today one incident covers them all,
+// and its name ends in their number, as in "+2".
 
 // WithIncidents returns a policy that also excuses the incidents in the old argument accept_incidents.
 func (p Policy) WithIncidents(names []string) Policy {
@@ -28,8 +31,8 @@ func isIncidentIn(names []string, p Problem) bool {
 		return false
 	}
 	for _, name := range names {
-		isFormerName := strings.HasPrefix(name, formerRedundancy) // it stands for only one lost part
-		if name == p.Name() || (!isFormerName && covers(name, p)) {
+		isFormerName := strings.HasPrefix(name, formerRedundancy)   // it stands for only one lost part
+		if name == p.Name() || (!isFormerName && covers(name, p)) { // covers matches as --accept does
 			return true
 		}
 	}
@@ -56,14 +59,14 @@ const formerRedundancy = "redundancy:"
 
 // formerNames translate the rest of such a name. The first match counts.
 var formerNames = []struct{ pattern, replacement string }{
-	{`^qdevice-[^:]*$|^qdevice-[0-9a-f]*:[0-9a-f:]*$`, "qdevice"},
-	{`^ceph-([A-Z_]+)-(\d+)$`, "ceph:$1+$2"},
-	{`^([^:]+):(zfs|raid|bonds)-(.+)-(\d+)$`, "$2:$1:$3+$4"},
-	{`^([^:]+):zfs-(.+)$`, "zfs:$1:$2:suspended"},
-	{`^([^:]+):multipath-(.+)-\d+$`, "multipath:$1:$2"},
-	{`^[^:]+:links-(.+)-(\d+)$`, "links:$1:$2"},
-	{`^([^:]+):(\d+:\d+)$`, "multipath:$1:$2"},
-	{`^([^:]+):(md\w+)$`, "raid:$1:$2"},
+	{`^qdevice-[^:]*$|^qdevice-[0-9a-f]*:[0-9a-f:]*$`, "qdevice"}, // qdevice-10.0.0.9
+	{`^ceph-([A-Z_]+)-(\d+)$`, "ceph:$1+$2"},                      // ceph-OSD_DOWN-2
+	{`^([^:]+):(zfs|raid|bonds)-(.+)-(\d+)$`, "$2:$1:$3+$4"},      // pve1:zfs-rpool-2
+	{`^([^:]+):zfs-(.+)$`, "zfs:$1:$2:suspended"},                 // pve1:zfs-rpool
+	{`^([^:]+):multipath-(.+)-\d+$`, "multipath:$1:$2"},           // pve1:multipath-mpatha-1
+	{`^[^:]+:links-(.+)-(\d+)$`, "links:$1:$2"},                   // pve1:links-pve2-0
+	{`^([^:]+):(\d+:\d+)$`, "multipath:$1:$2"},                    // pve1:8:16
+	{`^([^:]+):(md\w+)$`, "raid:$1:$2"},                           // pve1:md0
 }
 
 // presentName translates the former name of an incident, without its time. It leaves other names and patterns alone.

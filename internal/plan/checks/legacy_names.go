@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// OldGroup is the group of the old override arguments in the built-in runbooks.
+// IsOldArgument reports whether --accept and accept blocks have replaced an argument that ignores problems. owner is its
+// built-in runbook or module. Such an argument keeps working, but only verbose help lists it.
 const OldGroup = "Old overrides"
 
 // IsOldArgument reports whether acceptances have replaced an argument of a built-in runbook or module. Such an argument
 // keeps working, and is listed only on request.
 func IsOldArgument(owner, argument string) bool {
 	switch argument {
-	case "ignore": // a stop of the cluster has checks of its own
+	case "ignore": // still current for a stop of the cluster, which has checks of its own
 		return owner != "cluster_stop" && owner != "power_off"
-	case "decided": // it also holds the answers for a major upgrade
+	case "decided": // still current for a major upgrade, where it holds the user's answers
 		return owner != "major_upgrade" && owner != "major_check"
 	}
 	return slices.Contains(strings.Fields(`ignore_preflight ignore_checks ignore_findings tolerate ceph_accept allow_failed

@@ -21,16 +21,17 @@ type Problem struct {
 	Level int
 	// At is the time of an event that can repeat, as its name shows it.
 	At string
-	// Causes are problems that explain this one. Accepting a cause accepts this problem too.
+	// Causes are problems that explain this one. Accepting a cause accepts this problem too, as accepting
+	// "offline:pve3" accepts what follows from that outage.
 	Causes []Problem
+	// Parts explain this problem only together, so all of them must be accepted.
+	Parts []Problem
 	// Repairable says that a bad update may have caused the problem, and that the reporting task is safe in spite of it.
 	// A rollback tolerates such a problem.
 	Repairable bool
 	// BeforeDrain says that the node had the problem before it was drained.
 	BeforeDrain bool
-	// Parts together explain this problem. Accepting all of them accepts it too.
-	Parts []Problem
-	// Former are the incident's names in the old argument accept_incidents: one for each lost part.
+	// Former is set for a failure after an update. It has the names that earlier releases used, such as one for each lost disk.
 	Former []string
 	// LegacyNode is the node that the old argument tolerate must list to excuse the problem, if it differs from Node.
 	LegacyNode string
@@ -38,7 +39,7 @@ type Problem struct {
 	Legacy string
 }
 
-// Name is CHECK[:NODE][:SUBJECT][+LEVEL][@TIME].
+// Name is CHECK[:NODE][:SUBJECT][+LEVEL][@TIME], such as "disk:pve1:/+critical".
 func (p Problem) Name() string {
 	name := p.series()
 	if p.Level > 1 {
@@ -84,7 +85,7 @@ func (p Problem) RisksOutage() bool {
 	return p.Acceptable() && p.matchesAny(e.OutageRisk) && !p.matchesAny(e.NoOutageRisk)
 }
 
-// RisksOutage is Problem.RisksOutage for a name. Every pattern of Entry.OutageRisk that has several parts has the node second.
+// RisksOutage is Problem.RisksOutage for a name. It takes the name's second word for the node, as all OutageRisk patterns do.
 func RisksOutage(name string) bool {
 	node, _, _ := strings.Cut(Parse(name, "").Subject, ":")
 	return Parse(name, node).RisksOutage()
@@ -94,7 +95,7 @@ func RisksOutage(name string) bool {
 // all levels.
 func (p Problem) matchesAny(patterns []string) bool {
 	if p.Node != "" {
-		p.Node = "NODE"
+		p.Node = "NODE" // the placeholder in the patterns
 	}
 	p.At = ""
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return glob(pattern, p.series()) || glob(pattern, p.Name()) })

@@ -7,7 +7,8 @@ import (
 
 // An acceptance lets runs continue despite a named problem, such as "zfs:pve1:rpool". Once the problem is gone, the
 // acceptance is stale, and pxrun advises removing it. These functions help to decide that: the absence of a problem
-// counts only if pxrun status has really looked for it. The series of a name is the name without its level and time.
+// counts only if pxrun status has really looked for it. The series of a name is the name without its level and time:
+// that of "disk:pve1:/+critical" is "disk:pve1:/".
 
 // IsMaintenanceCheck reports whether a check belongs to the routine maintenance of pxrun status.
 func IsMaintenanceCheck(check string) bool { return hasCheck(maintenanceChecks, check) }
@@ -21,9 +22,12 @@ func hasCheck(table []Entry, check string) bool {
 func (a Acceptance) SeenByStatus() bool {
 	given := parsePattern(a.Name)
 	check := CheckOf(a.Name)
-	onlyPreflightFinds := strings.HasSuffix(given.series, ":unread") || (check == "release" && !slices.Contains(entryOf(check).Forms, given.series))
-	onlyPlanFinds := check == "guest_policy" && strings.HasSuffix(given.series, ":downtime")
-	if given.at != "" || onlyPreflightFinds || onlyPlanFinds {
+	isPastEvent := given.at != "" // the name ends in @TIME
+	// Status finds only "release" and "release:majors", which the catalogue lists literally, and not "release:pve1".
+	isReleaseOfNode := check == "release" && !slices.Contains(entryOf(check).Forms, given.series)
+	onlyPreflightFinds := isReleaseOfNode || strings.HasSuffix(given.series, ":unread")      // preflight is a task of a runbook
+	onlyPlanFinds := check == "guest_policy" && strings.HasSuffix(given.series, ":downtime") // a policy stops a guest needlessly
+	if isPastEvent || onlyPreflightFinds || onlyPlanFinds {
 		return false
 	}
 	return hasCheck(healthChecks, check) || IsMaintenanceCheck(check)
@@ -38,7 +42,7 @@ func (a Acceptance) Concerns(p Problem) bool {
 func (a Acceptance) MayName(check, node string) bool {
 	checkPattern, rest, _ := strings.Cut(parsePattern(a.Name).series, ":")
 	nodePattern, _, _ := strings.Cut(rest, ":")
-	prefix, _, hasWildcard := strings.Cut(nodePattern, "*")
+	prefix, _, hasWildcard := strings.Cut(nodePattern, "*") // what follows a wildcard may match a later part of the name
 	onNode := node == "" || nodePattern == node || (hasWildcard && strings.HasPrefix(node, prefix))
 	return onNode && (check == "" || glob(checkPattern, check))
 }

@@ -38,12 +38,13 @@ type Object struct {
 	Same func(field, a, b string) bool
 	// Hidden keeps the values out of messages.
 	Hidden bool
-	// SingleTask means that two tasks of one module cannot manage the object in sequence.
+	// SingleTask means that two tasks of one module cannot manage the object in sequence. For example, two HA groups
+	// would take a guest from each other in every run.
 	SingleTask bool
-	// Fix, if set, tells the user how to resolve a contradiction with a later task.
+	// In some cases the engine lets a later task override a value, as after an Imperative task. Fix, if set, forbids that for
+	// this object, and tells the user what to do instead.
 	Fix string
-	// Advice replaces the default advice for a contradiction. Unlike Fix, it does not prevent a later task from overriding
-	// the value where that is normally allowed.
+	// Advice only replaces the default text for a contradiction, and forbids nothing.
 	Advice string
 
 	sheet *Sheet // receives the claims; nil if nobody collects them
@@ -171,6 +172,6 @@ func (c Claim) String() string {
 
 // Compare orders claims by object and field. Existence comes first.
 func Compare(a, b Claim) int {
-	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existenceField) } // "" sorts first
+	rank := func(c Claim) string { return strings.TrimPrefix(c.Field, existenceField) } // turns "ensure" into "", which sorts first
 	return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Part, b.Part))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// Task is a task, or one of its items, that could not be planned.
+// Task is a task, or one of its items, that could not be planned or is excluded from the run.
 type Task struct {
 	Module string
 	// Host is "" for a task that works on a whole cluster.
@@ -22,11 +22,11 @@ type Task struct {
 	// Makes are the names of the objects that the task would create. Uses has one line for each value in its arguments.
 	Makes []string
 	Uses  string
-	// Unreached means that the task failed only for an unreachable host that --limit can exclude. The objects that it
-	// created in earlier runs then still exist.
+	// Unreached means that the task failed only because a host is unreachable that it can do without. Nothing is wrong with
+	// the task itself, so it is not blamed merely because later tasks need its module.
 	Unreached bool
 
-	traits traits.Traits
+	traits traits.Traits // of the module; their Makes is the kind of object, and not its name
 }
 
 // Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. The tasks must
@@ -45,11 +45,11 @@ func (t Task) isOnOtherHostThan(later Task) bool {
 // makesMissingObject reports whether both the later task's arguments and its problem name an object that t creates.
 func (t Task) makesMissingObject(later Task, saw string) bool {
 	kind := t.traits.Makes.Thing
-	if !strings.Contains(saw, nounOf(kind)) {
+	if !strings.Contains(saw, keywordsOf(kind)) {
 		return false
 	}
 	for _, name := range t.Makes {
-		inProblem := isFile(kind) || mentions(saw, name) // a file's problem may name only its place
+		inProblem := isFile(kind) || mentions(saw, name) // a file's problem may name only its directory or storage
 		if inProblem && mentions(later.Uses, name) {
 			return true
 		}
@@ -65,7 +65,7 @@ func (t Task) isPrerequisiteOf(later Task) bool {
 }
 
 // ExclusionExplains is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
-// run. With byName, the later task must name an object that t creates.
+// run. With byName, the later task must name an object that t creates. The caller tries that strict test first.
 func (t Task) ExclusionExplains(later Task, saw string, byName bool) bool {
 	if t.isOnOtherHostThan(later) {
 		return false
@@ -75,16 +75,16 @@ func (t Task) ExclusionExplains(later Task, saw string, byName bool) bool {
 	return (!needsName && t.isPrerequisiteOf(later)) || t.makesMissingObject(later, saw)
 }
 
-// nounOf returns the words that appear in any problem about this kind of object, or "" if a problem may give only the
+// keywordsOf returns the words that appear in any problem about this kind of object, or "" if a problem may give only the
 // object's name.
-func nounOf(thing traits.Thing) string {
+func keywordsOf(thing traits.Thing) string {
 	switch thing {
 	case traits.Path, traits.Volume, traits.Guest:
 		return ""
 	case traits.PCIMapping, traits.USBMapping, traits.DirMapping:
 		return "mapping"
 	case traits.Members:
-		return "not a node"
+		return "not a node" // as in "pve4 is not a node of the cluster"
 	default:
 		return string(thing)
 	}

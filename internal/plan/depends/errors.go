@@ -5,7 +5,8 @@ import "errors"
 // A module wraps an error of its plan with these functions to tell the engine what the failure depends on. The text of
 // the error stays the same.
 
-// OnAllHosts marks the error of unreachable hosts that a task needs even if --limit leaves them out.
+// OnAllHosts marks the error of a task that cannot work while any host is unreachable. The engine then does not advise
+// excluding those hosts with --limit.
 func OnAllHosts(err error) error { return allHostsError{err} }
 
 // NeedsAllHosts reports whether an error was marked with OnAllHosts.

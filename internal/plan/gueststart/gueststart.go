@@ -1,4 +1,4 @@
-// Package gueststart defines how scripts and modules tell the engine about the start of a guest (ADR 143).
+// Package gueststart defines how shell scripts on a node and modules tell the engine about the start of a guest (ADR 143).
 package gueststart
 
 import (
@@ -43,9 +43,10 @@ type Report struct {
 // Kind implements module.Record.
 func (Report) Kind() string { return "guest_start" }
 
-// Downtime is the report as it appears in a journal.
+// Downtime is the report as it appears in a journal. How is the kind of the downtime, even if that has ended.
 func (r Report) Downtime() module.Downtime {
-	return module.Downtime{Guest: r.Guest, How: "stopped", Least: r.Cause != "", Error: r.Cause}
+	stillDown := r.Cause != "" // the duration is then only a lower bound
+	return module.Downtime{Guest: r.Guest, How: "stopped", Least: stillDown, Error: r.Cause}
 }
 
 // ParseReport reads a line such as "pxrun-guest: vm:100@pve1 CAUSE".

@@ -7,12 +7,13 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Before a saved plan is applied, pxrun plans again and compares digests of the two plans. The digests of earlier
-// releases covered the sentences that describe a change, so rewording a message would make their plans stale. Newer
-// digests cover Change.Facts, the values behind the sentences, and omit Change.Prose, the keys of Before and After that
-// only explain.
+// Before a saved plan is applied, pxrun plans again and compares digests of the two plans. There are three generations:
+//  1. The oldest digest covers the sentences that describe a change, so rewording one would make the plan stale.
+//  2. facts_digest covers Change.Facts, the values behind the sentences, for the changes that had Facts at that time. It
+//     omits Change.Prose, the keys of Before and After that only explain.
+//  3. Today, more changes have facts and prose. Modules declare these additions with AddedFacts and AddProse.
 //
-// This file presents a change of today as an earlier release would have hashed it.
+// This file presents a change of today as generation 2 would have hashed it, which means without the additions.
 
 // addedFacts and addedProse mark the elements of Change.Facts that earlier releases did not have.
 type addedFacts []any
@@ -26,7 +27,7 @@ type addedProse struct {
 }
 
 // AddProse declares that the given keys of Before and After are explanations of values, which new plans compare instead.
-// It takes the place of Change.Prose where the plans of earlier releases compare the explanations.
+// For example, a migration's "takes" explains its size and speed. Unlike with Change.Prose, generation 2 still sees the text.
 func AddProse(c *module.Change, keys []string, values ...any) {
 	c.Facts = append(c.Facts, addedProse{keys: keys, Values: values})
 }
@@ -42,7 +43,7 @@ func ProseKeys(c module.Change) []string {
 	return keys
 }
 
-// hadFacts reports whether earlier releases declared the facts of a change.
+// hadFacts reports whether generation 2 declared the facts of a change.
 func hadFacts(c module.Change) bool {
 	return c.Facts != nil && !slices.ContainsFunc(c.Facts, func(fact any) bool {
 		_, added := fact.(addedFacts)
@@ -69,7 +70,7 @@ func Facts(c module.Change) map[string]any {
 		facts["undo"] = c.Undo.Host
 		texts = append(texts, c.Undo.Summary)
 	}
-	// The release compared the sentences of a change without facts. With facts, it ignored the keys in Prose.
+	// Generation 2 compared the sentences of a change without facts. With facts, it ignored the keys in Prose.
 	if c.Facts == nil {
 		facts["texts"] = texts
 	} else {

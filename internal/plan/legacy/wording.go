@@ -14,8 +14,8 @@ import (
 // has been reworded since, the plan would wrongly count as stale. These functions give a newly planned change the saved
 // sentences back before it is hashed, but only where both say the same. Change.Facts are the values behind a sentence.
 
-// WithReleasedPhrases copies texts from the matching change of a saved plan to c, where they differ only in known
-// phrases.
+// WithReleasedPhrases restores the saved texts that a fixed table of reworded phrases (phrases.go) explains. It guesses
+// nothing, so it is safe for every saved plan.
 func WithReleasedPhrases(c, saved module.Change) module.Change {
 	return mergeTexts(c, saved, func(text, old string) string {
 		if isKnownRewording(text, old) {
@@ -25,27 +25,30 @@ func WithReleasedPhrases(c, saved module.Change) module.Change {
 	})
 }
 
-// WithSavedWording copies texts from the matching change of a saved plan to c, where they differ only in wording. This
-// is needed for a saved plan without a facts digest, whose digest covers the old texts.
+// WithSavedWording is the fallback for the oldest plans, whose only digest covers the texts. It guesses that two texts such
+// as "stop vm 100" and "shut down vm 100" mean the same, if the saved one mentions all of c.Facts.
 func WithSavedWording(c, saved module.Change) module.Change {
 	if !hadFacts(c) || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
 		return c
 	}
 	c = mergeTexts(c, saved, oldWording)
-	wordingFrom := func(values any) func(key, text string) string {
-		return func(key, text string) string {
-			fields, _ := values.(map[string]any)
-			old, _ := fields[key].(string)
-			return oldWording(text, old)
-		}
-	}
-	c.Before, c.After = mapProse(c.Before, c.Prose, wordingFrom(saved.Before)), mapProse(c.After, c.Prose, wordingFrom(saved.After))
+	c.Before = withSavedProse(c.Before, saved.Before, c.Prose)
+	c.After = withSavedProse(c.After, saved.After, c.Prose)
 	return c
+}
+
+// withSavedProse restores the wording in Change.Before or Change.After, for the keys that hold explanations.
+func withSavedProse(values, saved any, keys []string) any {
+	savedFields, _ := saved.(map[string]any)
+	return mapProse(values, keys, func(key, text string) string {
+		old, _ := savedFields[key].(string)
+		return oldWording(text, old)
+	})
 }
 
 func mergeTexts(c, saved module.Change, choose func(text, old string) string) module.Change {
 	c.Summary = choose(c.Summary, saved.Summary)
-	c.Final = choose(c.Final, saved.Final)
+	c.Final = choose(c.Final, saved.Final) // says why the change is irreversible
 	if c.Undo != nil && saved.Undo != nil {
 		undo := *c.Undo
 		undo.Summary = choose(undo.Summary, saved.Undo.Summary)

@@ -1,5 +1,5 @@
 // Package outside describes a run's effects outside its hosts: HTTP requests, messages, and files on the controller.
-// Each such action goes through a Door, which records it, or skips it in a rehearsal.
+// Each such action goes through a Door, which records it, or skips it in a rehearsal: a run against the simulated lab.
 package outside
 
 import (
@@ -54,7 +54,8 @@ func (a Action) String() string {
 type Door interface {
 	// Send records an action and calls send. In a rehearsal it lists the action instead, and returns a *LeftOutError.
 	Send(ctx context.Context, a Action, send func(context.Context) error) error
-	// LeaveOut reports whether the caller must skip an external action. If so, the run lists it with the description what.
+	// LeaveOut is for work that does not go through Send, such as checking a request's effect. In a rehearsal, it lists the
+	// work as skipped and returns true. Otherwise it returns false, and the caller does the work.
 	LeaveOut(what string) bool
 	// Incomplete reports whether an action of the task was skipped, so that the task's effect cannot be expected.
 	Incomplete() bool
@@ -76,7 +77,7 @@ func (unrestrictedDoor) Send(ctx context.Context, _ Action, send func(context.Co
 func (unrestrictedDoor) LeaveOut(string) bool { return false }
 func (unrestrictedDoor) Incomplete() bool     { return false }
 
-// LeftOutError reports that a rehearsal has skipped an action. It is not a failure. The caller uses Door to list the
+// LeftOutError reports that a rehearsal has skipped an action. It is not a failure. The caller uses Door.LeaveOut to list the
 // work that depends on the action.
 type LeftOutError struct{ Door Door }
 

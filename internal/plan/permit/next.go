@@ -2,7 +2,7 @@ package permit
 
 import "errors"
 
-// nextStepError is a failure with advice that names attributes of the task.
+// nextStepError is a failure with advice that names attributes of the task, such as "raise shutdown_timeout".
 type nextStepError struct {
 	cause error
 	next  Advice
@@ -17,6 +17,7 @@ func (e *nextStepError) Unwrap() error { return e.cause }
 func WithNextStep(cause error, next Advice) error { return &nextStepError{cause, next} }
 
 // NextSteps returns the advice that WithNextStep has added to an error, or to any error that it wraps or joins.
+// The engine rewrites it for a built-in runbook, whose user sets flags instead of attributes.
 func NextSteps(err error) (all []Advice) {
 	for ; err != nil; err = errors.Unwrap(err) {
 		switch e := err.(type) { //nolint:errorlint // errors.As would stop at the first match

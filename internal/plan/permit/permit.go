@@ -1,7 +1,7 @@
-// Package permit represents the override of a refusal as structured data: a sentence, and the attribute settings that
+// Package permit represents advice to the user as structured data: a sentence, and the attribute settings that
 // it mentions. The message, the flags for a built-in runbook and the choices on a web page are all derived from it.
 //
-// An override is the advice on how to continue despite a refusal. Modules compose it from parts:
+// Advice says how to fix the cause of a refusal, or how to continue despite it. Modules compose it from parts:
 //
 //	permit.Set("overcommit", true).Then(" migrates the guests anyway")
 package permit
@@ -14,11 +14,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Advice is an override. The zero value means no override. Permissions are comparable with ==, so that refusals
-// that hold them stay comparable.
+// Advice is a sentence with the settings that it names. The zero value means no advice. It is comparable with ==, so that
+// refusals that hold it stay comparable.
 type Advice struct {
 	text string
-	last any // a link, or nil: a slice would not be comparable
+	last any // a link, or nil: == compares this by content, unlike a pointer or a slice
 }
 
 // link is an element of an immutable list of settings, which leads from the last setting to the first.
@@ -27,12 +27,13 @@ type link struct {
 	earlier any
 }
 
-// Setting is an attribute that a permission names.
+// Setting is an attribute that advice names.
 type Setting struct {
 	Attribute string
 	// Value is HCL, or "" if the user must choose one.
 	Value string
-	// PlainValue is the value of a string, or that of the first entry of a map.
+	// PlainValue is the value of a string, or that of the first entry of a map, without quotes. It identifies, for
+	// example, the guest policy that is offered.
 	PlainValue string
 	// From and To are its place in the text.
 	From, To int
@@ -80,7 +81,7 @@ func Accept(names ...string) Advice {
 	})...)
 }
 
-// Text returns a permission without settings, even if the words look like an assignment.
+// Text returns advice without settings, even if the words look like an assignment.
 func Text(words string) Advice { return Advice{text: words} }
 
 // Assignment is `attribute = value` for a value that is already HCL. word becomes Setting.PlainValue.
@@ -129,7 +130,8 @@ func (p Advice) Settings() (all []Setting) {
 	return all
 }
 
-// Alternatives splits settings into groups, each of which is sufficient alone. The least disruptive group comes first.
+// Alternatives splits settings into groups, each of which is sufficient alone. They keep the order of the text,
+// in which modules name the least disruptive one first.
 func Alternatives(settings []Setting) (groups [][]Setting) {
 	for i, s := range settings {
 		if i == 0 || s.Instead {
@@ -146,7 +148,7 @@ func (p Advice) Remark() string {
 	return strings.TrimLeft(p.text[last.setting.To:], ",:; ")
 }
 
-// IsZero reports whether there is no permission.
+// IsZero reports whether there is no advice.
 func (p Advice) IsZero() bool { return p.text == "" }
 
 func (p Advice) String() string { return p.text }
@@ -154,7 +156,7 @@ func (p Advice) String() string { return p.text }
 // MarshalText stores only the text.
 func (p Advice) MarshalText() ([]byte, error) { return []byte(p.text), nil }
 
-// UnmarshalText gives a permission that can be shown, and has no settings.
+// UnmarshalText gives advice that can be shown, and has no settings.
 func (p *Advice) UnmarshalText(text []byte) error {
 	*p = Text(string(text))
 	return nil

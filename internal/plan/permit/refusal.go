@@ -6,11 +6,14 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A module.Refusal has two pieces of advice: a fix, which removes the cause, and an override, which continues despite
-// it. Each is held twice: as text (Fix, Override), and as a Advice that also knows which task arguments the text
-// names (Advice, Advice). These functions keep the two forms consistent.
+// A module.Refusal has two pieces of advice. Each is held both as text and as an Advice, which also knows the settings
+// (task arguments) that the text names. These functions keep the two fields consistent:
+//
+//	                                text       Advice
+//	removes the cause               Fix        Advice
+//	continues despite the cause     Override   Permission
 
-// Offer makes p the override of a refusal.
+// Offer makes p the override of a refusal. A module.Listed is a Refusal that has been added to a list.
 func Offer[R *module.Refusal | *module.Listed](refusal R, p Advice) {
 	r := (*module.Refusal)(refusal)
 	r.Override, r.Permission = p.text, p
@@ -19,7 +22,7 @@ func Offer[R *module.Refusal | *module.Listed](refusal R, p Advice) {
 	}
 }
 
-// With calls Offer and returns r.
+// With makes p the override of r, and returns r.
 func With(r *module.Refusal, p Advice) *module.Refusal {
 	Offer(r, p)
 	return r
@@ -51,7 +54,8 @@ func FixOf(r *module.Refusal) Advice {
 	return p.Prefixed(before).Then(after)
 }
 
-// Tabulated is the Data of a module.Showing whose tables repeat fixes and overrides.
+// Tabulated is implemented by the data behind a table in a plan, if cells of that table contain fixes or overrides. The
+// engine rewrites them like the advice of a refusal.
 type Tabulated interface {
 	// AdviceInTables returns the values of those cells.
 	AdviceInTables() []Advice

@@ -15,14 +15,13 @@ type Subject struct {
 // Call is one call of a function of pxrun by the script.
 type Call struct {
 	Subject
-	// Literal means that the call's arguments contain the exact command or file content.
+	// Literal means that the call's arguments contain the exact command or file content, so that the plan can show it as certain.
 	Literal bool
 	// Skipped says that the call was planned and not made, so that its results are placeholders.
 	Skipped bool
 	// MayChangeNothing means that the plan cannot tell whether the call will change anything.
 	MayChangeNothing bool
-	// Doubt explains why the run may plan the call differently, in the form of Gap.Why. It is "" if there is no such
-	// reason.
+	// Doubt explains why the run may plan other changes for the call, or is "". It completes the sentence "the script …".
 	Doubt string
 }
 
@@ -41,7 +40,7 @@ type Effect struct {
 
 // Skip records that the current call was only planned and not executed. It does nothing outside a preview.
 func Skip(ctx context.Context, e Effect) {
-	tracker := Of(ctx)
+	tracker := Of(ctx) // the state of the whole preview
 	call, ok := ctx.Value(callKey{}).(*Call)
 	if tracker == nil || !ok {
 		return
@@ -52,6 +51,6 @@ func Skip(ctx context.Context, e Effect) {
 	tracker.mu.Lock()
 	defer tracker.mu.Unlock()
 	tracker.skippedCalls++
-	tracker.pauses = 0
+	tracker.skippedSleeps = 0 // the script makes progress, so it is not in an endless wait
 	tracker.skipped.add(call.Subject, e)
 }

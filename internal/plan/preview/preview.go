@@ -30,7 +30,7 @@ const (
 	maxRepeats = 100
 	// maxDifferentCalls ends a loop whose calls differ each time.
 	maxDifferentCalls = 20_000
-	// maxSkippedSleeps is how many pauses are skipped without a change between them.
+	// maxSkippedSleeps is how many sleeps are skipped without a change between them.
 	maxSkippedSleeps = 20
 )
 
@@ -40,17 +40,18 @@ type Tracker struct {
 	// reads is accurate.
 	RealSleeps bool
 	// PlanIsBinding means that a complete plan was approved, so that the run refuses any other change. A read is then assumed to
-	// depend only on its own machine, as in the saved plans of earlier releases.
+	// depend only on its own machine. Earlier releases assumed that, and their saved plans must not gain new gaps.
 	PlanIsBinding bool
 
-	mu           sync.Mutex
-	skipped      skippedEffects
-	tasks        []namedTask // the planned tasks that have changes
-	skippedCalls int         // the number of calls that were planned but not executed
-	pauses       int         // the number of sleeps skipped since the last such call
-	gaps         []Gap
-	repeats      map[repeat]int
+	mu            sync.Mutex
+	skipped       skippedEffects // what the planned calls would have changed
+	tasks         []namedTask    // the planned tasks that have changes
+	skippedCalls  int            // the number of calls that were planned but not executed
+	skippedSleeps int            // since the last such call
+	gaps          []Gap
+	repeats       map[repeat]int
 
+	// These two make the plan of later calls less certain.
 	hasRead     bool // the script has got a value that may differ in the run
 	hasBranched bool // the script has entered pcall or parallel
 }
@@ -80,7 +81,8 @@ func (t *Tracker) Gaps() []Gap {
 	return slices.Clone(t.gaps)
 }
 
-// Note adds a gap that follows a call. It returns ErrEndless if the script keeps coming back to it.
+// Note adds a gap that follows a call. The text call only serves to recognise repetitions of that call. Note returns
+// ErrEndless if the script keeps coming back to the gap.
 func (t *Tracker) Note(g Gap, call string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -106,7 +108,7 @@ func (t *Tracker) Skipped() int {
 	return t.skippedCalls
 }
 
-// Waits reports whether the script's pauses take place.
+// Waits reports whether the script's sleeps take place.
 func (t *Tracker) Waits() bool { return t.RealSleeps && t.Skipped() == 0 }
 
 // SkipSleep records a skipped sleep. It returns ErrEndless after more than maxSkippedSleeps sleeps without a change.
@@ -114,8 +116,8 @@ func (t *Tracker) SkipSleep() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.skipped.paused = true
-	t.pauses++
-	if t.pauses > maxSkippedSleeps {
+	t.skippedSleeps++
+	if t.skippedSleeps > maxSkippedSleeps {
 		return ErrEndless
 	}
 	return nil

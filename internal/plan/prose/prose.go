@@ -13,18 +13,17 @@ const (
 	adviceValue  = adviceString + `|[\[{](?:` + adviceString + `|[^"\]}])*[\]}]|\w+`
 )
 
-// adviceWord also matches strings and flags, so that no word in them is taken for an attribute.
+// adviceWord matches a quoted string, a flag such as `--arg force`, or a possible attribute such as `longer wait` or
+// `wait = 1`. Only the last captures a name. The first two keep the words in them from being taken for attributes.
 var adviceWord = lazy.Compile(adviceString +
 	`|--arg \w+|(?:(?:longer|lower|higher) )?([\w./-]*\w)(?: = (?:` + adviceValue + `))?`)
 
-// firstWord matches a string, or the value of the first entry of a map.
-var firstWord = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
+// plainValue captures shutdown in both `"shutdown"` and `{ "100" = "shutdown" }`.
+var plainValue = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
 
-// ParseForeignAdvice finds the attributes in the advice of a third-party module, which can only give text. A plain word
-// such as "wait" counts only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
-//
-// An override is a refusal's advice on how to continue, such as "set force = true". Knowing its attributes lets pxrun
-// show them in another form, for example as flags.
+// ParseForeignAdvice finds the attributes in a third-party module's advice, such as "set force = true", so that pxrun can
+// show them as flags. A name with an underscore always counts. A plain word such as "wait" counts only in "wait = 1" or
+// "a longer wait". The result is a guess, so no safety check may depend on it.
 func ParseForeignAdvice(text string) (parsed permit.Advice) {
 	parsedUpTo := 0
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
@@ -38,7 +37,7 @@ func ParseForeignAdvice(text string) (parsed permit.Advice) {
 		}
 		setting := permit.Attribute(name)
 		if value, hasValue := strings.CutPrefix(text[nameEnd:end], " = "); hasValue {
-			setting = permit.Assignment(name, value, wordOf(value))
+			setting = permit.Assignment(name, value, plainValueOf(value))
 		}
 		parsed = permit.Join("", parsed, setting.Prefixed(text[parsedUpTo:nameStart]))
 		parsedUpTo = end
@@ -46,8 +45,8 @@ func ParseForeignAdvice(text string) (parsed permit.Advice) {
 	return parsed.Then(text[parsedUpTo:])
 }
 
-func wordOf(value string) string {
-	if match := firstWord.FindStringSubmatch(value); match != nil {
+func plainValueOf(value string) string {
+	if match := plainValue.FindStringSubmatch(value); match != nil {
 		return match[1]
 	}
 	return ""

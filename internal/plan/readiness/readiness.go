@@ -21,7 +21,7 @@ type Assumer interface {
 	AssumeKernelUpdate(host string) []module.Change
 	// AssumedProbes are the reads that the rest of that plan makes on the target's host.
 	AssumedProbes(t module.Target) []module.Probe
-	// StandingRefusals are the package faults of the target's host that refuse any update. sourcesChange says that an
+	// StandingRefusals are the host's package faults that would stop any update. sourcesChange says that an
 	// earlier task sets the repositories.
 	StandingRefusals(ctx context.Context, t module.Target, sourcesChange bool) (module.Refusals, error)
 	// HeldPackages are those that the task does not upgrade.
@@ -33,7 +33,8 @@ type checkKey struct{}
 // WithCheck marks the context of a plan that only serves the readiness check.
 func WithCheck(ctx context.Context) context.Context { return context.WithValue(ctx, checkKey{}, true) }
 
-// IsCheck reports whether a plan serves the readiness check. Such a plan also refuses what would stop a run after its start.
+// IsCheck reports whether a plan serves the readiness check. Such a plan also reports problems that an ordinary
+// plan leaves for the run to find.
 func IsCheck(ctx context.Context) bool { return ctx.Value(checkKey{}) != nil }
 
 // The states of a Readiness.
@@ -57,11 +58,11 @@ type Readiness struct {
 	HeldPackages []string `json:"-"`
 	// Warnings do not stop the upgrade.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// NeedNoPolicy names the Problems that do not justify a lasting guest policy.
+	// NeedNoPolicy names the Problems that will pass, so that no guest policy should be added to the site for them.
 	NeedNoPolicy []string `json:"-"`
 	// Unchecked are the parts of a run that the answer does not cover, such as "your gates".
 	Unchecked []string `json:"unchecked,omitempty"`
-	// Postponed means that the Reason is temporary, such as another active run.
+	// Postponed means that the check itself should be tried later, for example because another run is active.
 	Postponed bool `json:"-"`
 }
 
@@ -72,7 +73,8 @@ type Warning struct {
 	Fix     string `json:"fix"`
 }
 
-// Lasting leaves out the refusals that end by themselves, or that may end as soon as every node can be read.
+// Lasting returns the refusals that need the user's action. If nodes cannot be read, it returns only those refusals, because
+// the others may be consequences. Otherwise it returns all that do not end by themselves.
 func Lasting(refused module.Refusals) module.Refusals {
 	if unread := lists.Filter(refused, remedy.IsUnreadNode); len(unread) > 0 {
 		return unread
@@ -137,7 +139,7 @@ func (r Readiness) consequence() string {
 	return "may fail"
 }
 
-// SiteRemedy is the remedy with text for the site, or "".
+// SiteRemedy is the remedy as HCL that the user can add to the site's files, or "".
 func (r Readiness) SiteRemedy() string { return strings.Join(r.Remedy.SiteLines(), "\n") }
 
 // Text is the summary, the problems and the remedy.

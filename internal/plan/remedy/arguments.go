@@ -29,7 +29,7 @@ func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, wor
 func setsGuestPolicy(c module.Choice) bool { return IsGuestPolicy(c.Kind) }
 
 // isUsableInRemedy reports whether a remedy may offer a setting. Package stock classifies the built-in runbooks'
-// arguments.
+// arguments: a remedy may set those in stock.Remedy to any value, and those in stock.Policy only to a guest policy.
 func isUsableInRemedy(s permit.Setting) bool {
 	if s.Attribute == "may_stop" { // it leaves a guest down
 		return false
@@ -43,7 +43,8 @@ func isUsableInRemedy(s permit.Setting) bool {
 // arguments are the values of a runbook's arguments, by name.
 type arguments map[string]cty.Value
 
-// parseArgument reads NAME=VALUE. What is not a literal of HCL is a string, or words with commas for a list.
+// parseArgument reads NAME=VALUE. The value is an HCL literal, or else a plain string. A list that a remedy may have to
+// extend can also be written as a,b,c.
 func parseArgument(assignment string) (string, cty.Value) {
 	name, text, _ := strings.Cut(assignment, "=")
 	name = strings.TrimSpace(name)
@@ -78,6 +79,7 @@ func mergeChoices(choices []module.Choice) arguments {
 
 // mergeValues combines two values of one argument. In maps, a later entry replaces an earlier one only if it has the
 // offered policy, because the later map's other entries only repeat the current setting.
+// So {100 = "shutdown", 101 = "migrate"} and {100 = "migrate", 101 = "shutdown"} give "shutdown" for both guests.
 func mergeValues(earlier, later cty.Value, offered string) cty.Value {
 	switch a, b := earlier.Type(), later.Type(); {
 	case a.IsObjectType() && b.IsObjectType():
@@ -93,7 +95,7 @@ func mergeValues(earlier, later cty.Value, offered string) cty.Value {
 		elements := earlier.AsValueSlice()
 		isNew := func(v cty.Value) bool { return !slices.ContainsFunc(elements, v.RawEquals) }
 		return cty.TupleVal(slices.Concat(elements, lists.Filter(later.AsValueSlice(), isNew)))
-	case a == cty.Number && b == cty.Number && earlier.LessThan(later).True(): // the limits that differ by node are minimums
+	case a == cty.Number && b == cty.Number && earlier.LessThan(later).True(): // as for min_free_boot, the lower one suits both nodes
 		return earlier
 	}
 	return later

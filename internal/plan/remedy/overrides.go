@@ -8,8 +8,10 @@ import (
 )
 
 // A refusal may say how to override it, as in "set this attribute, or else pass --accept NAME". Each of these
-// alternatives is a list of permit.Setting values: a task attribute or the flag --accept, with its value in PlainValue. This
-// file selects what the remedy, which pxrun prints after the refusal, offers of them.
+// alternatives is a list of permit.Setting values: a task attribute or the flag --accept, with its value.
+// After the refusal, pxrun prints a remedy: a command that gets past it. This file selects the alternative for that command.
+//
+// Package runbooks calls FirstOfferable, and marks the runbook arguments for that alternative as Choice.Preferred.
 
 // Preferred returns the runbook arguments that get past a refusal. If its problem risks an outage, only policies for
 // guests are offered.
@@ -26,12 +28,12 @@ func NamesToAccept(r *module.Refusal) (names []string) {
 	if canBeOverridden := r.Override != ""; !canBeOverridden {
 		return nil
 	}
-	// Permission is the structured form of the text in Override. permit.OverrideOf would refuse a text that was rewritten for a
-	// built-in runbook.
+	// Permission is the structured form of Override. Its settings hold even if that text has been reworded since.
 	permission, _ := r.Permission.(permit.Advice)
 	// An alternative that also sets task attributes is only usable if the refusal offers runbook arguments for them.
 	hasArguments := len(Preferred(r)) > 0
-	for _, s := range FirstOfferable(permission.Settings(), func(string) bool { return hasArguments }) {
+	allOrNoneSettable := func(string) bool { return hasArguments }
+	for _, s := range FirstOfferable(permission.Settings(), allOrNoneSettable) {
 		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.PlainValue) {
 			names = append(names, s.PlainValue)
 		}

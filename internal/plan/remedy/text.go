@@ -40,7 +40,7 @@ type Invocation struct {
 	Runbook, Cluster string
 	// BuiltIn says that the runbook takes a defaults block, and HasDefaults that the site has that block for Cluster.
 	BuiltIn, HasDefaults bool
-	// Schedule, if set, gives the runbook the arguments that ScheduleSets names.
+	// Schedule is the schedule that supplies arguments, if any. ScheduleSets has the names of those arguments.
 	Schedule     string
 	ScheduleSets []string
 	// SharedRunbook and SharedSchedule say that their arguments reach other clusters too.
@@ -55,7 +55,11 @@ func Flags(flag string, values []string) string {
 	return strings.Join(lists.Map(values, func(value string) string { return " " + flag + " " + shellescape.Quote(value) }), "")
 }
 
-// addOptions completes a remedy with the ways to accept some problems and to make some choices.
+// addOptions completes a remedy with up to two options:
+//  1. KindPolicy only sets policies for guests that cannot migrate, such as "shut down vm 100".
+//  2. KindAccept also accepts the named problems and makes the other choices. Its command includes the policies.
+//
+// The remedy's own fields get everything combined.
 func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choice) {
 	combined := in.buildOption(KindAccept, names, choices)
 	r.Accept, r.Arguments = combined.Accept, combined.Arguments
@@ -80,8 +84,8 @@ func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choi
 func (in Invocation) buildOption(kind string, names []string, choices []module.Choice) Option {
 	option := Option{Kind: kind, Risks: in.risks(names, choices), Accept: lists.AppendNew(slices.Clone(in.Accept), names...)}
 	needed := mergeChoices(choices)
-	overrides := arguments{}
-	var ordinaryArguments []string
+	overrides := arguments{}       // the arguments that get past refusals; stock.Remedy lists those of built-in runbooks
+	var ordinaryArguments []string // repeated in the command, but not suggested for the site
 	for _, assignment := range in.Arguments {
 		name, value := parseArgument(assignment)
 		if _, replaced := needed[name]; replaced || stock.Remedy.Includes(name) {

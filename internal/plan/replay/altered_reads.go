@@ -10,7 +10,7 @@ import "strings"
 // A poll is the exception. A script that reads, sleeps and reads again waits for a new value, and has none to preserve.
 //
 // The type past holds the journal entries of the run's earlier processes, and a pastCall is the call at one position
-// among them. An entry's On is the Subject that it reads or changes, and its Scope is the part of the script that made
+// among them. An entry's Subject is what it reads or changes, and its Scope is the part of the script that made
 // the call.
 
 // runMayHaveOverwritten reports whether the run has begun a change, after a read, that may alter its answer.
@@ -25,7 +25,7 @@ func (p *past) runMayHaveOverwritten(read *pastCall) bool {
 
 // mustPreserveAnswer reports whether a read returns its recorded result even though the code around it starts over.
 func (p *past) mustPreserveAnswer(read *pastCall) bool {
-	if read.Kind != Read || read.mustReadAgain { // afresh: a resume has decided to read the data again in any case
+	if read.Kind != Read || read.mustReadAgain {
 		return false
 	}
 	return p.runMayHaveOverwritten(read) && !p.repeatsEarlierPoll(read)

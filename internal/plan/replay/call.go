@@ -6,34 +6,34 @@ import (
 )
 
 // The Lua interpreter takes each call of a script through these methods:
-//  1. Scope.Start identifies the call, so that a later execution of the script finds its record.
+//  1. Scope.NewCall identifies the call, so that a later execution of the script finds its record.
 //  2. Replay returns the recorded result if the run is resumed and the call need not run again. That ends the call.
-//  3. Begin writes to the journal that a change is about to be made. A call that only reads omits this step.
-//  4. End records the result.
+//  3. BeginChange writes to the journal that a change is about to be made. A call that only reads omits this step.
+//  4. End records the result. For a command or a request, Report has already done that.
 //
 // Reads are not written at once. They stay pending in their Scope until a change follows, which may depend on them.
 
 // Call is one call of a function that reads or changes something outside the script. A script that is not recorded has
-// a nil *Call, which the methods that it reaches accept.
+// a nil *Call, on which AddTask, BeginChange and Fail do nothing.
 type Call struct {
 	scope *Scope
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
 	Digest string
 	// Changes is what the call may change.
 	Changes Subject
-	isProbe bool   // see Probe
-	visit   *visit // nil outside a dry run
-	key     string // becomes Entry.Key
+	isProbe bool   // it only fetches the host's present result, before a resume
+	visit   *visit // its item in the list of calls that predicts a resume; otherwise nil
+	key     string // "DIGEST#N" for the scope's Nth call with this Digest
 	isFirst bool   // no earlier call of the scope has the same Digest
 	// fileWrite is the zero value unless the call writes a file.
 	fileWrite address
 
 	// The other fields are guarded by the log's mutex.
 
-	tasks      []string // see AddTask
-	begun      bool     // Begin has nothing more to write
-	taskFailed bool     // see Fail
-	// outcomeOf converts the argument of Report to an Outcome. reported means that this outcome is in the journal.
+	tasks      []string // the paths of the engine's tasks that carry out the call
+	begun      bool     // BeginChange has nothing more to write
+	taskFailed bool
+	// outcomeOf converts the argument of Report to an Outcome.
 	outcomeOf      func(result any) Outcome
 	outcomeWritten bool
 	// conditions are the reads that are written only if the call succeeds.
@@ -42,7 +42,7 @@ type Call struct {
 
 type callKey struct{}
 
-// In returns a context for the function.
+// In returns a context that carries the call, for the Go function that implements it.
 func (c *Call) In(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, c) }
 
 // CallOf is the call that a context belongs to, or nil.
@@ -115,9 +115,10 @@ func (c *Call) BeginChange(ctx context.Context, raw bool) error {
 	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(ChangeBegun, "")}))
 }
 
-// holdBackConditions moves the reads that may be the condition of a command, as in "if the user is missing, add it",
-// to conditions. If the command is interrupted, they are not in the journal, so a resume tests the condition again. A read
-// whose result the command may alter stays pending, because its original value would be lost. Call it with mu held.
+// holdBackConditions sets aside the reads that may be the condition of a command, as in "if the server does not list the
+// host, register it". If the command is interrupted, they are not in the journal, so a resume tests the condition again.
+// Reads of the subject that the command changes are written nevertheless, because their original values would be lost.
+// Call it with mu held.
 func (c *Call) holdBackConditions() {
 	s := c.scope
 	isCondition := func(e pendingEntry) bool {
@@ -127,7 +128,7 @@ func (c *Call) holdBackConditions() {
 	s.pending = slices.DeleteFunc(s.pending, isCondition)
 }
 
-// bufferConditions makes the held reads pending again. Call it with mu held.
+// bufferConditions makes the reads from holdBackConditions pending again. Call it with mu held.
 func (c *Call) bufferConditions() {
 	for _, e := range c.conditions {
 		c.scope.addPending(e)

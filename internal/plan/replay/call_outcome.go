@@ -4,25 +4,31 @@ import "context"
 
 // When a call of a Lua script has ended, this file records its result, so that a resume can return that result instead
 // of making the call again. There are three cases:
-//  1. A task of the call has failed. The error is buffered as a Failure.
+//  1. A task of the call has failed. The error is buffered as a TaskFailed.
 //  2. The call has made a change. Its result is written to the journal at once.
 //  3. The call has only read, or has raised an error without a failed task. The result is buffered.
 //
-// Buffered ("pending") entries reach the journal with the next change. Held reads are those that led to a command, as in
-// "if the user is missing, add it". Call.Begin has set them aside until the command ends.
+// Buffered ("pending") entries reach the journal with the next change. A call's conditions are the reads that led to its
+// command. They are held back until the command ends, so that a resume tests them again if it was interrupted.
 
-// Outcome is how a call has ended.
+// Outcome is how a call has ended. The journal is copied to the nodes, so it gets only what cannot be confidential:
+//
+//	result of                     journal    file on the controller
+//	a change                      Value      -
+//	a Confidential change         -          Value
+//	a Harmless or Textless read   Value      -
+//	a read with a known secret    -          checksum of SecretText
+//	any other read                checksum   Value
 type Outcome struct {
 	// Value has its results or its error; "" if they cannot be stored.
 	Value string
 	// ChecksumText is the text from which Entry.Checksum is made; "" if the results may be secret.
 	ChecksumText string
-	// SecretText is that text for results with a known secret. Only its checksum is stored, and only on the controller.
+	// SecretText has the results if they contain a known secret.
 	SecretText string
-	// Failed means that the call raised an error. Selects means that the call lists guests.
+	// Failed means that the call raised an error. ListsGuests means that the call lists guests.
 	Failed, ListsGuests bool
-	// By default, the journal holds the results of changes but not of reads. Harmless allows a read's value in the
-	// journal, and Confidential keeps a change's value out of it.
+	// Harmless is for fixed queries such as cluster:votes, and Confidential for HTTP requests.
 	Harmless, Confidential bool
 	// Textless means that the host's answer is only a status, which is also allowed in the journal.
 	Textless bool
@@ -41,8 +47,8 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	if c.outcomeWritten || !s.IsRecording() {
 		return nil // Report has already written the outcome, or the script is only being planned
 	}
-	taskFailed, raisedError := c.taskFailed, o.Failed
-	if taskFailed {
+	raisedError := o.Failed
+	if c.taskFailed {
 		if raisedError { // otherwise a nested script has caught the failure
 			c.bufferConditions()
 			s.addPending(pendingEntry{Entry: c.entry(TaskFailed, o.Value)})
@@ -61,12 +67,13 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 func (c *Call) bufferRead(o Outcome) {
 	s := c.scope
 	if isFirstGuestList := o.ListsGuests && c.isFirst && !o.Failed; isFirstGuestList {
-		// A Selection stays valid when its step starts over, because a resume must work on the same guests.
+		// A GuestSelection stays valid when its step starts over, because a resume must work on the same guests.
 		s.addPending(pendingEntry{Entry: c.readEntry(GuestSelection, o)})
 		return
 	}
 	c.bufferConditions()
-	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead(), mayBeCondition: !o.Harmless}
+	mayBeScriptsOwnTest := !o.Harmless // such as a command, in contrast to a fixed query or a sleep
+	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead(), mayBeCondition: mayBeScriptsOwnTest}
 	if hasSecret := o.SecretText != ""; hasSecret {
 		read.privateChecksum = s.checksumOf(o.SecretText)
 	}
@@ -99,5 +106,5 @@ func (c *Call) Report(ctx context.Context, result any) {
 	err := c.End(ctx, c.outcomeOf(result))
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.outcomeWritten = err == nil // End tries again
+	c.outcomeWritten = err == nil // after an error, the interpreter's own call of End tries again
 }

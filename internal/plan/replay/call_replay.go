@@ -10,7 +10,7 @@ import "errors"
 //  4. A call whose result this controller lacks is executed if that is safe. Otherwise the resume is refused.
 //  5. Any other call is replayed.
 //
-// A completed step repeats no work. Its function is only "rerun" on replayed calls, to set the script's variables.
+// A completed step repeats no work. Its function is only executed on replayed calls, to set the script's variables.
 // A dry run executes the script before the resume, without changes, to see which calls it would make.
 
 // mustExecute is what Replay returns in place of a recorded result.
@@ -38,8 +38,7 @@ func (c *Call) Replay(line func() string) (string, error) {
 	if isLost := value == ""; isLost { // rule 4
 		return mustExecute, s.handleLostResult(recorded, line)
 	}
-	isFirstResult := !recorded.answerReplaced // no resume has replaced it with a newer one
-	if startsOver && isFirstResult {
+	if startsOver && !recorded.answerReplaced {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
 	}
 	c.noteReplayed(recorded, line)
@@ -49,15 +48,14 @@ func (c *Call) Replay(line func() string) (string, error) {
 // isInWorkThatStartsOver reports whether a failure, an undo or a resume has marked the call for repetition, or an earlier
 // change of its scope was made again. Call it with mu held.
 func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
-	inCompletedStep := s.InCompletedStep()
 	listsGuests := recorded.Kind == GuestSelection // the repeated work must cover the same guests
-	if inCompletedStep || listsGuests || s.isUnannouncedRepeat(recorded) {
+	if s.InCompletedStep() || listsGuests || s.isUnannouncedRepeat(recorded) {
 		return false
 	}
 	return recorded.invalidated || s.resultsOutdated
 }
 
-// isUnannouncedRepeat reports whether the plan has shown a change as skipped, and Reopen has let its step run again since.
+// isUnannouncedRepeat reports whether the plan has shown a change as skipped, and TryRestartStep has let its step run again since.
 // Such a change stays finished. Call it with mu held.
 func (s *Scope) isUnannouncedRepeat(recorded *pastCall) bool {
 	return recorded.Kind == ChangeDone && s.restartedSteps[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
@@ -75,7 +73,7 @@ var ErrLost = errors.New("the run cannot be resumed: the run's own changes may h
 // might now return the run's own change instead of the original data.
 func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
 	if s.InCompletedStep() {
-		return nil // the interpreter executes no call in a completed step, and abandons the rerun instead
+		return nil // the interpreter executes no call in a completed step, and abandons its replay instead
 	}
 	if s.isUnannouncedRepeat(recorded) {
 		return errUnannouncedRepeat

@@ -13,7 +13,7 @@ import (
 // answer had already changed when the run stopped. The checksum of a secret never enters the journal. It is kept in a
 // private file on the controller.
 
-// checksumSuffix follows the key of a call in the controller's file, for a pendingEntry.privateChecksum.
+// The private file stores a call's checksum like a result, under the call's key with checksumSuffix appended.
 const checksumSuffix = " checksum"
 
 // checksumOf returns the checksum of an answer, salted with the run's seed.
@@ -23,11 +23,12 @@ func (l *Log) checksumOf(answer string) string {
 
 // recordedChecksum returns the checksum of the answer in an entry, or "" if this controller has none.
 func (l *Log) recordedChecksum(e Entry) string {
-	return cmp.Or(e.Checksum, l.valueOf(Entry{Scope: e.Scope, Key: e.Key + checksumSuffix, File: e.File}))
+	inPrivateFile := Entry{Scope: e.Scope, Key: e.Key + checksumSuffix, File: e.File}
+	return cmp.Or(e.Checksum, l.valueOf(inPrivateFile))
 }
 
-// entryAtStop returns the journal entry for a call that was checked again when the run stopped, and gave the answer
-// now.
+// entryAtStop returns the journal entry for a call that was checked again when the run stopped. The parameter now is the
+// result of that check: its Value is the form that is stored, and its Text the form for people.
 func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 	// Data from a host stays on the controller. The mere fact that a declared state is in effect may enter the journal.
 	e := pendingEntry{Entry: c.amendment(AnswerAtStop, now.Value), private: !isStateVerdict(now.Value)}

@@ -11,6 +11,9 @@ import "strconv"
 //
 // A new reading continues from the last reused one, until a step begins or ends, so that timeouts keep their length.
 // If 10:00 is reused at 10:30, the clock lags by 30 minutes, and a new reading at 10:31 returns 10:01.
+//
+// A scope is a step, a parallel item, or the code outside both. A plan has no journal: it hands its entries to the run,
+// where they are s.approvedTimes.
 
 // ReadClock returns the time in seconds for a place in the script, and records it for later passes. actual is the real
 // time. incompletePlan means that this pass is a plan that has used a value that it cannot know.
@@ -19,12 +22,12 @@ import "strconv"
 func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (seconds float64, ok bool) {
 	digest := s.digest([]string{"clock", place})
 	s.mu.Lock()
-	key, _ := s.nextKey(s.name, digest) // distinguishes repeated readings at one place
-	index := s.clockReads
+	key, _ := s.nextKey(s.name, digest) // "DIGEST#N" for the Nth reading at this place
+	index := s.clockReads               // counts all places of the scope, and so survives an edit that moves lines
 	s.clockReads++
 	s.mu.Unlock()
 	earlier := s.findEarlierReading(address{s.name, key}, index)
-	if inCompletedStep := s.InCompletedStep(); inCompletedStep && !earlier.needsNoEntry {
+	if s.InCompletedStep() && !earlier.needsNoEntry {
 		return 0, false
 	}
 	s.mu.Lock()
@@ -39,7 +42,7 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 		return seconds, true
 	}
 	if isPlan := !s.IsRecording(); isPlan {
-		loop := s.countPlanReading(address{s.name, digest})
+		loop := s.countPlanReading(address{s.name, digest}) // without N, because it follows all readings at the place
 		if loop.awaitsDeadline(incompletePlan) {
 			return seconds, true // the run must not reuse this reading
 		}
@@ -52,13 +55,13 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 type earlierReading struct {
 	seconds      float64
 	found        bool
-	needsNoEntry bool // it need not be recorded again
+	needsNoEntry bool // in the journal
 }
 
 // findEarlierReading tries the sources 1 to 3.
 func (s *Scope) findEarlierReading(at address, index int) (reading earlierReading) {
 	inCompletedStep := s.InCompletedStep()
-	lineMayHaveChanged := s.cfg.Edited || inCompletedStep
+	lineMayHaveChanged := s.cfg.Edited || inCompletedStep // a completed step may predate an edit for an earlier resume
 	atSamePlace, inOrder := s.past.calls[at], s.past.clocks[s.name]
 	var text string
 	switch {
@@ -78,7 +81,7 @@ func (s *Scope) findEarlierReading(at address, index int) (reading earlierReadin
 }
 
 // clockLoop follows one place at which a plan reads the clock, to detect a loop like "while time.now() < deadline".
-// The clock of a plan stands still, so reusing its readings would make the run's deadline longer or shorter.
+// A plan skips the work that takes time, so reusing its readings would make the run's deadline longer or shorter.
 type clockLoop struct {
 	distinctCalls int // how many different calls the script had made at the last reading
 	idleReadings  int // the readings since that number last grew

@@ -6,7 +6,7 @@ import (
 )
 
 // Before a Lua runbook is resumed, a review (see ReviewPast) must know what the script would do, for example if one
-// read returned another value. It finds out with dry runs, which exported names also call trials. A dry run executes
+// read returned another value. It finds out with dry runs. A dry run executes
 // the script with recorded or substituted results, changes nothing, and lists the calls that the script makes.
 //
 // This file has the data of dry runs, and compares their outcomes. An address identifies a call in all of them.
@@ -19,10 +19,10 @@ type Answer struct {
 	// Value is the stored form, and Text the form for people.
 	Value, Text    string
 	Failed, Secret bool
-	// DoNotRecord says that the answer is not kept at a stop, for example because the host could not be reached.
+	// DoNotRecord keeps the answer out of the record that is made when a run stops, as for an unreachable host.
 	DoNotRecord bool
-	// WithOtherText is Value with each string replaced, and Extended is Value with each string made longer. A dry run with
-	// these variants shows which later calls depend on the text.
+	// These variants of Value have each string replaced, or made longer. A dry run with one of them shows which later calls
+	// depend on the text.
 	WithOtherText, WithLongerText string
 	// SingleString is the answer if it is a single string, and otherwise "".
 	SingleString string
@@ -38,26 +38,31 @@ const (
 
 // Description has the facts about a call that the journal lacks.
 type Description struct {
-	// Function is the name of the Lua function. Work and Host describe the call in the plan of a resume.
+	// Function is the name of the Lua function. Label and Host describe the call in the plan of a resume.
 	Function, Label, Host string
-	// Machine is the host or guest that the call works on. Reads is "" for a call that is made for its effect.
+	// Machine is the host or guest that the call works on. Reads is what it reads, such as a file, or "" for a change.
 	Machine, Reads Subject
 	// Arguments are the texts from which the digest of the call is made.
 	Arguments []string
-	// fileWrite is set by Visit; see Call.SetFile.
+	// fileWrite identifies the write of a file by its hosts and path, regardless of the content.
 	fileWrite address
 	// FirstAnswer is the recorded result.
 	FirstAnswer Answer
-	// IsCommand is true for a command, and Unchecked if its exit status raises no error.
+	// IsCommand is true for a command, and Unchecked if its exit status raises no error. HasOutput means that it printed text.
 	IsCommand, Unchecked, HasOutput bool
 	// Cached says that the answer comes from a cache, which shows a change only after cacheAge.
 	Cached bool
 	// Volatile says that the answer contains the time or random numbers.
 	Volatile bool
 	// ResultIfSuccess is the recorded result with the exit status 0; "" unless the command had another status. For a missing
-	// file, it is the result for an empty file.
+	// file, it is the result for an empty file. A dry run with it shows whether the bad result stopped the script.
 	ResultIfSuccess string
 }
+
+func (d Description) writesFile() bool { return d.fileWrite.key != "" }
+
+// fileID is equal for all writes to the same path on the same hosts.
+func (d Description) fileID() string { return d.fileWrite.digest() }
 
 // findings is shared by all dry runs of one review. Only one dry run is active at a time, and the mutex of its log
 // guards the fields.
@@ -68,9 +73,9 @@ type findings struct {
 	outputUsed map[address]bool
 	// hostAnswers has the answers of the hosts, by the digest of the call. Each host is asked once.
 	hostAnswers map[string]Answer
-	// sourceDigests has the present values for entries of the kind Sources, by the same digests.
+	// sourceDigests has, by the same keys, a digest of each task's arguments and source files, such as templates.
 	sourceDigests map[string]string
-	// adjustedAnswers has the answers that hold for one call only.
+	// adjustedAnswers has present answers from which the run's own changes were removed, such as its shutdown of a guest.
 	adjustedAnswers map[address]Answer
 	// needsAnswer has the recorded calls whose present answers are needed.
 	needsAnswer map[address]bool
@@ -80,10 +85,9 @@ type findings struct {
 type visit struct {
 	address
 	replayed        bool // the call returned its recorded result
-	wouldChange     bool // the call would make a change
+	wouldChange     bool
 	inCompletedStep bool // the call is inside a step that an earlier process has completed
-	// record is the record that a replayed call has returned. A write to a file that the user chose to keep may have
-	// new content, and then has no record at its own address.
+	// record is the recorded call whose result was returned, if the call was replayed.
 	record *pastCall
 }
 
@@ -132,6 +136,8 @@ func (dry *dryRun) reusesResultOf(c *pastCall) bool {
 	v := dry.reached[c.address()]
 	return v != nil && v.replayed
 }
+
+func (dry *dryRun) reaches(c *pastCall) bool { return dry.reached[c.address()] != nil }
 
 func (dry *dryRun) failed() bool { return dry.err != nil }
 

@@ -25,8 +25,8 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	dry.visits = append(dry.visits, c.visit)
 	dry.reached[at] = c.visit
 	_, answered := dry.hostAnswers[c.Digest]
-	_, hasOwn := dry.adjustedAnswers[at]
-	return dry.needsAnswer[at] && !answered && !hasOwn
+	_, hasAdjustedAnswer := dry.adjustedAnswers[at]
+	return dry.needsAnswer[at] && !answered && !hasAdjustedAnswer
 }
 
 // Recorded gives the call's recorded result, or "", and reports whether the call made a change.
@@ -62,14 +62,15 @@ func (c *Call) SetAnswer(a Answer) {
 	c.scope.dryRun.hostAnswers[c.Digest] = a
 }
 
-// SetSourceDigest gives the review the identity of the task that a probe is for.
-func (c *Call) SetSourceDigest(identity string) {
+// SetSourceDigest stores the digest of the task's arguments and source files, which reveals an edited template.
+func (c *Call) SetSourceDigest(digest string) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.sourceDigests[c.Digest] = identity
+	c.scope.dryRun.sourceDigests[c.Digest] = digest
 }
 
-// SetAdjustedAnswer keeps an answer that was derived from the call's recorded result.
+// SetAdjustedAnswer stores a present answer that leaves out the run's own changes. An example is the call's recorded list
+// of guests, updated with what other people have changed.
 func (c *Call) SetAdjustedAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
@@ -79,9 +80,11 @@ func (c *Call) SetAdjustedAnswer(a Answer) {
 // ErrDryRunEnded ends a dry run that cannot show anything more.
 var ErrDryRunEnded = errors.New("the trial has ended")
 
-// maxDryRunRepeats limits how often a dry run makes the same unrecorded call. More repetitions indicate a waiting
-// loop.
-const maxDryRunRepeats = 500
+// A dry run that exceeds these limits on unrecorded calls is probably in a waiting loop.
+const (
+	maxDryRunRepeats       = 500
+	maxDryRunDistinctCalls = maxPending
+)
 
 // KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
 // ErrDryRunEnded.
@@ -90,13 +93,13 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	defer c.scope.mu.Unlock()
 	dry := c.scope.dryRun
 	dry.repeats[c.Digest]++
-	// A dry run with endsWithRecord only needs the recorded calls. In a parallel, other items may still have some.
+	// In a parallel, an unrecorded call is not the end of the record, because other items may still have recorded calls.
 	beyondRecord := dry.endsWithRecord && c.recordedCall() == nil && !inParallel
-	seemsEndless := dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxPending
+	seemsEndless := dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxDryRunDistinctCalls
 	if beyondRecord || seemsEndless {
 		return "", ErrDryRunEnded
 	}
-	// InEffect and NotInEffect are only for the review. They are not results that a script could receive.
+	// A verdict such as "this file content is still in effect" is only for the review. A script cannot receive it.
 	if value := dry.hostAnswers[c.Digest].Value; !isStateVerdict(value) {
 		return value, nil
 	}

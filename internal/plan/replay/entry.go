@@ -14,16 +14,16 @@ type Kind string
 
 // The kinds that a script's calls write to the journal.
 const (
-	// Clock is a reading of the clock, and Selection the first list of guests that a scope has read with a filter. Both
+	// Clock is a reading of the clock, and GuestSelection the first list of guests that a scope has read with a filter. Both
 	// stay valid when their scope starts again.
 	Clock          Kind = "clock"
 	GuestSelection Kind = "selection"
 	// Read is any other call that changed nothing.
 	Read Kind = "read"
-	// ChangeBegun says that a call is about to make a change, and Change has the results of that call.
+	// ChangeBegun says that a call is about to make a change, and ChangeDone has the results of that call.
 	ChangeBegun Kind = "begun"
 	ChangeDone  Kind = "change"
-	// TaskFailed holds the error of a call whose task has failed. The error is replayed until an Ended entry follows.
+	// TaskFailed holds the error of a call whose task has failed. The error is replayed until a RunFailed entry follows.
 	TaskFailed Kind = "failure"
 	// StepBegun says that a step begins. Its Value is the scope around it.
 	StepBegun Kind = "step"
@@ -31,8 +31,8 @@ const (
 	StepResult Kind = "result"
 	// ScriptUndoAdded says that the script registers the undo with the ID in Key.
 	ScriptUndoAdded Kind = "undo"
-	// UnexplainedError and Recheck both say that the scope has raised an error. With Recheck, a read or a failed task came just
-	// before the error and explains it. With Restart, the cause is not known.
+	// The scope has raised an error. It is an ExplainedError if a read or a failed task came just before it, which a resume
+	// retries. For an UnexplainedError, the resume must search for the cause.
 	UnexplainedError Kind = "restart"
 	ExplainedError   Kind = "recheck"
 	// AnswerAtStop has the answer that a call gave when the run had stopped.
@@ -49,13 +49,14 @@ const (
 
 // The kinds that record the decisions of a resume.
 const (
-	// Retry and Redo both make a call run again. With Redo, a read keeps its recorded result if the run itself has changed
-	// the data since.
+	// Retry makes a call run again in any case. Invalidated does so too, except for a read whose data the run has overwritten:
+	// in "read a setting, change it, restore it", the read keeps returning the original setting.
 	Retry       Kind = "retry"
 	Invalidated Kind = "redo"
 	// AnswerReplaced replaces the answer to a read.
 	AnswerReplaced Kind = "revised"
-	// FileKept says that a changed file is not written again. Value is the key of the write; see Call.SetFile.
+	// FileKept says that somebody has changed a file that the call wrote, and that the user chose not to overwrite it. Value
+	// identifies the write by its hosts and path alone, whereas Key also depends on the content.
 	FileKept Kind = "kept"
 	// StepReopened says that the function of a completed step may make new calls.
 	StepReopened Kind = "reopened"
@@ -67,9 +68,9 @@ const (
 const (
 	// TimedOut is the result of a wait that has expired.
 	TimedOut = "timed out"
-	// AlwaysUndo marks the Reverted of an undo that also runs after a success.
+	// AlwaysUndo is the Value of an UndoRan entry (see below) if that undo also runs after a success.
 	AlwaysUndo = "always"
-	// runtimeError marks a Restart whose error the script has not raised on purpose.
+	// runtimeError marks an UnexplainedError whose error the script has not raised on purpose.
 	runtimeError = "runtime"
 )
 
@@ -79,8 +80,8 @@ const (
 	RunFailed Kind = "ended"
 	// StepCompleted says that the step in Scope is complete.
 	StepCompleted Kind = "completed"
-	// TaskUndoAdded says that the task in Value has made a temporary change with the ID in Key. Dropped says that later
-	// work has ended that change. Reverted says that an undo has run: Key is that ID, or the one of an Undo.
+	// In these three kinds, Key is the ID of an undo. TaskUndoAdded says that the task in Value has made a temporary change.
+	// UndoDropped says that later work has made an undo unnecessary. UndoRan is for the undos of both tasks and scripts.
 	TaskUndoAdded Kind = "registered"
 	UndoDropped   Kind = "dropped"
 	UndoRan       Kind = "reverted"
@@ -100,14 +101,16 @@ type Entry struct {
 	Checksum string `json:"checksum,omitempty"`
 	// DiffersFromFirst says that the answer in an AnswerAtStop differs from the first one. A secret answer has no Checksum to show that.
 	DiffersFromFirst bool `json:"altered,omitempty"`
-	// SkippedKey, in a Kept entry, is the Key that the write had when a resume skipped it.
+	// SkippedKey, in a FileKept entry, is the Key that the write had when a resume skipped it.
 	SkippedKey string `json:"skipped_key,omitempty"`
-	// Tasks are the paths of the call's tasks, without their numbers.
+	// Tasks are the paths of the call's tasks, without the final number that tells repeated tasks apart.
 	Tasks []string `json:"tasks,omitempty"`
 	// Subject is what a Read has read, or what any other call may change.
 	Subject Subject `json:"on,omitempty"`
 	Use
 }
+
+func (e Entry) address() address { return address{e.Scope, e.Key} }
 
 // isMessage reports whether the call only sends a message or a report to people, and so changes no machine.
 func (e Entry) isMessage() bool { return e.Subject == Notification }

@@ -16,20 +16,6 @@ const GuestIdentity = "_identity"
 // guestsKey is the key of a Guests entry.
 const guestsKey = "guests"
 
-// HasFailed reports whether the scope or one of its tasks has failed.
-func (s *Scope) HasFailed() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.failed
-}
-
-// HasEntries reports whether the journal has anything that a resume could replay.
-func (l *Log) HasEntries() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.seedWritten // the seed of the random numbers is written with the first entry
-}
-
 // RecordGuests writes the state of the script's guests to the journal.
 func (s *Scope) RecordGuests(ctx context.Context, value string) error {
 	s.mu.Lock()
@@ -44,10 +30,10 @@ func (s *Scope) GuestsAtFailure() (value string, final bool) {
 	if recorded == nil {
 		return "", false
 	}
-	isChange := func(e Entry) bool { return e.Kind == ChangeBegun || e.Kind == UndoRan }
+	startsChange := func(e Entry) bool { return e.Kind == ChangeBegun || e.Kind == UndoRan }
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.valueOf(recorded.Entry), !slices.ContainsFunc(s.past.entries[recorded.position:], isChange)
+	return s.valueOf(recorded.Entry), !slices.ContainsFunc(s.past.entries[recorded.position:], startsChange)
 }
 
 // GuestChanges describes what the earlier processes of a run may have done to a guest.
@@ -66,7 +52,7 @@ func (l *Log) ChangesOfGuest(id int) (changes GuestChanges) {
 			subject = Anything
 		}
 		changes.Possible = changes.Possible || subject.mayAlter(guest)
-		changes.Direct = changes.Direct || subject == guest || subject == Anything
+		changes.Direct = changes.Direct || subject == guest || subject == Anything // a task has the subject Anything
 		if subject == guest {
 			changes.Unfinished = l.past.entries[last].Kind != ChangeDone
 		}

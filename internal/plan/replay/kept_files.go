@@ -9,9 +9,12 @@ import (
 // If somebody has changed a file that a Lua runbook wrote, the user can choose to keep that file when resuming. This file
 // follows that choice through its life:
 //  1. SetFile gives every write a key that does not depend on the content, which may differ in the resume.
-//  2. keepFile records the choice, as a Kept entry with that key.
+//  2. keepFile records the choice, as a FileKept entry with that key.
 //  3. replayKeptFile skips the write in this and any later resume, and records the arguments that it had.
 //  4. releaseEditedFiles ends the choice when the user edits the write.
+//
+// A call's address contains a digest of its arguments, so new content means a new address. A dry run executes the script
+// without changes. It lists its calls as "visits", and adds each to r.descriptions under its address.
 
 // SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
 // key in every pass, even if the content differs.
@@ -24,12 +27,12 @@ func (c *Call) SetFile(texts []string) {
 	c.fileWrite.key, _ = s.nextKey(s.name, digest)
 }
 
-// keepFile keeps all finished writes of the file with this digest from running again.
-func (r *reviewer) keepFile(digest string) {
+// keepFile keeps all finished writes of a file from running again.
+func (r *reviewer) keepFile(fileID string) {
 	for _, c := range r.recordedCalls {
-		if write := r.descriptions[c.address()].fileWrite; write.digest() == digest && r.factsOf(c).Finished {
+		if d := r.describe(c); d.fileID() == fileID && r.factsOf(c).Finished {
 			c.keepsFile = true
-			r.decisions = append(r.decisions, pendingEntry{Entry: c.amendment(FileKept, write.key)})
+			r.decisions = append(r.decisions, pendingEntry{Entry: c.amendment(FileKept, d.fileWrite.key)})
 		}
 	}
 }
@@ -41,7 +44,7 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 		return "", ErrLost
 	}
 	c.tellDryRunOfReplay(kept)
-	c.scope.forbidStepRestart() // as after any replayed change, a completed step can no longer start over
+	c.scope.forbidStepRestart() // restarting a completed step from here would repeat finished work
 	c.scope.skipTasks(kept)
 	skipped := kept.amendment(FileKept, c.fileWrite.key)
 	skipped.SkippedKey = c.key
@@ -72,10 +75,11 @@ func (r *reviewer) releaseFile(c *pastCall) {
 // reviewKeptWrite releases a file if the edit of the script has changed the arguments of its write. If a newer result of
 // an earlier call could also explain the new arguments, the user chooses again.
 func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
-	if _, stillMade := r.descriptions[c.address()]; stillMade {
-		return
+	if r.isStillMade(c) {
+		return // The write has its original arguments.
 	}
-	if description, unedited := r.descriptions[address{c.Scope, c.skippedKey}]; unedited {
+	asLastSkipped := address{c.Scope, c.skippedKey} // the write with the arguments that it had in the previous resume
+	if description, unedited := r.descriptions[asLastSkipped]; unedited {
 		r.descriptions[c.address()] = description // the rest of the review must not regard the write as removed
 		return
 	}
@@ -85,9 +89,10 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 	}
 	isNewInput := func(v *visit) bool { return dry.isNewInputOf(c, v) }
 	if !slices.ContainsFunc(dry.visits[:write], isNewInput) {
-		r.releaseFile(c)
+		r.releaseFile(c) // Only the edit can explain the new arguments.
 		return
 	}
+	// Both are possible, for example if the content includes a version that was read again. Ask as for a newly changed file.
 	r.descriptions[c.address()] = r.descriptions[dry.visits[write].address]
 	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
 	r.putFileInDoubt(c)
@@ -102,5 +107,6 @@ func (dry *dryRun) isNewInputOf(kept *pastCall, earlier *visit) bool {
 		return true // The dry run has guessed the result, or has read it anew.
 	}
 	isInput := earlier.record.onlyReads() || dry.outputUsed[earlier.address]
-	return isInput && earlier.record.position > max(kept.position, kept.skippedPosition)
+	writeLastSeenAt := max(kept.position, kept.skippedPosition) // positions are indexes into the journal
+	return isInput && earlier.record.position > writeLastSeenAt
 }

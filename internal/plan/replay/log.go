@@ -37,7 +37,7 @@ type Config struct {
 	Review Review
 	// Planned are the clock readings of the approved plan.
 	Planned []Entry
-	// Seed is used unless Past has one.
+	// Seed seeds the script's random numbers, unless Past has one.
 	Seed uint64
 	// Write adds to the journal. It is nil in a plan, which records nothing.
 	Write func(context.Context, Batch) error
@@ -47,7 +47,7 @@ type Config struct {
 	Redact func(string) string
 	// Warn tells the user of a call that cannot be replayed.
 	Warn func(text string)
-	// Skip is called for each task of a replayed call.
+	// Skip is called for each task of a replayed call, so that later tasks keep their numbers.
 	Skip func(task string)
 }
 
@@ -57,7 +57,7 @@ type Config struct {
 type Log struct {
 	cfg           Config
 	past          *past
-	dryRun        *dryRun            // nil unless the pass is a dry run
+	dryRun        *dryRun            // nil unless the pass only predicts a resume
 	approvedTimes map[address]string // the values of Config.Planned
 	// privateFile is the key in Files to which this pass appends: one JSON object on each line.
 	privateFile string
@@ -72,14 +72,14 @@ type Log struct {
 	seedWritten bool
 	// mayHaveChanged says that this pass has begun a change or registered an undo.
 	mayHaveChanged bool
-	// replayedFailures are the lines of the calls whose failures were replayed.
+	// replayedFailures are the places in the script (FILE:LINE) of the calls whose failures were replayed.
 	replayedFailures []string
-	// timesForRun are the clock readings of a plan that a change follows.
+	// timesForRun are a plan's clock readings up to its last change. The run must see the same times.
 	timesForRun []Entry
 	loops       map[address]clockLoop // the places at which a plan reads the clock
-	// parallelOrder holds the ID of each Turn that is not yet in the journal.
+	// parallelOrder is the order in which parallel items have continued since the last write to the journal.
 	parallelOrder []string
-	// restartedSteps has the steps that Reopen has accepted.
+	// restartedSteps are the completed steps that this pass executes anew, because their calls no longer match the record.
 	restartedSteps map[string]bool
 }
 
@@ -92,7 +92,7 @@ func New(cfg Config) *Scope {
 		loops: map[address]clockLoop{}, restartedSteps: map[string]bool{},
 	}
 	for _, e := range cfg.Planned {
-		l.approvedTimes[address{e.Scope, e.Key}] = e.Value
+		l.approvedTimes[e.address()] = e.Value
 	}
 	if seed, err := strconv.ParseUint(l.past.seed, 10, 64); err == nil {
 		l.cfg.Seed = seed
@@ -118,7 +118,7 @@ func (l *Log) ReplayedFailures() []string {
 	return slices.Clone(l.replayedFailures)
 }
 
-// IsReopened reports whether the function of a completed step may make calls again.
+// IsReopened reports whether an undo or a decision before this pass lets a completed step make new calls.
 func (l *Log) IsReopened(step string) bool { return l.past.reopened[step] }
 
 // HasBegun reports whether this pass may have changed anything.

@@ -109,3 +109,10 @@ func (l *Log) valueOf(e Entry) string {
 	}
 	return values[e.Scope+"\n"+e.Key]
 }
+
+// HasEntries reports whether the journal has anything that a resume could replay.
+func (l *Log) HasEntries() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.seedWritten // the seed of the random numbers is written with the first entry
+}

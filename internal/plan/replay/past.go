@@ -18,14 +18,14 @@ type past struct {
 	// callAt is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
 	callAt []*pastCall
 	steps  map[string]Entry // the entry with which each step began, by its name
-	// keptFiles has the calls with a Kept entry, by the key of their write.
+	// keptFiles has the writes of files that somebody has changed since, and that the user chose not to overwrite.
 	keptFiles map[address]*pastCall
 	// reopened has the steps that were completed, and whose work an undo has reverted since.
 	reopened map[string]bool
 	seed     string
 	// lastChange has the position of the last change of each subject.
 	lastChange map[Subject]int
-	// completedAt has the position at which each step was completed, unless a release without replay did that.
+	// completedAt has the position at which each step was completed. It lacks the steps of old releases that recorded no calls.
 	completedAt map[string]int
 	// failedAt is the position of the run's last failure.
 	failedAt int
@@ -37,7 +37,7 @@ type past struct {
 	clocks map[string][]string
 	// changeCounts counts the changes in the last attempt of each step.
 	changeCounts map[string]int
-	// turnPositions gives each Turn, by its ID, its place in the order in which parallel items ran.
+	// turnPositions has the order in which parallel items ran, by the ID of each point at which one continued.
 	turnPositions map[string]int
 }
 
@@ -68,12 +68,12 @@ func readPast(entries []Entry) *past {
 			p.completeStep(position, e.Scope)
 		case StepReopened:
 			p.reopenSteps(e.Scope)
-		case UnexplainedError, ExplainedError: // the script has raised an error
+		case UnexplainedError, ExplainedError:
 			p.errorPositions = append(p.errorPositions, position)
-		case RunFailed: // the run has failed
+		case RunFailed:
 			p.failedAt = position
 			p.retryFailures(position)
-		case FailuresReviewed: // a resume has reviewed all failures so far
+		case FailuresReviewed:
 			p.reviewedUpTo = position
 			p.errorPositions = nil
 		case Seed: // of the random numbers
@@ -87,12 +87,12 @@ func readPast(entries []Entry) *past {
 		}
 	}
 	for _, registeredAt := range pendingUndos {
-		p.recheckTemporaryChange(registeredAt)
+		p.recheckTemporaryChange(registeredAt) // the resume checks that a change which was never undone is still in place
 	}
 	return p
 }
 
-// addCall makes an entry the latest one of its call. A change has two entries: Begun, and then Change or Failure.
+// addCall makes an entry the latest one of its call. A change has two entries: ChangeBegun, and then ChangeDone or TaskFailed.
 func (p *past) addCall(position int, e Entry) {
 	switch e.Kind {
 	case Clock:
@@ -101,12 +101,13 @@ func (p *past) addCall(position int, e Entry) {
 		p.applyLegacyResume()
 		p.lastChange[e.Subject] = position
 		p.changeCounts[e.Scope]++
-	case ChangeDone, TaskFailed: // this position counts too, because the reads that led to a command are written after its Begun
+	case ChangeDone, TaskFailed:
+		// The reads that led to a command are only written when it ends. The change must still count as later than those.
 		p.lastChange[e.Subject] = position
 	default:
 	}
 	p.callAt[position] = &pastCall{Entry: e, position: position}
-	p.calls[address{e.Scope, e.Key}] = p.callAt[position]
+	p.calls[e.address()] = p.callAt[position]
 }
 
 func (p *past) completeStep(position int, step string) {
@@ -126,7 +127,7 @@ func (p *past) retryFailures(end int) {
 }
 
 // applyLegacyResume reproduces the effect of a resume by an older release, which recorded no decisions and repeated
-// every scope with a Restart. It is called for each change: one that follows an unreviewed failure reveals such a resume.
+// every scope with an UnexplainedError. It is called for each change: one that follows an unreviewed failure reveals such a resume.
 func (p *past) applyLegacyResume() {
 	if !p.hasUnreviewedFailure() {
 		return
@@ -137,6 +138,7 @@ func (p *past) applyLegacyResume() {
 			continue
 		}
 		for _, c := range p.callAt[:p.failedAt] {
+			// The failed scope was repeated with its parallel items and called runbooks, but without its inner steps.
 			if c != nil && p.restartsWith(c.Scope, e.Scope) {
 				c.invalidated = true
 			}

@@ -38,8 +38,6 @@ type pastCall struct {
 	mayRepeat        bool // the real run may make the change again, although the prediction does not
 }
 
-func (c *pastCall) address() address { return address{c.Scope, c.Key} }
-
 // isFinished reports whether the call has ended without a failed task.
 func (c *pastCall) isFinished() bool { return c.Kind != ChangeBegun && c.Kind != TaskFailed }
 
@@ -53,14 +51,14 @@ func (c *pastCall) amendment(kind Kind, value string) Entry {
 	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
-// withAnswer returns the decision that replaces the call's recorded result.
+// withAnswer returns the amendment that replaces the call's recorded result.
 func (c *pastCall) withAnswer(value string) Entry {
 	return Entry{Kind: AnswerReplaced, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
 // applyAmendment amends a call with an entry that was written about it when the run stopped or was resumed.
 func (p *past) applyAmendment(position int, e Entry) {
-	c := p.calls[address{e.Scope, e.Key}]
+	c := p.calls[e.address()]
 	if c == nil {
 		return
 	}

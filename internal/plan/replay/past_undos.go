@@ -21,13 +21,13 @@ import (
 func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 	registeredAt, isPending := pending[e.Key]
 	switch e.Kind {
-	case ScriptUndoAdded, TaskUndoAdded: // registered by the script, or by a task
+	case ScriptUndoAdded, TaskUndoAdded:
 		if !isPending {
 			pending[e.Key] = position
 		}
-	case UndoDropped: // no longer needed
+	case UndoDropped:
 		delete(pending, e.Key)
-	case UndoRan: // it has run
+	case UndoRan:
 		if isPending {
 			p.applyUndo(registeredAt, position)
 		}
@@ -38,7 +38,7 @@ func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 
 // applyUndo invalidates the calls that an undo has reverted.
 func (p *past) applyUndo(registeredAt, ranAt int) {
-	if isScriptUndo := p.entries[registeredAt].Kind == ScriptUndoAdded; isScriptUndo {
+	if p.entries[registeredAt].Kind == ScriptUndoAdded {
 		p.markCallsUndone(registeredAt, ranAt)
 		p.reopenLaterSteps(registeredAt, ranAt)
 		return
@@ -59,16 +59,19 @@ func (p *past) markCallsUndone(from, ranAt int) {
 		if c == nil {
 			continue // the entry is not a call
 		}
-		c.invalidated = true
-		c.undone = true
-		c.surelyUndone = c.surelyUndone || certain
+		c.invalidated = true                       // the call runs again
+		c.undone = true                            // the reason that the plan shows
+		c.surelyUndone = c.surelyUndone || certain // otherwise the user may be asked
 		if isAlwaysUndo && c.Kind == ChangeDone && !c.isMessage() {
 			certain = false // rule 2
 		}
 	}
 }
 
-// reopenLaterSteps reopens the steps that made changes after an undo was registered outside them.
+// reopenLaterSteps reopens the steps that an undo from the code around them has reverted. With an `always` undo:
+//
+//	register unmount, step(mount), step(back up)   reopens both steps
+//	register unmount, mount, step(back up)         reopens none, because the undo belongs to the mount
 func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	scope := p.entries[registeredAt].Scope
 	stepsOfUndo := p.stepsAround(scope)
@@ -79,7 +82,7 @@ func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	for i, change := range changes {
 		innerSteps := slices.DeleteFunc(p.stepsAround(change.Scope), func(step string) bool { return slices.Contains(stepsOfUndo, step) })
 		if isAlwaysUndo && i == 0 && len(innerSteps) == 0 {
-			return // the undo belongs to the change beside it, like the mount in rule 2, and not to the later steps
+			return // the second example
 		}
 		for _, step := range innerSteps {
 			p.reopened[step] = true
@@ -89,7 +92,7 @@ func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 
 // recheckTemporaryChange applies rule 4 to an undo that has not run.
 func (p *past) recheckTemporaryChange(registeredAt int) {
-	if isTaskUndo := p.entries[registeredAt].Kind == TaskUndoAdded; !isTaskUndo {
+	if p.entries[registeredAt].Kind != TaskUndoAdded {
 		return
 	}
 	if begunAt, found := p.callOfTask(registeredAt); found {

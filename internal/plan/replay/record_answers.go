@@ -45,7 +45,7 @@ const cacheAge = 12 * time.Second
 
 // repeatCachedReads waits for the cache of Proxmox VE, and fetches again the answers that the run's changes may alter.
 func (r *reviewer) repeatCachedReads(ctx context.Context) {
-	cached := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.descriptions[c.address()].Cached && r.past.runMayHaveOverwritten(c) })
+	cached := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.describe(c).Cached && r.past.runMayHaveOverwritten(c) })
 	if len(cached) == 0 || r.cfg.Sleep == nil {
 		return
 	}

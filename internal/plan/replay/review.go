@@ -78,14 +78,14 @@ type reviewer struct {
 	// untouchedSinceCrash means that the run crashed and nobody has intervened since. Only a lost result or a changed
 	// file then causes a question.
 	untouchedSinceCrash bool
-	// log holds the recorded entries without this review's decisions. calls holds the latest entry of each call, in order.
+	// log holds the recorded entries without this review's decisions. recordedCalls has each call's latest entry, in order.
 	log           *Log
 	past          *past
 	recordedCalls []*pastCall
 	facts         map[*pastCall]*resume.History // the input of resume.Decide
 	// omissionNotes explain, for a read in doubt, what the choices would do.
 	omissionNotes map[*pastCall]string
-	// decisions holds the decisions so far. prediction is the dry run that includes them: it shows what the resume would do.
+	// decisions holds the decisions so far. predictedResume is the dry run that includes them.
 	decisions       []pendingEntry
 	predictedResume *dryRun
 	// refusal becomes Review.Refusal.
@@ -131,6 +131,11 @@ func (r *reviewer) addDecisions(entries ...Entry) {
 	for _, e := range entries {
 		r.decisions = append(r.decisions, pendingEntry{Entry: e, private: !isStateVerdict(e.Value)})
 	}
+}
+
+// askAboutNewAnswer replaces the facts about a read by those for which resume.Decide asks the user.
+func (r *reviewer) askAboutNewAnswer(c *pastCall) {
+	*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
 }
 
 // decideRetry discards the recorded result of a call, so that the resume executes the call.

@@ -46,7 +46,7 @@ func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 		return
 	}
 	for _, c := range r.replayedChangesOn(description.Machine, earlier) {
-		if r.descriptions[c.address()].IsCommand && r.past.isInStepOf(added.scope, c.Scope) {
+		if r.describe(c).IsCommand && r.past.isInStepOf(added.scope, c.Scope) {
 			r.factsOf(c).MayHavePrepared = true
 		}
 	}

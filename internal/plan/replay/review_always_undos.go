@@ -16,7 +16,7 @@ func (r *reviewer) reviewAlwaysUndos() {
 	decisionsBefore := len(r.decisions)
 	for _, c := range r.recordedCalls {
 		perhapsUndone := c.Kind == ChangeDone && c.undone && !c.surelyUndone
-		isCommandOutsideSteps := r.descriptions[c.address()].IsCommand && r.past.stepAround(c.Scope) == ""
+		isCommandOutsideSteps := r.describe(c).IsCommand && r.past.stepAround(c.Scope) == ""
 		if !perhapsUndone || !isCommandOutsideSteps || !r.factsOf(c).Finished {
 			continue
 		}

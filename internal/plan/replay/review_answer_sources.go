@@ -14,7 +14,7 @@ func (r *reviewer) firstAnswer(c *pastCall) string {
 	if declaresState := isStateVerdict(r.presentAnswer(c).Value); declaresState {
 		return InEffect // the call has established its state
 	}
-	return r.descriptions[c.address()].FirstAnswer.Value
+	return r.describe(c).FirstAnswer.Value
 }
 
 // isFirstAnswerLost reports whether the first answer was secret, or is stored on another controller.
@@ -27,7 +27,7 @@ func (r *reviewer) answerAtStop(c *pastCall) string { return r.log.valueOf(c.atS
 func (r *reviewer) hasAnswerAtStop(c *pastCall) bool { return r.answerAtStop(c) != "" }
 
 // presentAnswer returns the zero Answer if the call was not checked again. Calls with equal arguments share one answer
-// from the host, unless they have a derived one.
+// from the host, unless they have an adjusted one.
 func (r *reviewer) presentAnswer(c *pastCall) Answer {
 	if !r.needsAnswer[c.address()] {
 		return Answer{}
@@ -52,12 +52,11 @@ func (r *reviewer) hasNewAnswer(c *pastCall) bool {
 
 // laterChangesAffecting lists the later changes that may have altered the answer of a call.
 func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
-	subject := r.descriptions[c.address()].Reads
+	subject := r.describe(c).Reads
 	if subject == "" {
 		subject = r.machineOf(c)
 	}
 	return lists.Filter(r.recordedCalls, func(later *pastCall) bool {
-		isChange := later.Kind != Read && later.Kind != GuestSelection
-		return isChange && later.position > c.position && later.Subject.mayAlter(subject)
+		return !later.onlyReads() && later.position > c.position && later.Subject.mayAlter(subject)
 	})
 }

@@ -5,12 +5,13 @@ import "slices"
 // When a Lua runbook is resumed, the hosts may no longer be as the run left them. This file compares the result that each
 // call first gave the script (its first "answer") with the present answer, and passes the call to the right review:
 //  1. The first answer is lost: can the present one stand in for it?
-//  2. The call declares a state, such as a file's content: is that state still in effect?
-//  3. The answers are equal: has somebody reverted what the run did after the read?
-//  4. The answers differ: is there a harmless explanation? If not, reviewNewAnswers may ask the user.
+//  2. The call declares a state, such as a file's content. Its answer is only a verdict: is that state still in effect?
+//  3. The call lists guests, and its answer is adjusted to omit the run's own changes. Any difference is somebody else's.
+//  4. The answers are equal: has somebody reverted the run's work, as when a directory that it created is missing again?
+//  5. The answers differ: is there a harmless explanation? If not, reviewNewAnswers may ask the user.
 //
-// r.predictedResume shows which calls the resume would reach and replay. r.untouchedSinceCrash means that the run crashed and nobody
-// has intervened since, so that every difference is the run's own work.
+// r.predictedResume shows which calls the resume would reach and replay. If r.untouchedSinceCrash is set,
+// every difference is the run's own work.
 
 // answerVerdict is the outcome of comparing the answers of one call.
 type answerVerdict int
@@ -37,11 +38,11 @@ func (r *reviewer) reviewAnswers() {
 func (r *reviewer) isWorthComparing(c *pastCall) bool {
 	wasRechecked := r.presentAnswer(c).Value != ""
 	userAcceptedDifference := c.keepsFile
-	isObsolete := c.invalidated && r.predictedResume.reached[c.address()] == nil // invalid, and no longer reached
+	isObsolete := c.invalidated && !r.predictedResume.reaches(c)
 	return wasRechecked && r.factsOf(c).Finished && !userAcceptedDifference && !isObsolete
 }
 
-// reviewAnswer tells the four cases apart.
+// reviewAnswer tells the five cases apart.
 func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
 	if r.isFirstAnswerLost(c) {
 		r.reviewLostAnswer(c)
@@ -56,8 +57,7 @@ func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
 	case declaresState:
 		r.reviewDeclaredState(c)
 	case r.hasAdjustedAnswer(c):
-		// This is a lookup of guests, whose present answer shows only other people's changes. Cases 3 and 4 might retry
-		// it, which would skip the check that the guests are still the same ones.
+		// Such a call is never retried, because only its replay checks that the guests are still the same ones.
 		if present != first && !r.untouchedSinceCrash {
 			return answerUnexplained
 		}
@@ -69,9 +69,9 @@ func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
 	return answerHandled
 }
 
-// reviewDifferentAnswer tries the explanations for case 4, and acts on the first that fits.
+// reviewDifferentAnswer tries the explanations for case 5, and acts on the first that fits.
 func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerVerdict {
-	// The read has served the changes of its step, and these are finished.
+	// Only the changes of the read's own step needed the answer, and these are finished.
 	if r.isInCompletedStep(c) && r.stepMadeChanges(c) {
 		return answerHandled
 	}
@@ -85,7 +85,7 @@ func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerVerdict {
 	if r.untouchedSinceCrash || r.isOwnChange(c) || r.isOnlyVolatile(c) {
 		return answerHandled
 	}
-	// The answers differ only in details that the script ignores, so this is really case 3.
+	// The answers differ only in details that the script ignores, so this is really case 4.
 	if !c.isMarkedForRepeat() && r.actsLikeFirstAnswer(c) {
 		r.reviewUnchangedAnswer(c)
 		return answerHandled

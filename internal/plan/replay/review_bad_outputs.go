@@ -14,7 +14,7 @@ func (r *reviewer) borrowGoodOutputs() []Entry {
 	type candidate struct{ command, result string }
 	tried := map[candidate]bool{}
 	for _, c := range r.recordedCalls {
-		d := r.descriptions[c.address()]
+		d := r.describe(c)
 		good := candidate{command: d.Label, result: d.FirstAnswer.Value}
 		if !r.outputUsed[c.address()] || tried[good] {
 			continue
@@ -22,7 +22,7 @@ func (r *reviewer) borrowGoodOutputs() []Entry {
 		tried[good] = true
 		var substitutes []Entry
 		for _, peer := range r.sameCommandElsewhere(c) {
-			if r.descriptions[peer.address()].FirstAnswer.Value != good.result {
+			if r.describe(peer).FirstAnswer.Value != good.result {
 				substitutes = append(substitutes, peer.withAnswer(good.result))
 			}
 		}
@@ -43,9 +43,9 @@ func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Ent
 
 // sameCommandElsewhere lists the runs of the same command on other machines, if the script has used their output.
 func (r *reviewer) sameCommandElsewhere(c *pastCall) []*pastCall {
-	d := r.descriptions[c.address()]
+	d := r.describe(c)
 	return lists.Filter(r.recordedCalls, func(peer *pastCall) bool {
-		other := r.descriptions[peer.address()]
+		other := r.describe(peer)
 		sameCommand := other.Label == d.Label
 		return r.outputUsed[peer.address()] && sameCommand && other.Machine != d.Machine
 	})

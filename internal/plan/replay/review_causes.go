@@ -17,35 +17,35 @@ import (
 // of the error.
 //
 // It substitutes all suspects at once, and then leaves out one at a time to see whether that one makes a difference.
-func (r *reviewer) findCorrectedResults() (causes []Entry) {
+func (r *reviewer) findCorrectedResults() (needed []Entry) {
 	suspects := r.candidateSubstitutes()
 	withAll := r.dryRunWithSubstitutes(suspects)
 	for i, e := range suspects {
 		without := r.dryRunWithSubstitutes(slices.Delete(slices.Clone(suspects), i, i+1))
 		// A command also counts if its success only leads to another error: the script has at least checked its status.
-		isCommand := r.past.calls[address{e.Scope, e.Key}].Kind == ChangeDone
+		isCommand := r.past.calls[e.address()].Kind == ChangeDone
 		otherError := withAll.failed() && without.failed() && withAll.err.Error() != without.err.Error()
 		if withAll.getsFurther(without) || (isCommand && otherError) {
-			causes = append(causes, e)
+			needed = append(needed, e)
 		}
 	}
-	return causes
+	return needed
 }
 
 // candidateSubstitutes returns a substitute for each result that may have caused the error: a success for a bad exit status or
 // an expired wait, and the present answer for a read whose answer has changed.
 func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
 	for _, c := range r.recordedCalls {
-		withStatusZero := r.descriptions[c.address()].ResultIfSuccess
+		withStatusZero := r.describe(c).ResultIfSuccess
 		hadBadStatus := c.Kind == ChangeDone && withStatusZero != ""
-		var substitute Entry // a Revised entry replaces the call's result, and a Retry entry discards it
+		var substitute Entry
 		switch {
 		case !r.predictedResume.reusesResultOf(c):
 			continue // the resume does not use this recorded result
 		case hadBadStatus:
 			substitute = c.withAnswer(withStatusZero)
 		case c.Value == TimedOut:
-			substitute = c.amendment(Retry, "")
+			substitute = c.amendment(Retry, "") // discards the result
 		case c.Kind == Read && r.hasNewAnswer(c):
 			substitute = c.withAnswer(r.presentAnswer(c).Value)
 		default:

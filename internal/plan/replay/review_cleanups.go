@@ -13,11 +13,11 @@ import (
 //  2. Otherwise nothing shows which work belongs together. The user is asked about the cleanups, and about the earlier
 //     changes on their machines.
 
-// reviewCleanups applies these rules to one failed call. succeeding shows the calls that the script would make without
+// reviewCleanups applies these rules to one failed call. withoutFailures shows the calls that the script would make without
 // the failure.
-func (r *reviewer) reviewCleanups(failure *pastCall, succeeding *dryRun) {
+func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 	earlier := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.position < failure.position && r.isSuccessfulChange(c) })
-	cleanups := r.findCleanups(failure, earlier, succeeding)
+	cleanups := r.findCleanups(failure, earlier, withoutFailures)
 	if len(cleanups) == 0 {
 		return
 	}
@@ -29,7 +29,7 @@ func (r *reviewer) reviewCleanups(failure *pastCall, succeeding *dryRun) {
 			r.factsOf(c).CleanedUp = true
 		}
 		for _, c := range perhapsReverted {
-			if !inStep(c) && r.isNearFailure(c, failure) && r.descriptions[c.address()].IsCommand {
+			if !inStep(c) && r.isNearFailure(c, failure) && r.describe(c).IsCommand {
 				r.factsOf(c).MayHavePrepared = true
 			}
 		}
@@ -41,12 +41,12 @@ func (r *reviewer) reviewCleanups(failure *pastCall, succeeding *dryRun) {
 }
 
 // findCleanups returns the changes after a failure that may have reverted the earlier changes.
-func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, succeeding *dryRun) (cleanups []*pastCall) {
+func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, withoutFailures *dryRun) (cleanups []*pastCall) {
 	failedWork := append(lists.Filter(earlier, func(c *pastCall) bool { return r.isNearFailure(c, failure) }), failure)
 	for _, c := range lists.Filter(r.callsAfter(failure), r.isSuccessfulChange) {
 		continuesFailedWork := r.isNearFailure(c, failure) && r.sharesMachineWithAny(c, failedWork)
 		// A change that a successful script does not make belongs to an error handler, unless an edit has removed it.
-		isInErrorHandler := !succeeding.failed() && succeeding.reached[c.address()] == nil && !r.cfg.Edited
+		isInErrorHandler := !withoutFailures.failed() && !withoutFailures.reaches(c) && !r.cfg.Edited
 		if continuesFailedWork || (isInErrorHandler && r.sharesMachineWithAny(c, earlier)) {
 			cleanups = append(cleanups, c)
 		}

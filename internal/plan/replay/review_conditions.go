@@ -12,7 +12,8 @@ import (
 //   - a check after the work: "start the service, assert that it runs".
 //
 // It executes the script without changes (a dry run) on the read's present result, and compares that with r.predictedResume,
-// the dry run on the recorded result. A guard then leaves out repeated work, and a check raises a new error.
+// the dry run on the recorded result. A guard finds its work done, and leaves it out. A check raises a new error,
+// because the dry run has not really started the service.
 
 // isConditionOfRepeatedWork reports whether a read is such a guard or check, and must therefore run again.
 func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
@@ -32,16 +33,17 @@ func (r *reviewer) wasMadeBefore(at address) bool { return r.past.calls[at] != n
 
 // checksRepeatedChange reports whether a dry run has failed because the read checks a change that is yet to be repeated.
 func (r *reviewer) checksRepeatedChange(read *pastCall, dry *dryRun) bool {
-	changes := dry.plannedChanges()
-	failedOnPurpose := !dry.hitScriptBug // as by assert, and not through a bug in the script
-	if !read.isMarkedForRepeat() || !failedOnPurpose || len(changes) == 0 {
+	changes := dry.plannedChanges()      // those before the error
+	failedOnPurpose := !dry.hitScriptBug // as by assert
+	belongsToRepeatedWork := read.isMarkedForRepeat()
+	if !belongsToRepeatedWork || !failedOnPurpose || len(changes) == 0 {
 		return false
 	}
 	lastChange := r.past.calls[changes[len(changes)-1]] // nil if it is new, and not repeated
 	return lastChange != nil && lastChange.position < read.position
 }
 
-// skipsOnlyRepeatedWork reports whether a dry run makes fewer changes than r.predictedResume, but the same new ones.
+// skipsOnlyRepeatedWork reports whether a dry run omits some of the predicted changes, and only ones that were made before.
 func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
 	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
 	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }
@@ -49,6 +51,6 @@ func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
 		return false // the condition guards several changes, and would leave them half done
 	}
 	isNew := func(at address) bool { return !r.wasMadeBefore(at) }
-	before, after := r.predictedResume.plannedChanges(), dry.plannedChanges()
-	return len(after) < len(before) && slices.Equal(lists.Filter(before, isNew), lists.Filter(after, isNew))
+	predicted, reduced := r.predictedResume.plannedChanges(), dry.plannedChanges()
+	return len(reduced) < len(predicted) && slices.Equal(lists.Filter(predicted, isNew), lists.Filter(reduced, isNew))
 }

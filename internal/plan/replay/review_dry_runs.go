@@ -64,6 +64,10 @@ func (r *reviewer) leavesSameWork(dry *dryRun) bool {
 // callsMissedBy lists the recorded calls that the script makes in r.predictedResume, but not in dry.
 func (r *reviewer) callsMissedBy(dry *dryRun) []*pastCall {
 	return lists.Filter(r.recordedCalls, func(c *pastCall) bool {
-		return r.predictedResume.reached[c.address()] != nil && dry.reached[c.address()] == nil
+		return r.predictedResume.reaches(c) && !dry.reaches(c)
 	})
+}
+
+func (r *reviewer) introducesError(dry *dryRun) bool {
+	return dry.failed() && !r.predictedResume.failed()
 }

@@ -8,7 +8,7 @@ import "github.com/pxrun/pxrun/internal/base/lists"
 // A call's address depends on its arguments, so an edited call looks like one call removed and another added. The two are
 // paired by their order within a scope, which is a step or an item of a parallel. A position is an index into the journal.
 
-// reopenEditedSteps prepares the comparison. A dry run leaves a completed step at its first unrecorded call, and lists the
+// reopenEditedSteps prepares the comparison. A dry run aborts a completed step at its first unrecorded call, and lists the
 // step as diverged. A reopened step may make new calls, while its finished calls are still replayed.
 func (r *reviewer) reopenEditedSteps() {
 	if !r.cfg.Edited {
@@ -18,6 +18,7 @@ func (r *reviewer) reopenEditedSteps() {
 	for { // a reopened step lets the next dry run go further, where more steps may differ
 		before := len(reopened)
 		for _, step := range r.predictedResume.divergedSteps {
+			// An old release recorded no calls, so reopening one of its steps would repeat all the step's work.
 			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
 				reopened[step] = true
 				r.addDecisions(Entry{Kind: StepReopened, Scope: step})
@@ -37,7 +38,7 @@ func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 	matchedUpTo := map[string]int{} // by scope, the position that the walk has reached in the record
 	for _, v := range dry.visits {
 		if unedited := r.past.calls[v.address]; unedited != nil {
-			if unedited.Kind != Read {
+			if unedited.Kind != Read { // a read may be written late, so its position does not show the order
 				matchedUpTo[v.scope] = unedited.position
 			}
 			continue
@@ -49,7 +50,7 @@ func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 		if old == nil || !r.wasEditedOrRemoved(old) {
 			continue // the new change was inserted, and replaces nothing
 		}
-		if sameMachine := r.descriptions[v.address].Machine.mayAlter(old.Subject.machine()); sameMachine {
+		if affectsOldMachine := r.descriptions[v.address].Machine.mayAlter(old.Subject.machine()); affectsOldMachine {
 			matchedUpTo[v.scope] = old.position
 			edits[old] = v.address
 		}
@@ -69,7 +70,6 @@ func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 	if c.keepsFile {
 		return false // releaseEditedFiles has found no proof of an edit.
 	}
-	_, stillMade := r.descriptions[c.address()]
-	failed := !c.isFinished() && r.past.isSinceLastReview(c)
-	return r.cfg.Edited && !stillMade && (failed || r.isFinishedChange(c))
+	failed := !c.isFinished() && r.past.isSinceLastReview(c) // an earlier resume has dealt with older failures
+	return r.cfg.Edited && !r.isStillMade(c) && (failed || r.isFinishedChange(c))
 }

@@ -12,14 +12,13 @@ import (
 //  2. An edited command runs again if it is clearly the repair: the only edit, on the machine where the run stopped.
 //  3. Any other edited command may have done its work already, so the user is asked.
 //
-// r.recordedCalls are the recorded calls, and r.descriptions has the details of every call that the edited script makes. Both are
-// identified by an address, which depends on the call's arguments. A dry run executes the script without changes.
+// A dry run executes the edited script without changes, and puts the details of its calls into r.descriptions. A call is
+// identified by an address, which depends on the call's arguments. An edited call thus has an old and a new address.
 
-// reviewEdits records which finished changes were edited. An edit inside a loop also affects the machines and items
-// that are already done.
+// reviewEdits finds the edited changes, and notes the facts about each.
 func (r *reviewer) reviewEdits(dry *dryRun) {
-	outdated := lists.Filter(r.recordedCalls, r.wasEditedOrRemoved) // edited or deleted
-	replacements := r.findEdits(dry)                                // the new addresses of the edited ones
+	outdated := lists.Filter(r.recordedCalls, r.wasEditedOrRemoved)
+	replacements := r.findEdits(dry) // the new addresses of the edited ones
 	for _, c := range r.recordedCalls {
 		if r.isFinishedChange(c) && r.hasEditedSources(c) {
 			outdated = append(outdated, c)
@@ -36,7 +35,7 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 		if !isEdited {
 			continue
 		}
-		r.descriptions[old.address()] = r.descriptions[replacement] // from here on, the call has the machine of its replacement
+		r.descriptions[old.address()] = r.descriptions[replacement] // the review looks the call up by its old address
 		isRepair := len(outdated) == 1 && r.sharesMachineWithAny(old, stoppedAt)
 		r.noteEdit(old, replacement, isRepair)
 	}
@@ -47,7 +46,8 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 func (r *reviewer) noteEdit(old *pastCall, replacement address, isRepair bool) {
 	facts := r.factsOf(old)
 	facts.Edited = true
-	facts.HostFinished = r.descriptions[replacement].IsCommand && !isRepair // this fact makes Decide ask about an edit
+	mayHaveDoneItsWork := r.descriptions[replacement].IsCommand && !isRepair
+	facts.HostFinished = mayHaveDoneItsWork // rule 3: Decide asks, as for a host that a rolling block has finished
 	if inDoubt := resume.Decide(*facts, noChoice).Action == resume.Ask; inDoubt {
 		r.markPreparations(old)
 	}
@@ -56,7 +56,7 @@ func (r *reviewer) noteEdit(old *pastCall, replacement address, isRepair bool) {
 	}
 }
 
-// callsAtStop returns the calls at which the run has stopped: the unfinished ones, or else the last call.
+// callsAtStop returns the calls at which the run has stopped: those left unfinished since the previous resume, or else the last call.
 func (r *reviewer) callsAtStop() []*pastCall {
 	unfinished := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.past.isSinceLastReview(c) && !r.factsOf(c).Finished })
 	if len(unfinished) == 0 {
@@ -79,7 +79,7 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 		return
 	}
 	for _, c := range r.recordedCalls {
-		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.descriptions[c.address()].IsCommand
+		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.describe(c).IsCommand
 		if isEarlierCommand && r.past.isInStepOf(edited.Scope, c.Scope) && r.shareMachine(c, edited) {
 			r.factsOf(c).MayHavePrepared = true
 		}

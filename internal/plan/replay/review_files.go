@@ -12,16 +12,15 @@ import (
 // file again, for example because the step starts over. This file makes the resume ask first, if all of these hold:
 //  1. The content that the call declares is no longer on the host: its present "answer" is NotInEffect.
 //  2. The user has neither accepted that already, nor edited the call.
-//  3. The resume may write the file again, and nothing that the run did explains the difference.
-//
-// A call's fileWrite identifies its write regardless of the content; the digest of it stands for the hosts and the path.
+//  3. Either somebody else is known to have changed the file, or the resume may write it again and nothing that the run
+//     did explains the difference.
 
 // reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
 func (r *reviewer) reviewFiles() {
 	for _, c := range lists.Filter(r.recordedCalls, r.isFileInDoubt) {
 		r.putFileInDoubt(c)
 		if r.choice == resume.ChoiceContinue {
-			r.keepFile(r.descriptions[c.address()].fileWrite.digest())
+			r.keepFile(r.describe(c).fileID())
 		}
 	}
 }
@@ -29,13 +28,12 @@ func (r *reviewer) reviewFiles() {
 // putFileInDoubt makes the user's choice decide whether the call writes its file again.
 func (r *reviewer) putFileInDoubt(c *pastCall) {
 	c.fileInDoubt = true
-	*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true}
+	*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true} // with only these facts, resume.Decide asks
 }
 
 // isFileInDoubt tests the three conditions.
 func (r *reviewer) isFileInDoubt(c *pastCall) bool {
-	writesFile := r.descriptions[c.address()].fileWrite.key != ""
-	if !writesFile || r.presentAnswer(c).Value != NotInEffect {
+	if !r.describe(c).writesFile() || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
 	facts := r.factsOf(c)
@@ -43,7 +41,7 @@ func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 		return false
 	}
 	if facts.WorkReverted {
-		return true // reviewAnswers has already found that somebody else made the change, which replaces condition 3
+		return true // reviewAnswers has already found that somebody else made the change
 	}
 	predicted := r.predictedResume.reached[c.address()] // nil if the prediction of the resume did not get to the call
 	mayRunAgain := predicted == nil || (!predicted.replayed && !predicted.inCompletedStep)
@@ -61,7 +59,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 }
 
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
-// Entry.On is the subject of a call: a file, a whole machine, or Anything if that is not known.
+// Entry.Subject is the subject of a call: a file, a whole machine, or Anything if that is not known.
 func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind == UndoRan {
 		return true // an undo may change anything
@@ -69,11 +67,11 @@ func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind != ChangeBegun {
 		return false
 	}
-	write := r.descriptions[address{e.Scope, e.Key}].fileWrite
-	if writesFile := write.key != ""; !writesFile {
+	other := r.descriptions[e.address()]
+	if !other.writesFile() {
 		return e.Subject.mayAlter(cmp.Or(c.Subject, r.machineOf(c)))
 	}
-	sameHostsAndPath := write.digest() == r.descriptions[c.address()].fileWrite.digest()
-	sameSubject := e.Subject == c.Subject && e.Subject != Anything
+	sameHostsAndPath := other.fileID() == r.describe(c).fileID()
+	sameSubject := e.Subject == c.Subject && e.Subject != Anything // the same file, even if the two calls name it in different ways
 	return sameHostsAndPath || sameSubject
 }

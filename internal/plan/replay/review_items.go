@@ -28,7 +28,7 @@ func (r *reviewer) items() (items []resume.Item) {
 			continue
 		}
 		item := resume.Item{Decision: decision, Work: r.itemLabel(c), Host: description.Host}
-		if hostDiffers && asks { // only a question may quote the hosts, because a plan without questions is stored
+		if hostDiffers && asks { // host output may be secret, and only a plan with a question is never stored
 			item.Old, item.New = r.differenceOf(c)
 			item.Work += r.omissionNotes[c]    // says what the script would omit with the new answer
 			item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
@@ -55,11 +55,12 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 
 // shownDecision returns the action and the reason that the plan shows for a call. The facts have only the findings of this
 // review. If r.predictedResume, a dry run of the resume, makes a change again for another reason, that reason is added here.
+// It goes into a copy of the facts, as the fact whose explanation fits best, and affects no other decision.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
 	if c.fileInDoubt { // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
 	}
-	if c.keepsFile { // the user has chosen to keep such a file
+	if c.keepsFile { // the user has already chosen to keep such a file
 		return resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
 	}
 	// An undo or an earlier resume may have marked the change for repetition, which the facts do not show.
@@ -68,7 +69,7 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 		facts.FollowsChange = true
 	}
 	if v := r.predictedResume.reached[c.address()]; v != nil && v.wouldChange && r.actionFor(c) == resume.Skip {
-		facts.OutputLost = true // the change runs again although no other fact requires that
+		facts.OutputLost = true // a lost result is the only remaining reason to make a change again
 	}
 	if c.mayRepeat && resume.Decide(facts, r.choice).Action == resume.Skip {
 		facts.FollowsChange = true
@@ -78,13 +79,13 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 
 // differenceOf returns the first and the present result of a call, as a question to the user shows them.
 func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
-	answer, first := r.presentAnswer(c), r.descriptions[c.address()].FirstAnswer
+	answer, first := r.presentAnswer(c), r.describe(c).FirstAnswer
 	switch {
-	case isStateVerdict(answer.Value):
+	case isStateVerdict(answer.Value): // the call declares a state, such as a file's content, and reads no data
 		return InEffect, NotInEffect
 	case first.Value == "":
 		return "(not stored on this controller)", answer.Text
-	case first.Value == answer.Value: // somebody has restored the first value
+	case first.Value == answer.Value: // the script read A, the run changed it to B, and somebody has restored A
 		return "(changed by the run)", answer.Text
 	}
 	return first.Text, answer.Text

@@ -11,8 +11,8 @@ import (
 // parallel item) that has raised the error, it takes the first of these:
 //  1. the reads that directly preceded the error;
 //  2. none, if something else explains the error;
-//  3. the last call with a finding, such as a bad exit status, or a read after a change;
-//  4. the last command that the script may have judged without a visible finding.
+//  3. the last likely check: a bad exit status, output that the script has looked at, or a read after a change;
+//  4. the last possible check: a command that succeeded without output, as before assert(result.stdout ~= "").
 
 // findLastCheck returns the calls that probably caused an error. position is the error's index in the journal's entries,
 // and knownFailures are the calls that are retried anyway.
@@ -20,7 +20,7 @@ func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pas
 	raised := r.past.entries[position]
 	inScope := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
 	calls := lists.Filter(r.recordedCalls, inScope)
-	// Reads are buffered until the next change, so those just before the error come after it in the journal.
+	// An error is written at once, but reads only with the next change. So "read, error" appears as "error, read".
 	lastReads := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position })
 	if len(lastReads) > 0 {
 		return lastReads
@@ -32,7 +32,7 @@ func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pas
 		if fixedByEdit := r.cfg.Edited && !r.predictedResume.hitScriptBug; fixedByEdit {
 			return nil
 		}
-		calls = calls[len(calls)-1:] // no cleanup stands between a bug and its cause, so only the last call is a suspect
+		calls = calls[len(calls)-1:] // a script may clean up before it gives up, but a bug ends it at once
 	}
 	for i, c := range slices.Backward(calls) {
 		if r.isLikelyCheck(c) {
@@ -60,11 +60,11 @@ func (r *reviewer) recordExplainsError(position int, calls []*pastCall) bool {
 
 // isLikelyCheck reports whether a call has told the script something about the effect of its work.
 func (r *reviewer) isLikelyCheck(c *pastCall) bool {
-	d, known := r.descriptions[c.address()]
+	d := r.describe(c)
 	if c.Kind == Read {
 		return c.Value == TimedOut || r.past.followsChange(c)
 	}
-	removedByEdit := !known && r.cfg.Edited // probably the user's correction; it counts even if an undo has run since
+	removedByEdit := r.cfg.Edited && !r.isStillMade(c) // the user has probably corrected the very call that went wrong
 	hadBadStatus := d.ResultIfSuccess != ""
 	outputWasRead := d.HasOutput && r.outputUsed[c.address()]
 	return c.Kind == ChangeDone && (removedByEdit || hadBadStatus || outputWasRead)
@@ -73,7 +73,7 @@ func (r *reviewer) isLikelyCheck(c *pastCall) bool {
 // isPossibleCheck reports whether the script has looked at a command's output, even an empty one, or has run the command
 // with check = false, presumably to judge the result itself.
 func (r *reviewer) isPossibleCheck(c *pastCall) bool {
-	return c.Kind == ChangeDone && (r.outputUsed[c.address()] || r.descriptions[c.address()].Unchecked)
+	return c.Kind == ChangeDone && (r.outputUsed[c.address()] || r.describe(c).Unchecked)
 }
 
 // partsOfCheck returns last with the other calls of the same check. For a read, these are the reads directly before
@@ -81,12 +81,12 @@ func (r *reviewer) isPossibleCheck(c *pastCall) bool {
 func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall {
 	parts := []*pastCall{last}
 	if r.wasEditedOrRemoved(last) && slices.ContainsFunc(earlier, r.wasEditedOrRemoved) {
-		return nil // any of them may have failed, so reviewEdits asks
+		return nil // several calls were edited, and any of them may be the cause, so reviewEdits asks the user
 	}
 	if last.Kind == ChangeDone {
-		result := r.descriptions[last.address()].FirstAnswer.Value
+		result := r.describe(last).FirstAnswer.Value
 		same := func(c *pastCall) bool {
-			return slices.Contains(earlier, c) && r.descriptions[c.address()].FirstAnswer.Value == result
+			return slices.Contains(earlier, c) && r.describe(c).FirstAnswer.Value == result
 		}
 		return append(parts, lists.Filter(r.sameCommandElsewhere(last), same)...)
 	}

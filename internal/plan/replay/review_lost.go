@@ -1,10 +1,6 @@
 package replay
 
-import (
-	"slices"
-
-	"github.com/pxrun/pxrun/internal/plan/resume"
-)
+import "slices"
 
 // A resumed Lua runbook normally reuses the result ("answer") that each read first returned. This file handles a lost
 // answer: one that was secret, or is stored on another controller. Reading again is not always safe. If the script has
@@ -16,25 +12,26 @@ import (
 
 // reviewLostAnswer applies these rules to one read.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
-	if !r.needsOriginalData(c) {
+	if !r.needsOriginalData(c) { // rule 1
 		return
 	}
 	present := r.presentAnswer(c)
-	confirmed := r.isConfirmed(c)
+	confirmed := r.isConfirmed(c) // rule 2
 	if !confirmed {
 		nobodyChooses := !r.cfg.Attended && r.choice == noChoice
 		if r.untouchedSinceCrash && nobodyChooses {
 			return // an automatic resume cannot ask, so Call.Replay refuses it with ErrLost
 		}
-		r.refuseIfOverwritten(c)
-		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true} // these facts lead to the question
+		r.refuseIfOverwritten(c) // rule 3; the refusal takes effect when the review has ended
+		r.askAboutNewAnswer(c)   // rule 4
 	}
+	// The script gets the present answer. The cases differ only in how that is recorded.
 	switch {
 	case r.followsPollInDoubt(c):
-		r.decideRetry(c) // gets the present answer from the host, without recording it in advance
+		r.decideRetry(c) // not in advance: the resume reads it from the host
 	case confirmed && c.Checksum != "" && !present.Secret:
 		e := c.withAnswer(present.Value)
-		e.Checksum = c.Checksum // lets yet another controller confirm the answer too
+		e.Checksum = c.Checksum // with its checksum, so that yet another controller can confirm it
 		r.addDecisions(e)
 	default:
 		r.usePresentAnswer(c)
@@ -43,17 +40,18 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 
 // needsOriginalData reports whether the resume depends on data that the run may have changed after reading it.
 func (r *reviewer) needsOriginalData(c *pastCall) bool {
-	executesRead := r.predictedResume.reached[c.address()] != nil && !r.isInCompletedStep(c)
+	executesRead := r.predictedResume.reaches(c) && !r.isInCompletedStep(c)
 	if !executesRead || !r.past.runMayHaveOverwritten(c) {
 		return false
 	}
-	// After a crash, a read that would run again even with its first answer needs no question.
+	// The resume after a crash should go on unattended, so a read that would run again even with its first answer needs no question.
 	runsAgainAnyway := c.invalidated && c.Kind == Read && !r.past.mustPreserveAnswer(c)
 	return !(r.untouchedSinceCrash && runsAgainAnyway)
 }
 
-// followsPollInDoubt reports whether c repeats an earlier read of a polling loop whose answer has changed. The loop
-// may now end sooner, and a later line would then wrongly receive the recorded answer of c.
+// followsPollInDoubt reports whether c repeats an earlier read of a polling loop whose answer has changed. Equal reads are
+// matched by their count. If a loop of two rounds now ends after one, an equal read after the loop would wrongly get the
+// answer that was recorded for round two.
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 	return slices.ContainsFunc(r.recordedCalls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()

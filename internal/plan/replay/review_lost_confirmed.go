@@ -7,11 +7,12 @@ import (
 
 // A resume may lack the result ("answer") that a read of a Lua script first returned, because it was secret or is stored
 // on another controller. This file looks for proof that the read's present answer can stand in for it:
-//   - If the first answer has a checksum, it must match, and the match must not hide a harmful revert of the run's work.
+//   - If the first answer has a checksum, it must match. That is not always enough: in "read A, write B", finding A again
+//     may mean that somebody has reverted the write, which the resume would skip.
 //   - Without a checksum, a recorded call must have had the whole present answer in its arguments.
 //
 // The journal has only digests of arguments, so the use of an answer is found by experiment. A dry run executes the script
-// without changes, on a variant of the answer: Blank has every string replaced, and Extended has every string made longer.
+// without changes, on a variant of the answer in which every string is replaced, or made longer.
 // A recorded call that the dry run then misses depends on the answer.
 
 // isConfirmed reports whether the record shows that the present answer to a read is the first one.
@@ -30,8 +31,8 @@ func (r *reviewer) isConfirmed(c *pastCall) bool {
 	return r.isRevertHarmless(c)
 }
 
-// isRevertHarmless handles an answer that may be the same only because somebody has reverted the run's work. That is
-// harmless if the script has used the answer in its recorded calls, and does not restore it later.
+// isRevertHarmless handles an answer that may be the same only because somebody has reverted the run's work. The recorded
+// calls must depend on the answer, and the answer must not be a value that the script has saved to restore it later.
 func (r *reviewer) isRevertHarmless(c *pastCall) bool {
 	now := r.presentAnswer(c)
 	withOtherText := r.dryRunWithAnswer(c, now.WithOtherText)
@@ -39,7 +40,8 @@ func (r *reviewer) isRevertHarmless(c *pastCall) bool {
 	recordDependsOnAnswer := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
 	recordUsesExactText := len(r.callsMissedBy(withLongerText)) > 0
 	restUsesExactText := !r.leavesSameWork(withLongerText)
-	return recordDependsOnAnswer && (recordUsesExactText || !restUsesExactText)
+	isSavedForLater := restUsesExactText && !recordUsesExactText
+	return recordDependsOnAnswer && !isSavedForLater
 }
 
 // isQuotedByRecordedCall reports whether a recorded call had the whole present answer in an argument. A part, such as one
@@ -49,16 +51,16 @@ func (r *reviewer) isQuotedByRecordedCall(c *pastCall) bool {
 	whole := strings.TrimSpace(now.SingleString)
 	// If the script no longer makes one of its finished changes, the present answer may have led it another way.
 	isDropped := func(later *pastCall) bool {
-		return later.Scope == c.Scope && r.isFinishedChange(later) && r.predictedResume.reached[later.address()] == nil
+		return later.Scope == c.Scope && r.isFinishedChange(later) && !r.predictedResume.reaches(later)
 	}
 	if whole == "" || now.Secret || slices.ContainsFunc(r.laterChangesAffecting(c), isDropped) {
 		return false
 	}
 	extended := r.dryRunWithAnswer(c, now.WithLongerText)
-	if extended.failed() && !r.predictedResume.failed() { // A failed dry run misses calls that do not use the answer.
+	if r.introducesError(extended) { // A failed dry run misses calls that do not use the answer.
 		return false
 	}
 	return slices.ContainsFunc(r.callsMissedBy(extended), func(user *pastCall) bool {
-		return slices.ContainsFunc(r.descriptions[user.address()].Arguments, func(text string) bool { return strings.Contains(text, whole) })
+		return slices.ContainsFunc(r.describe(user).Arguments, func(text string) bool { return strings.Contains(text, whole) })
 	})
 }

@@ -10,8 +10,8 @@ import (
 // Suppose that a Lua script reads a password, sets a temporary one, and fails before it restores the first. The result
 // ("answer") of the read was secret, so it is not recorded. A resume would read the temporary password and "restore" that.
 // No choice of the user makes this safe, so this file refuses the resume if all of these hold for a lost answer:
-//  1. Checksums show that the answer has changed, and not that somebody else changed it after the run stopped.
-//  2. The read is expected to give its first answer.
+//  1. Checksums show that the answer has changed. A change after the run stopped is somebody else's, and does not count.
+//  2. The read is not volatile, like a date, and no resume has decided to read it again.
 //  3. A remaining change would receive the answer as an argument.
 //  4. Reading twice gives the same answer.
 //
@@ -22,8 +22,8 @@ func (r *reviewer) refuseIfOverwritten(c *pastCall) {
 	if r.refusal != nil || !r.checksumsShowOwnChange(c) {
 		return
 	}
-	d := r.descriptions[c.address()]
-	expectsNewAnswer := c.mustReadAgain || d.Volatile // a resume has decided to read again, or it contains the time or random numbers
+	d := r.describe(c)
+	expectsNewAnswer := c.mustReadAgain || d.Volatile
 	if expectsNewAnswer || !r.passesAnswerOn(c) {
 		return
 	}
@@ -47,7 +47,7 @@ func (r *reviewer) checksumsShowOwnChange(c *pastCall) bool {
 }
 
 // passesAnswerOn tests condition 3, with two variants of the answer whose strings are altered. If the text becomes an
-// argument, a variant leads to as many changes, but not to the same ones.
+// argument, "set password A" turns into "set password B": the number of changes stays, but one of them differs.
 func (r *reviewer) passesAnswerOn(c *pastCall) bool {
 	now := r.presentAnswer(c)
 	work := r.dryRunWithAnswer(c, now.Value).plannedChanges()

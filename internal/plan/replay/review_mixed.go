@@ -47,7 +47,7 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 // each change that follows from it must also follow from a real answer: the first or the present one.
 func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) bool {
 	dry := r.dryRunWithAnswer(c, constructed)
-	if dry.failed() && !r.predictedResume.failed() {
+	if r.introducesError(dry) {
 		return false
 	}
 	realChanges := slices.Concat(r.predictedResume.plannedChanges(), r.dryRunWithAnswer(c, present).plannedChanges())

@@ -15,6 +15,9 @@ import (
 //  2. The remaining changes differ, or an error may hide that they do. The answer is a doubt.
 //  3. The remaining changes are exactly the same, and the run has not overwritten the data. The answer is harmless.
 //  4. Otherwise the read keeps its first answer.
+//
+// The new answer is the present one. A third answer, read when the run stopped, shows what the run itself has changed.
+// A saved value is one that the script reads, overwrites, and restores later.
 
 // newAnswers groups the reads whose answers have changed. A read in none of the lists keeps its first answer.
 type newAnswers struct {
@@ -87,7 +90,7 @@ func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
 func (r *reviewer) describeOmitted(dry *dryRun) string {
 	omitted := lists.Filter(r.predictedResume.plannedChanges(), func(at address) bool { return dry.reached[at] == nil })
 	if dry.failed() || len(dry.plannedChanges()) >= len(r.predictedResume.plannedChanges()) {
-		return ""
+		return "" // the missing calls come after the error, or merely have other arguments
 	}
 	names := lists.Map(omitted, func(at address) string { return r.descriptions[at].Label })
 	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"

@@ -11,7 +11,8 @@ import (
 //  1. A harmless new answer replaces the first one without a question.
 //  2. An answer that alters the remaining work is a doubt. The user must choose, and the new answer is then used.
 //  3. If the choice is to continue, finished changes stay finished even if the new answer gives them other arguments.
-//     A saved value, which the script may have read in order to restore it, then keeps its first answer.
+//  4. As an exception to rule 2, continuing keeps the first answer of a saved value, as in "read a setting, overwrite it,
+//     restore it".
 
 // reviewNewAnswers applies these rules to the reads whose answers have changed.
 func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
@@ -21,8 +22,8 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	answers := r.classifyNewAnswers(changed)
 	doubts := answers.doubts
 	for _, c := range doubts {
-		*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true} // these facts lead to the question
-		c.startsOver = false                                                // that now depends on the choice
+		r.askAboutNewAnswer(c)
+		c.startsOver = false // that now depends on the choice
 	}
 	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
 		for _, c := range answers.savedValues {
@@ -31,12 +32,14 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(answers.savedValues, c) })
 		r.skipReplacements(r.dryRunWithPresentAnswers(doubts...))
 	}
-	// Harmless answers are replaced too, because a dry run cannot see what depends on the output of a change.
+	// An answer may only seem harmless: a dry run guesses the output of commands, so the real run may take another branch and
+	// use the answer there. It must then be up to date.
 	for _, c := range slices.Concat(doubts, answers.harmless) {
 		r.usePresentAnswer(c)
 	}
 	if len(doubts) > 0 {
-		r.updateRetries(r.dryRunWith())
+		withDecisionsSoFar := r.dryRunWith()
+		r.updateRetries(withDecisionsSoFar)
 	}
 }
 
@@ -68,6 +71,7 @@ func (r *reviewer) updateRetries(dry *dryRun) {
 		if !isRetry || !isGone {
 			continue
 		}
+		// The number of changes suggests what has become of the call. If there are more now, its old description stays.
 		switch {
 		case len(before) == len(after): // the call at the same place has other arguments now
 			r.descriptions[at] = r.descriptions[after[i]]

@@ -9,32 +9,46 @@ import "slices"
 
 // selectCallsToRecheck fills r.needsAnswer.
 func (r *reviewer) selectCallsToRecheck() {
-	// A change whose result is lost runs again, and so does the work after it.
-	firstLostChange := slices.IndexFunc(r.recordedCalls, func(c *pastCall) bool { return c.Kind == ChangeDone && r.isResultLost(c) })
-	stretches := map[string]*readStretch{} // by scope; the loop goes backwards, so each has what follows c
-	for i, c := range slices.Backward(r.recordedCalls) {
-		if c.Kind != Read || stretches[c.Scope] == nil {
-			stretches[c.Scope] = &readStretch{interrupted: c.Kind == ChangeBegun, digests: map[string]bool{}}
+	sequels := findSequels(r.recordedCalls)
+	followsLostChange := false // a change whose result is lost runs again, and so does the work after it
+	for i, c := range r.recordedCalls {
+		isLost := r.isResultLost(c)
+		if c.Kind == ChangeDone && isLost {
+			followsLostChange = true
 		}
-		stretch, digest := stretches[c.Scope], c.address().digest()
-		isEarlierPoll := !r.isResultLost(c) && stretch.digests[digest] && r.past.isPolledAgain(c)
-		stretch.digests[digest] = true
+		isEarlierPoll := !isLost && sequels[i].hasEqualCall && r.past.isPolledAgain(c)
 		if !c.isFinished() || isEarlierPoll {
 			continue
 		}
-		followsLostChange := firstLostChange >= 0 && i >= firstLostChange
 		isRepeatedWork := (c.Kind == ChangeDone || c.isSleep()) && (c.invalidated || followsLostChange)
-		mayGuideRepeatedWork := c.Kind == Read && (c.invalidated || stretch.interrupted || r.isResultLost(c))
+		// A read before an interrupted change may be its condition, as in "if the user is missing, add it".
+		mayGuideRepeatedWork := c.Kind == Read && (c.invalidated || sequels[i].endsInterrupted || isLost)
 		if !r.untouchedSinceCrash || isRepeatedWork || mayGuideRepeatedWork {
 			r.needsAnswer[c.address()] = true
 		}
 	}
 }
 
-// readStretch is a series of reads in one scope, such as a step, with the call that ends the series.
-type readStretch struct {
-	interrupted bool            // that call is a change which began but never ended
-	digests     map[string]bool // identify the function and arguments of each call
+// sequel describes what follows a read in its scope, such as a step, up to the first call that is not a read.
+type sequel struct {
+	hasEqualCall    bool // one with the same function and arguments
+	endsInterrupted bool // with a change that began but never ended
+}
+
+// findSequels returns the sequel of each read, at the read's index.
+func findSequels(calls []*pastCall) []sequel {
+	sequels := make([]sequel, len(calls))
+	laterDigests, interrupted := map[string]map[string]bool{}, map[string]bool{} // by scope
+	for i, c := range slices.Backward(calls) {
+		if endsSequel := c.Kind != Read || laterDigests[c.Scope] == nil; endsSequel {
+			laterDigests[c.Scope] = map[string]bool{}
+			interrupted[c.Scope] = c.Kind == ChangeBegun
+		}
+		digest := c.address().digest()
+		sequels[i] = sequel{hasEqualCall: laterDigests[c.Scope][digest], endsInterrupted: interrupted[c.Scope]}
+		laterDigests[c.Scope][digest] = true
+	}
+	return sequels
 }
 
 // isResultLost reports whether the call's result was secret, or is stored on another controller.

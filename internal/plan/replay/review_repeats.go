@@ -18,11 +18,11 @@ func (r *reviewer) markUnpredictedRepeats() {
 		if c.Kind != ChangeDone || c.keepsFile || reviewed.staysInCompletedStep(c.Scope) {
 			continue
 		}
-		if isLost := r.log.valueOf(c.Entry) == ""; isLost && !slices.Contains(outdated, c.Scope) {
+		if r.isResultLost(c) && !slices.Contains(outdated, c.Scope) {
 			outdated = append(outdated, c.Scope)
 		}
 		isOutdated := slices.ContainsFunc(outdated, func(scope string) bool { return r.past.restartsWith(c.Scope, scope) })
-		if r.predictedResume.reached[c.address()] == nil || r.predictedResume.reusesResultOf(c) {
+		if !r.predictedResume.reaches(c) || r.predictedResume.reusesResultOf(c) {
 			c.mayRepeat = isOutdated || reviewed.calls[c.address()].invalidated
 		}
 	}

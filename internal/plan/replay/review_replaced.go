@@ -20,16 +20,17 @@ func (r *reviewer) replacedIn(dry *dryRun) map[address]*pastCall {
 		old := before[i]
 		a, b := r.descriptions[old.address], r.descriptions[v.address]
 		samePlace := old.scope == v.scope && a.Function == b.Function && a.Machine == b.Machine
-		bothAreChanges := old.replayed && old.record.Kind == ChangeDone && v.wouldChange // source is the record that was replayed
+		bothAreChanges := old.replayed && old.record.Kind == ChangeDone && v.wouldChange
 		notJustReordered := dry.reached[old.address] == nil && r.predictedResume.reached[v.address] == nil
 		if samePlace && bothAreChanges && notJustReordered {
+			// A write to a file that the user chose to keep may have no record at its own address.
 			replaced[v.address] = cmp.Or(r.past.calls[old.address], old.record)
 		}
 	}
 	return replaced
 }
 
-// skipReplacements keeps the resume from making the replacements in a dry run.
+// skipReplacements records each replacement that dry has found as finished, so that the resume skips it.
 func (r *reviewer) skipReplacements(dry *dryRun) {
 	replaced := r.replacedIn(dry)
 	for _, at := range dry.plannedChanges() {
@@ -43,10 +44,9 @@ func (r *reviewer) skipReplacements(dry *dryRun) {
 func (r *reviewer) moveRecordTo(at address, old *pastCall) {
 	copied := Entry{Kind: ChangeDone, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, Subject: old.Subject}
 	storedOnController := old.File != ""
-	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController})
-	// Redo invalidates a record. Nothing runs because of it, since the script no longer makes the old call.
+	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController}) // addDecisions would always make it private
 	invalidateOld := old.amendment(Invalidated, "")
-	// The new call never ran. Without this entry, a later resume would conclude that somebody has reverted its work.
+	// A later resume finds that 1.1 is not installed. This entry says that it never was, so nobody has reverted it.
 	neverInEffect := Entry{Kind: AnswerAtStop, Scope: at.scope, Key: at.key, Value: NotInEffect}
 	r.addDecisions(invalidateOld, neverInEffect)
 }

@@ -11,8 +11,8 @@ import (
 //   - A read gives its first result ("answer") again, although it gave another one when the run stopped. For example,
 //     the script found a directory missing and created it, and now the directory is missing again.
 //
-// r.predictedResume is a dry run of the script, which shows the calls that the resume would make. r.untouchedSinceCrash means that
-// the run crashed and nobody has intervened since, so nothing can have been reverted.
+// r.predictedResume is a dry run of the script, which shows the calls that the resume would make. If
+// r.untouchedSinceCrash is set, nothing can have been reverted.
 
 // reviewDeclaredState looks for the first sign. The state must be gone now, and the run itself must not be the cause.
 func (r *reviewer) reviewDeclaredState(c *pastCall) {
@@ -31,12 +31,11 @@ func (r *reviewer) reviewDeclaredState(c *pastCall) {
 // write to the same file does. A command does not count, because it does not declare what it changes.
 func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
 	return slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
-		checkedAtStop := r.answerAtStop(c) != ""
-		if checkedAtStop && later.position <= c.stopPosition {
+		if r.hasAnswerAtStop(c) && later.position <= c.stopPosition {
 			return false // the state was still in effect after this change
 		}
 		sameSubject := later.Subject == c.Subject
-		return sameSubject && !r.descriptions[later.address()].IsCommand
+		return sameSubject && !r.describe(later).IsCommand
 	})
 }
 
@@ -67,13 +66,13 @@ func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
 // "if test -d fails, then mkdir". It pretends that the read had succeeded, and checks that the script would then omit
 // such a change, but have the same remaining work.
 func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
-	answerIfFound := r.descriptions[c.address()].ResultIfSuccess
+	answerIfFound := r.describe(c).ResultIfSuccess
 	if answerIfFound == "" {
 		return false // the read did not find anything missing
 	}
 	ifFound := r.dryRunWithSubstitutes([]Entry{c.withAnswer(answerIfFound)})
 	isOmitted := func(later *pastCall) bool {
-		return r.predictedResume.reusesResultOf(later) && ifFound.reached[later.address()] == nil
+		return r.predictedResume.reusesResultOf(later) && !ifFound.reaches(later)
 	}
 	sameRest := ifFound.failed() == r.predictedResume.failed() && r.leavesSameWork(ifFound)
 	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isOmitted)

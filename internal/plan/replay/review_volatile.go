@@ -15,7 +15,7 @@ import (
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
-	read, now := r.descriptions[c.address()], r.presentAnswer(c)
+	read, now := r.describe(c), r.presentAnswer(c)
 	if !read.Volatile || now.Failed {
 		return false
 	}

@@ -23,6 +23,7 @@ type Scope struct {
 	pending     []pendingEntry
 	pendingSize int // of the values in pending
 	// clockLag is how far the scope's clock is behind, in seconds, after a reading was replayed.
+	// Later readings continue from the replayed one, so that a timeout keeps its length. A step returns to the real time.
 	clockLag float64
 	// failed says that a task has failed in the scope or in one inside it.
 	failed bool
@@ -30,7 +31,7 @@ type Scope struct {
 	clockReads int
 	// resultsOutdated says that a change was made again, so that the later results of the scope no longer hold.
 	resultsOutdated bool
-	// stepReplay is set inside a completed step whose function runs again.
+	// stepReplay is set inside a completed step whose function a resume calls only to set the script's variables.
 	stepReplay *stepReplay
 }
 
@@ -57,7 +58,7 @@ func (s *Scope) Item(n int) *Scope {
 	item := s.inner(s.name + "/#" + strconv.Itoa(n))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forbidStepRestart() // matters only inside a completed step; see rerun.advanced
+	s.forbidStepRestart() // restarting a completed step from here would repeat the items' work
 	item.clockLag = s.clockLag
 	item.resultsOutdated = s.resultsOutdated
 	return item
@@ -76,9 +77,9 @@ func (s *Scope) BeginStep(name string) *Scope {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clockLag = 0
-	startsOver := s.restartedSteps[name] // the step was completed, but Reopen lets it run again
-	step.resultsOutdated = startsOver
-	step.addPending(pendingEntry{Entry: Entry{Kind: StepBegun, Scope: name, Value: s.name}})
+	step.resultsOutdated = s.restartedSteps[name]
+	enclosingScope := s.name
+	step.addPending(pendingEntry{Entry: Entry{Kind: StepBegun, Scope: name, Value: enclosingScope}})
 	return step
 }
 
@@ -100,7 +101,7 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 		entries = append(entries, pendingEntry{Entry: Entry{Kind: StepResult, Scope: s.name, Value: result}})
 	}
 	isEmptyStep := len(entries) == 1 && entries[0].Kind == StepBegun // only the entry from BeginStep
-	hasUnwrittenOrder := len(s.parallelOrder) > 0                    // of parallel items; write stores it with the entries
+	hasUnwrittenOrder := len(s.parallelOrder) > 0                    // every write also stores the order in which parallel items ran
 	if isEmptyStep && !hasUnwrittenOrder {
 		return true, nil
 	}

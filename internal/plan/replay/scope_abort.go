@@ -7,8 +7,8 @@ import (
 
 // When an error ends a step or a Lua script, a resume must know where it arose, to find the calls that it should retry.
 // The error passes through Abort once for each enclosing scope, and is recorded only at its origin:
-//   - as a Recheck entry, if a read or a failed task came just before it and so explains it;
-//   - otherwise as a Restart entry, for which the resume must search the cause.
+//   - as an ExplainedError entry, if a read or a failed task came just before it and so explains it;
+//   - otherwise as an UnexplainedError entry, for which the resume must search the cause.
 
 // Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it, and not a call or
 // an inner step. onPurpose says that the code did so with error, assert or fail.
@@ -24,13 +24,15 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 		s.movePendingToOuter()
 	}
 	if s.IsDryRun() && raisedHere {
-		s.dryRun.hitScriptBug = !onPurpose // the review of a resume tells bugs from failed checks
+		s.dryRun.hitScriptBug = !onPurpose
 	}
 	if s.InCompletedStep() {
 		return nil // the step was already complete, and its function is only being replayed
 	}
 
-	// A failed task or inner step has recorded its error. A failed read has not, so its scope counts as the origin.
+	// An error that the scope's code has not raised comes from a task, an inner step or a read. The first two mark the scope
+	// as failed and record the error, so without that mark a read has failed. Only a step records that: the pending reads of
+	// the outermost scope are never written, so a resume repeats them anyway.
 	readHasFailed := followsRead && !followsFailure && isNested
 	if isOrigin := raisedHere || readHasFailed; !isOrigin {
 		return nil
@@ -44,7 +46,7 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	return s.write(ctx, []pendingEntry{{Entry: e}})
 }
 
-// mayExplainError reports whether the entry is a read whose result may have made the script give up: a read of text,
+// mayExplainError reports whether the entry is a read whose result may have made the script give up: a condition,
 // a read of a subject such as a host or guest, or a wait that timed out.
 func (e pendingEntry) mayExplainError() bool {
 	hasSubject := e.Subject != ""
@@ -59,4 +61,11 @@ func (s *Scope) markFailed() {
 			scope.caller.taskFailed = true
 		}
 	}
+}
+
+// HasFailed reports whether the scope or one of its tasks has failed.
+func (s *Scope) HasFailed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.failed
 }

@@ -11,7 +11,7 @@ type Subject string
 // The subjects without a name. A read without a Subject may always be made again.
 const (
 	Anything Subject = "*"
-	// Server is the subject of an HTTP request. People is the subject of a message or a report, which affects no read.
+	// Server is the subject of an HTTP request. Notification is the subject of a message or a report, which affects no read.
 	Server       Subject = "server"
 	Notification Subject = "people"
 )

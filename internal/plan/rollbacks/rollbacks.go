@@ -27,7 +27,7 @@ type Informed interface {
 	RollsBack() bool
 	// RollsItselfBack reports whether the task is part of the rollback of the run's own upgrade.
 	RollsItselfBack() bool
-	// InRun reports whether the run's limit allowed a host before its rollback began.
+	// InRun reports whether a host was within the run's --limit before its rollback began.
 	InRun(host string) bool
 	// NoteRolledBack says that a host no longer has the run's upgrade.
 	NoteRolledBack(host string)
@@ -35,18 +35,19 @@ type Informed interface {
 
 // NoteRolledBack tells the engine that a host no longer has the run's upgrade, so that no hook has to test it there.
 func NoteRolledBack(t module.Target, host string) {
-	if part, ok := t.(Informed); ok {
-		part.NoteRolledBack(host)
+	if informed, ok := t.(Informed); ok {
+		informed.NoteRolledBack(host)
 	}
 }
 
 // IsRollback reports whether a task is part of a rollback. A node's problems may then be the very reason for the run.
 func IsRollback(t module.Target) bool {
-	part, ok := t.(Informed)
-	return ok && part.RollsBack()
+	informed, ok := t.(Informed)
+	return ok && informed.RollsBack()
 }
 
 // Tolerances are the conditions in which a rollback continues, while any other run would stop, wait or warn.
+// A rollback has all of them. They are separate so that each module names the exception on which it relies.
 type Tolerances struct {
 	NoQuorum       bool // the cluster's state cannot be read
 	BrokenNodes    bool // nodes are unreachable, out of service or without their daemons, until the run repairs them
@@ -71,15 +72,15 @@ func Tolerates(t module.Target) Tolerances {
 
 // OfOwnRun reports whether a task is part of a run's automatic rollback of its own upgrade.
 func OfOwnRun(t module.Target) bool {
-	part, ok := t.(Informed)
-	return ok && part.RollsItselfBack()
+	informed, ok := t.(Informed)
+	return ok && informed.RollsItselfBack()
 }
 
 // MayBlockVersionsOn reports whether the run may write blocked versions to a host. An automatic rollback selects only
 // the failed hosts, but may write to all hosts of the original run.
 func MayBlockVersionsOn(t module.Target, host string) bool {
-	if part, ok := t.(Informed); ok {
-		return part.InRun(host)
+	if informed, ok := t.(Informed); ok {
+		return informed.InRun(host)
 	}
 	return t.Selected(host)
 }
@@ -128,7 +129,7 @@ type Report struct {
 	// Cause is the failure of the upgrade, and Problem is the failure of the rollback.
 	Cause   string `json:"cause,omitempty"`
 	Problem string `json:"problem,omitempty"`
-	// Override is the override that a refused rollback offers.
+	// Override tells the user how to continue if the rollback was refused.
 	Override string `json:"override,omitempty"`
 	// StillUpgraded lists the hosts that still have the run's upgrade and can be rolled back.
 	StillUpgraded []string `json:"ahead,omitempty"`

@@ -1,5 +1,5 @@
-// Package salvage supports a recovery, which continues after failures. It records what the run has skipped, and
-// defines the final report (ADR 117).
+// Package salvage supports a recovery: a run that rebuilds a lost cluster and restores its guests, and continues after
+// failures. It records what the run has skipped, and defines the final report (ADR 117).
 package salvage
 
 import (
@@ -14,7 +14,7 @@ import (
 
 // Setback is a task, a guest, a node or a storage that the run skips because of a problem.
 type Setback struct {
-	// Subject is what an admin calls it, and Why the problem.
+	// Subject names the skipped thing in the report, and Why is the problem.
 	Subject, Why string
 	// Host is "" if it concerns the whole cluster.
 	Host string
@@ -42,7 +42,8 @@ type Setback struct {
 // SetbackLog collects the setbacks of a recovery. Setbacks are never removed, so the run also skips everything that its
 // plan has skipped. A run that stops at its first failure has a nil SetbackLog.
 type SetbackLog struct {
-	// NoGuestRunsYet says that no guest runs yet, so that a disruptive change harms nobody.
+	// NoGuestRunsYet says that no guest runs yet, so that a disruptive change harms nobody. It is here because the
+	// engine and the modules of a recovery share this log.
 	NoGuestRunsYet atomic.Bool
 
 	mu       sync.Mutex
@@ -147,6 +148,6 @@ func (l *SetbackLog) Created() []NeedsManualStep {
 // FinalReporter is implemented by the arguments of a task that can report the final state of the guests. The engine calls it
 // when the run ends.
 type FinalReporter interface {
-	// Close returns nil if the task has nothing to report.
+	// Close builds the report. It returns nil if the task has nothing to report.
 	Close(ctx context.Context, t module.Target) *Report
 }

@@ -10,21 +10,21 @@ import (
 // Outcome is how one try ended.
 type Outcome string
 
-// The outcomes. Retry and Fail mean that a check works and is closed at present. Error means that it does not work.
+// The outcomes.
 const (
 	Pass    Outcome = "pass"
-	Retry   Outcome = "retry"
-	Fail    Outcome = "fail"
-	Error   Outcome = "error"
+	Retry   Outcome = "retry" // the condition does not hold yet, so a run would wait
+	Fail    Outcome = "fail"  // the condition does not hold, and a run would stop
+	Error   Outcome = "error" // the check itself is broken
 	Skipped Outcome = "skipped"
 )
 
 // Answer is what one try found.
 type Answer struct {
 	Outcome Outcome `json:"verdict"`
-	// Reading is the script's reading, the error, or the reason why it was skipped.
+	// Reading is what the gate or hook has observed, the error, or the reason why it was skipped.
 	Reading string   `json:"reading"`
-	Printed []string `json:"printed,omitempty"`
+	Printed []string `json:"printed,omitempty"` // the output of its Lua script
 	// Err is the cause of the outcome Error.
 	Err error `json:"-"`
 }
@@ -36,7 +36,7 @@ type Subject struct {
 	Module     string
 	// Declared is the position of its block, or that of its task if InTask is set.
 	Declared diag.Range
-	// InTask says that it is a check, before or after block of a task.
+	// InTask says that it is a `check`, `before` or `after` block of a task.
 	InTask bool
 }
 
@@ -52,7 +52,7 @@ type key struct{}
 // With returns a context in which a script module runs its script once, and writes the answer to a.
 func With(ctx context.Context, a *Answer) context.Context { return context.WithValue(ctx, key{}, a) }
 
-// Of returns the answer of With, or nil in an ordinary plan or run.
+// Of returns the Answer that a script module must fill in, or nil in an ordinary plan or run.
 func Of(ctx context.Context) *Answer {
 	a, _ := ctx.Value(key{}).(*Answer)
 	return a

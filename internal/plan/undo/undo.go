@@ -41,13 +41,14 @@ type Origin struct {
 	// Always means that the undo also runs after a success.
 	Always bool `json:"always,omitempty"`
 
+	// Function identifies the Lua function, and Values are the values that the script has explicitly registered for it.
 	Function string         `json:"function,omitempty"`
 	Values   map[string]any `json:"values,omitempty"`
-	// Record has the variables that the function uses, and the other inputs of its run.
+	// Record is an encoded snapshot of the script's variables that the function uses, and of its other inputs.
 	Record string `json:"record,omitempty"`
 	// Limit has the hosts of a run with --limit.
 	Limit []string `json:"limit,omitempty"`
-	// Trusted means that this machine has written the record. A record from the nodes may be forged.
+	// Trusted means that this machine has stored the Origin. A copy from the nodes may be forged.
 	Trusted bool `json:"-"`
 }
 
@@ -61,7 +62,7 @@ type Request struct {
 	// Command is run on the host On.
 	On      string
 	Command transport.Command
-	// Renew, if set, is called at intervals of Every while the undo is pending.
+	// Renew, if set, extends a temporary change that would expire, such as a silence. It is called at intervals of Every.
 	Renew func(context.Context) error
 	Every time.Duration
 }
@@ -80,10 +81,12 @@ type Keeper interface {
 }
 
 // Recorder is what a script needs to store the variables that its undo functions use.
+// It is the Lua interpreter's view of a Keeper, with the tests that keep secrets out of the journal.
 type Recorder interface {
 	Update(ctx context.Context, key, record string) error
 	IsSecret(text string) bool
 	// HasProtectedFile reports whether one of the paths is a file that not every user may read, or whether that is unknown.
+	// Text from such a file is treated as confidential.
 	HasProtectedFile(ctx context.Context, host string, paths []string) bool
 	SaveText(name, text string) error
 	Warn(text string)
@@ -92,7 +95,8 @@ type Recorder interface {
 // Inputs are what the function of an undo gets from its record.
 type Inputs struct {
 	Origin
-	// Keepers are the hosts that could have written a record which is not trusted.
+	// Keepers are the hosts that could have written an Origin which is not Trusted. Text from it may only be sent
+	// to these hosts, so that a forgery reaches no others.
 	Keepers []string
 	// LoadText gives what SaveUndoText has stored in the undo's run; "" if this machine does not have it.
 	LoadText func(name string) string

@@ -1,6 +1,7 @@
 package watch
 
-// NeedsDrainError is a refusal of a task that needs its host drained. The engine then checks that the drain still holds.
+// NeedsDrainError is the refusal of a task that needs a drained host, for example because a guest has arrived there since
+// the drain. The engine then checks whether the host must be drained again.
 type NeedsDrainError struct {
 	Cause error
 	// EmptyAgain means that the host has since become empty without a new drain. The task then starts again, because

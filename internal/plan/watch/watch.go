@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Gate is the gate of every refusal that reports an incident. Decisions read the code of the refusal.
+// Gate is the heading of every refusal that reports an incident. It is only for display: test the refusal's code instead.
 const Gate = "an incident stops the update"
 
 // Keeper is implemented by a module.Roller, the module that orders a rolling block's hosts, if it also checks for
@@ -22,22 +22,22 @@ type Keeper interface {
 }
 
 // Watch checks for incidents during one plan or one execution of a rolling block. Its methods return unresolved
-// incidents as refusals.
+// incidents as refusals. An update is unfinished while only some of the nodes have it.
 type Watch interface {
 	// Plan checks for incidents since an unfinished update began. It writes nothing.
 	Plan(ctx context.Context, t module.Target) error
-	// Unfinished reports whether the last call found an unfinished update.
+	// Unfinished reports whether the latest check found an unfinished update.
 	Unfinished() bool
 	// BeforeHost is called before a host is chosen. The hosts in finish may go on despite the error: they have the
 	// update already, and are out of service.
 	BeforeHost(ctx context.Context, t module.Target) (finish []string, err error)
 	// BeforeChange is called before a host gets the update.
 	BeforeChange(ctx context.Context, t module.Target, host string) error
-	// Poll is called repeatedly during a soak. Like the methods above, it waits for a temporary fault to clear.
+	// Poll is called repeatedly during a soak. Like the other checks, it gives a temporary fault time to clear.
 	Poll(ctx context.Context, t module.Target) error
 	// End is called after the work on the last host, unless the run was interrupted.
 	End(ctx context.Context, t module.Target, how Ending) error
-	// Suspects has the first open incident of each node, as of the last call.
+	// Suspects has the first open incident of each node, as of the latest check.
 	Suspects() map[string]string
 	// Remaining returns refusals for the incidents that are still recorded in the cluster after End.
 	Remaining(ctx context.Context, t module.Target) error
@@ -56,6 +56,7 @@ const (
 )
 
 // RollKeeper is a target that keeps the last input of its block's Roller.
+// That input lists the block's hosts with their planned work, so a task can see what is ahead on the other hosts.
 type RollKeeper interface{ LastRoll() module.Roll }
 
 // RollOf returns the last input that the Roller of the task's block received in this run, or the zero value.

@@ -3,9 +3,8 @@ package replay
 import "maps"
 
 // A resume cannot simply skip a completed Lua step, because the step's function may set variables that later code uses.
-// The function therefore runs again (a "rerun"), and each of its calls is replayed: it only returns its recorded
-// result. If a call has no such result, the rerun has diverged. The Lua interpreter then uses the methods below to
-// decide whether the step may really be executed again.
+// The step is therefore replayed: its function is called, but each call in it only returns its recorded result. If a call
+// has no such result, the replay has diverged. The step may then be restarted, which means that its calls are really made.
 
 // Divergence is why the function of a completed step cannot be replayed.
 type Divergence int
@@ -22,14 +21,14 @@ const (
 // stepReplay is a pass through the function of a completed step, in which every call must be replayed.
 type stepReplay struct {
 	diverged Divergence
-	// passedWork means that the pass has gone past a change, an inner step or a parallel.
+	// passedWork means that the pass has gone past a change, an inner step or a parallel, which a restart would repeat.
 	passedWork bool
 	// gotNewAnswer means that the pass has received a result that a resume has replaced.
 	gotNewAnswer bool
 	step         string
 }
 
-// ReplayStep makes the scope of a completed step. Its function runs again so that its effects on variables are the same.
+// ReplayStep makes the scope of a completed step. If s is itself being replayed, s can no longer be restarted.
 func (s *Scope) ReplayStep(name string) *Scope {
 	step := s.inner(name)
 	step.stepReplay = &stepReplay{step: name}
@@ -39,7 +38,7 @@ func (s *Scope) ReplayStep(name string) *Scope {
 	return step
 }
 
-// forbidStepRestart sets rerun.advanced. Call it with mu held.
+// forbidStepRestart notes that the replay of the enclosing step, if any, has passed finished work. Call it with mu held.
 func (s *Scope) forbidStepRestart() {
 	if s.stepReplay != nil {
 		s.stepReplay.passedWork = true
@@ -77,21 +76,21 @@ func (s *Scope) HasNewAnswer() bool { return s.stepReplay.gotNewAnswer }
 // HasDiverged reports whether there is a Divergence.
 func (s *Scope) HasDiverged() bool { return s.Divergence() != notDiverged }
 
-// FollowsRetry reports whether a completed step has the same code as before, but perhaps other values: the run has
-// failed since, and its resume has tried the failures again.
+// FollowsRetry reports whether only a retried call can explain why a completed step behaves differently: the run has failed
+// since the step was completed, and neither the script nor the results of the step's own reads have changed.
 func (s *Scope) FollowsRetry() bool {
 	completed, recorded := s.past.completedAt[s.name]
 	runFailedSince := recorded && completed < s.past.failedAt
 	return runFailedSince && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
-// TryRestartStep allows a completed step that has diverged with OtherCalls to run again. It returns false if that would repeat
-// a part of the step's work.
+// TryRestartStep allows a completed step that has diverged with OtherCalls to restart. It returns false if that would
+// repeat work. A single recorded change is no obstacle, because the differing call takes its place.
 func (s *Scope) TryRestartStep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	insideCompletedStep := s.outer.stepReplay != nil
-	madeSeveralChanges := s.past.changeCounts[s.name] > 1 // the new call replaces at most one of them
+	madeSeveralChanges := s.past.changeCounts[s.name] > 1
 	if s.stepReplay.passedWork || insideCompletedStep || madeSeveralChanges {
 		return false
 	}
