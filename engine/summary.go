@@ -84,7 +84,9 @@ func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
 		}
 	}
 	if back := done.Summary.Rollback; back != nil {
-		back.StillUpgraded = slices.DeleteFunc(back.StillUpgraded, func(host string) bool { return nodes.Of(host).State == nodestate.RolledBack })
+		back.StillUpgraded = slices.DeleteFunc(back.StillUpgraded, func(host string) bool {
+			return nodes.Of(host).State == nodestate.RolledBack
+		})
 	}
 }
 

@@ -12,9 +12,10 @@ var upgradeChecks = []Entry{
 	{Name: "corosync_restart", Forms: []string{"corosync_restart:NODE"}, Accept: ByFullName, OutageRisk: everyProblem},
 	{Name: "ceph_stop", Forms: []string{"ceph_stop:NODE"}}, // Ceph cannot tolerate the loss of the node
 	{Name: "ceph_recovery", Forms: []string{"ceph_recovery"}, Transient: true},
-	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}},                                                         // the firewall blocks Ceph
-	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, OutageRisk: everyProblem}, // such as a backup
-	{Name: "guest", Forms: []string{"guest:GUEST"}},                                                                  // it cannot leave its node
+	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}}, // the firewall blocks Ceph
+	// A task such as a backup is running.
+	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, OutageRisk: everyProblem},
+	{Name: "guest", Forms: []string{"guest:GUEST"}}, // it cannot leave its node
 	{
 		Name: "infrastructure", Accept: ByFullName,
 		Forms: []string{

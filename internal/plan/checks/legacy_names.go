@@ -5,12 +5,11 @@ import (
 	"strings"
 )
 
-// IsOldArgument reports whether --accept and accept blocks have replaced an argument that ignores problems. owner is its
-// built-in runbook or module. Such an argument keeps working, but only verbose help lists it.
+// OldGroup is the heading for the old arguments (see below) in a built-in runbook's list of arguments.
 const OldGroup = "Old overrides"
 
-// IsOldArgument reports whether acceptances have replaced an argument of a built-in runbook or module. Such an argument
-// keeps working, and is listed only on request.
+// IsOldArgument reports whether --accept and accept blocks have replaced an argument that ignores problems. owner is its
+// built-in runbook or module. Such an argument keeps working, but only verbose help lists it.
 func IsOldArgument(owner, argument string) bool {
 	switch argument {
 	case "ignore": // still current for a stop of the cluster, which has checks of its own

@@ -24,13 +24,13 @@ type Problem struct {
 	// Causes are problems that explain this one. Accepting a cause accepts this problem too, as accepting
 	// "offline:pve3" accepts what follows from that outage.
 	Causes []Problem
-	// Parts explain this problem only together, so all of them must be accepted.
-	Parts []Problem
 	// Repairable says that a bad update may have caused the problem, and that the reporting task is safe in spite of it.
 	// A rollback tolerates such a problem.
 	Repairable bool
 	// BeforeDrain says that the node had the problem before it was drained.
 	BeforeDrain bool
+	// Parts are like Causes, but explain this problem only together, so all of them must be accepted.
+	Parts []Problem
 	// Former is set for a failure after an update. It has the names that earlier releases used, such as one for each lost disk.
 	Former []string
 	// LegacyNode is the node that the old argument tolerate must list to excuse the problem, if it differs from Node.

@@ -58,7 +58,7 @@ type Readiness struct {
 	HeldPackages []string `json:"-"`
 	// Warnings do not stop the upgrade.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// NeedNoPolicy names the Problems that will pass, so that no guest policy should be added to the site for them.
+	// NeedNoPolicy names the Problems that are temporary, so that no guest policy should be added to the site for them.
 	NeedNoPolicy []string `json:"-"`
 	// Unchecked are the parts of a run that the answer does not cover, such as "your gates".
 	Unchecked []string `json:"unchecked,omitempty"`

@@ -36,7 +36,7 @@ type Call struct {
 	// outcomeOf converts the argument of Report to an Outcome.
 	outcomeOf      func(result any) Outcome
 	outcomeWritten bool
-	// conditions are the reads that are written only if the call succeeds.
+	// conditions are the reads that are written only when the call has ended.
 	conditions []pendingEntry
 }
 
@@ -51,7 +51,7 @@ func CallOf(ctx context.Context) *Call {
 	return c
 }
 
-// NewCall begins a call. texts are the function's name and its arguments.
+// NewCall identifies a call. texts are the function's name and its arguments.
 func (s *Scope) NewCall(texts []string) *Call {
 	c := &Call{scope: s, Digest: s.digest(texts)}
 	s.mu.Lock()
@@ -60,7 +60,7 @@ func (s *Scope) NewCall(texts []string) *Call {
 	return c
 }
 
-// NewUnrecordedCall begins a call that is never replayed. The Call only provides the digest for the approval.
+// NewUnrecordedCall identifies a call that is never replayed. The Call only provides the digest for the approval.
 func (s *Scope) NewUnrecordedCall(texts []string) *Call {
 	return &Call{scope: s, Digest: s.digest(texts), begun: true}
 }
@@ -75,7 +75,7 @@ func (c *Call) Inner(name string) *Scope {
 // IsSecret reports whether a text contains a known secret.
 func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 
-// AddTask notes the path of a task of the call, without its number.
+// AddTask notes the path of a task of the call, without the number of a repeated task: "file" for "file-2".
 func (c *Call) AddTask(stem string) {
 	if c == nil {
 		return
@@ -85,9 +85,9 @@ func (c *Call) AddTask(stem string) {
 	c.tasks = append(c.tasks, stem)
 }
 
-// BeginChange must be called before a change. It writes the script's reads so far to the journal. raw means that the change
+// BeginChange must be called before a change. It writes the script's reads so far to the journal. An imperative change
 // is a command or a request, which cannot itself tell whether it is needed.
-func (c *Call) BeginChange(ctx context.Context, raw bool) error {
+func (c *Call) BeginChange(ctx context.Context, imperative bool) error {
 	if c == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (c *Call) BeginChange(ctx context.Context, raw bool) error {
 	if c.visit != nil {
 		c.visit.wouldChange = true
 	}
-	if raw {
+	if imperative {
 		c.holdBackConditions()
 	}
 	entries := s.takePending()

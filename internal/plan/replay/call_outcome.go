@@ -4,7 +4,7 @@ import "context"
 
 // When a call of a Lua script has ended, this file records its result, so that a resume can return that result instead
 // of making the call again. There are three cases:
-//  1. A task of the call has failed. The error is buffered as a TaskFailed.
+//  1. A task of the call has failed. The error is buffered as a TaskFailed entry.
 //  2. The call has made a change. Its result is written to the journal at once.
 //  3. The call has only read, or has raised an error without a failed task. The result is buffered.
 //
@@ -26,7 +26,7 @@ type Outcome struct {
 	ChecksumText string
 	// SecretText has the results if they contain a known secret.
 	SecretText string
-	// Failed means that the call raised an error. ListsGuests means that the call lists guests.
+	// Failed means that the call raised an error.
 	Failed, ListsGuests bool
 	// Harmless is for fixed queries such as cluster:votes, and Confidential for HTTP requests.
 	Harmless, Confidential bool

@@ -35,7 +35,7 @@ func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 	if now.Secret {
 		e.Value = ""
 	}
-	if now.ChecksumText == "" { // there is no text to make a checksum of
+	if now.ChecksumText == "" {
 		return e
 	}
 	checksum := r.log.checksumOf(now.ChecksumText)
@@ -50,7 +50,7 @@ func (r *reviewer) entryAtStop(c *pastCall, now Answer) pendingEntry {
 		e.DiffersFromFirst = first != checksum
 	} else {
 		// Without a checksum, the answers themselves are compared, if this controller has the first one.
-		e.DiffersFromFirst = r.firstAnswer(c) != "" && r.hasNewAnswer(c)
+		e.DiffersFromFirst = !r.isFirstAnswerLost(c) && r.hasNewAnswer(c)
 	}
 	return e
 }

@@ -27,7 +27,7 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 	s.clockReads++
 	s.mu.Unlock()
 	earlier := s.findEarlierReading(address{s.name, key}, index)
-	if s.InCompletedStep() && !earlier.needsNoEntry {
+	if s.InCompletedStep() && !earlier.isFinal {
 		return 0, false
 	}
 	s.mu.Lock()
@@ -38,7 +38,7 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 	} else {
 		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000 // rounded to milliseconds
 	}
-	if earlier.needsNoEntry {
+	if earlier.isFinal {
 		return seconds, true
 	}
 	if isPlan := !s.IsRecording(); isPlan {
@@ -53,24 +53,24 @@ func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (se
 
 // earlierReading is the time that an earlier pass has read.
 type earlierReading struct {
-	seconds      float64
-	found        bool
-	needsNoEntry bool // in the journal
+	seconds float64
+	found   bool
+	isFinal bool // it comes from the journal, and is not recorded again
 }
 
 // findEarlierReading tries the sources 1 to 3.
 func (s *Scope) findEarlierReading(at address, index int) (reading earlierReading) {
 	inCompletedStep := s.InCompletedStep()
-	lineMayHaveChanged := s.cfg.Edited || inCompletedStep // a completed step may predate an edit for an earlier resume
+	lineMayHaveChanged := s.cfg.Edited || inCompletedStep // a completed step may have been edited before an earlier resume
 	atSamePlace, inOrder := s.past.calls[at], s.past.clocks[s.name]
 	var text string
 	switch {
 	case atSamePlace != nil:
 		text = atSamePlace.Value
-		reading.needsNoEntry = true
+		reading.isFinal = true
 	case lineMayHaveChanged && index < len(inOrder):
 		text = inOrder[index]
-		reading.needsNoEntry = inCompletedStep // any other code records the reading again, under its new place
+		reading.isFinal = inCompletedStep // any other code records the reading again, under its new place
 	default:
 		text = s.approvedTimes[at] // empty if the plan did not get here
 	}

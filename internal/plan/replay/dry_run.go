@@ -111,11 +111,6 @@ type dryRun struct {
 // isStateVerdict reports whether an answer only says whether a declared state is in effect, and so has no data from a host.
 func isStateVerdict(value string) bool { return value == InEffect || value == NotInEffect }
 
-func (a address) digest() string {
-	digest, _, _ := strings.Cut(a.key, "#")
-	return digest
-}
-
 // plannedChanges lists the changes that the dry run would make, in an order that does not depend on the timing of
 // parallel items.
 func (dry *dryRun) plannedChanges() (changes []address) {

@@ -21,7 +21,7 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	}
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.visit = &visit{address: at, inCompletedStep: c.scope.stepReplay != nil}
+	c.visit = &visit{address: at, inCompletedStep: c.scope.InCompletedStep()}
 	dry.visits = append(dry.visits, c.visit)
 	dry.reached[at] = c.visit
 	_, answered := dry.hostAnswers[c.Digest]

@@ -39,7 +39,7 @@ const (
 	AnswerAtStop Kind = "at_stop"
 	// SourcesAtStop holds a digest of a task's arguments and source files, taken when the run stopped.
 	SourcesAtStop Kind = "sources"
-	// ParallelOrder records the order in which parallel items ran. Value holds the ID of each Turn, separated by spaces.
+	// ParallelOrder records the order in which parallel items ran. Value has an ID for each time that an item continued.
 	ParallelOrder Kind = "turns"
 	// Guests has the state of the script's guests at the time when the script failed.
 	Guests Kind = "guests"

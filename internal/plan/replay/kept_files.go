@@ -41,7 +41,7 @@ func (r *reviewer) keepFile(fileID string) {
 func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	value := c.scope.valueOf(kept.Entry)
 	if value == "" {
-		return "", ErrLost
+		return "", ErrLost // this controller lacks the result, and must not write the file to get one
 	}
 	c.tellDryRunOfReplay(kept)
 	c.scope.forbidStepRestart() // restarting a completed step from here would repeat finished work
@@ -66,6 +66,7 @@ func (r *reviewer) releaseEditedFiles(dry *dryRun) {
 	}
 }
 
+// releaseFile lets the resume overwrite a file that was kept.
 func (r *reviewer) releaseFile(c *pastCall) {
 	c.keepsFile = false
 	r.decideRetry(c)
@@ -92,7 +93,8 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 		r.releaseFile(c) // Only the edit can explain the new arguments.
 		return
 	}
-	// Both are possible, for example if the content includes a version that was read again. Ask as for a newly changed file.
+	// Either the edit or a new result, such as a version that was read again, has changed the content. The user is asked, and
+	// the question shows the new write as not in effect on the host.
 	r.descriptions[c.address()] = r.descriptions[dry.visits[write].address]
 	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
 	r.putFileInDoubt(c)

@@ -47,7 +47,7 @@ type Config struct {
 	Redact func(string) string
 	// Warn tells the user of a call that cannot be replayed.
 	Warn func(text string)
-	// Skip is called for each task of a replayed call, so that later tasks keep their numbers.
+	// Skip is called for each task of a replayed call, so that later tasks keep their names, such as "file-2".
 	Skip func(task string)
 }
 

@@ -1,11 +1,19 @@
 package replay
 
+import "strings"
+
 // This file has what a resume knows about one call that a Lua script has made in an earlier process. The journal is only
 // appended to, so later entries amend the call's own entry. Most of them come from a review, in which a resume decides
 // which calls run again. The result of a read is called its answer.
 
 // address identifies a call across passes through a script, by Entry.Scope and Entry.Key.
 type address struct{ scope, key string }
+
+// digest stands for the call's function and arguments. A key is "DIGEST#N" for the Nth such call in its scope.
+func (a address) digest() string {
+	digest, _, _ := strings.Cut(a.key, "#")
+	return digest
+}
 
 // pastCall is the latest entry of a call, with its amendments.
 type pastCall struct {

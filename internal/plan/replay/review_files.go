@@ -59,7 +59,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 }
 
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
-// Entry.Subject is the subject of a call: a file, a whole machine, or Anything if that is not known.
+// A call's Subject is a file, a whole machine, or Anything if that is not known.
 func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind == UndoRan {
 		return true // an undo may change anything

@@ -28,7 +28,7 @@ func (r *reviewer) items() (items []resume.Item) {
 			continue
 		}
 		item := resume.Item{Decision: decision, Work: r.itemLabel(c), Host: description.Host}
-		if hostDiffers && asks { // host output may be secret, and only a plan with a question is never stored
+		if hostDiffers && asks { // host output may be secret, but a plan with a question is not stored
 			item.Old, item.New = r.differenceOf(c)
 			item.Work += r.omissionNotes[c]    // says what the script would omit with the new answer
 			item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
@@ -55,7 +55,7 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 
 // shownDecision returns the action and the reason that the plan shows for a call. The facts have only the findings of this
 // review. If r.predictedResume, a dry run of the resume, makes a change again for another reason, that reason is added here.
-// It goes into a copy of the facts, as the fact whose explanation fits best, and affects no other decision.
+// It goes into a copy of the facts, as the fact whose explanation fits best.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
 	if c.fileInDoubt { // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
@@ -72,7 +72,7 @@ func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decis
 		facts.OutputLost = true // a lost result is the only remaining reason to make a change again
 	}
 	if c.mayRepeat && resume.Decide(facts, r.choice).Action == resume.Skip {
-		facts.FollowsChange = true
+		facts.FollowsChange = true // the real run may take another branch than the prediction, and repeat the change there
 	}
 	return resume.Decide(facts, r.choice)
 }

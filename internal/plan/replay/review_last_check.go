@@ -12,7 +12,7 @@ import (
 //  1. the reads that directly preceded the error;
 //  2. none, if something else explains the error;
 //  3. the last likely check: a bad exit status, output that the script has looked at, or a read after a change;
-//  4. the last possible check: a command that succeeded without output, as before assert(result.stdout ~= "").
+//  4. the last possible check: an empty output, as in assert(result.stdout ~= ""), or a command with check = false.
 
 // findLastCheck returns the calls that probably caused an error. position is the error's index in the journal's entries,
 // and knownFailures are the calls that are retried anyway.

@@ -28,7 +28,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	// The script gets the present answer. The cases differ only in how that is recorded.
 	switch {
 	case r.followsPollInDoubt(c):
-		r.decideRetry(c) // not in advance: the resume reads it from the host
+		r.decideRetry(c) // nothing is recorded now; the resume reads the host
 	case confirmed && c.Checksum != "" && !present.Secret:
 		e := c.withAnswer(present.Value)
 		e.Checksum = c.Checksum // with its checksum, so that yet another controller can confirm it

@@ -35,12 +35,13 @@ func (r *reviewer) isConfirmed(c *pastCall) bool {
 // calls must depend on the answer, and the answer must not be a value that the script has saved to restore it later.
 func (r *reviewer) isRevertHarmless(c *pastCall) bool {
 	now := r.presentAnswer(c)
+	// Other text also changes the outcome of a test such as "contains X". Longer text mostly changes only the calls that quote it.
 	withOtherText := r.dryRunWithAnswer(c, now.WithOtherText)
 	withLongerText := r.dryRunWithAnswer(c, now.WithLongerText)
 	recordDependsOnAnswer := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
 	recordUsesExactText := len(r.callsMissedBy(withLongerText)) > 0
-	restUsesExactText := !r.leavesSameWork(withLongerText)
-	isSavedForLater := restUsesExactText && !recordUsesExactText
+	remainingWorkUsesExactText := !r.leavesSameWork(withLongerText)
+	isSavedForLater := remainingWorkUsesExactText && !recordUsesExactText
 	return recordDependsOnAnswer && !isSavedForLater
 }
 

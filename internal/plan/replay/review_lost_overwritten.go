@@ -11,7 +11,7 @@ import (
 // ("answer") of the read was secret, so it is not recorded. A resume would read the temporary password and "restore" that.
 // No choice of the user makes this safe, so this file refuses the resume if all of these hold for a lost answer:
 //  1. Checksums show that the answer has changed. A change after the run stopped is somebody else's, and does not count.
-//  2. The read is not volatile, like a date, and no resume has decided to read it again.
+//  2. The read does not use the clock or random numbers, and no resume has decided to read it again.
 //  3. A remaining change would receive the answer as an argument.
 //  4. Reading twice gives the same answer.
 //

@@ -23,7 +23,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	doubts := answers.doubts
 	for _, c := range doubts {
 		r.askAboutNewAnswer(c)
-		c.startsOver = false // that now depends on the choice
+		c.startsOver = false // an earlier part of the review may have set this, but now the user decides
 	}
 	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
 		for _, c := range answers.savedValues {

@@ -10,12 +10,13 @@ import "slices"
 // selectCallsToRecheck fills r.needsAnswer.
 func (r *reviewer) selectCallsToRecheck() {
 	sequels := findSequels(r.recordedCalls)
-	followsLostChange := false // a change whose result is lost runs again, and so does the work after it
+	followsLostChange := false // such a change runs again with the work after it, as do calls that are invalidated
 	for i, c := range r.recordedCalls {
 		isLost := r.isResultLost(c)
 		if c.Kind == ChangeDone && isLost {
 			followsLostChange = true
 		}
+		// A poll needs both: an equal read follows before any change, and it follows directly or after a sleep.
 		isEarlierPoll := !isLost && sequels[i].hasEqualCall && r.past.isPolledAgain(c)
 		if !c.isFinished() || isEarlierPoll {
 			continue

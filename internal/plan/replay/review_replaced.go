@@ -43,9 +43,9 @@ func (r *reviewer) skipReplacements(dry *dryRun) {
 // moveRecordTo moves the record of the finished change old to the address at, so that the call there counts as finished.
 func (r *reviewer) moveRecordTo(at address, old *pastCall) {
 	copied := Entry{Kind: ChangeDone, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, Subject: old.Subject}
-	storedOnController := old.File != ""
-	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController}) // addDecisions would always make it private
-	invalidateOld := old.amendment(Invalidated, "")
+	storedOnController := old.File != "" // the copy must stay in the same place, which addDecisions cannot do
+	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController})
+	invalidateOld := old.amendment(Invalidated, "") // nothing runs because of this, since the script no longer makes the old call
 	// A later resume finds that 1.1 is not installed. This entry says that it never was, so nobody has reverted it.
 	neverInEffect := Entry{Kind: AnswerAtStop, Scope: at.scope, Key: at.key, Value: NotInEffect}
 	r.addDecisions(invalidateOld, neverInEffect)

@@ -10,7 +10,7 @@ import (
 // example, if a configuration file is written again, the restart after it runs again too. This file finds those
 // followers among the recorded calls (r.recordedCalls), and records that they start over.
 
-// startOver adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in r.recordedCalls, so the same
+// startOver adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in the list, so the same
 // loop reaches them after they were marked.
 func (r *reviewer) startOver() {
 	before := len(r.decisions)

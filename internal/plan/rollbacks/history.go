@@ -129,7 +129,8 @@ func (f Fate) Ways(upgrade, runbook, cluster string, upgraded []string, flags st
 		flags = " --cluster " + cluster + flags
 	}
 	if rest := f.Remaining(upgraded); len(rest) > 0 {
-		ways = []Suggestion{{"To roll back the rest of the update on " + strings.Join(rest, ", ") + ":", Command + " --arg run=" + upgrade + flags}}
+		lead := "To roll back the rest of the update on " + strings.Join(rest, ", ") + ":"
+		ways = []Suggestion{{lead, Command + " --arg run=" + upgrade + flags}}
 	}
 	if runbook != UpgradeRunbook {
 		return ways
