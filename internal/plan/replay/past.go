@@ -20,7 +20,7 @@ type past struct {
 	steps  map[string]Entry // the entry with which each step began, by its name
 	// keptFiles has the writes of files that somebody has changed since, and that the user chose not to overwrite.
 	keptFiles map[address]*pastCall
-	// reopened has the steps that were completed, and whose work an undo has reverted since.
+	// reopened has the steps that were completed, but may make calls again because of an undo or a review.
 	reopened map[string]bool
 	seed     string
 	// lastChange has the position of the last change of each subject.
@@ -68,7 +68,7 @@ func readPast(entries []Entry) *past {
 			p.completeStep(position, e.Scope)
 		case StepReopened:
 			p.reopenSteps(e.Scope)
-		case UnexplainedError, ExplainedError:
+		case UnexplainedError, ExplainedError: // the script has raised an error, with or without an evident cause
 			p.errorPositions = append(p.errorPositions, position)
 		case RunFailed:
 			p.failedAt = position

@@ -97,7 +97,7 @@ func (p *past) recheckTemporaryChange(registeredAt int) {
 	}
 	if begunAt, found := p.callOfTask(registeredAt); found {
 		begun := p.entries[begunAt]
-		p.calls[address{begun.Scope, begun.Key}].invalidated = true
+		p.calls[begun.address()].invalidated = true
 	}
 }
 

@@ -13,12 +13,12 @@ import "slices"
 // r.predictedResume shows which calls the resume would reach and replay. If r.untouchedSinceCrash is set,
 // every difference is the run's own work.
 
-// answerVerdict is the outcome of comparing the answers of one call.
-type answerVerdict int
+// answerStatus is the outcome of comparing the answers of one call.
+type answerStatus int
 
 const (
-	answerHandled     answerVerdict = iota // any necessary decision is made
-	answerUnexplained                      // somebody else seems to have changed the data
+	answerHandled     answerStatus = iota // any necessary decision is made
+	answerUnexplained                     // somebody else seems to have changed the data
 )
 
 // reviewAnswers reviews each call. Unexplained answers are judged together, because they may only matter in combination.
@@ -28,7 +28,7 @@ func (r *reviewer) reviewAnswers() {
 		if !r.isWorthComparing(c) {
 			continue
 		}
-		if verdict := r.reviewAnswer(c); verdict == answerUnexplained {
+		if status := r.reviewAnswer(c); status == answerUnexplained {
 			unexplained = append(unexplained, c)
 		}
 	}
@@ -43,7 +43,7 @@ func (r *reviewer) isWorthComparing(c *pastCall) bool {
 }
 
 // reviewAnswer tells the five cases apart.
-func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
+func (r *reviewer) reviewAnswer(c *pastCall) answerStatus {
 	if r.isFirstAnswerLost(c) {
 		r.reviewLostAnswer(c)
 		return answerHandled
@@ -52,9 +52,8 @@ func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
 		return answerHandled // the call runs again anyway, so its first answer is not used
 	}
 	first, present := r.firstAnswer(c), r.presentAnswer(c).Value
-	declaresState := isStateVerdict(present)
 	switch {
-	case declaresState:
+	case isStateVerdict(present):
 		r.reviewDeclaredState(c)
 	case r.hasAdjustedAnswer(c):
 		// Such a call is never retried, because only its replay checks that the guests are still the same ones.
@@ -70,7 +69,7 @@ func (r *reviewer) reviewAnswer(c *pastCall) answerVerdict {
 }
 
 // reviewDifferentAnswer tries the explanations for case 5, and acts on the first that fits.
-func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerVerdict {
+func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerStatus {
 	// Only the changes of the read's own step needed the answer, and these are finished.
 	if r.isInCompletedStep(c) && r.stepMadeChanges(c) {
 		return answerHandled

@@ -68,7 +68,7 @@ func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
 // wasEditedOrRemoved reports whether the edited script no longer makes a change that the run has begun.
 func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 	if c.keepsFile {
-		return false // releaseEditedFiles has found no proof of an edit.
+		return false // The user chose to keep the file. An edit of its write would have ended that choice.
 	}
 	failed := !c.isFinished() && r.past.isSinceLastReview(c) // an earlier resume has dealt with older failures
 	return r.cfg.Edited && !r.isStillMade(c) && (failed || r.isFinishedChange(c))
