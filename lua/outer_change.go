@@ -32,7 +32,7 @@ type outerChange struct {
 // findOuterChange searches a step's function, and the functions that it calls.
 func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 	c := &changeSearch{
-		s: s, file: f.Proto.SourceName, line: max(f.Proto.LineDefined, 1),
+		session: s, file: f.Proto.SourceName, line: max(f.Proto.LineDefined, 1),
 		held: map[valueSlot]referents{}, visited: map[any]bool{}, captured: map[sourceFunction]visibleNames{},
 		found: outerChange{guests: map[*lua.LTable]bool{}},
 	}
@@ -53,7 +53,7 @@ func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 
 // changeSearch is the state of findOuterChange.
 type changeSearch struct {
-	s           *session
+	session     *session
 	definitions map[definitionLine][]*ast.FunctionExpr // the source of each compiled function
 	held        map[valueSlot]referents                // what each local variable and field of the step may hold; c.hold adds to it
 	captured    map[sourceFunction]visibleNames        // the locals around each function that the step creates

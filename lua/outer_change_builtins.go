@@ -115,7 +115,7 @@ func (c *changeSearch) callBack(values, args referents) (results referents) {
 	for value := range values {
 		if hasLuaSource(value) {
 			results = unionOf(results, c.callLua(value, referentList{rest: args}))
-		} else if f, isGo := value.(*lua.LFunction); isGo && !onlyConverts(c.s.builtinNames[f]) {
+		} else if f, isGo := value.(*lua.LFunction); isGo && !onlyConverts(c.session.builtinNames[f]) {
 			c.reportChange() // An example is parallel(lists, table.sort).
 		} else if value == (unknownOuter{}) { // This may be a method, as in parallel(guests, g.start).
 			c.noteGuests(args)
@@ -160,7 +160,7 @@ func (c *changeSearch) callProtected(site ast.Expr, name string, args referentLi
 func (c *changeSearch) requiredValue(site ast.Expr) referents {
 	if call, ok := site.(*ast.FuncCallExpr); ok && len(call.Args) == 1 {
 		name, _ := literal(call.Args[0]).(string)
-		if value, loaded := c.s.loaded[strings.ReplaceAll(name, "/", ".")]; loaded {
+		if value, loaded := c.session.loaded[strings.ReplaceAll(name, "/", ".")]; loaded {
 			return c.outerValue(value)
 		}
 	}

@@ -33,7 +33,7 @@ func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) ref
 	}
 	switch f := callee.(type) {
 	case *lua.LFunction:
-		if name, known := c.s.builtinNames[f]; known {
+		if name, known := c.session.builtinNames[f]; known {
 			return c.callBuiltin(site, name, args)
 		}
 		c.reportChange() // The function may be an iterator from outside the step, which has a state.
@@ -48,7 +48,7 @@ func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) ref
 // noteGuests records the guests from outside the step among the possible receivers of a method.
 func (c *changeSearch) noteGuests(receivers referents) {
 	for receiver := range receivers {
-		if t, isOuter := receiver.(*lua.LTable); isOuter && c.s.guests[t].Guest != nil {
+		if t, isOuter := receiver.(*lua.LTable); isOuter && c.session.guests[t].Guest != nil {
 			c.found.guests[t] = true
 		}
 	}
@@ -102,9 +102,9 @@ type definitionLine struct {
 // indexDefinitions finds the functions of the script and of the files that it has required.
 func (c *changeSearch) indexDefinitions() {
 	c.definitions = map[definitionLine][]*ast.FunctionExpr{}
-	files := []*Script{c.s.script}
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(c.s.loaded)), c.s.loading) {
-		if file := c.s.script.runtime.required(name); file != nil {
+	files := []*Script{c.session.script}
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(c.session.loaded)), c.session.loading) {
+		if file := c.session.script.runtime.required(name); file != nil {
 			files = append(files, file)
 		}
 	}

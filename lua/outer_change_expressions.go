@@ -91,7 +91,7 @@ func (c *changeSearch) variable(in visibleNames, name string) referents {
 	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
 		return c.outerValue(f.Upvalues[i].Value())
 	}
-	return c.field(referents{c.s.state.G.Global: true}, name)
+	return c.field(referents{c.session.state.G.Global: true}, name)
 }
 
 // loopValues returns what the variables of `for k, v in ...` may hold. With pairs(t) or ipairs(t), k has the keys of t and

@@ -127,11 +127,11 @@ func (c *changeSearch) field(tables referents, name string) referents {
 // addedStringFields returns what the script has stored under a name in the table string. Every string inherits those
 // fields, and any value may be a string.
 func (c *changeSearch) addedStringFields(name string) referents {
-	library := c.s.state.GetMetaField(lua.LString(""), "__index")
+	library := c.session.state.GetMetaField(lua.LString(""), "__index")
 	fields := c.rawField(referents{library: true}, name)
 	maps.DeleteFunc(fields, func(field any, _ bool) bool {
 		f, _ := field.(*lua.LFunction)
-		return strings.HasPrefix(c.s.builtinNames[f], "string.")
+		return strings.HasPrefix(c.session.builtinNames[f], "string.")
 	})
 	return fields
 }
@@ -211,7 +211,7 @@ func (c *changeSearch) rejectMetamethods(metatable any) {
 	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
 		for method := range c.rawField(referents{metatable: true}, "__"+name) {
 			f, _ := method.(*lua.LFunction)
-			if hasLuaSource(method) || c.s.builtinNames[f] != "" { // pxrun's own metamethods have no name.
+			if hasLuaSource(method) || c.session.builtinNames[f] != "" { // pxrun's own metamethods have no name.
 				c.reportChange()
 			}
 		}

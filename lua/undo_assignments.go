@@ -28,7 +28,7 @@ import (
 // changed slots that keep their old value.
 // It runs before each call that leaves the script, and at the script's end.
 func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
-	c.l = l
+	c.thread = l
 	c.addNewFields()
 	frozenSlotChanged := slices.ContainsFunc(c.usedSlots, func(entry *slot) bool { return !entry.tracked && c.differs(entry) })
 	for _, entry := range c.usedSlots {
@@ -46,7 +46,7 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 			c.copyAssignment(entry)
 		}
 	}
-	if c.s.preview != nil { // a preview stores no record, and must not read results that are not known yet
+	if c.session.preview != nil { // a preview stores no record, and must not read results that are not known yet
 		return ignored, nil
 	}
 	if err := c.refreshRecord(); err != nil {
@@ -69,14 +69,14 @@ func (c *undoCapture) copyAssignment(entry *slot) {
 	laterValuesAreForNewerUndo := c.superseded && c.changeMade
 	entry.tracked = !laterValuesAreForNewerUndo
 	c.outdated = true
-	c.s.undos.updatedIDs[c.id] = true
+	c.session.undos.updatedIDs[c.id] = true
 }
 
 // markFirstChange applies rule 4, before the script's first change after the registration.
 func (c *undoCapture) markFirstChange() {
 	c.changeMade = true
 	for _, entry := range c.usedSlots {
-		atDefinition := c.s.undos.slotsAtDefinition[c.name][entry.slotKey] // the slot as undo.define saw it
+		atDefinition := c.session.undos.slotsAtDefinition[c.name][entry.slotKey] // the slot as undo.define saw it
 		isLocal := entry.upvalue != nil
 		setBeforeRegistration := atDefinition != nil && atDefinition.value != entry.value && !entry.updated
 		if isLocal && setBeforeRegistration {

@@ -66,8 +66,8 @@ const maxUndoRecord = 256 << 10
 
 // undoCapture is the record of one undo, together with the places that its values come from.
 type undoCapture struct {
-	s       *session
-	l       *lua.LState
+	session *session
+	thread  *lua.LState
 	encoder *encoder
 	record  undoRecord
 	name    string // the name given to undo.define
@@ -128,7 +128,10 @@ type capturedTable struct {
 }
 
 func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *undoCapture {
-	return &undoCapture{s: s, l: l, name: name, preamble: preamble, slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{}}
+	return &undoCapture{
+		session: s, thread: l, name: name, preamble: preamble,
+		slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{},
+	}
 }
 
 // scanUndoVariables finds the variables that the named undo function can currently reach, without recording them.
@@ -157,7 +160,7 @@ func (c *undoCapture) slotAt(key slotKey) *slot {
 	if c.slots[key] == nil {
 		afterRegistration := c.id != ""
 		c.slots[key] = &slot{
-			slotKey: key, value: key.read(), isVariable: key.upvalue != nil || key.table == c.s.state.G.Global,
+			slotKey: key, value: key.read(), isVariable: key.upvalue != nil || key.table == c.session.state.G.Global,
 			tracked: afterRegistration || isEmpty(key.read()),
 		}
 	}
@@ -168,8 +171,8 @@ func (c *undoCapture) captureTable(t *lua.LTable) *capturedTable {
 	if c.tables[t] != nil {
 		return c.tables[t]
 	}
-	captured := &capturedTable{table: t, shell: c.l.CreateTable(0, 0)}
-	if g, isGuest := c.s.guests[t]; isGuest {
+	captured := &capturedTable{table: t, shell: c.thread.CreateTable(0, 0)}
+	if g, isGuest := c.session.guests[t]; isGuest {
 		captured.guest = maps.Clone(g.Fields())
 	} else {
 		captured.shell.Metatable = t.Metatable

@@ -27,10 +27,10 @@ import (
 // It is called again after assignments, so it first resets the record and reachedValues (c.functions, c.globals, c.postponed).
 func (c *undoCapture) encodeVariables() (err error) {
 	c.reachedValues = reachedValues{functions: map[*lua.LFunction]bool{}}
-	c.encoder = &encoder{s: c.s, encodeHook: c.encodeSpecial}
+	c.encoder = &encoder{s: c.session, encodeHook: c.encodeSpecial}
 	c.record.Globals, c.record.Modules = nil, nil
-	c.record.Private = map[int]string{}           // the files of strings that may be secret
-	if f := c.s.undos.defined[c.name].f; !f.IsG { // IsG marks a function written in Go, which has no variables to record
+	c.record.Private = map[int]string{}                 // the files of strings that may be secret
+	if f := c.session.undos.defined[c.name].f; !f.IsG { // IsG marks a function written in Go, which has no variables to record
 		c.record.Function, err = c.encodeFunction("", f)
 	}
 	// Encoding a value can discover more globals and modules. The record has two entries for each: name and value.
@@ -40,7 +40,7 @@ func (c *undoCapture) encodeVariables() (err error) {
 		case globalsDone < len(c.globals):
 			err = c.encodeGlobal(c.globals[globalsDone])
 		case c.hasUnrecordedModule():
-			err = c.encodeModule(c.s.undos.modules[modulesDone])
+			err = c.encodeModule(c.session.undos.modules[modulesDone])
 		case len(c.postponed) > 0:
 			err = c.postponed[0]()
 			c.postponed = c.postponed[1:]
@@ -52,22 +52,22 @@ func (c *undoCapture) encodeVariables() (err error) {
 }
 
 func (c *undoCapture) encodeGlobal(name string) error {
-	stored, err := c.encodeSlot(name, c.slotAt(c.s.globalKey(name)))
+	stored, err := c.encodeSlot(name, c.slotAt(c.session.globalKey(name)))
 	c.record.Globals = append(c.record.Globals, name, stored)
 	return err
 }
 
 // encodeSlot returns a pointer to the encoded value. For a slot that was updated after the registration, the pointer's
 // target is only filled in step 4.
-func (c *undoCapture) encodeSlot(path string, place *slot) (*any, error) {
-	place.path = path
-	c.usedSlots = append(c.usedSlots, place)
+func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
+	entry.path = path
+	c.usedSlots = append(c.usedSlots, entry)
 	stored := new(any)
 	encode := func() (err error) {
-		*stored, err = c.encoder.encode(path, place.value)
+		*stored, err = c.encoder.encode(path, entry.value)
 		return err
 	}
-	if place.updated {
+	if entry.updated {
 		c.postponed = append(c.postponed, encode)
 		return stored, nil
 	}
@@ -80,7 +80,7 @@ func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error)
 	stored := &storedFunction{Upvalues: []any{}}
 	for _, name := range globalsOf(f.Proto) {
 		c.usesRequire = c.usesRequire || name == "require"
-		if !slices.Contains(c.globals, name) && !c.s.isLibrary(c.s.state.G.Global.RawGetString(name)) {
+		if !slices.Contains(c.globals, name) && !c.session.isLibrary(c.session.state.G.Global.RawGetString(name)) {
 			c.globals = append(c.globals, name)
 		}
 	}
@@ -107,7 +107,7 @@ func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
 		return encoded, err
 	}
 	c.usedTables = append(c.usedTables, t)
-	stored.List = c.s.emptyLists[t.table] // distinguishes [] from {}
+	stored.List = c.session.emptyLists[t.table] // distinguishes [] from {}
 	stored.Guest = t.guest
 	c.encoder.depth++
 	defer func() { c.encoder.depth-- }()

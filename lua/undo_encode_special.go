@@ -24,16 +24,16 @@ import (
 // encodeSpecial is the encoder's hook. path names the value, such as "config.token". If done is false, the encoder
 // writes the value to the journal as it is.
 func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
-	if t, isTable := v.(*lua.LTable); isTable && !c.s.isLibrary(t) {
+	if t, isTable := v.(*lua.LTable); isTable && !c.session.isLibrary(t) {
 		if !c.scanOnly {
-			c.s.resolvePlaceholder(c.l, t, "") // the table may be a stand-in for a call's result, which is now used
+			c.session.resolvePlaceholder(c.thread, t, "") // the table may be a stand-in for a call's result, which is now used
 		}
 		stored, err = c.encodeTable(path, c.captureTable(t))
 		return stored, true, err
 	}
 	text, isText := v.(lua.LString)
 	_, isFunction := v.(*lua.LFunction)
-	unstorable := isFunction || isSecret(v) || c.s.isLibrary(v) || (isText && c.s.isSecretText(string(text)))
+	unstorable := isFunction || isSecret(v) || c.session.isLibrary(v) || (isText && c.session.isSecretText(string(text)))
 	if !unstorable && !isText {
 		return nil, false, nil
 	}
@@ -69,7 +69,7 @@ func (c *undoCapture) encodeIfSuspect(path, text string) (stored any, done bool,
 		return fromPreamble, true, nil
 	case madeByPreamble: // it is recorded anyway, because the site may be edited before the undo runs
 		return nil, false, nil
-	case looksSecret(path, text) || c.s.isConfidential(text):
+	case looksSecret(path, text) || c.session.isConfidential(text):
 		stored, err = c.encodePrivate(path, text)
 		return stored, true, err
 	}

@@ -56,7 +56,7 @@ func (s *session) addLiteralLookups() {
 
 // captureLookups stores the results of the lookups in the undo's record, except for failures and possible secrets.
 func (c *undoCapture) captureLookups() {
-	s := c.s
+	s := c.session
 	if !s.undos.hasLiteralLookups {
 		s.undos.hasLiteralLookups = true
 		s.addLiteralLookups()
@@ -70,7 +70,7 @@ func (c *undoCapture) captureLookups() {
 		}
 	}
 	for _, field := range hostClass().Fields {
-		if field.Name == "name" || !c.namesField(field.Name) {
+		if field.Name == "name" || !c.codeMentions(field.Name) {
 			continue
 		}
 		for _, h := range s.environment().Hosts {
@@ -79,8 +79,8 @@ func (c *undoCapture) captureLookups() {
 	}
 }
 
-// namesField reports whether the function, or one that it can call, has a name in its code.
-func (c *undoCapture) namesField(name string) bool {
+// codeMentions reports whether the function, or one that it can call, has a name in its code.
+func (c *undoCapture) codeMentions(name string) bool {
 	var names func(p *lua.FunctionProto) bool
 	names = func(p *lua.FunctionProto) bool {
 		return slices.Contains(p.Constants, lua.LValue(lua.LString(name))) || slices.ContainsFunc(p.FunctionPrototypes, names)
@@ -95,13 +95,13 @@ func (c *undoCapture) namesField(name string) bool {
 
 // addLookup converts one result to Lua and records it. A marker replaces each secret in it.
 func (c *undoCapture) addLookup(key, name string, result Value) {
-	value, err := c.s.lua(c.l, result)
+	value, err := c.session.lua(c.thread, result)
 	if err != nil {
 		return
 	}
-	e := &encoder{s: c.s, encodeHook: func(path string, v lua.LValue) (any, bool, error) {
+	e := &encoder{s: c.session, encodeHook: func(path string, v lua.LValue) (any, bool, error) {
 		text, isText := v.(lua.LString)
-		hidden := isText && (c.s.isSecretText(string(text)) || looksSecret(path, string(text)))
+		hidden := isText && (c.session.isSecretText(string(text)) || looksSecret(path, string(text)))
 		marker, useMarker := fromPreamble, hidden || isSecret(v)
 		return marker, useMarker, nil
 	}}

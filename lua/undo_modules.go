@@ -17,11 +17,11 @@ import (
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
 func (c *undoCapture) hasUnrecordedModule() bool {
-	return c.usesRequire && len(c.record.Modules)/2 < len(c.s.undos.modules)
+	return c.usesRequire && len(c.record.Modules)/2 < len(c.session.undos.modules)
 }
 
 func (c *undoCapture) encodeModule(name string) error {
-	stored, err := c.encoder.encode(modulePath(name), c.s.loaded[name])
+	stored, err := c.encoder.encode(modulePath(name), c.session.loaded[name])
 	c.record.Modules = append(c.record.Modules, name, stored)
 	return err
 }

@@ -117,11 +117,11 @@ func (s *session) activeUndoRecorder() (recorder undoRecorder, ok bool) {
 
 // encodePrivate stores a text on the controller. The file's name is random, since a digest would let a reader test guesses.
 func (c *undoCapture) encodePrivate(path, text string) (any, error) {
-	state := &c.s.undos
+	state := &c.session.undos
 	index := slices.IndexFunc(state.private, func(p privateText) bool { return p.text == text })
 	if index < 0 {
 		file := rand.Text()
-		if recorder, ok := c.s.activeUndoRecorder(); ok {
+		if recorder, ok := c.session.activeUndoRecorder(); ok {
 			if err := recorder.SaveText(file, strconv.Quote(text)); err != nil { // the quotes show that a file is complete
 				return nil, atPath(path, err)
 			}

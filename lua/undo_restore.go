@@ -98,10 +98,10 @@ func (s *session) refuseUnrecorded(l *lua.LState) error {
 	if hasRecord := invocation.inputs.Record != ""; !hasRecord {
 		return nil
 	}
-	for _, place := range s.scanUndoVariables(l, invocation.function).usedSlots {
-		neverRecorded := place.value.Type() == lua.LTFunction || isSecret(place.value) || s.isLibrary(place.value)
-		if place.isVariable && !neverRecorded && !invocation.restored[place.slotKey] {
-			return fmt.Errorf("the function now uses %s, which the original run did not record: revert that edit of the script, and try again", place.path)
+	for _, entry := range s.scanUndoVariables(l, invocation.function).usedSlots {
+		neverRecorded := entry.value.Type() == lua.LTFunction || isSecret(entry.value) || s.isLibrary(entry.value)
+		if entry.isVariable && !neverRecorded && !invocation.restored[entry.slotKey] {
+			return fmt.Errorf("the function now uses %s, which the original run did not record: revert that edit of the script, and try again", entry.path)
 		}
 	}
 	return nil

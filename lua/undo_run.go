@@ -127,14 +127,14 @@ type undoInvocation struct {
 // errUndone ends a script after the function of its undo, in a way that pcall cannot catch.
 var errUndone = errors.New("the undo has finished")
 
-// inPreamble lists the functions, and tables of functions, that a preamble may call beside those that only compute.
-var inPreamble = []string{
+// allowedInPreamble lists the functions, and tables of functions, that a preamble may call beside those that only compute.
+var allowedInPreamble = []string{
 	"undo.define", "cluster", "host", "hosts", "secret", "var", "log", "list", "time.now", "time.format", "time.parse", "os",
 }
 
 func isAllowedInPreamble(f *Func, name string) bool {
 	table, _, _ := strings.Cut(name, ".")
-	return f.Computes || slices.Contains(inPreamble, name) || slices.Contains(inPreamble, table)
+	return f.Computes || slices.Contains(allowedInPreamble, name) || slices.Contains(allowedInPreamble, table)
 }
 
 // beforeCall precedes each function of the API, both in an ordinary run and in a session of Script.Undo.

@@ -144,7 +144,7 @@ func (c *undoCapture) refreshRecord() error {
 		}
 		c.outdated, c.unsaved = false, true
 	}
-	if !c.superseded && c.recordedLookups != len(c.s.undos.lookups) {
+	if !c.superseded && c.recordedLookups != len(c.session.undos.lookups) {
 		c.captureLookups()
 		c.unsaved = true
 	}
@@ -157,11 +157,11 @@ func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
 	if c.superseded { // the new values belong to the newer registration
 		return nil
 	}
-	for _, place := range ignored {
-		holdsValueToRestore := c.changeMade && !place.tracked
+	for _, entry := range ignored {
+		holdsValueToRestore := c.changeMade && !entry.tracked
 		if !holdsValueToRestore {
 			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
-				"call undo.call after the assignment, or use another variable", place.path, c.name)
+				"call undo.call after the assignment, or use another variable", entry.path, c.name)
 		}
 	}
 	return nil
@@ -169,15 +169,15 @@ func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
 
 // warnOfIgnoredAssignments reports the first slot that is not reported yet.
 func (c *undoCapture) warnOfIgnoredAssignments(recorder undoRecorder, ignored []*slot) {
-	i := slices.IndexFunc(ignored, func(place *slot) bool { return !place.warned })
-	if i < 0 || c.superseded || c.s.preview != nil {
+	i := slices.IndexFunc(ignored, func(entry *slot) bool { return !entry.warned })
+	if i < 0 || c.superseded || c.session.preview != nil {
 		return
 	}
-	for _, place := range ignored {
-		place.warned = true
+	for _, entry := range ignored {
+		entry.warned = true
 	}
 	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value", ignored[i].path, c.name)
-	if file, line := c.s.currentLine(c.l); line > 0 {
+	if file, line := c.session.currentLine(c.thread); line > 0 {
 		text = fmt.Sprintf("%s:%d: %s. If the undo needs the new value, call undo.call again", file, line, text)
 	}
 	recorder.Warn(text)

@@ -17,7 +17,7 @@ import (
 // which the other hosts skip that call. If pve1 has the keys a and b, and pve2 has only b, there are two calls, and
 // pve2 skips the first.
 //
-// buildCallPerItem collects the keys with itemsByHost, and then uses bindEach and onlyHostsWith for each key.
+// buildCallPerItem collects the keys with itemsByHost, and then uses bindEachByHost and onlyHostsWith for each key.
 
 // hostItems are the items of such a task.
 type hostItems struct {
@@ -126,8 +126,8 @@ func (h *hostItems) keys() []engine.Item {
 	}))
 }
 
-// bindEach returns a rewrite that binds `each` to the current host's item with this key.
-func (h *hostItems) bindEach(key string) func(*hclsyntax.Attribute) hclsyntax.Expression {
+// bindEachByHost returns a rewrite that binds `each` to the current host's item with this key.
+func (h *hostItems) bindEachByHost(key string) func(*hclsyntax.Attribute) hclsyntax.Expression {
 	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
 			return attr.Expr

@@ -91,7 +91,7 @@ func (bu *builder) buildCallPerItem(c repeatedCall, pos position) (steps []engin
 func (bu *builder) buildItemCall(c repeatedCall, key string, each cty.Value, pos position) ([]engine.Step, *taskShape) {
 	supplyEach, itemPos := bindEach(each), pos
 	if c.byHost != nil {
-		supplyEach = c.byHost.bindEach(key)
+		supplyEach = c.byHost.bindEachByHost(key)
 		itemPos = bu.onlyHostsWith(c.byHost, key, pos)
 	}
 	if c.loop != nil {

@@ -53,7 +53,7 @@ func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 			return content
 		}
 		w.reachReferences(n.Expr)
-		tokens, _ := hclsyntax.LexConfig(append(slices.Clone(w.d.text(n.Range())), '\n'), "", hcl.InitialPos)
+		tokens, _ := hclsyntax.LexConfig(append(slices.Clone(w.doc.text(n.Range())), '\n'), "", hcl.InitialPos)
 		for _, t := range tokens {
 			if t.Type != hclsyntax.TokenComment && t.Type != hclsyntax.TokenNewline {
 				content = append(append(content, t.Bytes...), 0)
@@ -65,7 +65,7 @@ func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 
 func (w *sourceWalk) reachReferences(expr hclsyntax.Expression) {
 	for _, t := range expr.Variables() {
-		if t.RootName() == "local" && w.d.libraryOf[t.SourceRange().Filename] != nil {
+		if t.RootName() == "local" && w.doc.libraryOf[t.SourceRange().Filename] != nil {
 			continue // reachLibrary adds the library's locals
 		}
 		if label, ok := step(t, 1); ok {
@@ -93,7 +93,7 @@ func (w *sourceWalk) reachEnvironment(expr hclsyntax.Expression) {
 		}
 		if name, _ := call.Args[0].Value(nil); name.IsKnown() && !name.IsNull() && name.Type() == cty.String {
 			part := "$" + name.AsString()
-			checksum := w.d.inputs[part] // recorded when the site was loaded
+			checksum := w.doc.inputs[part] // recorded when the site was loaded
 			w.found[part] = checksum[:]
 		}
 	}

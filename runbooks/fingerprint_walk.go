@@ -19,7 +19,7 @@ import (
 // sourceWalk collects the parts of a site that a runbook depends on, by following references. Its reach methods add the
 // content of each part to found, under the part's name.
 type sourceWalk struct {
-	d     *Document
+	doc   *Document
 	parts map[string][]hclsyntax.Node
 	found map[string][]byte
 	// runbooks are the names that were reached as runbooks, including those that the site does not declare.
@@ -27,7 +27,7 @@ type sourceWalk struct {
 }
 
 func (d *Document) newSourceWalk(parts map[string][]hclsyntax.Node) *sourceWalk {
-	return &sourceWalk{d: d, parts: parts, found: map[string][]byte{}}
+	return &sourceWalk{doc: d, parts: parts, found: map[string][]byte{}}
 }
 
 // reachRun adds a runbook with its gates, hosts, libraries and files.
@@ -48,7 +48,7 @@ func (w *sourceWalk) reachSelectedHosts(rb *engine.Runbook) {
 	w.found["the selection of hosts"] = []byte(strings.Join(hosts, " "))
 	for _, name := range hosts {
 		w.reach("host." + name)
-		if h, ok := w.d.Site.Host(name); ok && h.Cluster != "" {
+		if h, ok := w.doc.Site.Host(name); ok && h.Cluster != "" {
 			w.reach("cluster." + h.Cluster)
 		} else if h.Guest != nil { // a guest is declared in a group
 			for _, group := range h.Groups {
@@ -56,7 +56,7 @@ func (w *sourceWalk) reachSelectedHosts(rb *engine.Runbook) {
 			}
 		}
 	}
-	for _, g := range w.d.Site.Groups { // they give their hosts variables
+	for _, g := range w.doc.Site.Groups { // they give their hosts variables
 		if slices.ContainsFunc(g.Hosts, func(host string) bool { _, in := slices.BinarySearch(hosts, host); return in }) {
 			w.reach("group." + g.Name)
 		}
@@ -84,10 +84,10 @@ func (w *sourceWalk) reach(name string) {
 	case len(w.parts[name]) > 0:
 		w.reachDeclaration(name)
 		if kind == "runbook" {
-			w.reachScript(w.d.ScriptOf(label))
+			w.reachScript(w.doc.ScriptOf(label))
 		}
 	case kind == "host": // a node is declared in its cluster
-		if h, ok := w.d.Site.Host(label); ok && h.Cluster != "" {
+		if h, ok := w.doc.Site.Host(label); ok && h.Cluster != "" {
 			w.reach("cluster." + h.Cluster)
 		}
 	}
@@ -95,7 +95,7 @@ func (w *sourceWalk) reach(name string) {
 
 // reachVariables adds the value of "var.NAME", or of all variables for "var". It omits secret values.
 func (w *sourceWalk) reachVariables(name string) {
-	for _, v := range w.d.Variables {
+	for _, v := range w.doc.Variables {
 		part := "var." + v.Name
 		if (name == "var" || name == part) && !secret.Is(v.Value) {
 			w.found[part] = canonical(v.Value)
@@ -132,10 +132,10 @@ func (w *sourceWalk) reachFiles() {
 	for _, content := range w.found {
 		reachedTexts = append(reachedTexts, content)
 	}
-	for _, file := range w.d.Names {
-		siteTexts = append(siteTexts, w.d.Files[file].Bytes)
+	for _, file := range w.doc.Names {
+		siteTexts = append(siteTexts, w.doc.Files[file].Bytes)
 	}
-	for path, sum := range w.d.reads {
+	for path, sum := range w.doc.reads {
 		mentionsFile := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
 		mentionedByRunbook := slices.ContainsFunc(reachedTexts, mentionsFile)
 		if w.isCoveredByLibrary(path, mentionedByRunbook) {
@@ -143,8 +143,8 @@ func (w *sourceWalk) reachFiles() {
 		}
 		// A file that nothing mentions has a computed name, so the runbook may be its reader.
 		if mentionedByRunbook || !slices.ContainsFunc(siteTexts, mentionsFile) {
-			w.found[relative(w.d.folder(), w.d.locate(path))] = sum[:]
-			if w.d.seen.readsVariables(path) { // the file itself may use any variable
+			w.found[relative(w.doc.folder(), w.doc.locate(path))] = sum[:]
+			if w.doc.seen.readsVariables(path) { // the file itself may use any variable
 				w.reach("var")
 			}
 		}

@@ -14,7 +14,7 @@ import (
 // reachLibrary adds a library's digest to the sources that are fingerprinted for a runbook (see Document.Sources). The
 // name "" adds all libraries.
 func (w *sourceWalk) reachLibrary(name string) {
-	for _, lib := range w.d.Libraries {
+	for _, lib := range w.doc.Libraries {
 		part := "library." + lib.Name
 		if w.found[part] != nil || (name != "" && lib.Name != name) {
 			continue
@@ -33,7 +33,7 @@ func (w *sourceWalk) reachLibraries(rb *engine.Runbook) {
 		w.reachLibrary("")
 	}
 	for _, t := range rb.Tasks() {
-		if lib := w.d.libraryOf[t.Range.Filename]; lib != nil {
+		if lib := w.doc.libraryOf[t.Range.Filename]; lib != nil {
 			w.reachLibrary(lib.Name)
 		}
 	}
@@ -50,7 +50,7 @@ func (w *sourceWalk) reachLibraryOf(kind, label string) {
 // isCoveredByLibrary reports whether a file that was read needs no fingerprint of its own, because it belongs to a library
 // that has one, or that the runbook does not use. named says that the runbook has the file's name in its text.
 func (w *sourceWalk) isCoveredByLibrary(path string, named bool) bool {
-	lib := w.d.Libraries.Containing(path)
+	lib := w.doc.Libraries.Containing(path)
 	if lib == nil {
 		return false
 	}

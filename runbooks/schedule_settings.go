@@ -67,7 +67,7 @@ func isDefaultsBlock(node hclsyntax.Node) bool {
 
 // addDefaults adds the defaults and the inherited guest policies of each runbook that the walk has reached.
 func (w *sourceWalk) addDefaults(s Schedule) {
-	defaults := w.d.defaults.overlaidWith(w.d.clusterDefaults[s.Cluster])
+	defaults := w.doc.defaults.overlaidWith(w.doc.clusterDefaults[s.Cluster])
 	for _, runbook := range w.runbooks {
 		values := map[string]given{} // each with the place where it is written
 		maps.Copy(values, defaults.inheritedBy(runbook))
@@ -89,7 +89,7 @@ func (w *sourceWalk) addDefaults(s Schedule) {
 func (w *sourceWalk) addScheduledPolicies(cluster string) {
 	const name = "the arguments of the upgrade schedules"
 	var arguments []string
-	for _, s := range w.d.Schedules {
+	for _, s := range w.doc.Schedules {
 		if s.Cluster == cluster && s.Runbook == rollbacks.UpgradeRunbook {
 			arguments = append(arguments, s.Arguments...)
 		}
@@ -99,9 +99,9 @@ func (w *sourceWalk) addScheduledPolicies(cluster string) {
 
 // stableValue encodes a default. A value that depends on a secret or on the clock is represented by its sources.
 func (w *sourceWalk) stableValue(g given) []byte {
-	sources := w.d.newSourceWalk(w.parts)
+	sources := w.doc.newSourceWalk(w.parts)
 	// Only the place of the expression is known, so parse it again. The parentheses let it span lines.
-	text := fmt.Appendf(nil, "(%s\n)", w.d.text(g.at))
+	text := fmt.Appendf(nil, "(%s\n)", w.doc.text(g.at))
 	if expr, problems := hclsyntax.ParseExpression(text, g.at.Filename, hcl.InitialPos); !problems.HasErrors() {
 		sources.reachReferences(expr)
 	}

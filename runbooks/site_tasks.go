@@ -26,7 +26,7 @@ func (d *Document) Tasks(running ...string) rights.Site {
 		for _, firstBuild := range d.built {
 			isRunning := slices.Contains(running, firstBuild.Name)
 			for _, rb := range append([]*engine.Runbook{firstBuild}, d.further[firstBuild.Name]...) { // one build for each cluster
-				search := taskSearch{d: d, rb: rb, hosts: hosts, modules: modules}
+				search := taskSearch{doc: d, rb: rb, hosts: hosts, modules: modules}
 				all = append(all, search.findInAllRuns(isRunning)...)
 			}
 		}
@@ -41,7 +41,7 @@ func (s taskSearch) findInAllRuns(isRunning bool) (all rights.Tasks) {
 		t.Runbook = s.rb.Name
 		all = append(all, t)
 	}
-	if !isRunning && s.d.dependsOnCaller(s.rb) {
+	if !isRunning && s.doc.dependsOnCaller(s.rb) {
 		return all
 	}
 	for _, t := range s.findTasks() {
@@ -65,13 +65,13 @@ func (d *Document) dependsOnCaller(rb *engine.Runbook) bool {
 
 // taskSearch looks in one runbook for the tasks of some modules on some hosts.
 type taskSearch struct {
-	d              *Document
+	doc            *Document
 	rb             *engine.Runbook
 	hosts, modules []string
 }
 
 func (s taskSearch) findTasks() (all rights.Tasks) {
-	if script := s.d.ScriptOf(s.rb.Name); script != nil {
+	if script := s.doc.ScriptOf(s.rb.Name); script != nil {
 		return s.findInScript(script)
 	}
 	tasks := s.rb.Tasks()
@@ -82,7 +82,7 @@ func (s taskSearch) findTasks() (all rights.Tasks) {
 			continue
 		}
 		for _, name := range s.hostsOf(t) {
-			host, _ := s.d.Site.Host(name)
+			host, _ := s.doc.Site.Host(name)
 			all = append(all, taskPerItem(t, engine.Scope{Host: &host, Results: ids.resultsFor(t)})...)
 		}
 	}
@@ -123,7 +123,7 @@ func (s taskSearch) hostsOf(t *engine.Task) []string {
 // onAllSiteHosts returns a copy of the search that matches every host.
 func (s taskSearch) onAllSiteHosts() taskSearch {
 	s.hosts = nil
-	for _, host := range s.d.Site.Hosts {
+	for _, host := range s.doc.Site.Hosts {
 		s.hosts = append(s.hosts, host.Name)
 	}
 	return s
@@ -132,7 +132,7 @@ func (s taskSearch) onAllSiteHosts() taskSearch {
 // findInScheduledRuns returns the tasks that the runbook may have when a schedule passes arguments to it.
 func (s taskSearch) findInScheduledRuns() rights.Tasks {
 	gives := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
-	if !slices.ContainsFunc(s.d.Schedules, gives) || len(s.matchingHosts(nil)) == 0 {
+	if !slices.ContainsFunc(s.doc.Schedules, gives) || len(s.matchingHosts(nil)) == 0 {
 		return nil
 	}
 	return s.findInCalledRunbook(s.rb.Name)
@@ -140,11 +140,11 @@ func (s taskSearch) findInScheduledRuns() rights.Tasks {
 
 // findInCalledRunbook returns the tasks of a runbook that a script or a schedule runs, possibly with other arguments.
 func (s taskSearch) findInCalledRunbook(runbook string) rights.Tasks {
-	called, found := lists.Find(s.d.built, func(rb *engine.Runbook) bool { return rb.Name == runbook })
-	if !found || s.d.ScriptOf(runbook) != nil {
+	called, found := lists.Find(s.doc.built, func(rb *engine.Runbook) bool { return rb.Name == runbook })
+	if !found || s.doc.ScriptOf(runbook) != nil {
 		return nil
 	}
-	if len(s.d.infoOf(runbook).Arguments) > 0 {
+	if len(s.doc.infoOf(runbook).Arguments) > 0 {
 		return s.opaqueTasks(lists.Map(called.Tasks(), func(t *engine.Task) string { return t.Module.Spec().Name }))
 	}
 	s.rb = called
