@@ -38,8 +38,7 @@ func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer 
 	}
 	var noArguments []Value
 	answer := s.answerFromStored(l, noArguments, stored.text())
-	// Answers are also collected when a run stops, and replay journals all but the Unavailable ones. This one is not needed
-	// there, because recordGuestsAtFailure saves the same state.
+	// Answers are also collected for the journal when a run stops. recordGuestsAtFailure already saves this one's state.
 	answer.DoNotRecord = true
 	return answer
 }

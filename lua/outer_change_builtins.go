@@ -78,7 +78,7 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 func (c *changeSearch) callListFunction(site ast.Expr, name string, args referentList) referents {
 	items := c.entries(args.at(0))
 	contents := c.callBack(args.at(1), items)
-	if mayNameField := !hasFunctionLiteral(site); mayNameField {
+	if mayNameField := !hasFunctionLiteral(site); mayNameField { // as in list.map(guests, "tags")
 		contents = unionOf(contents, c.field(items, computedSlot))
 	}
 	if name != "list.map" {
@@ -143,8 +143,7 @@ func iteratorsOf(tables referents) referents {
 // callProtected handles pcall(f, ...) and xpcall(f, handler, ...). Besides the results of f, they may return any value
 // that was passed to error, or what the handler makes of it.
 func (c *changeSearch) callProtected(site ast.Expr, name string, args referentList) referents {
-	// In pcall(...), no argument has a known position, so f may be pcall again and again. The search could not end, and assumes
-	// the worst.
+	// With only "..." as arguments, f may be pcall itself, without an end. The search gives up and assumes a change.
 	if len(args.first) == 0 {
 		c.reportChange()
 		return nil

@@ -88,7 +88,7 @@ func fieldSlot(key ast.Expr) string {
 func (c *changeSearch) hold(slot valueSlot, values referents) {
 	if all := unionOf(c.held[slot], values); len(all) > len(c.held[slot]) {
 		c.held[slot] = all
-		c.grown = true
+		c.grown = true // the search is repeated until no slot grows
 	}
 }
 

@@ -27,7 +27,7 @@ func (s *session) readClock(l *lua.LState) float64 {
 	return s.trackClockReading(s.recordedTime(l, seconds)) // undo functions need the same times too
 }
 
-// recordedTime returns the time that an earlier execution got at the current line, or else actual.
+// recordedTime returns the time that an earlier execution got at the current line, or else a new reading.
 func (s *session) recordedTime(l *lua.LState, actual float64) float64 {
 	scope := s.scopeOf(l)
 	if isRecording := scope != nil; !isRecording {

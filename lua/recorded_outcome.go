@@ -15,9 +15,9 @@ import (
 
 // outcomeOf encodes the results or the error of a call as JSON. The fields that get it depend on what it contains:
 //
-//	a known secret           Withheld, of which only a checksum is stored, on the controller
-//	what looks like a secret Value, which a resume returns to the script
-//	neither                  Value and Comparable, whose checksum goes to the journal
+//   - With a known secret: SecretText, of which only a checksum is stored, on the controller.
+//   - With something that looks like a secret: Value, which a resume returns to the script.
+//   - Otherwise: Value, and ChecksumText, whose checksum goes to the journal.
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
 	// By default, the journal gets the results of changes but not of reads. Confidential and Harmless override that.
 	outcome := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}

@@ -30,7 +30,7 @@ func (s *session) captureUndo(l *lua.LState, name string) (*undoCapture, error) 
 	c.record.Seed = strconv.FormatUint(s.call.Seed, 10)
 	c.record.Readings = s.undos.clockReadings
 	c.record.Now = s.undos.lastReading
-	if c.record.Now == 0 {
+	if c.record.Now == 0 { // the script has never read the clock
 		c.record.Now = float64(s.environment().Now().UnixMilli()) / 1000
 	}
 	return c, nil
@@ -47,7 +47,7 @@ type undoRecord struct {
 	Private map[int]string `json:"private,omitempty"`
 	// Lookups are the results of var and hosts by their arguments, and the fields of hosts.
 	Lookups map[string]any `json:"lookups,omitempty"`
-	Seed    string         `json:"seed"`
+	Seed    string         `json:"seed"` // of the script's random numbers
 	// Readings are the times that the preamble has read, and Now the script's time at the registration.
 	Readings []float64 `json:"readings,omitempty"`
 	Now      float64   `json:"now"`

@@ -124,7 +124,7 @@ func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LVal
 	return value
 }
 
-// replayLookup gives the function of an undo, or its preamble, the recorded result of a call. It reports false without one.
+// replayLookup gives a running undo the recorded result of a call. It reports false without one.
 func (s *session) replayLookup(l *lua.LState, f *Func, args []Value) bool {
 	invocation := s.undos.invocation
 	stored, known := invocation.record.Lookups[lookupKey(f.Name, args)]

@@ -101,7 +101,8 @@ func (s *session) refuseUnrecorded(l *lua.LState) error {
 	for _, entry := range s.scanUndoVariables(l, invocation.function).usedSlots {
 		neverRecorded := entry.value.Type() == lua.LTFunction || isSecret(entry.value) || s.isLibrary(entry.value)
 		if entry.isVariable && !neverRecorded && !invocation.restored[entry.slotKey] {
-			return fmt.Errorf("the function now uses %s, which the original run did not record: revert that edit of the script, and try again", entry.path)
+			return fmt.Errorf("the function now uses %s, which the original run did not record: "+
+				"revert that edit of the script, and try again", entry.path)
 		}
 	}
 	return nil

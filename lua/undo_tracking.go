@@ -31,7 +31,7 @@ type trackingState struct {
 	changeMade bool
 	// superseded says that the function was registered again, as by undo.call("start", {id = id}) in a loop.
 	superseded bool
-	// final says that this happened after a change, and with the same id. No assignment reaches the record any more.
+	// final says that this happened after a change, and with the same arguments. No assignment reaches the record any more.
 	final bool
 	// outdated says that the slots differ from the record, and unsaved that the record differs from the journal.
 	outdated, unsaved bool
@@ -151,8 +151,8 @@ func (c *undoCapture) refreshRecord() error {
 	return nil
 }
 
-// refuseAmbiguity fails if an ignored assignment may be meant for the undo. After `limit = 5; undo.call("restore")`, `limit
-// = 9` is ambiguous before the first change to a host. After that change, 5 is clearly the value to restore.
+// refuseAmbiguity fails if an ignored assignment may be meant for the undo, as in `limit = 5; undo.call("restore"); limit = 9`.
+// If a host was changed before the last assignment, there is no doubt: 5 is the value to restore.
 func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
 	if c.superseded { // the new values belong to the newer registration
 		return nil

@@ -38,6 +38,8 @@ type advice struct {
 	passed map[string]string
 }
 
+func (a advice) isForSiteTask() bool { return a.runbook == "" }
+
 // attachAdvice sets the task's Advise functions and Choices. A task or hook in the site's own files gets no Advise
 // functions, because the user can edit its attributes.
 func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
@@ -120,7 +122,7 @@ func argumentIn(attr *hclsyntax.Attribute) string {
 // task of the site can use a third-party module, whose override is text.
 func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
 	override, isValue := permit.OverrideOf(r)
-	if !isValue && a.runbook == "" {
+	if !isValue && a.isForSiteTask() {
 		override = prose.ParseForeignAdvice(r.Override)
 	}
 	return override.Settings()
@@ -129,7 +131,7 @@ func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
 // fixSettings is overrideSettings for the fix.
 func (a advice) fixSettings(r *module.Refusal) []permit.Setting {
 	settings := permit.FixOf(r).Settings()
-	if len(settings) == 0 && a.runbook == "" {
+	if len(settings) == 0 && a.isForSiteTask() {
 		return prose.ParseForeignAdvice(r.Fix).Settings()
 	}
 	return settings
@@ -187,17 +189,21 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 	override, _ := permit.OverrideOf(r) // an override that is only text yields no preferred settings
 	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
 	preferred := remedy.FirstOfferable(override.Settings(), settable)
-	fixes := a.choicesIn(r.Fix, a.fixSettings(r), nil, false)
-	return append(fixes, a.choicesIn(r.Override, a.overrideSettings(r), preferred, true)...)
+	fixes := a.choicesIn(r.Fix, a.fixSettings(r))
+	overrides := a.choicesIn(r.Override, a.overrideSettings(r), preferred...)
+	for i := range overrides {
+		overrides[i].Override = true
+	}
+	return append(fixes, overrides...)
 }
 
 // choicesIn returns one choice with the whole translated text, and then one for each setting that an argument of the
-// outermost runbook can make. overrides says whether advised is the override or the fix.
-func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, overrides bool) []module.Choice {
+// outermost runbook can make.
+func (a advice) choicesIn(advised string, settings []permit.Setting, preferred ...permit.Setting) []module.Choice {
 	if advised == "" {
 		return nil
 	}
-	all := []module.Choice{{Text: a.translate(advised, settings), Override: overrides}}
+	all := []module.Choice{{Text: a.translate(advised, settings)}}
 	for _, s := range a.knownSettings(settings) {
 		argument := a.arguments[s.Attribute]
 		userArgument := outermostArgument(a.passed, argument)
@@ -205,7 +211,7 @@ func (a advice) choicesIn(advised string, settings, preferred []permit.Setting, 
 			continue // the user cannot make this setting with an argument
 		}
 		c := module.Choice{
-			Text: userArgument, Override: overrides, Kind: s.Attribute, Preferred: slices.Contains(preferred, s),
+			Text: userArgument, Kind: s.Attribute, Preferred: slices.Contains(preferred, s),
 			Arguments: userArgument + "=" + argumentValue(a.withCurrentElements(argument, s.Value)),
 		}
 		if remedy.IsGuestPolicy(s.PlainValue) { // such as "shutdown", which says more than the attribute's name

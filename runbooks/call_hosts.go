@@ -98,7 +98,7 @@ func (bu *builder) knownHosts() (names []string) {
 	if bu.hosts == nil {
 		return nil
 	}
-	ownerCopy := *cmp.Or(bu.hostsOwner, bu) // this extra evaluation must leave the builder unchanged
+	ownerCopy := *cmp.Or(bu.hostsOwner, bu) // hostsFunc queues validations on its builder, which are unwanted here
 	bu.l.quietly(func() {
 		names, _, _ = ownerCopy.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
 	})

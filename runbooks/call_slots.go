@@ -59,7 +59,7 @@ func (bu *builder) onlyIfFilled(loop *resultLoop, slot *binding, call *hcl.Block
 	pos.inherited.hasItem = pos.inherited.when                  // for hostsWithItem
 	// Some tasks are not allowed in such a loop. call_places.go refuses them with this information.
 	pos.calledIn.loop = describeCall(call, "a loop over results")
-	pos.calledIn.numbered = pos.calledIn.numbered || loop.numbered // the slots are positions, because no keys are known
+	pos.calledIn.numbered = pos.calledIn.numbered || loop.numbered // numbered slots are "0", "1"…, instead of possible keys
 	return pos
 }
 

@@ -16,6 +16,9 @@ import (
 // A command that works on many clusters loads the same site once for each cluster. This file avoids repeating the work,
 // with two levels of caching. siteCache keeps a sharedSite, the evaluated files and inventory, for each set of options.
 // Each sharedSite keeps a cachedBuild for each runbook and cluster, and assembles documents from them.
+//
+// A document's digest covers what its loader has read: files (around.seen), and arguments and environment variables
+// (around.inputs). So each build tracks its own reads, and a document merges them.
 
 // Shared returns a caching version of Load, for loading one site once per cluster. The function reads the files and the
 // inventory once, and builds each runbook once per cluster, so it misses later edits. Its documents have the same

@@ -91,9 +91,9 @@ func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeN
 
 // usesDefaultTargets reports whether a runbook's steps depend on its hosts or cluster, be they its own or inherited.
 func usesDefaultTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
-	readsCluster := usesOwnCluster(runbook.Body) // cluster.nodes, cluster.name or cluster.vars
-	hasRollingBlock := len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
-	return tasksWithoutHosts(content.Blocks) || readsCluster || hasRollingBlock
+	return tasksWithoutHosts(content.Blocks) ||
+		usesOwnCluster(runbook.Body) || // it reads cluster.nodes, cluster.name or cluster.vars
+		len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
 }
 
 // clusterOfCalledRunbook finds a cluster for a runbook that names none: the cluster of a called runbook with its own

@@ -54,7 +54,7 @@ func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
 			continue
 		}
 		// A body that tests only each.value.changed cannot tell a failed item from an unchanged one, so it must not get it by rule 2.
-		if name, _ := step(t, 2); name != "changed" {
+		if name, _ := step(t, 2); name != "changed" { // the ATTR of each.value.ATTR
 			usage.names[name] = true
 		}
 	}

@@ -67,7 +67,7 @@ func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
 		return nil
 	}
 	files := l.readerFor(runbook.DefRange.Filename)
-	text, err := files.read(name, input.Foreign)
+	text, err := files.read(name, input.Foreign) // this decoder normalizes line ends, and allows invalid UTF-8
 	if err != nil {
 		l.report(diag.Error("Unreadable script", fmt.Sprintf("The script cannot be read: %v.", err), attr.Expr.Range()))
 		return nil

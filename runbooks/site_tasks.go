@@ -75,7 +75,7 @@ func (s taskSearch) findTasks() (all rights.Tasks) {
 		return s.findInScript(script)
 	}
 	tasks := s.rb.Tasks()
-	// An argument may read the ID of an object from an earlier task's result. Nothing has run, so ids predicts such results.
+	// An argument may use an earlier result, as in `members = [task.web.id]`. Nothing has run, so ids predicts such IDs.
 	ids := newKnownIDs(tasks, s.hosts[0])
 	for _, t := range tasks {
 		if !slices.Contains(s.modules, t.Module.Spec().Name) {
@@ -131,8 +131,8 @@ func (s taskSearch) onAllSiteHosts() taskSearch {
 
 // findInScheduledRuns returns the tasks that the runbook may have when a schedule passes arguments to it.
 func (s taskSearch) findInScheduledRuns() rights.Tasks {
-	gives := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
-	if !slices.ContainsFunc(s.doc.Schedules, gives) || len(s.matchingHosts(nil)) == 0 {
+	passesArguments := func(sch Schedule) bool { return sch.Runbook == s.rb.Name && len(sch.Arguments) > 0 }
+	if !slices.ContainsFunc(s.doc.Schedules, passesArguments) || len(s.matchingHosts(nil)) == 0 {
 		return nil
 	}
 	return s.findInCalledRunbook(s.rb.Name)

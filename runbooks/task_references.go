@@ -70,7 +70,7 @@ func syntaxNodesIn(root hclsyntax.Node) (nodes []hclsyntax.Node) {
 
 // resolveTaskReference converts task.NAME. If the name is computed, the reference may mean any earlier task.
 func (e *environment) resolveTaskReference(reference hcl.Traversal, key string, earlier visibleTasks) (refs []engine.Ref) {
-	name, isLiteral := step(reference, 1)
+	name, isLiteral := step(reference, 1) // the NAME of task.NAME
 	names := []string{name}
 	if !isLiteral {
 		names = earlier.names()
