@@ -9,78 +9,106 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// Before a rolling block starts a host, it asks two questions. Which hosts may go next? The module that drains them (the
-// Roller) answers that with a course. And has there been an incident, such as a guest that crashed on an upgraded host?
-// The blockWatch answers that. Both read the cluster, so they run concurrently, in the plan as well as in the run.
+// Suppose that a rolling block has upgraded pve1, and a guest then crashes there. That is an incident, and the block must not
+// go on to pve2. So whenever the engine asks which hosts come next (the course), it also asks the block's watch for incidents.
+// Both questions read the cluster, so they are asked concurrently: once for the plan, and in the run before each host.
 
-// planCourseAndWatch plans the order of a block's hosts (its course), and concurrently checks for incidents.
+// planCourseAndWatch stores the order of a block's hosts in bp, and fails bp if there is an incident. works says what the block
+// has to do on each host.
 func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
-	w := p.e.newBlockWatch(p.b, block, hosts, p.results.view())
-	if w == nil {
+	watch := p.e.newBlockWatch(p.b, block, hosts, p.results.view())
+	if watch == nil {
 		p.course(ctx, block, bp, hosts, works)
 		return
 	}
-	var err error
+	var incidents error
 	var both conc.WaitGroup
 	both.Go(func() { p.course(ctx, block, bp, hosts, works) })
 	both.Go(func() {
-		err = w.runCheck(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return w.Plan(ctx, t) })
+		incidents = watch.runCheck(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return watch.Plan(ctx, t) })
 	})
 	both.Wait()
-	p.b.watched.Store(block, w) // An automatic rollback asks this watch what it has found.
-	if w.Unfinished() {         // An earlier run has missed its final check. endUnfinishedWatches makes it, with an unused watch.
-		p.b.unfinished.Store(block, p.e.newBlockWatch(p.b, block, hosts, p.results.view()))
+
+	p.keepWatchForRun(block, watch)
+	if incidents != nil {
+		watch.failBlockPlan(bp, incidents)
 	}
-	if err == nil {
-		return
+}
+
+// keepWatchForRun saves the plan's watch, because an automatic rollback asks what it has found.
+//
+// The watch may also have found an update that an earlier run left without its final check for incidents. The run must make that
+// check even if it has nothing else to do (see endUnfinishedWatches), and gets a second watch for the purpose.
+func (p *planner) keepWatchForRun(block *Rolling, watch *blockWatch) {
+	p.b.watched.Store(block, watch)
+	if watch.Unfinished() {
+		p.b.unfinished.Store(block, p.e.newBlockWatch(p.b, block, watch.hosts, p.results.view()))
 	}
+}
+
+// failBlockPlan adds incidents to the errors of a block's plan, in the name of the task that drains the hosts.
+func (w *blockWatch) failBlockPlan(bp *BlockPlan, incidents error) {
 	if bp.Error != "" {
 		bp.Error += "\n"
 	}
 	bp.Step = w.drainTask.task.Path
-	bp.Error += err.Error()
-	bp.Refused = append(bp.Refused, refusals(err)...)
+	bp.Error += incidents.Error()
+	bp.Refused = append(bp.Refused, refusals(incidents)...)
 }
 
-// nextCourseWithWatch asks the Roller which hosts may start next, and concurrently checks for incidents. After an
-// incident, only hosts with unfinished work remain.
+// nextCourseWithWatch returns the hosts that the running block g may start next.
 func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.Course, error) {
-	r := g.r
 	var hostsToFinish []string
 	var incidents error
 	var checking conc.WaitGroup
-	if w := g.watch; w != nil {
-		checking.Go(func() {
-			incidents = w.runCheck(ctx, r.watchTarget(w, noHost), func(t module.Target) (err error) {
-				hostsToFinish, err = w.BeforeHost(ctx, t)
-				return err
-			})
-		})
+	if watch := g.watch; watch != nil {
+		checking.Go(func() { hostsToFinish, incidents = g.r.checkIncidentsBeforeHost(ctx, watch) })
 	}
-	block, hostProgress := g.b, g.w
-	request := asked{block: block, hosts: g.hosts, works: g.works, state: hostProgress}
-	course, err := r.e.course(ctx, r.b, t, request, r.results.view())
-	if err == nil && len(course.Refusals) > 0 {
-		err = course.Refusals
-	}
-	// Let the check finish even after a refusal. The refused node may be down and about to boot, which the watch must
+	course, err := g.askForCourse(ctx, t)
+	// Let the check finish even if the course is refused. The refused node may be down and about to boot, which the watch must
 	// note for its report at the end of the block.
 	checking.Wait()
 
-	// g.monitor polls the same watch during soaks. Its incident counts even if the node has recovered, because it cut a soak short.
-	incidents = cmp.Or(incidents, g.monitor.incident())
+	// An incident that has cut the soak of an earlier host short counts too, even if that host has recovered since.
+	incidentDuringSoak := g.monitor.incident()
+	incidents = cmp.Or(incidents, incidentDuringSoak)
 	if err != nil || incidents == nil {
 		return course, err
 	}
-	// Despite the incident, a host may still be returned to service, or finish work that it has begun.
-	course.Next = slices.DeleteFunc(slices.Clone(course.Next), func(host string) bool {
-		work := g.works[host]
-		cleanUp := work != nil && work.cleanUp
-		return !cleanUp && !slices.Contains(hostsToFinish, host)
-	})
+	course.Next = g.allowedDespiteIncident(course.Next, hostsToFinish)
 	if len(course.Next) == 0 {
-		g.watch = nil // the incidents are reported here, so endWatch must not repeat them
+		g.watch = nil // The incidents are reported here, so the end of the block must not report them again.
 		return nil, incidents
 	}
 	return course, nil
+}
+
+// checkIncidentsBeforeHost returns the incidents so far, and the hosts that may still finish the work that they have begun.
+func (r *run) checkIncidentsBeforeHost(ctx context.Context, watch *blockWatch) (hostsToFinish []string, incidents error) {
+	incidents = watch.runCheck(ctx, r.watchTarget(watch, noHost), func(t module.Target) (err error) {
+		hostsToFinish, err = watch.BeforeHost(ctx, t)
+		return err
+	})
+	return hostsToFinish, incidents
+}
+
+// askForCourse asks the module that drains the hosts which of them come next. Its refusals become the error.
+func (g *rolling) askForCourse(ctx context.Context, t *target) (*module.Course, error) {
+	r := g.r
+	progressSoFar := asked{block: g.b, hosts: g.hosts, works: g.works, state: g.w}
+	course, err := r.e.course(ctx, r.b, t, progressSoFar, r.results.view())
+	if err == nil && len(course.Refusals) > 0 {
+		return course, course.Refusals
+	}
+	return course, err
+}
+
+// allowedDespiteIncident keeps the candidates that start no new work: those in hostsToFinish, and those that only need a
+// cleanup, such as their return to service.
+func (g *rolling) allowedDespiteIncident(candidates, hostsToFinish []string) []string {
+	return slices.DeleteFunc(slices.Clone(candidates), func(host string) bool {
+		work := g.works[host]
+		onlyNeedsCleanUp := work != nil && work.cleanUp
+		return !onlyNeedsCleanUp && !slices.Contains(hostsToFinish, host)
+	})
 }

@@ -9,88 +9,112 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 )
 
-// Some tasks depend on a result that is known only during the run, such as a restart with "when = task.conf.changed". The
-// plan could just list them as deferred (planned during the run), but the user would then approve them unseen. So the
-// planner guesses: it plans such a task (node) for each host (subject) with the likely results, which assume that every
-// planned change is made.
+// Take a restart with "when = task.conf.changed". Only the run knows that result for certain. The plan could list the restart
+// as deferred, which means "planned during the run", but the user would then approve it unseen. So the planner guesses. Besides
+// the certain results, it keeps the likely results (p.likely), which assume that every planned change is made.
 //
-// The unknown part may be the condition or the arguments (planLikelyChanges), the for_each (guessItems) or the hosts
-// (guessHosts). In the last two cases, subject.assumption has the text with which the plan marks the guess.
-//
-// call.unknown, HostPlan.Deferred and HostPlan.Condition are such texts too: each gives the user a reason, or is empty.
+// Four parts of a task can use an unknown result. planLikelyChanges handles the condition and the arguments, guessItems the
+// for_each, and guessHosts the hosts. A node is a task, a subject is the host for which the task is planned, and a call is the
+// task evaluated for one host and item.
 
 // showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
 func (p *planner) showsLikelyChanges() bool {
 	return p.considersEarlierTasks() && !p.onlyLooksForWork()
 }
 
-// planLikelyChanges plans a call (a task evaluated for one host and item) that uses a result which is not known yet. If
-// only the task's condition uses the result, the task is conditional. Otherwise the plan shows its likely changes, or
-// defers the task. It builds both possible plans, deferred and guess. assumed is the call from which the guess is planned.
+// planLikelyChanges plans a call that uses an unknown result. It returns either the guessed changes or a deferred plan.
 func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
 	n := t.n
+	// c.unknown says why the call cannot be evaluated. s.assumption is set if the host or the item is itself a guess.
 	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
 	if !p.showsLikelyChanges() {
 		return deferred
 	}
 
-	// Assume that the condition is true. That may be enough to evaluate the arguments.
-	guess := HostPlan{Host: s.name, Item: c.item, Condition: s.assumption}
-	assumed := c
-	if c.unknownCondition {
-		guess.Condition = n.conditionText()
-		assumed = n.evaluate(scope, nil) // nil leaves out the condition.
-	}
-	evidence := certainty.Evidence{UnknownArguments: !assumed.known() || s.assumption != "", UnknownCondition: c.unknownCondition}
-
-	// If the arguments need results too, use the likely results.
+	// First assume only that the task runs. If the arguments are still unknown, assume the likely results too.
+	assumed := assumeTaskRuns(n, s, scope, c)
 	likely := p.likelyScope(n, s, scope.Item)
-	if !assumed.known() {
-		deferred.Deferred = cmp.Or(assumed.unknown, deferred.Deferred)
-		if n.isRescueTask() && assumed.unknown != "" { // In a rescue section, also say why the task may not run at all.
-			deferred.Deferred = c.unknown + ", and " + assumed.unknown
-		}
-		guess.Condition = cmp.Or(guess.Condition, n.describeAssumption())
-		assumed = n.evaluate(likely, nil)
+	if !assumed.call.known() {
+		deferred.Deferred = cmp.Or(explainUnknownArguments(n, c, assumed.call), deferred.Deferred)
+		assumed = assumed.withLikelyArguments(n, likely)
 	}
-	if !assumed.known() {
+	if !assumed.call.known() {
 		return p.withDeletion(n, scope, deferred) // No guess is possible, but a deletion is still announced.
 	}
 
-	p.planGuess(ctx, t, s, assumed, evidence, &guess)
+	guess := HostPlan{Host: s.name, Item: c.item, Condition: assumed.caveat}
+	p.planGuess(ctx, t, s, assumed, &guess)
 	return p.chooseGuessOrDeferral(n, s, scope, likely, guess, deferred)
 }
 
-// planGuess asks the module for the changes of an assumed call, and stores them in guess.
-func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed *call, evidence certainty.Evidence, guess *HostPlan) {
-	condition := guess.Condition
-	evidence.Cause = p.evidenceOf(t.n, s, assumed, guess).Cause
-	guess.guessed = true
-	guess.argumentsUnknown = certainty.Decide(evidence) == certainty.Unknown
-	// A task that may not run takes no part in the checks for conflicts (sheet), nor in those of the whole plan (late).
-	t.sheet, t.late = nil, nil
-	// planCall needs only to know that the plan is conditional, since the assumed call has all its arguments.
-	p.planCall(ctx, t, assumed, certainty.Evidence{UnknownCondition: true, Cause: evidence.Cause}, guess)
-	guess.Condition = condition // planCall may have replaced it
+// assumedCall is a call that was evaluated under an assumption.
+type assumedCall struct {
+	call *call
+	// caveat states the assumption in the plan, as in "based on the expected result of ...".
+	caveat string
+	// guessesArguments is false if only the task's condition was assumed.
+	guessesArguments bool
 }
 
-// isForGuess reports whether planGuess has prepared the target.
+// assumeTaskRuns takes an unknown condition as true.
+func assumeTaskRuns(n *node, s *subject, scope Scope, c *call) assumedCall {
+	assumed := assumedCall{call: c, caveat: s.assumption, guessesArguments: s.assumption != ""}
+	if c.unknownCondition {
+		assumed.caveat = n.conditionText()
+		assumed.call = n.evaluate(scope, nil) // nil leaves out the condition.
+	}
+	return assumed
+}
+
+func (a assumedCall) withLikelyArguments(n *node, likely Scope) assumedCall {
+	return assumedCall{caveat: cmp.Or(a.caveat, n.describeAssumption()), call: n.evaluate(likely, nil), guessesArguments: true}
+}
+
+// explainUnknownArguments says why a task's arguments are unknown. In a rescue section, it also says why the task may not run.
+func explainUnknownArguments(n *node, withCondition, withoutCondition *call) string {
+	if n.isRescueTask() && withoutCondition.unknown != "" {
+		return withCondition.unknown + ", and " + withoutCondition.unknown
+	}
+	return withoutCondition.unknown
+}
+
+// planGuess asks the module for the changes of an assumed call, and stores them in guess.
+func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed assumedCall, guess *HostPlan) {
+	earlierChange := p.evidenceOf(t.n, s, assumed.call, guess).Cause
+	guess.guessed = true
+	guess.argumentsUnknown = assumed.guessesArguments
+	t.markForGuess()
+	// The assumed call has all its arguments, so to planCall it is merely a task that may not run.
+	p.planCall(ctx, t, assumed.call, certainty.Evidence{UnknownCondition: true, Cause: earlierChange}, guess)
+	guess.Condition = assumed.caveat // planCall may have replaced it.
+}
+
+// markForGuess exempts a task that may never run from two kinds of checks.
+func (t *target) markForGuess() {
+	t.sheet = nil // the check for conflicts with other tasks
+	t.late = nil  // the checks that modules postpone until all tasks are planned
+}
+
 func (t *target) isForGuess() bool { return t.sheet == nil }
 
-// likelyScope is the scope of a host and item if every planned change is made. If the for_each uses results, the item gets
-// its likely value too.
+// likelyScope returns what a task's expressions see for a host and item if every planned change is made.
 func (p *planner) likelyScope(n *node, s *subject, item *Item) Scope {
-	if _, fixed := n.fixedItems(); !fixed && item != nil {
-		if s.likelyItems == nil {
-			s.likelyItems = map[string]*Item{}
-			items, _, _ := p.e.itemsOf(p.b, n, s.name, p.likely.view())
-			for _, one := range items {
-				s.likelyItems[one.Key] = one
-			}
-		}
-		item = cmp.Or(s.likelyItems[item.Key], item)
+	if _, fixed := n.fixedItems(); !fixed && item != nil { // The for_each uses results, so the item's value may differ too.
+		item = cmp.Or(p.likelyItemsByKey(n, s)[item.Key], item)
 	}
 	return p.e.scope(p.b, n, p.b.host(s.name), item, p.likely.view())
+}
+
+// likelyItemsByKey evaluates a task's for_each with the likely results, once for each host.
+func (p *planner) likelyItemsByKey(n *node, s *subject) map[string]*Item {
+	if s.likelyItems == nil {
+		s.likelyItems = map[string]*Item{}
+		items, _, _ := p.e.itemsOf(p.b, n, s.name, p.likely.view())
+		for _, item := range items {
+			s.likelyItems[item.Key] = item
+		}
+	}
+	return s.likelyItems
 }
 
 // guessItems gives the likely items of a task whose for_each is not known yet.
@@ -103,16 +127,12 @@ func (p *planner) guessItems(n *node, s *subject) []*Item {
 	return items
 }
 
-// guessHosts plans a task whose hosts are not known yet for its likely hosts.
+// guessHosts plans a task for its likely hosts, because its real hosts are not known yet.
 func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Planned) []HostPlan {
 	if !p.showsLikelyChanges() {
 		return nil
 	}
-	// The guess may be wrong, so later tasks must expect a change on any host.
-	args, _ := n.argumentsOf(Scope{})
-	for _, h := range p.b.rb.Site.Hosts {
-		p.changed.Add(p.b.changeOf(n, h.Name, n.actsOn(p.b, h.Name).Name, n.footprint(args)))
-	}
+	p.expectChangeOnEveryHost(n)
 	hosts, _, _ := p.e.selectHosts(p.b, n, Scope{Results: p.likely.view()}) // the run reports what is wrong with them
 	var plans []HostPlan
 	if len(hosts) > 0 {
@@ -124,4 +144,12 @@ func (p *planner) guessHosts(ctx context.Context, n *node, planned []module.Plan
 	}
 	// A possible deletion must be announced even if no host is likely. It is listed under an arbitrary host.
 	return append(plans, p.guessDeletion(n, &subject{name: p.b.hosts[0]}, plans)...)
+}
+
+// expectChangeOnEveryHost tells the plans of later tasks that n may change any host, since the guess of its hosts may be wrong.
+func (p *planner) expectChangeOnEveryHost(n *node) {
+	args, _ := n.argumentsOf(Scope{})
+	for _, h := range p.b.rb.Site.Hosts {
+		p.changed.Add(p.b.changeOf(n, h.Name, n.actsOn(p.b, h.Name).Name, n.footprint(args)))
+	}
 }

@@ -9,52 +9,49 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A resume runs a finished read-only command (a read) again, to see whether somebody else has changed the host. It compares the
-// present output (answer) with the original one, and with the one that was recorded when the run stopped.
-//
-// Suppose that a read printed "v1", a later command installed v2, and so the read printed "v2" at the stop. Now it prints:
+// A resume runs a finished read-only command (a read) again, to see whether somebody else has changed the host. The output of
+// a read is its answer. Suppose that a read originally printed "v1", and a later command installed v2. When the run stopped,
+// it repeated the read, and recorded "v2". The present answer is then one of these:
 //
 //  1. "v2", as at the stop. Nothing has changed.
-//  2. "v1", the original. Somebody has reverted the command's work (WorkReverted).
-//  3. "v3". The answer has changed, which counts if a task would act differently (AnswerChanged).
+//  2. "v1", the original. Somebody has reverted the command's work.
+//  3. "v3". The answer has changed, which matters if a task would now act differently.
 //
-// A read can also fail, like `grep v1 FILE` after that installation. A failure at the stop counts as another answer.
-//
-// With WorkReverted or AnswerChanged, the user sees oldValue and newValue, and chooses between continuing and starting over.
-// Throughout, pc is the read, evaluated for one host and item.
+// In the last two cases, the user sees the old and the new value, and chooses between continuing and starting over.
+// Throughout, pc is the read, evaluated for one host and item. An answer that was not stored is cty.NilVal.
 
-// compareAnswers applies the three rules to a read that passes now. original is cty.NilVal if it was not stored.
-func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) (found externalChange) {
-	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered // For a read, Altered means that it fails.
-
-	if !pc.node.outputsUsed() { // The answer is only "passes" or "fails", so only rule 2 can find a change.
-		found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
-		found.oldValue, found.newValue = "did not pass when the run stopped", "passes"
-		return found
+// compareAnswers tells the three cases apart, for a read that succeeds now.
+func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) externalChange {
+	// The read may have failed at the stop, as `grep v1 FILE` would. Such a failure counts as an answer.
+	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered
+	if !pc.node.outputsUsed() {
+		return w.comparePassOrFail(pc, failedAtStop)
 	}
 	atStop := w.answerAtStop(pc)
 	isKnownAtStop := failedAtStop || atStop.Digest != "" // A killed run has recorded nothing.
 	present := w.book.answerDigest(pc.node, now.outputs)
 
-	// Rule 1: unchanged.
 	if present == atStop.Digest || w.differsInDetailOnly(ctx, pc, original, atStop.outputs(), now.outputs) {
-		return found
+		return externalChange{}
 	}
-	// Rule 2: reverted.
 	if original != cty.NilVal && present == w.book.answerDigest(pc.node, original) {
-		found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
-		found.oldValue, found.newValue = excerpts(w.showAnswer(pc, atStop.outputs()), w.showAnswer(pc, now.outputs))
-		return found
+		return w.judgeRevertedAnswer(pc, atStop.outputs(), now.outputs, isKnownAtStop)
 	}
-	// Rule 3: changed.
 	return w.judgeChangedAnswer(ctx, pc, original, now.outputs, isKnownAtStop)
 }
 
-// differsInDetailOnly extends rule 1 to two differences that do not affect the tasks which use the read:
+// comparePassOrFail handles a read whose output no task uses. If it passed originally, failed at the stop and passes again now,
+// that is case 2.
+func (w *pastWork) comparePassOrFail(pc pastCall, failedAtStop bool) externalChange {
+	found := externalChange{oldValue: "did not pass when the run stopped", newValue: "passes"}
+	found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
+	return found
+}
+
+// differsInDetailOnly extends case 1 to two differences that do not affect the tasks which use the read:
 //   - The read is volatile, like the time of day, and still leads to the same decisions.
-//   - The run itself has changed the answer, and the present one has the same effect as the one at the stop. For example,
-//     the read printed "stopped" at first, "running, pid 7" at the stop, and "running, pid 9" now. Rule 3 compares only with
-//     the original, so it would blame somebody else for "running".
+//   - The run itself has changed the answer, and only a detail has changed since. For example, the read printed "stopped"
+//     originally, "running, pid 7" at the stop, and "running, pid 9" now.
 func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, original, atStop, present cty.Value) bool {
 	isVolatile := footprintOf(pc.call.args).Volatile
 	if original == cty.NilVal { // The effects cannot be compared.
@@ -67,31 +64,51 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, origina
 	return changedDuringRun && w.haveSameEffect(ctx, pc, atStop, present)
 }
 
-// judgeChangedAnswer decides whether a changed answer is worth a question, and which answer later tasks get.
+// judgeRevertedAnswer handles case 2. Without an answer from the stop, nothing shows that the answer was ever different.
+func (w *pastWork) judgeRevertedAnswer(pc pastCall, atStop, present cty.Value, isKnownAtStop bool) (found externalChange) {
+	found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
+	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, atStop), w.showAnswer(pc, present))
+	return found
+}
+
+// judgeChangedAnswer handles case 3. The read is normally repeated, so that later tasks get the present answer.
 //
-// They normally get the present one. But suppose that a run has read a setting in order to restore it, has lowered it, and was
-// then killed. The present answer is the run's own work, so later tasks keep the original, unless the user starts over.
+// The exception is a saved value. Suppose that a run reads a limit of 100 in order to restore it later, lowers the limit to 10,
+// and is killed. The present answer, 10, is the run's own work. Later tasks must still get 100, unless the user starts over.
 func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original, present cty.Value, isKnownAtStop bool) externalChange {
 	matters := w.altersWork(ctx, pc, present)
 	hasOriginal := original != cty.NilVal
-	keepsOriginal := hasOriginal && !isKnownAtStop && w.mayBeSavedValue(ctx, pc, present)
-	// An earlier choice to continue (Skip) takes precedence over the choice of this resume (OnDoubt).
-	startsOver := matters && w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceAboutCall(pc).Action != resume.Skip
+	isSavedValue := hasOriginal && !isKnownAtStop && w.mayBeSavedValue(ctx, pc, present)
+	startsOver := matters && w.userStartsOverAtRead(pc)
 
-	found := externalChange{
-		keepsOld:    keepsOriginal,                // what the choice to continue would do
-		repeatsRead: !keepsOriginal || startsOver, // what happens with the choice that the user has made
-		oldLost:     !hasOriginal,
-	}
+	found := externalChange{keepsOld: isSavedValue, repeatsRead: !isSavedValue || startsOver, oldLost: !hasOriginal}
 	found.AnswerChanged = matters
 	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, original), w.showAnswer(pc, present))
 	return found
+}
+
+// userStartsOverAtRead reports whether this resume was told to start over when in doubt. That does not apply to a read for
+// which the user has already chosen to continue.
+func (w *pastWork) userStartsOverAtRead(pc pastCall) bool {
+	return w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceAboutCall(pc).Action != resume.Skip
 }
 
 // mayBeSavedValue reports whether a read may have saved a value that the run then overwrote. It is false if the present answer
 // fails an assertion, because keeping the original would hide that failure.
 func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
 	return w.mayHaveOverwritten(pc) && !w.answerFailsAssertion(ctx, pc, present)
+}
+
+// mayHaveOverwritten reports whether a later change of the run, on the same machine or on the whole cluster, may have altered
+// the answer of a read.
+func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
+	machine := pc.node.actsOn(w.book, pc.host).Name
+	isLaterOnMachine := func(change *certainty.Change) bool {
+		isClusterWide := w.book.nodes[change.Task].whole()
+		return change.Task > pc.node.index && (change.Host == machine || isClusterWide)
+	}
+	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
+	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
 }
 
 func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer cty.Value) bool {
@@ -112,20 +129,8 @@ func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer
 	return false
 }
 
-// mayHaveOverwritten reports whether a later change of the run, on the same machine or on the whole cluster, may have altered
-// the answer of a read.
-func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
-	machine := pc.node.actsOn(w.book, pc.host).Name
-	isLaterOnMachine := func(change *certainty.Change) bool {
-		isClusterWide := w.book.nodes[change.Task].whole()
-		return change.Task > pc.node.index && (change.Host == machine || isClusterWide)
-	}
-	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
-	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
-}
-
-// hasCommandAfter reports whether the run has finished a command or restart after a read. A plan cannot detect whether such
-// work was reverted.
+// hasCommandAfter reports whether the run has finished a command or restart after a read. Case 2 matters only then, because a
+// plan cannot detect that such work was reverted.
 func (w *pastWork) hasCommandAfter(pc pastCall) bool {
 	return w.hasChangeAfter(pc, func(later *node) bool { return later.usesGeneralModule() && later.hasImperativeModule() })
 }

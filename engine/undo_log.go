@@ -9,42 +9,55 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// pendingUndo is a temporary change that has not been reverted yet. changeNumber is the value of undoLog.changeCounter when
-// the change began, or 0 if an earlier process made it.
-type pendingUndo struct {
-	event.Pending
-	changeNumber int
-	// changedHost is the host that the change is about; the undo may run on another one.
-	changedHost string
-	// preparesNextChange means that the change is reverted if a rolling block fails on the host before any real work.
-	preparesNextChange bool
-	// endsWithFailure means that it is reverted even if earlier work keeps the host out of service, as a guest's shutdown is.
-	endsWithFailure bool
-	// failed means that this process has run the undo of a script, and the undo has failed.
-	failed bool
-}
-
-// undoLog has the pending undos of a run. All tasks of a Series share one.
+// Suppose that a run drains a host, and then fails. If nothing was installed in between, the drain should be reverted. After
+// half an upgrade it must stay, or guests would return to a broken host. To tell these cases apart, the run numbers its changes
+// 1, 2, 3 and so on. If the drain is change 4 and the host's last installation is change 5, something has happened since.
 //
-// After a failure, an undo may run only if no later change relies on it: a drain is reverted if nothing was installed since,
-// but not after half an upgrade. The log therefore numbers all changes, so that an undo's changeNumber can be compared with
-// them.
+// This file only stores the pending undos and those numbers. undo.go records the changes, and decides what to revert.
+
+// undoLog has the pending undos of a run. All tasks of a script share one log.
 type undoLog struct {
 	mu            sync.Mutex
-	pending       []pendingUndo // temporary changes in place
-	changeCounter int           // a logical clock; the three maps below hold its values
+	pending       []pendingUndo
+	changeCounter int // the number of the latest change
 
-	lastBlockWork    map[string]int     // by host: when work of a rolling block was last begun
-	lastIrreversible map[string]int     // by host: when a change without an undo was last begun, or one failed
-	lastChangeOfTask map[taskOnHost]int // when a task with a before hook last began a change of its own
+	// lastBlockWork has, for each host, the number of the latest change in the main work of a rolling block. An installation is
+	// main work, but the drain that prepares it is not.
+	lastBlockWork map[string]int
+	// lastIrreversible has, for each host, the number of the latest change that has no undo or has failed.
+	lastIrreversible map[string]int
+	// lastChangeOfTask has the number of the latest change of each task with a before hook. It shows whether the task has
+	// changed anything since its hook registered an undo.
+	lastChangeOfTask map[taskOnHost]int
 
-	renewals map[string]func() // ends the renewal, by the ID of its undo
+	// Some temporary changes expire by themselves, so a goroutine keeps renewing each of them. renewals has the function that
+	// stops this goroutine, by the ID of the undo.
+	renewals map[string]func()
+}
+
+// pendingUndo is a temporary change that has not been reverted yet.
+type pendingUndo struct {
+	event.Pending
+	// changeNumber is 0 if an earlier process has made the change.
+	changeNumber int
+	// changedHost is the host that was changed. The undo may run on another host.
+	changedHost string
+	// preparesNextChange marks a mere preparation. If a rolling block fails on the host before any main work, it is reverted.
+	preparesNextChange bool
+	// endsWithFailure marks a preparation that is reverted even if main work came before it. For example, a guest that was
+	// shut down for a reboot is started again, although the host already has new packages.
+	endsWithFailure bool
+	// failed means that a script has registered the undo, and that this process has already run it without success.
+	failed bool
 }
 
 func newUndoLog(inherited []pendingUndo) *undoLog {
 	return &undoLog{
-		pending: inherited, lastBlockWork: map[string]int{}, lastIrreversible: map[string]int{}, lastChangeOfTask: map[taskOnHost]int{},
-		renewals: map[string]func(){},
+		pending:          inherited,
+		lastBlockWork:    map[string]int{},
+		lastIrreversible: map[string]int{},
+		lastChangeOfTask: map[taskOnHost]int{},
+		renewals:         map[string]func(){},
 	}
 }
 
@@ -69,15 +82,16 @@ func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUn
 	return removed
 }
 
-// isRegistered reports whether an earlier pass has registered the undo of a change. It then keeps its place in the order of undos.
-// Only a module that expects several passes (Replans) makes the same change twice. Call it with mu held.
+// isRegistered reports whether this process has already logged the undo of a change of task n. That happens only with a module
+// that plans and changes several times within one task (Replans). Call it with mu held.
 func (l *undoLog) isRegistered(n *node, c module.Change) bool {
 	return n.spec.Replans && slices.ContainsFunc(l.pending, func(p pendingUndo) bool {
-		return p.changeNumber > 0 && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
+		madeByThisProcess := p.changeNumber > 0
+		return madeByThisProcess && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
 	})
 }
 
-// recordFailure notes that a change on a host failed, so that the host's state is unknown.
+// recordFailure counts a failed change as irreversible, because it leaves the host in an unknown state.
 func (l *undoLog) recordFailure(host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,7 +99,8 @@ func (l *undoLog) recordFailure(host string) {
 	l.lastIrreversible[host] = l.changeCounter
 }
 
-// hostCounters is what the log has about a host before a change.
+// hostCounters is a copy of a host's numbers. A change gets its number before it is made, and may then turn out to change
+// nothing. The run therefore takes this copy first (countersOf), and restores it in that case (restoreCounters).
 type hostCounters struct{ lastIrreversible, lastBlockWork int }
 
 func (l *undoLog) countersOf(host string) hostCounters {
@@ -94,7 +109,6 @@ func (l *undoLog) countersOf(host string) hostCounters {
 	return hostCounters{l.lastIrreversible[host], l.lastBlockWork[host]}
 }
 
-// restoreCounters reverts what recordChange has noted of a change that then changed nothing.
 func (l *undoLog) restoreCounters(host string, before hostCounters) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,6 +16,10 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// `pxrun status` combines two sources for each cluster. The nodes show its health: for example, pve2 does not answer. pxrun's own
+// records show unfinished work: for example, a run has reserved pve2 for manual work, which explains why it is off.
+// This file reads both sources, merges them into one report, and derives the exit code.
+
 // ClusterStatus is the state of one cluster, or the error of a site. Its texts are not redacted.
 type ClusterStatus struct {
 	Site   string
@@ -28,54 +32,52 @@ type ClusterStatus struct {
 	LastSuccess map[string]time.Time
 }
 
-// readCluster produces the status of one cluster for `pxrun status`, in four steps.
+// readCluster produces the status of one cluster.
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
-	// 1. Read the nodes, and judge their health. The lookout attaches further reads to the first command on each node,
-	// so that they cost no round trip: the list of open runs, the board and the guests that have policies.
+	// The lookout adds the reads of pxrun's records to the first command on each node, and keeps the answers. That saves round trips.
 	var lookout records.Lookout
-	if len(s.doc.Notifies)+len(s.doc.Schedules) > 0 {
-		lookout.ExtraReads = append(lookout.ExtraReads, m.c.Board(s.doc, s.net, cluster.Name).Peek()) // Peek is the command that reads the board
-	}
-	parseGuestPolicyRead := addGuestPolicyRead(&lookout, s.doc.GuestPolicies(cluster.Name))
-	snapshot, upkeep := m.readHealth(ctx, s, cluster, lookout.AttachTo(connect))
-	upkeep.Findings = append(upkeep.Findings, parseGuestPolicyRead(cluster.Nodes)...)
-	lastUpdate := snapshot.UpdateRecord() // the cluster's file about its last update, with the incidents
-	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, lastUpdate, connect)
+	snapshot, maintenance := m.readNodesWithLookout(ctx, s, cluster, connect, &lookout)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
 
-	// 2. Add what pxrun itself has stored. Both calls append findings to status.Report. These are set aside, because step 3
-	// may replace the health report.
 	status := ClusterStatus{Site: s.Name, Report: report}
-	m.readRecords(ctx, s, cluster, &lookout, &status)
-	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
-	storedFindings := status.Report.Findings[len(report.Findings):]
+	findingsOfRecords := m.addRunsAndSchedules(ctx, s, cluster, &lookout, &status)
 
-	// 3. The temporary changes of runs (status.Left) may explain why a node is off, for example for manual work. If they
-	// do, judge the health again with that knowledge.
+	// The temporary changes of runs may explain why a node is off. If they do, judge the health again with that knowledge.
 	snapshot.Reserved = reservations(status.Left)
 	snapshot.LastKnown = m.lastKnownStates(report.States, status.Left)
 	if len(snapshot.Reserved)+len(snapshot.LastKnown) > 0 {
 		report = health.Judge(snapshot, wanted)
 	}
-	report.Findings = slices.Concat(report.Findings, storedFindings)
+	report.Findings = slices.Concat(report.Findings, findingsOfRecords)
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
-	report.FitRemedies(upkeep.Findings)
-	report.Upkeep = upkeep
+	report.FitRemedies(maintenance.Findings)
+	report.Upkeep = maintenance
 
-	// 4. Remember the results, and prepare the report for display.
 	s.states.Store(cluster.Name, snapshot.States())
-	s.reports.Store(cluster.Name, report) // staleAcceptances reads it
-	withAcceptedMarked := report.Under(m.policy(s, cluster.Name))
-	status.Report = withAcceptedMarked.Folded() // groups consequences under their cause
-	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
-	s.boards.Store(cluster.Name, peekedBoard(s, cluster, &lookout))
-	// Declared is the report's section for the findings of the last plans and drift checks.
-	status.Report.Declared = m.latestFindings(s, cluster, peekedBoard(s, cluster, &lookout))
+	status.Report = m.finishClusterReport(s, cluster, report, &lookout)
 	return status
 }
 
-// readHealth reads the state of the nodes, and the upkeep that they need, such as pending updates. The lists of updates
+// readNodesWithLookout extends readHealth by the board of the schedules, whose content stays in the lookout, by the problems of
+// guest policies, and by the incidents that have passed since the last update.
+func (m *Monitor) readNodesWithLookout(
+	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect, lookout *records.Lookout,
+) (health.Snapshot, *health.Maintenance) {
+	if usesBoard := len(s.doc.Notifies)+len(s.doc.Schedules) > 0; usesBoard {
+		readBoard := m.c.Board(s.doc, s.net, cluster.Name).Peek()
+		lookout.ExtraReads = append(lookout.ExtraReads, readBoard)
+	}
+	parseGuestPolicyRead := addGuestPolicyRead(lookout, s.doc.GuestPolicies(cluster.Name))
+
+	snapshot, maintenance := m.readHealth(ctx, s, cluster, lookout.AttachTo(connect))
+
+	maintenance.Findings = append(maintenance.Findings, parseGuestPolicyRead(cluster.Nodes)...)
+	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
+	return snapshot, maintenance
+}
+
+// readHealth reads the state of the nodes, and the maintenance that they need, such as pending updates. The lists of updates
 // and backups are slow to read, so they are cached.
 func (m *Monitor) readHealth(
 	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect,
@@ -85,10 +87,10 @@ func (m *Monitor) readHealth(
 	cache, save := aptCache[health.UpdateCache](m.c, s.Request, "updates", cluster.Name)
 	kept, _ := s.backups.LoadOrStore(cluster.Name, &health.BackupLists{})
 	backups, _ := kept.(*health.BackupLists)
-	snapshot, upkeep := health.ReadWithMaintenance(ctx, cluster.Nodes, connect, cache, backups)
+	snapshot, maintenance := health.ReadWithMaintenance(ctx, cluster.Nodes, connect, cache, backups)
 	save(cache)
 	snapshot.Dead = func(run, controller string) bool { return m.c.Gone(engine.Owner{Run: run, Controller: controller}) }
-	return snapshot, upkeep
+	return snapshot, maintenance
 }
 
 func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -98,7 +100,33 @@ func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no response within %s", humanize.Span(m.Timeout)))
 }
 
-// Code returns the exit code. Accepted problems and upkeep, such as pending updates, do not affect it.
+// addRunsAndSchedules fills in status.Left and status.LastSuccess. It returns the findings that it has added on the way, such
+// as a run that waits for approval.
+func (m *Monitor) addRunsAndSchedules(
+	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
+) []pve.Finding {
+	countBefore := len(status.Report.Findings)
+	m.readRecords(ctx, s, cluster, lookout, status)
+	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, lookout), status)
+	return status.Report.Findings[countBefore:]
+}
+
+// finishClusterReport returns a report in the form that the user sees. The site remembers the raw report and the board.
+func (m *Monitor) finishClusterReport(
+	s *monitoredSite, cluster *inventory.Cluster, raw health.Report, lookout *records.Lookout,
+) health.Report {
+	s.reports.Store(cluster.Name, raw) // This comes first, because staleAcceptances reads it.
+	withAcceptedProblemsMarked := raw.Under(m.policy(s, cluster.Name))
+	shown := withAcceptedProblemsMarked.Folded() // Consequences are grouped under their cause.
+	shown.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
+
+	s.boards.Store(cluster.Name, peekedBoard(s, cluster, lookout))
+	findingsOfPlansAndDriftChecks := m.latestFindings(s, cluster, peekedBoard(s, cluster, lookout))
+	shown.Declared = findingsOfPlansAndDriftChecks
+	return shown
+}
+
+// Code returns the exit code. Accepted problems and maintenance, such as pending updates, do not affect it.
 func (s ClusterStatus) Code() int {
 	findings := lists.Filter(s.Report.Findings, func(f pve.Finding) bool { return f.Accepted == "" })
 	reachable := slices.ContainsFunc(s.Report.Nodes, func(n pve.NodeReport) bool { return n.Error == "" })

@@ -10,15 +10,19 @@ import (
 	"github.com/pxrun/pxrun/internal/app/soak"
 )
 
-// An after block makes a schedule follow another schedule, its predecessor. For example, production is upgraded only
-// when the test cluster's last upgrade has succeeded, a waiting period has passed, and the test
-// cluster has had no incident, such as a crashed guest. This file checks these conditions before a run.
-
-// checkAfterBlock returns the reason why the schedule's after block prevents a run, or "", and the notification event
-// for it. An unfinished waiting period is an ordinary skip. Any other reason needs attention, because the cluster
-// would silently miss its updates.
+// An after block makes a schedule follow another schedule, its predecessor. For example, production is upgraded three days
+// after the test cluster. Before each run of production, this file checks that:
 //
-// It also sets w.afterHold and w.inWaitingPeriod, which explain a skip, and w.tested, the versions to install.
+//  1. the test cluster's last run has succeeded;
+//  2. the test cluster has had no incident, such as a crashed guest;
+//  3. the waiting period of three days has passed; and
+//  4. if the block demands the same package versions, these versions are known.
+
+// checkAfterBlock returns the reason why the schedule may not run yet, or "", and the event to notify. An unfinished waiting
+// period is an ordinary skip. Any other reason needs attention, because the cluster would silently miss its updates.
+//
+// The worker keeps the details for the rest of the run: the incidents of check 2 in afterHold, the result of check 3 in
+// inWaitingPeriod, and the versions of check 4 in tested.
 func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent string) {
 	w.tested, w.afterHold = nil, schedule.Hold{}
 	w.inWaitingPeriod = false
@@ -31,63 +35,89 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	}
 	predecessor := w.newWorker(sch, nil)
 	defer predecessor.board.Close()
+	return w.checkPredecessor(ctx, predecessor)
+}
+
+// checkPredecessor makes the four checks.
+func (w *worker) checkPredecessor(ctx context.Context, predecessor *worker) (reason, notifyEvent string) {
+	// 1. The last run.
 	state := predecessor.readMember(ctx)
-	switch {
-	case state.ReadError != "":
-		return "schedule " + state.Name + ": " + state.ReadError, event.MomentAttention
-	case state.Claim != nil:
-		return "the last run of schedule " + state.Name + " has not finished", event.MomentAttention
-	case !state.LastRunSucceeded():
-		return "schedule " + state.Name + " has not run yet, or its last run did not succeed", event.MomentAttention
+	if problem := problemWithLastRun(state); problem != "" {
+		return problem, event.MomentAttention
 	}
-	successes := *state.Green // since when the predecessor's runs have succeeded, and with which package versions
-	waitingPeriodEnd := w.sch.Ready(successes)
-	record, err := w.holdOnIncidents(ctx, predecessor, state)
-	switch {
-	case err != nil:
+	successes := *state.Green // the latest series of successful runs that left the same package versions
+
+	// 2. Incidents.
+	lastUpgrade, err := w.holdOnIncidents(ctx, predecessor, state)
+	if err != nil {
 		return "schedule " + state.Name + ": " + err.Error(), event.MomentAttention
-	case w.afterHold.Exists():
+	}
+	if w.afterHold.Exists() {
 		return w.afterHold.Reason, event.MomentAttention
-	case state.Now.Before(waitingPeriodEnd):
+	}
+
+	// 3. The waiting period.
+	if end := w.sch.Ready(successes); state.Now.Before(end) {
 		w.inWaitingPeriod = true
 		return fmt.Sprintf("the waiting period after schedule %s has not ended; it started %s",
 			state.Name, w.sch.Stamp(successes.Since)), event.MomentSkipped
-	case !w.sch.After.SameVersions: // any versions may be installed
-	case successes.Versions == "":
+	}
+
+	// 4. The versions.
+	if !w.sch.After.SameVersions {
+		return "", ""
+	}
+	if successes.Versions == "" {
 		return "the last run of schedule " + state.Name + " recorded no package versions; its next run will record them",
 			event.MomentAttention
-	default:
-		if w.tested, err = w.testedVersions(ctx, predecessor, successes, record); err != nil {
-			return err.Error(), event.MomentAttention
-		}
+	}
+	if w.tested, err = w.testedVersions(ctx, predecessor, successes, lastUpgrade); err != nil {
+		return err.Error(), event.MomentAttention
 	}
 	return "", ""
+}
+
+// problemWithLastRun returns "" if a schedule's last run is known to have succeeded.
+func problemWithLastRun(state schedule.Member) string {
+	switch {
+	case state.ReadError != "":
+		return "schedule " + state.Name + ": " + state.ReadError
+	case state.Claim != nil:
+		return "the last run of schedule " + state.Name + " has not finished"
+	case !state.LastRunSucceeded():
+		return "schedule " + state.Name + " has not run yet, or its last run did not succeed"
+	}
+	return ""
 }
 
 // holdOnIncidents sets w.afterHold if the predecessor's cluster has had incidents with an update that the worker's
 // cluster still lacks. It returns the record of the predecessor's last upgrade.
 func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state schedule.Member) (soak.Record, error) {
-	if !waitsForSoakOf(w.sch, predecessor.sch) { // both use the same cluster, or one only checks for drift
+	if !waitsForSoakOf(w.sch, predecessor.sch) { // Both use the same cluster, or one only checks for drift.
 		return soak.Record{}, nil
 	}
-	// With readWrite, the reads also store what they find on the predecessor's cluster, for later checks.
-	record, err := predecessor.readSoakRecord(ctx, state, readWrite)
+	lastUpgrade, err := predecessor.readSoakRecord(ctx, state, readWrite)
 	if err != nil {
-		return record, err
+		return lastUpgrade, err
 	}
-	blocking := record
-	if w.hasFollowed(ctx, w.sch, record) {
-		// This cluster already has that update, so its incidents no longer block. Those that have stopped a newer upgrade
-		// of the predecessor halfway still do, unless they are accepted.
-		blocking = soak.Record{Accepted: record.Accepted}
+	if w.hasFollowed(ctx, w.sch, lastUpgrade) {
+		// This cluster already has that update, so waiting would protect nothing. Only a newer upgrade can still hold it.
+		onlyAcceptances := soak.Record{Accepted: lastUpgrade.Accepted}
+		return lastUpgrade, w.holdOnUnacceptedIncidents(ctx, predecessor, state, onlyAcceptances)
 	}
+	return lastUpgrade, w.holdOnUnacceptedIncidents(ctx, predecessor, state, lastUpgrade)
+}
+
+// holdOnUnacceptedIncidents sets w.afterHold for the incidents since the given upgrade of the predecessor, and for those that
+// have stopped a newer upgrade halfway. It also stores what it finds on the predecessor's cluster, for later checks.
+func (w *worker) holdOnUnacceptedIncidents(ctx context.Context, predecessor *worker, state schedule.Member, upgrade soak.Record) error {
 	policy := w.incidentPolicy(state.Cluster, w.sch)
-	found := predecessor.incidentsSinceUpgrade(ctx, state, blocking, readWrite)
+	found := predecessor.incidentsSinceUpgrade(ctx, state, upgrade, readWrite)
 	const storeOnCluster = true
-	sinceUpgrade, duringUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, blocking, found, policy, storeOnCluster)
-	if open := slices.Concat(sinceUpgrade, duringUpgrade); len(open) > 0 {
+	sinceUpgrade, inNewerUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, upgrade, found, policy, storeOnCluster)
+	if open := slices.Concat(sinceUpgrade, inNewerUpgrade); len(open) > 0 {
 		w.afterHold = schedule.IncidentHold(state.Cluster, open)
 		w.afterHold.Blocker, w.afterHold.Blocked = predecessor.sch, w.sch
 	}
-	return record, err
+	return err
 }

@@ -12,48 +12,51 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
-// This file runs one cluster of an upgrade in waves that a person has started. Like a scheduled run, it first takes
-// the claim on the cluster's board, so that no timer starts the same upgrade meanwhile.
+// Suppose that a person has approved an upgrade of the clusters "test" and "prod" in waves, and the command now reaches "prod".
+// A timer could start the same upgrade at any time. So the command behaves like a scheduled run: it waits until no other
+// process has the claim on the cluster's board, takes the claim, and only then runs the upgrade.
 
-// runCluster takes the claim of one cluster, and starts or resumes its run. part has the approved plan, and receives
-// the run's ID or the reason why the waves did not let the run start.
+// runCluster starts or resumes the upgrade of one cluster. part is that cluster's share of the command. It has the approved
+// plan, and receives the run's ID or the reason why the run did not start.
 func (u *Upgrade) runCluster(ctx context.Context, part *controller.Part, signals *controller.Interrupts) error {
-	forCluster := *u.scheduler
-	forCluster.controller = u.scheduler.controller.For(part.Request.Cluster)
-	sch := u.members[slices.IndexFunc(u.members, func(o schedule.Schedule) bool { return o.Cluster == part.Request.Cluster })]
-	w := forCluster.newWorker(sch, signals)
+	w := u.newClusterWorker(part.Request.Cluster, signals)
 	defer w.board.Close()
-	w.members = u.members
-	w.selectedClusters = u.selectedClusters
-	w.omitsClusters = u.omitsClusters
-	// An unplanned part resumes its unfinished run. Should it need a new run after all, that run asks for approval itself.
-	if !part.Unplanned {
-		if part.PlansAtStart { // the shown plan lacks the first wave's versions, so the run must not be bound to it
-			part.Request.Saved = nil
-		}
-		w.approved = &part.Request
-	}
-	member, err := w.awaitOtherClaim(ctx)
+	w.adoptApprovalOf(part)
+	state, err := w.awaitOtherClaim(ctx)
 	if err != nil {
 		return err
 	}
-	claim, err := u.claimCluster(ctx, w, member)
-	if claim != nil {
+	claim, err := u.claimCluster(ctx, w, state)
+	if claim != nil { // It is nil after an error, and if nothing is left to do.
 		err = w.runClaim(ctx, *claim)
 	}
-	skip := w.skippedByWave // runClaim sets it if the waves did not let the run start
-	part.Began = skip == nil
-	part.Run = w.lastRunID
-	if skip == nil {
-		return err
-	}
-	part.WhyNotRun = skip.Reason
-	if skip.Held() { // a person must act; the command ends with advice
-		u.noteHold(skip.rollout, skip.Hold)
-	} else {
-		w.controller.View.Warn("not started: " + part.WhyNotRun)
-	}
+	u.recordRunInPart(w, part)
 	return err
+}
+
+// newClusterWorker returns a worker for the schedule of one cluster. The caller must close its board.
+func (u *Upgrade) newClusterWorker(cluster string, signals *controller.Interrupts) *worker {
+	forCluster := *u.scheduler
+	forCluster.controller = u.scheduler.controller.For(cluster)
+	index := slices.IndexFunc(u.members, func(sch schedule.Schedule) bool { return sch.Cluster == cluster })
+	w := forCluster.newWorker(u.members[index], signals)
+	w.members = u.members
+	w.selectedClusters = u.selectedClusters
+	w.omitsClusters = u.omitsClusters
+	return w
+}
+
+// adoptApprovalOf lets the worker's run use the approval that the person has already given.
+func (w *worker) adoptApprovalOf(part *controller.Part) {
+	if part.Unplanned {
+		// The person has seen no plan, because the cluster resumes an unfinished run. A new run would have to ask for approval.
+		return
+	}
+	if part.PlansAtStart {
+		// The plan was shown before the first wave had determined the package versions, so the run needs a new plan.
+		part.Request.Saved = nil
+	}
+	w.approved = &part.Request
 }
 
 // awaitOtherClaim waits while another process has the claim on the cluster's upgrade. The claim of a dead process
@@ -78,26 +81,27 @@ func (w *worker) awaitOtherClaim(ctx context.Context) (schedule.Member, error) {
 	return m, nil
 }
 
-// claimCluster takes the claim on the worker's cluster, whose state is m. If a dead process has left an expired claim,
-// it first records the outcome of that run. It returns nil if the cluster's run of this round has succeeded since the
-// plan.
-func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member) (*schedule.Claim, error) {
+// claimCluster takes the claim on the worker's cluster. state is what awaitOtherClaim has just read from the board.
+//
+// When the command made its plan, the cluster's upgrade may have been running or have failed. The claim then resumes that run.
+// If that run has succeeded in the meantime, nothing is left to do, and the claim is nil.
+func (u *Upgrade) claimCluster(ctx context.Context, w *worker, state schedule.Member) (*schedule.Claim, error) {
 	claim := schedule.Claim{Firing: schedule.Firing{StartedBy: w.controller.Owner}}
-	begunInRound := u.begun[w.sch.Cluster] // the plan found its upgrade running or failed
-	if begunInRound {
-		claim.Run = w.unfinishedRunID(ctx, m)
+	begunBeforePlan := u.begun[w.sch.Cluster]
+	if begunBeforePlan {
+		claim.Run = w.unfinishedRunID(ctx, state)
 	}
-	lastRun, _ := w.readRunRecord(ctx, m.OpenRun(m.Now)) // if it cannot be read, the run counts as interrupted
+	// A dead process may have left an expired claim. These two reads are needed to record how its run has ended.
+	lastRun, _ := w.readRunRecord(ctx, state.OpenRun(state.Now))
 	versions := w.fingerprintAfter(ctx, lastRun)
+
 	alreadyUpgraded := false
 	err := w.board.Update(ctx, func(b *schedule.Board, now time.Time) error {
 		entry := b.Entry(w.sch.Name)
 		if entry.Claim != nil && !entry.Claim.Live(now) {
 			entry.Settle(outcomeOfExpiredClaim(entry.Claim, lastRun, versions, now))
 		}
-		// The board knows of a success (Green), perhaps from Settle above. Only m knows of one through a manual resume.
-		lastRunSucceeded := entry.Green != nil || m.LastRunSucceeded()
-		alreadyUpgraded = begunInRound && lastRunSucceeded
+		alreadyUpgraded = begunBeforePlan && succeededOnBoardOrByResume(entry, state)
 		if alreadyUpgraded {
 			return nil
 		}
@@ -105,7 +109,7 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, m schedule.Member
 			return refused("schedule %s is running on the cluster\nSee: %s", other, w.command("schedule list"))
 		}
 		claim.Due = now
-		if u.scheduled {
+		if timeWindowApplies := u.scheduled; timeWindowApplies {
 			claim.Deadline = w.sch.Deadline(claim.Due, now)
 		}
 		claim = entry.Take(claim, now, w.claimant)
@@ -125,4 +129,27 @@ func outcomeOfExpiredClaim(expired *schedule.Claim, lastRun *journal.Record, ver
 		outcome.Status = lastRun.History.Status
 	}
 	return outcome
+}
+
+// succeededOnBoardOrByResume reports whether the cluster's last run has succeeded. The board's entry is newer than state, but
+// only state includes the outcome of a manual `pxrun resume`.
+func succeededOnBoardOrByResume(entry *schedule.Entry, state schedule.Member) bool {
+	boardShowsSuccess := entry.Green != nil
+	return boardShowsSuccess || state.LastRunSucceeded()
+}
+
+// recordRunInPart stores the ID of the worker's run in part. If the waves did not let the run start, it reports why.
+func (u *Upgrade) recordRunInPart(w *worker, part *controller.Part) {
+	skip := w.skippedByWave
+	part.Began = skip == nil
+	part.Run = w.lastRunID
+	if skip == nil {
+		return
+	}
+	part.WhyNotRun = skip.Reason
+	if personMustAct := skip.Held(); personMustAct {
+		u.noteHold(skip.rollout, skip.Hold) // The command ends with advice about it.
+	} else {
+		w.controller.View.Warn("not started: " + part.WhyNotRun)
+	}
 }
