@@ -10,91 +10,108 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// To find the follow-up tasks (handlers) that an earlier run has left pending, dueFollowUps must evaluate their hosts, items
-// and conditions before any task has a result. This file builds a Scope with assumed results for that purpose, from the
-// notes in which earlier runs have recorded their changes.
+// Suppose that a run changed a config file on host a in the task "conf", left a note of that change, and was interrupted before
+// the follow-up "restart", which has "when = task.conf.changed". The next run must find out that the restart is pending on a.
+// It evaluates the condition to do so, but at that time no task has a result yet.
 //
-// For example, a note says that the task conf has changed host a. conf is first assumed to succeed everywhere without a change
-// (unchangedResult), and the noted change is then added. "when = task.conf.changed" is now true on a, and false elsewhere.
+// This file makes up the missing results. It assumes that conf has succeeded everywhere without a change, and then adds the
+// change from the note. The condition is now true on a, and false on the other hosts.
 
-// assumedScope returns the scope for the follow-up n. The tasks whose changes n reacts to have the changes from the notes, on
-// whichever host. All other results are unknown.
-func (d *dueFollowUps) assumedScope(n *node) Scope {
-	s := Scope{Results: map[string]TaskResult{}}
-	changes := d.changesFor(n, onAllHosts)
+// assumedScope returns the made-up results for the expressions of a follow-up. Tasks without a noted change get no result,
+// which an expression treats as unknown.
+func (d *dueFollowUps) assumedScope(followUp *node) Scope {
+	results := map[string]TaskResult{}
+	changes := d.changesFor(followUp, onAllHosts)
 	for _, change := range changes {
 		source := d.book.byPath(change.Step)
-		testsForFailure := slices.Contains(n.task.Handles, change.Step) // Success must not be assumed then.
-		if _, has := s.Results[source.task.Name]; has || testsForFailure {
+		if _, isAssumed := results[source.task.Name]; isAssumed {
 			continue
 		}
+		if asksWhetherItFailed := slices.Contains(followUp.task.Handles, change.Step); asksWhetherItFailed {
+			continue // Success must not be assumed then.
+		}
 		if result, known := d.book.unchangedResult(source); known {
-			s.Results[source.task.Name] = result
+			results[source.task.Name] = result
 		}
 	}
-	return d.book.withChanges(s, changes)
+	return d.book.withChanges(Scope{Results: results}, changes)
 }
 
-// unchangedResult is a successful result with unknown outputs. There is none if results decide the task's items.
+// unchangedResult makes up the result of a task that has succeeded on all hosts and for all items, without a change.
+// known is false if the task's for_each cannot be evaluated yet.
 func (b *book) unchangedResult(n *node) (result TaskResult, known bool) {
-	fields := map[string]cty.Value{"changed": cty.False}
-	for _, field := range n.task.Module.Outputs().Fields() {
-		fields[field.Name] = cty.DynamicVal // unknown
-	}
-	outputs := cty.ObjectVal(fields)
-	hosts := map[string]HostResult{}
+	outputs := n.unknownOutputsWithoutChange()
+	byHost := map[string]HostResult{}
 	for _, host := range b.possibleHosts(n, Scope{}) {
-		items, declared := b.declaredItems(n, host)
-		if !declared && n.task.Items != nil {
+		items, itemsKnown := b.declaredItems(n, host)
+		if hasForEach := n.task.Items != nil; hasForEach && !itemsKnown {
 			return TaskResult{}, false
 		}
-		byKey := map[string]cty.Value{}
+		byItem := map[string]cty.Value{}
 		for _, item := range items {
-			byKey[item.Key] = outputs
+			byItem[item.Key] = outputs
 		}
-		hosts[host] = HostResult{Status: event.OK, Outputs: outputs, Items: cty.ObjectVal(byKey)}
+		byHost[host] = HostResult{Status: event.OK, Outputs: outputs, Items: cty.ObjectVal(byItem)}
 	}
-	return taskResult(hosts), true
+	return taskResult(byHost), true
 }
 
-// narrowResultsToHost narrows the assumed results for one host. If a noted change concerns the host, only the tasks with such a
-// change keep their results. The others become unknown, because they may still change the host in this run.
-func (d *dueFollowUps) narrowResultsToHost(all map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
-	kept := map[string]TaskResult{}
-	for _, change := range changes {
-		name := d.book.byPath(change.Step).task.Name
-		if result, has := all[name]; has && hostsOverlap(change.Host, host) {
-			kept[name] = result
-		}
+func (n *node) unknownOutputsWithoutChange() cty.Value {
+	fields := map[string]cty.Value{"changed": cty.False}
+	for _, field := range n.task.Module.Outputs().Fields() {
+		fields[field.Name] = cty.DynamicVal
 	}
-	if len(kept) == 0 { // With only unknown results, the follow-up would seem pending on a host that no run has changed.
-		return all
-	}
-	return kept
+	return cty.ObjectVal(fields)
 }
 
-// possibleHosts lists the hosts of a task. An expression that the scope cannot decide excludes no host.
+// possibleHosts starts with all hosts of the site, and keeps those that both the task and its rolling block may select.
+// An expression that cannot be evaluated in s excludes no host.
 func (b *book) possibleHosts(n *node, s Scope) (hosts []string) {
 	for _, h := range b.rb.Site.Hosts {
 		hosts = append(hosts, h.Name)
 	}
-	var ofTask, ofRolling []string // the hosts of the task and of its rolling block; nil allows all
-	// n.task.Hosts would itself ask which follow-ups are due, so use the expression as the site declares it.
-	if t := b.taskAsDeclared(n); t.Hosts != nil {
-		ofTask, _, _ = t.Hosts(s)
+	// n.task.Hosts would itself ask which follow-ups are pending, so use the expression as the site declares it.
+	if declared := b.taskAsDeclared(n); declared.Hosts != nil {
+		ofTask, _, _ := declared.Hosts(s)
+		hosts = restrictHostsTo(hosts, ofTask)
 	} else if !n.isInRollingBlock() && b.rb.Cluster != nil {
-		ofTask = b.rb.Cluster.Nodes
+		hosts = restrictHostsTo(hosts, b.rb.Cluster.Nodes)
 	}
 	if n.isInRollingBlock() {
-		ofRolling, _, _ = n.block.Over(s)
+		ofBlock, _, _ := n.block.Over(s)
+		hosts = restrictHostsTo(hosts, ofBlock)
 	}
-	allows := func(names []string, host string) bool { return names == nil || slices.Contains(names, host) }
-	return lists.Filter(hosts, func(host string) bool { return allows(ofTask, host) && allows(ofRolling, host) })
+	return hosts
 }
 
-// scopeOn returns the scope with the host of a follow-up.
+// restrictHostsTo keeps the allowed hosts. A nil list allows all hosts.
+func restrictHostsTo(hosts, allowed []string) []string {
+	return lists.Filter(hosts, func(host string) bool { return allowed == nil || slices.Contains(allowed, host) })
+}
+
+// scopeOn prepares a scope for evaluating a follow-up on one host. For a follow-up that runs once for all hosts, it sets
+// AllHosts, so that task.conf.changed means "changed on any host".
 func (d *dueFollowUps) scopeOn(f followUpOn, s Scope) Scope {
 	s.Host = d.book.host(f.host)
 	s.AllHosts = f.node.hostKey(f.host) == onAllHosts
 	return s
+}
+
+// narrowResultsToHost drops the assumptions that could hide a pending follow-up on one host. Suppose that the condition is
+// "task.conf.changed && task.cert.changed", and that the notes have conf on host a, and cert on host b.
+//
+//   - On a, the result of cert becomes unknown, because cert may still change a in this run. The condition may then hold.
+//   - On a host without any noted change, all results stay "unchanged", so that nothing seems pending there.
+func (d *dueFollowUps) narrowResultsToHost(assumed map[string]TaskResult, changes []followup.Note, host string) map[string]TaskResult {
+	changedOnHost := map[string]TaskResult{}
+	for _, change := range changes {
+		name := d.book.byPath(change.Step).task.Name
+		if result, isAssumed := assumed[name]; isAssumed && hostsOverlap(change.Host, host) {
+			changedOnHost[name] = result
+		}
+	}
+	if len(changedOnHost) == 0 {
+		return assumed
+	}
+	return changedOnHost
 }

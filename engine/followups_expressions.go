@@ -8,9 +8,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A follow-up task tests another task's result, as in "when = task.conf.changed". If an earlier run made that change and
-// stopped, the follow-up must still run. This file wraps each expression of a follow-up (a node), so that it is evaluated in
-// followUpScope, whose results include the changes of earlier runs. followUps.declared keeps the unwrapped task.
+// Suppose that the task "conf" has two follow-ups, "restart" and "notify", each with "when = task.conf.changed". A run changes
+// conf, completes the restart, and is interrupted. In the next run, conf has nothing to change, but notify must still run.
+//
+// This file therefore wraps the expressions of a follow-up, so that they are evaluated in followUpScope. In that scope,
+// task.conf.changed stays true until all follow-ups of the change are complete. followUps.declared keeps the unwrapped task.
 
 // asFollowUp returns a copy of a task in which every expression sees the changes of earlier runs.
 func (b *book) asFollowUp(n *node) *Task {
@@ -44,52 +46,73 @@ func (b *book) asFollowUpHook(n *node, h *Hook) *Hook {
 	return &wrapped
 }
 
-// shouldRunFollowUp is the condition of a follow-up. Suppose that a change has the follow-ups "restart" and "notify", and that
-// the earlier run completed only the restart. followUpScope shows the change to both, but the restart must not run again. The
-// declared condition must therefore hold twice:
+// shouldRunFollowUp replaces the condition of a follow-up. In the example, followUpScope alone would repeat the restart, so
+// this function first checks whether the task has any work left.
 //
-//  1. with only the changes that this task has yet to follow up, and
-//  2. in followUpScope, in which the task's arguments are evaluated.
-//
-// Point 1 has an exception for a task in a loop over results. (Such a loop repeats whole steps for each LoopItem, while an Item
-// belongs to the task's own for_each.) If the earlier run completed the task for another loop item, only point 2 counts.
+// A loop item identifies one call of a runbook that is called in a loop. Work that was completed for one loop item does not
+// count for a new one.
 func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
+	declared := b.followUps.declared[n]
 	due := b.dueFollowUps()
 	if s.Host == nil || !due.hasChangesFor(n) {
-		return b.followUps.declared[n].evaluateWhen(s)
+		return declared.evaluateWhen(s)
 	}
 	if problems := b.checkLoopItem(n, s); problems != nil { // The pending work is for a loop item that has been replaced.
 		return false, nil, problems
 	}
-	notFollowedUp := due.changesToFollowUp(n, s.Host.Name, s.Item)
-	holds, unknown, problems := b.followUpApplies(n, b.withChangesAndOutputs(s, notFollowedUp))
-	if !holds && !b.hasNewLoopItem(n, s) {
+
+	// Evaluate the task without the earlier changes that it has already followed up.
+	remainingChanges := due.changesToFollowUp(n, s.Host.Name, s.Item)
+	hasWorkLeft, unknown, problems := n.wouldRunInScope(declared, b.withChangesAndOutputs(s, remainingChanges))
+	if !hasWorkLeft && !b.hasNewLoopItem(n, s) {
 		return false, unknown, b.explainLostOutput(n, s, problems) // An error may be due to an output that only the earlier run had.
 	}
-	return b.followUpApplies(n, b.followUpScope(n, s))
+
+	// The task's arguments will be evaluated in followUpScope, so the condition must hold there too.
+	return n.wouldRunInScope(declared, b.followUpScope(n, s))
 }
 
-// followUpApplies evaluates the declared condition. A task's hosts and for_each can test for changes too, so they must also
-// include the scope's host and item.
-func (b *book) followUpApplies(n *node, s Scope) (bool, *Unknown, diag.List) {
-	t := b.followUps.declared[n]
-	runsPerHost := n.hostKey(s.Host.Name) != ""
-	if t.Hosts != nil && runsPerHost {
-		hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
-		isRestricted := hosts != nil && unknown == nil && !problems.HasErrors() // nil means all hosts
-		if isRestricted && !slices.Contains(hosts, s.Host.Name) {
-			return false, nil, nil
-		}
+// wouldRunInScope reports whether the declared task would run for the scope's host and item. Besides its condition, its hosts
+// and its for_each can test for changes, so all three are evaluated with the scope's results.
+func (n *node) wouldRunInScope(declared *Task, s Scope) (bool, *Unknown, diag.List) {
+	runsPerHost := n.hostKey(s.Host.Name) != onAllHosts
+	if runsPerHost && declared.certainlyExcludesHost(s) {
+		return false, nil, nil
 	}
 	if s.Item != nil {
-		items, unknown, problems := t.Items(s)
-		if i := slices.IndexFunc(items, func(item Item) bool { return item.Key == s.Item.Key }); i >= 0 {
-			s.Item = &items[i] // The item's value may depend on this scope's results too.
-		} else if unknown == nil && !problems.HasErrors() {
+		item, isGone := declared.reevaluateItem(s)
+		if isGone {
 			return false, nil, nil
 		}
+		s.Item = item
 	}
-	return t.evaluateWhen(s)
+	return declared.evaluateWhen(s)
+}
+
+func (t *Task) certainlyExcludesHost(s Scope) bool {
+	if t.Hosts == nil {
+		return false
+	}
+	hosts, unknown, problems := t.Hosts(Scope{Results: s.Results})
+	if selectsAll := hosts == nil; selectsAll || unknown != nil || problems.HasErrors() {
+		return false
+	}
+	return !slices.Contains(hosts, s.Host.Name)
+}
+
+// reevaluateItem evaluates the task's for_each again, and returns the scope's item with the value that it has now.
+// If the for_each cannot be evaluated, the item stays as it is.
+func (t *Task) reevaluateItem(s Scope) (item *Item, isGone bool) {
+	items, unknown, problems := t.Items(s)
+	for i := range items {
+		if items[i].Key == s.Item.Key {
+			return &items[i], false
+		}
+	}
+	if unknown != nil || problems.HasErrors() {
+		return s.Item, false
+	}
+	return nil, true
 }
 
 func (t *Task) evaluateWhen(s Scope) (bool, *Unknown, diag.List) {

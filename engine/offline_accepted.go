@@ -12,58 +12,68 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// An ordinary runbook skips a Proxmox VE node if all of these hold:
+// Suppose that pve3 is switched off for a repair, and the user has accepted that problem, for example with --accept. A runbook
+// that configures all nodes should then skip pve3 instead of failing. But a runbook that makes a backup on pve3 alone must
+// still fail. This file decides which nodes are skipped.
 //
-//  1. The user has accepted, with --accept, that the node may be offline.
-//  2. It does not respond (it is silent), and the other nodes confirm that it is offline (Config.FindOffline).
-//  3. The run can do without it: it has not worked on the node, and no work would be left without any host.
-//
-// The Go type node is a task. Proxmox VE nodes appear here as names, or as offlineNode.
+// A node is silent if it does not respond to pxrun. It is offline only if the other nodes confirm that. Proxmox VE nodes
+// appear here as names, because the Go type node is a task.
 
-// findAcceptedOffline returns the nodes of a cluster that are off and accepted, and that the runbook can do without.
-func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inventory.Cluster) (found []offlineNode) {
+// findAcceptedOffline returns the nodes of a cluster that the run skips, and records the acceptance for each.
+func (e *Engine) findAcceptedOffline(ctx context.Context, b *book, cluster *inventory.Cluster) (skipped []offlineNode) {
 	if e.cfg.FindOffline == nil {
 		return nil
 	}
-	// The policy has the user's acceptances. AllowsHypothetical only asks. Excuses also tells noteMatch that an acceptance was used.
-	policy := checks.PolicyOf(e.cfg.Accepted, cluster.Name).Observed(e.accepted.noteMatch)
-	readsCluster := b.rb.Cluster != nil && b.rb.Cluster.Name == cluster.Name && slices.ContainsFunc(b.selectedTasks(), (*node).isClusterWide)
-	accepted := lists.Filter(cluster.Nodes, func(name string) bool {
-		concerned := readsCluster || slices.Contains(b.hosts, name)
-		return concerned && policy.AllowsHypothetical(offlineNode{name: name}.problem())
-	})
-	silent := e.unresponsiveNodes(ctx, b, accepted)
+	acceptances := checks.PolicyOf(e.cfg.Accepted, cluster.Name)
+	silent := e.unresponsiveNodes(ctx, b, b.nodesAllowedOffline(cluster, acceptances))
 	if len(silent) == 0 {
 		return nil
 	}
 	// The target only provides connections and emits events, so any task will do.
 	t := &target{e: e, b: b, n: b.selectedTasks()[0], hosts: b.inventory(cluster.Nodes)}
 	for _, name := range e.cfg.FindOffline(ctx, cluster.Nodes, silent, t.Conn) {
-		needed := e.hasTakenDown(name) || e.hasWorkedOn(name) || b.hasWorkOnlyFor(silent, name)
-		if needed && !e.cfg.Compare { // A check for drift does no work, so it can skip any node.
+		isNeeded := e.hasBegunWorkOn(name) || b.wouldLoseWorkWithout(name, silent)
+		if isNeeded && !e.cfg.Compare { // A check for drift does no work, so it can skip any node.
 			continue
 		}
-		o := offlineNode{name: name}
-		o.excuse, _ = policy.Excuses(o.problem())
-		o.recordAcceptance(t)
-		found = append(found, o)
+		offline := offlineNode{name: name}
+		// Look up the acceptance that covers the node, and count it as used.
+		offline.excuse, _ = acceptances.Observed(e.accepted.noteMatch).Excuses(offline.problem())
+		offline.recordAcceptance(t)
+		skipped = append(skipped, offline)
 	}
-	return found
+	return skipped
 }
 
-// hasWorkedOn reports whether a resumed run has begun work on a node. The node may be down because of that work, so
+// nodesAllowedOffline lists the nodes that the runbook uses, and whose absence the user has accepted.
+func (b *book) nodesAllowedOffline(cluster *inventory.Cluster, acceptances checks.Policy) []string {
+	isOwnCluster := b.rb.Cluster != nil && b.rb.Cluster.Name == cluster.Name
+	usesAllNodes := isOwnCluster && slices.ContainsFunc(b.selectedTasks(), (*node).isClusterWide)
+	return lists.Filter(cluster.Nodes, func(name string) bool {
+		isUsed := usesAllNodes || slices.Contains(b.hosts, name)
+		return isUsed && acceptances.AllowsHypothetical(offlineNode{name: name}.problem())
+	})
+}
+
+// hasBegunWorkOn reports whether a resumed run has worked on a node before. The node may be down because of that work, so
 // the resume must not succeed without it.
-func (e *Engine) hasWorkedOn(name string) bool {
+func (e *Engine) hasBegunWorkOn(name string) bool {
+	if e.hasTakenDown(name) {
+		return true
+	}
 	return e.cfg.Past != nil && slices.ContainsFunc(e.cfg.Past.Progress, func(p progress.Entry) bool { return p.Host == name })
 }
 
-// hasWorkOnlyFor reports whether the named node has work for which no responding host is left. That work is either the whole
-// run, or a task that cannot be postponed.
-func (b *book) hasWorkOnlyFor(silent []string, name string) bool {
-	return hasNodeAndOnlySilentOnes(b.hosts, name, silent) || slices.ContainsFunc(b.selectedTasks(), func(n *node) bool {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return n.cannotBePostponed() && hasNodeAndOnlySilentOnes(n.hosts, name, silent)
+// wouldLoseWorkWithout reports whether skipping the named node would leave no responding host for the whole run, or for a task
+// that cannot be postponed.
+func (b *book) wouldLoseWorkWithout(name string, silent []string) bool {
+	if hasNodeAndOnlySilentOnes(b.hosts, name, silent) {
+		return true
+	}
+	return slices.ContainsFunc(b.selectedTasks(), func(task *node) bool {
+		task.mu.Lock()
+		defer task.mu.Unlock()
+		return task.cannotBePostponed() && hasNodeAndOnlySilentOnes(task.hosts, name, silent)
 	})
 }
 

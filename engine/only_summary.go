@@ -9,73 +9,85 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// A plan or run with --only ends with a summary (event.Partial) of four things:
+// Suppose that a runbook has the tasks "version", "conf" and "restart". conf uses the result of version, and restart is a
+// follow-up of conf. If `pxrun apply --only conf` changes conf, it ends with this summary (event.Partial):
 //
-//   - Only: what the user has named.
-//   - Added: the other selected tasks and items (selection.has), which are their dependencies.
-//   - LeftOut: the number of excluded tasks.
-//   - Owed: the unselected follow-ups that stay pending, such as the restart after a selected file has changed.
+//	Only:    conf      what the user has named
+//	Added:   version   what was selected too, as a dependency
+//	LeftOut: 1         the number of tasks that do not run
+//	Owed:    restart   the follow-ups that stay pending
+//
+// --only can also select single items of a for_each. A Ref names such an item or, without a Key, a whole task.
 
-// describeSelection summarizes what --only has selected, added and excluded, and which follow-up tasks stay pending.
-// changed lists the tasks and items with changes. It returns nil without --only.
+// describeSelection builds that summary from the tasks and items that have changes. It returns nil without --only.
 func (b *book) describeSelection(changed []Ref) *event.Partial {
-	selected := b.rb.only
-	if selected == nil {
+	only := b.rb.only
+	if only == nil {
 		return nil
 	}
-	summary := &event.Partial{Only: selected.displayNames}
-	changes := map[Ref]bool{}
-	for _, r := range changed {
-		changes[r] = true
-		changes[Ref{Path: r.Path}] = true // A Ref without a Key is the whole task.
+	summary := &event.Partial{Only: only.displayNames}
+	hasChanged := map[Ref]bool{}
+	for _, ref := range changed {
+		hasChanged[ref] = true
+		hasChanged[Ref{Path: ref.Path}] = true
 	}
 	for _, n := range b.nodes {
-		if n.isDeselected() {
+		runs := n.isSelectedForRun() // Tags can exclude even a task that --only selects.
+		if !runs {
 			summary.LeftOut++
 		}
 		wholeTask := Ref{Path: n.task.Path}
-		if !selected.has[wholeTask] {
-			b.summarizeItems(summary, n, changes)
-		} else if n.isSelectedForRun() && !slices.Contains(selected.requested, wholeTask) {
-			summary.Added = append(summary.Added, selected.selectorOf(wholeTask))
+		if isWhollySelected := only.has[wholeTask]; isWhollySelected {
+			if runs && !only.isNamedByUser(wholeTask) {
+				summary.Added = append(summary.Added, only.selectorOf(wholeTask))
+			}
+			continue
+		}
+		// If the task runs, some of its items may be dependencies. If it is a follow-up, some may stay pending.
+		if runs || n.hasFollowUpSources() {
+			b.summarizeItems(summary, n, hasChanged)
 		}
 	}
 	return summary
 }
 
-// summarizeItems fills Added and Owed for a task that is not selected as a whole. A task without for_each counts as one item.
-func (b *book) summarizeItems(summary *event.Partial, n *node, changes map[Ref]bool) {
-	if n.isDeselected() && !n.hasFollowUpSources() {
-		return
-	}
-	selected := b.rb.only
-	withAllItems := selected.fullBook.nodes[n.index] // n itself has only the selected items.
-	for ref, item := range selected.itemRefs(withAllItems) {
-		switch {
-		case slices.Contains(selected.requested, ref): // It is already in summary.Only.
-		case selected.has[ref]:
-			summary.Added = append(summary.Added, selected.selectorOf(ref))
-		case b.hasChangeToFollowUp(n, item, changes):
-			summary.Owed = append(summary.Owed, selected.selectorOf(ref))
+func (s *selection) isNamedByUser(ref Ref) bool { return slices.Contains(s.requested, ref) }
+
+// summarizeItems fills Added and Owed with the items of a task. A task without for_each counts as one item.
+func (b *book) summarizeItems(summary *event.Partial, n *node, hasChanged map[Ref]bool) {
+	only := b.rb.only
+	withAllItems := only.fullBook.nodes[n.index] // n itself has only the selected items.
+	for ref, item := range only.itemRefs(withAllItems) {
+		if only.isNamedByUser(ref) {
+			continue
+		}
+		if isDependency := only.has[ref]; isDependency {
+			summary.Added = append(summary.Added, only.selectorOf(ref))
+		} else if b.hasChangeToFollowUp(n, item, hasChanged) {
+			summary.Owed = append(summary.Owed, only.selectorOf(ref))
 		}
 	}
 }
 
-// hasChangeToFollowUp reports whether a task or item has to follow up one of the changes, or a change of an earlier run.
-func (b *book) hasChangeToFollowUp(n *node, item *Item, changes map[Ref]bool) bool {
-	ofEarlierRuns := b.pendingChanges(n, onAllHosts, cmp.Or(item, &Item{}).Key)
-	usedResults := n.task.refers(item)
-	return slices.ContainsFunc(usedResults, func(r Ref) bool {
-		if reactsToChange := slices.Contains(n.task.Follows, r.Path); !reactsToChange {
-			return false
+// hasChangeToFollowUp reports whether a task or item has to follow up a change of this run, or of an earlier run.
+func (b *book) hasChangeToFollowUp(n *node, item *Item, hasChanged map[Ref]bool) bool {
+	earlierChanges := b.pendingChanges(n, onAllHosts, cmp.Or(item, &Item{}).Key)
+	for _, used := range n.task.refers(item) {
+		reactsToChange := slices.Contains(n.task.Follows, used.Path)
+		if reactsToChange && (hasChanged[used] || includesChangeOf(earlierChanges, used)) {
+			return true
 		}
-		return changes[r] || slices.ContainsFunc(ofEarlierRuns, func(change followup.Note) bool {
-			return change.Step == r.Path && (r.Key == "" || r.Key == change.Item)
-		})
+	}
+	return false
+}
+
+func includesChangeOf(changes []followup.Note, ref Ref) bool {
+	return slices.ContainsFunc(changes, func(change followup.Note) bool {
+		return change.Step == ref.Path && (ref.Key == "" || ref.Key == change.Item)
 	})
 }
 
-// changingTasks are the tasks and items of a plan that have changes.
+// changingTasks lists the tasks and items with changes, for the summary of a plan.
 func (p *Plan) changingTasks() (all []Ref) {
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
@@ -87,7 +99,7 @@ func (p *Plan) changingTasks() (all []Ref) {
 	return all
 }
 
-// recordedChanges are the tasks and items whose changes this process has recorded.
+// recordedChanges lists the tasks and items whose changes this process has noted for follow-ups, for the summary of a run.
 func (d *pendingFollowUps) recordedChanges() []Ref {
 	d.mu.Lock()
 	defer d.mu.Unlock()

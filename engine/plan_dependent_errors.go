@@ -13,58 +13,70 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// If the task that creates a storage cannot be planned, every task that uses the storage fails too. This file attributes
-// such errors to the first task, so that the user sees the one real mistake. Package depends does the matching.
+// If the task that creates a storage cannot be planned, every task that uses the storage fails too. The user should see the one
+// real mistake, so this file replaces the later errors with: not planned: it depends on task "storage".
 //
-// In a HostPlan, Follows names the earlier task that is to blame. Away lists the
-// other hosts that the task could not reach, and needsAll says that excluding them with --limit would not help.
+// The planner keeps the failed tasks in planner.failed, and package depends decides whether one of them explains a new error.
+// If so, HostPlan.Follows gets the path of the task that is to blame.
 
-// unplannedTask is a task that could not be planned for a host and item. step is the path of the task that is reported
-// as the cause.
+// unplannedTask is a task that could not be planned for a host and item.
 type unplannedTask struct {
 	depends.Task
-	step string
+	step string // the path of the task that is to blame: this task, or an earlier one
 }
 
-// collapseDependentErrors removes the planning errors of a task that only result from an earlier task's error, so that
-// one mistake produces one message.
-func (p *planner) collapseDependentErrors(n *node, hosts []HostPlan) {
-	tasks := map[int]depends.Task{} // by index in hosts
+// failedHostPlan is a plan in which the task's module has returned an error.
+type failedHostPlan struct {
+	plan *HostPlan
+	task depends.Task
+}
+
+// collapseDependentErrors edits the plans of the task n, so that one mistake produces one message.
+func (p *planner) collapseDependentErrors(n *node, plans []HostPlan) {
+	failures := p.explainModuleErrors(n, plans)
+	if !n.keepsGoing() {
+		// Two tasks may also run into the very same problem. This sets Follows if an earlier task has reported it.
+		p.told.follow(n.task.Path, plans)
+	}
+	// If the run continues after the task's failure, later tasks must report their own errors.
+	if failureStopsRun := n.task.OnFailure != Continue && !n.keepsGoing(); failureStopsRun {
+		for _, f := range failures {
+			p.failed = append(p.failed, unplannedTask{Task: f.task, step: cmp.Or(f.plan.Follows, n.task.Path)})
+		}
+	}
+	for i := range plans {
+		plans[i].args = nil // The arguments are no longer needed, and may hold secrets.
+	}
+}
+
+// explainModuleErrors looks for the cause of each error of the module: first among the failed tasks, and then among the tasks
+// that the user has not selected. It returns all plans with such an error, explained or not.
+func (p *planner) explainModuleErrors(n *node, plans []HostPlan) (failures []failedHostPlan) {
 	unselected := sync.OnceValue(func() []unselectedTask { return p.unselectedUpTo(n) })
-	for i := range hosts {
-		h := &hosts[i]
-		if !h.hasFailedInModule() {
+	for i := range plans {
+		h := &plans[i]
+		if moduleFailed := h.args != nil; !moduleFailed { // A plan keeps its arguments only after an error of the module.
 			continue
 		}
-		needsExcludedHost := slices.ContainsFunc(h.Away, func(a Away) bool { return !p.e.limitAllows(a.Host) })
-		h.needsAll = h.needsAll || needsExcludedHost
-		tasks[i] = p.describeDependencies(n, h)
+		p.noteIndispensableHosts(h)
+		task := p.describeDependencies(n, h)
+		failures = append(failures, failedHostPlan{h, task})
 		if h.Unreachable {
 			continue
 		}
-		p.attributeToEarlierTask(tasks[i], h)
+		p.attributeToEarlierTask(task, h)
 		if isOwnError := h.Follows == ""; isOwnError {
-			h.suggestUnselectedTasks(tasks[i], unselected())
+			h.suggestUnselectedTasks(task, unselected())
 		}
 	}
-	if !n.keepsGoing() {
-		reportedProblems := p.told
-		reportedProblems.follow(n.task.Path, hosts) // This sets Follows if an earlier task has reported the very same problem.
-	}
-	p.rememberAsCauses(n, hosts, tasks)
+	return failures
 }
 
-// hasFailedInModule relies on args being kept only after an error of the module's Plan.
-func (h HostPlan) hasFailedInModule() bool { return h.args != nil }
-
-// rememberAsCauses keeps a task's failures as possible causes of later errors. It then clears the plans' arguments.
-func (p *planner) rememberAsCauses(n *node, hosts []HostPlan, tasks map[int]depends.Task) {
-	for i := range hosts {
-		// The run continues past a task that may fail, so later tasks must report their own errors.
-		if h := &hosts[i]; h.hasFailedInModule() && n.task.OnFailure != Continue && !n.keepsGoing() {
-			p.failed = append(p.failed, unplannedTask{tasks[i], cmp.Or(h.Follows, n.task.Path)})
-		}
-		hosts[i].args = nil // they may hold secrets
+// noteIndispensableHosts sets needsAll, which says that a task cannot do without its unreachable hosts. That is evident if the
+// task has tried to reach a host although --limit excludes it.
+func (p *planner) noteIndispensableHosts(h *HostPlan) {
+	if slices.ContainsFunc(h.Away, func(unreachable Away) bool { return !p.e.limitAllows(unreachable.Host) }) {
+		h.needsAll = true
 	}
 }
 
@@ -85,8 +97,8 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	return t
 }
 
-// attributeToEarlierTask removes the refusals that an earlier task's failure explains. If it explains all of them, or the plain
-// error of a plan without refusals, the plan names that earlier task instead.
+// attributeToEarlierTask removes the problems of a plan that an earlier task's failure explains. A plan has either a list of
+// refusals or one plain error. If no problem is left, the plan names the earlier task instead.
 func (p *planner) attributeToEarlierTask(t depends.Task, h *HostPlan) {
 	causeStep := ""
 	if len(h.Refused) == 0 {

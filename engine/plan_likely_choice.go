@@ -7,58 +7,55 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// A task that uses a result which only the run knows has two possible plans. The guess lists its changes with the likely results,
-// which assume that every planned change is made. The deferral only says that the task is planned during the run, although
-// withDeletion still announces a deletion. The first rule that applies chooses between them:
+// Suppose that a runbook installs a package, reads its version with a command, and writes that version to a file. Only the run
+// will know the version, so the planner has two ways to show the last task:
 //
-//  1. The guess could not be planned. Show its error if the run is bound to fail too, and otherwise defer.
-//  2. It has a dangerous change. Show it, however unlikely it is.
-//  3. Its arguments are guessed, and it is doubtful, empty or not expected to run. Defer.
-//  4. Otherwise show the guess, but as skipped if its condition is expected to be false.
+//   - The guess lists the task's changes, computed from the likely results of the earlier tasks.
+//   - The deferral only says that the task is planned during the run.
 //
-// A likely result is doubtful if earlier changes will probably alter it, like the output of a read-only command (a read) that
-// follows an installation. In "install a package, read its version, write that to a file", the guess for the file has the old
-// version, so rule 3 defers that task.
+// This file chooses between them. In the example, the command still prints the old version, so the guess would mislead, and the
+// task is deferred. A likely result that earlier changes will probably alter, like this one, is called doubtful.
 
-// chooseGuessOrDeferral returns the plan to show. scope has the certain results, and likely has the likely ones.
-func (p *planner) chooseGuessOrDeferral(n *node, s *subject, scope, likely Scope, guess, deferred HostPlan) HostPlan {
-	usesDoubtful := p.usesDoubtfulResult(n)
-	if usesDoubtful {
-		p.doubtful.Store(n.task.Path, true) // Its own result is then doubtful too.
+// chooseGuessOrDeferral returns the plan to show for the task n. certain and likely hold the results of the earlier tasks.
+// A deferral passes through withDeletion, so that the user still learns if the task deletes something.
+func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Scope, guess, deferred HostPlan) HostPlan {
+	trustsResults := true
+	if p.usesDoubtfulResult(n) {
+		p.doubtful.Store(n.task.Path, true) // The task's own result is then doubtful too.
+		trustsResults = p.savedPlanTrustedResults(n, &guess)
 	}
-	isTrusted := !usesDoubtful || p.savedPlanPredicts(n, &guess)
-	expected := n.evaluate(likely, n.task.When)
-	conditionLooksFalse := expected.skip != ""
+	likelyCall := n.evaluate(likely, n.task.When)
+	isLikelySkipped := likelyCall.skip != ""
 
-	// Rule 1.
-	if guess.hasError() && isTrusted && expected.runs() && p.willFail(n, s, &guess) {
-		guess.Condition = ""
+	// A guess that could not be planned is shown only if the run would fail in the same way.
+	if guess.hasError() && trustsResults && likelyCall.runs() && p.errorWillStopRun(n, s, &guess) {
+		guess.Condition = "" // The error is shown as certain.
 		return guess
 	}
 	if guess.hasError() || guess.isDeferred() {
-		return p.withDeletion(n, scope, deferred)
+		return p.withDeletion(n, certain, deferred)
 	}
 	guess.result = nil // Later tasks must not take a guessed result as certain.
 
-	// Rule 2.
+	// A dangerous change is shown, however unlikely it is.
 	if slices.ContainsFunc(guess.Changes, isDangerous) {
 		return guess
 	}
-	// Rule 3.
-	isWorthShowing := isTrusted && len(guess.Changes) > 0 && !conditionLooksFalse
-	if guess.argumentsUnknown && !isWorthShowing {
-		// A read that follows only changes of files often keeps its output. The guess is then kept, unseen and with its secrets
-		// masked, so that a saved plan becomes stale if somebody else alters that output.
-		if !conditionLooksFalse && p.isDoubtfulOnlyAfterFiles(n) {
-			deferred.keepHiddenValues(n, guess.Changes)
-			deferred.hiddenChanges = n.shown(guess.Changes, p.e.cfg.Secrets)
+
+	// Guessed arguments are worth showing only if they lead to changes that will probably happen.
+	expectsChanges := trustsResults && len(guess.Changes) > 0 && !isLikelySkipped
+	if guess.argumentsUnknown && !expectsChanges {
+		if !isLikelySkipped {
+			p.keepGuessForComparison(n, guess.Changes, &deferred)
 		}
-		return p.withDeletion(n, scope, deferred)
+		return p.withDeletion(n, certain, deferred)
 	}
-	// Rule 4.
-	handlesFailure := len(n.task.Handles) > 0 // Its condition always looks false, because no plan predicts the run's failures.
-	if isTrusted && conditionLooksFalse && !handlesFailure {
-		guess.Changes, guess.Skipped, guess.Code = nil, expected.skip, ""
+
+	// Otherwise the guess is shown, as skipped if that is likely. A task that runs after another task's failure keeps its
+	// changes, because a plan cannot predict that failure.
+	handlesFailure := len(n.task.Handles) > 0
+	if trustsResults && isLikelySkipped && !handlesFailure {
+		guess.Changes, guess.Skipped, guess.Code = nil, likelyCall.skip, ""
 	}
 	return guess
 }
@@ -70,40 +67,49 @@ func (p *planner) usesDoubtfulResult(n *node) bool {
 	})
 }
 
-// isDoubtfulOnlyAfterFiles reports whether each doubtful result that a task uses is a read that follows only changes of files.
-func (p *planner) isDoubtfulOnlyAfterFiles(n *node) bool {
-	return !slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
-		_, doubtful := p.doubtful.Load(r.Path)
-		_, afterFiles := p.afterFiles.Load(r.Path)
-		return doubtful && !afterFiles
-	})
-}
-
-// savedPlanPredicts reports whether the saved plan shows what a task does with the likely results. Earlier releases
-// trusted more of those results, and a new plan must list the task in the same way to be compared with theirs.
-func (p *planner) savedPlanPredicts(n *node, hp *HostPlan) bool {
-	saved := p.e.saved[taskHostItem{n.task.Path, hp.Host, hp.Item}]
-	if saved == nil || saved.isDeferred() || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion) {
+// savedPlanTrustedResults reports whether a saved plan is being applied that has relied on the task's doubtful results, as
+// earlier releases of pxrun did. The new plan must then rely on them too, or else the two plans could not be compared.
+func (p *planner) savedPlanTrustedResults(n *node, guess *HostPlan) bool {
+	saved := p.e.saved[taskHostItem{n.task.Path, guess.Host, guess.Item}]
+	if saved == nil {
 		return false
 	}
-	// Only a release that trusted the results would have shown either of these.
-	showsSkip := saved.isSkipped()
-	showsGuessedArguments := hp.argumentsUnknown && len(saved.Changes) > 0
-	return showsSkip || showsGuessedArguments
+	if showsDeferral := saved.isDeferred() || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion); showsDeferral {
+		return false
+	}
+	showsGuessedArguments := guess.argumentsUnknown && len(saved.Changes) > 0
+	return saved.isSkipped() || showsGuessedArguments
 }
 
-// willFail reports whether the planning error of a task that is expected to run must block the plan, because no
-// earlier change can fix the error.
-func (p *planner) willFail(n *node, s *subject, hp *HostPlan) bool {
+// errorWillStopRun reports whether the run would meet the error of a guess again, and stop there. The planner can be sure of
+// that only for a task such as "file", which declares a state and says what it reads.
+func (p *planner) errorWillStopRun(n *node, s *subject, guess *HostPlan) bool {
 	declaresState := n.usesGeneralModule() && n.spec.Purpose == module.State
-	if !declaresState || hp.argumentsUnknown || hp.footprint.Reads == traits.Anything {
+	if !declaresState || guess.argumentsUnknown || guess.footprint.Reads == traits.Anything {
 		return false
 	}
-	if n.isRescueTask() { // A rescue section may never run.
+	if n.isRescueTask() || n.task.OnFailure != Stop { // The task may never run, or the run continues after its failure.
 		return false
 	}
-	// Widen what the task reads to the whole system, and look for any earlier change that affects it.
-	reader := hp.whatItReads
+	// An earlier change may fix the error. Look for one in the whole system, and not only in the task's own paths.
+	reader := guess.whatItReads
 	reader.Reach = traits.System
-	return n.task.OnFailure == Stop && p.changed.Affecting(reader, p.comesBefore(n, s.name)) == nil
+	possibleFix := p.changed.Affecting(reader, p.comesBefore(n, s.name))
+	return possibleFix == nil
+}
+
+// keepGuessForComparison stores the guessed changes in a deferral, without showing them. A saved plan then becomes stale if
+// somebody else alters a command's output from which they were computed.
+//
+// It does so only if the doubt is slight: each doubtful result is from a read-only task, before which the run only writes files.
+func (p *planner) keepGuessForComparison(n *node, changes []module.Change, deferred *HostPlan) {
+	for _, result := range n.referencedResults() {
+		_, isDoubtful := p.doubtful.Load(result.Path)
+		_, doubtIsSlight := p.afterFiles.Load(result.Path)
+		if isDoubtful && !doubtIsSlight {
+			return
+		}
+	}
+	deferred.keepHiddenValues(n, changes)                      // the values of a sensitive task
+	deferred.hiddenChanges = n.shown(changes, p.e.cfg.Secrets) // the changes without those values, and without secrets
 }

@@ -6,33 +6,37 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A command with changed_when may turn out to have changed nothing. Its module then calls ReportUnchanged, and the engine calls
-// discountChange when the command has ended. The two share t.output, which holds what a command reports in one attempt, and is
-// nil outside an attempt, unless a plan needs a command's output.
+// A command normally counts as a change. Before it starts, the engine therefore leaves a note on the host that the task's
+// follow-ups, such as a restart, are pending. But changed_when may decide afterwards that the command has changed nothing, for
+// example because it printed "already up to date". This file then keeps the command from counting, and withdraws the note.
 
-// ReportUnchanged implements traits.UnchangedReporter.
+// ReportUnchanged implements traits.UnchangedReporter. A module calls it when changed_when has turned out false.
 func (t *target) ReportUnchanged() {
-	if t.output != nil {
+	if collectsOutput := t.output != nil; collectsOutput {
 		t.output.unchanged = true
 	}
 }
 
-// discountChange reports whether the change that has just ended does not count.
-func (r *run) discountChange(ctx context.Context, t *target, c module.Change) bool {
-	wasReportedUnchanged := t.output != nil && t.output.unchanged
-	if !wasReportedUnchanged || isFromHook(c) { // The report is about the command, and not about its before or after script.
+// discountChange is called after each change. If the module has called ReportUnchanged, it returns true. It then also withdraws
+// the note, unless a script of the task still counts as a change.
+func (r *run) discountChange(ctx context.Context, t *target, c module.Change) (unchanged bool) {
+	if t.output == nil || !t.output.unchanged {
 		return false
 	}
-	if !t.n.hasScriptsAround() { // The task has changed nothing at all, so cancel the note that makes its follow-ups pending.
+	if isFromHook(c) { // c is the task's before or after script, and not the command.
+		return false
+	}
+	if !t.n.hasBeforeOrAfterScript() {
 		r.withdrawChanges(ctx, t.n, t.currentCall(), []module.Change{c})
 	}
 	return true
 }
 
-// hasScriptsAround reports whether the task has a before or after script. Those are changes whatever changed_when says.
-func (n *node) hasScriptsAround() bool { return n.task.Before != nil || n.task.After != nil }
-
-// neverChanges reports whether a task counts as unchanged even if the outcome of its command is unknown.
+// neverChanges reports whether it is known in advance that a task will not count as changed, because it has
+// "changed_when = false". Such a task needs no note at all.
 func (n *node) neverChanges(c *call) bool {
-	return footprintOf(c.args).ChangedWhen.IsFalse() && !n.hasScriptsAround()
+	return footprintOf(c.args).ChangedWhen.IsFalse() && !n.hasBeforeOrAfterScript()
 }
+
+// hasBeforeOrAfterScript reports whether the task has a script that counts as a change, whatever changed_when says.
+func (n *node) hasBeforeOrAfterScript() bool { return n.task.Before != nil || n.task.After != nil }

@@ -18,20 +18,24 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// `pxrun status` includes the readiness check, which plans a hypothetical upgrade to see whether it would be refused. It
-// also predicts what the loss of one node, link or server would do (a failure.Forecast). Both are slow, so a Monitor that
-// reads repeatedly caches them for a few minutes.
+// Besides a cluster's health, `pxrun status` answers two questions:
+//
+//   - Readiness: would an upgrade be refused now? To find out, it plans a hypothetical upgrade.
+//   - The forecast: what would the loss of one node, link or server do?
+//
+// Both are slow. A Monitor that reads a cluster repeatedly therefore reads the health every time, but reuses these answers for
+// a few minutes, as long as the cluster's guests and problems stay the same.
 
 const (
-	// readinessWithin bounds the plans of one reading, unless the monitor has a timeout.
+	// readinessWithin limits the time for planning, unless the monitor has its own timeout.
 	readinessWithin = 30 * time.Second
-	// readinessFor is how long repeated readings reuse an answer, while the cluster's problems and guests stay the same.
+	// readinessFor is how long the answers are reused.
 	readinessFor = 5 * time.Minute
 )
 
 var errReadinessLate = errors.New("planning timed out; use pxrun schedule check, which has a longer timeout")
 
-// cachedReadiness is a monitor's last answer for a cluster.
+// cachedReadiness holds a monitor's last answers for a cluster.
 type cachedReadiness struct {
 	answers     []readiness.Readiness
 	forecast    failure.Forecast
@@ -39,15 +43,8 @@ type cachedReadiness struct {
 	until       time.Time
 }
 
-// clusterFingerprint summarises the guests and problems of a cluster. A cached answer is valid only while it is
-// unchanged.
-func clusterFingerprint(r health.Report) string {
-	placement := lists.Map(r.GuestList, func(g health.Guest) string { return g.Node + "/" + g.HA })
-	return fmt.Sprint(r.Guests.Total, r.Guests.Running, placement, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
-}
-
-// readWithReadiness reads a cluster's status and adds the readiness check, if enabled. It may reuse a cached plan, but
-// pauses and node states are always fresh.
+// readWithReadiness reads a cluster's status. m.Readiness asks for both answers, and m.Failures for the forecast in any case.
+// planner is a copy of the monitor's controller, in which the plans of all clusters share the work of loading the site.
 func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	if !m.Readiness {
 		status := m.readCluster(ctx, s, cluster, s.net.Conn)
@@ -59,66 +56,98 @@ func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s 
 	return m.withFreshObstacles(s, cluster, m.readWithPlans(ctx, planner, s, cluster))
 }
 
-// withFreshObstacles adds the obstacles that need no plan, such as a paused schedule. They are never cached.
+// readWithPlans reads the cluster's health, and adds both answers, from the cache if possible.
+func (m *Monitor) readWithPlans(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+	request := s.Request
+	request.Cluster = cluster.Name
+	connect := (&dialingOnce{Network: s.net}).Conn // An unreachable node costs only one timeout.
+	checks := slowStatusChecks{
+		monitor: m, planner: planner, site: s, cluster: cluster,
+		upgrades: upgradeRequests(s.doc, request), reads: &sharedReads{dial: connect},
+	}
+	ctx = frame.Once(ctx, readsOfHealthAndPlan()) // The plans reuse what the health check has read.
+
+	cache := s.readinessCacheOf(cluster.Name)
+	expired := !m.c.Now().Before(cache.until)
+	status := m.readCluster(ctx, s, cluster, connect)
+	report := &status.Report
+	report.Readiness, report.Forecast = cache.answers, cache.forecast
+	fingerprint := clusterFingerprint(*report)
+	if !expired && fingerprint == cache.fingerprint {
+		return status
+	}
+
+	if m.BeforeReadiness != nil && ctx.Err() == nil { // The caller can show the health during the slow checks.
+		m.BeforeReadiness(m.withFreshObstacles(s, cluster, status))
+	}
+	if runActive := checks.addAnswers(ctx, report); runActive {
+		// The fingerprint would not change when that run ends, so the answer is stored as already expired.
+		*cache = cachedReadiness{answers: report.Readiness}
+		return status
+	}
+	*cache = cachedReadiness{
+		answers: report.Readiness, forecast: report.Forecast, fingerprint: fingerprint, until: m.c.Now().Add(readinessFor),
+	}
+	return status
+}
+
+func (s *monitoredSite) readinessCacheOf(cluster string) *cachedReadiness {
+	stored, _ := s.readiness.LoadOrStore(cluster, &cachedReadiness{})
+	cache, _ := stored.(*cachedReadiness)
+	return cache
+}
+
+// clusterFingerprint summarises the guests and problems of a cluster. A cached answer is valid only while it is
+// unchanged.
+func clusterFingerprint(r health.Report) string {
+	placement := lists.Map(r.GuestList, func(g health.Guest) string { return g.Node + "/" + g.HA })
+	return fmt.Sprint(r.Guests.Total, r.Guests.Running, placement, lists.Map(r.Findings, func(f pve.Finding) string { return f.Name }))
+}
+
+// slowStatusChecks computes the readiness and the forecast of one cluster.
+type slowStatusChecks struct {
+	monitor  *Monitor
+	planner  *Controller
+	site     *monitoredSite
+	cluster  *inventory.Cluster
+	upgrades []Request    // the upgrades to plan
+	reads    *sharedReads // records what the plans read, so that the forecast need not read it again
+}
+
+// addAnswers stores both answers in the report. runActive says that a run has taken the lease since the report was read, which
+// has prevented the plans.
+func (c slowStatusChecks) addAnswers(ctx context.Context, report *health.Report) (runActive bool) {
+	if reason := whyUnplannable(*report); reason != nil {
+		const plansCompleted = false
+		report.Forecast = c.forecast(ctx, plansCompleted)
+		report.Readiness = unknownReadiness(c.upgrades, reason)
+		return false
+	}
+	planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(c.monitor.Timeout, readinessWithin), errReadinessLate)
+	defer cancel()
+	connect := func(_ context.Context, host string) (transport.Conn, error) {
+		return c.reads.connectRecording(planning, host) // The connection is shared, so it must not depend on one plan's context.
+	}
+	report.Readiness, runActive = c.planner.planReadiness(planning, connect, c.site.doc.Site, c.upgrades)
+	plansCompleted := !runActive && planning.Err() == nil
+	report.Forecast = c.forecast(ctx, plansCompleted)
+	c.reads.dropEndedLocks(planning, report, c.cluster.Nodes) // A backup may have unlocked its guest during planning.
+	return runActive
+}
+
+// forecast predicts the failures. Without the reads of completed plans, it does so only if the user has asked for it.
+func (c slowStatusChecks) forecast(ctx context.Context, plansCompleted bool) failure.Forecast {
+	if plansCompleted || c.monitor.Failures {
+		return c.monitor.predictFailures(ctx, c.site, c.cluster, c.reads)
+	}
+	return failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
+}
+
+// withFreshObstacles adds the reasons against an upgrade that need no plan, such as a paused schedule. They are never cached.
 func (m *Monitor) withFreshObstacles(s *monitoredSite, cluster *inventory.Cluster, status ClusterStatus) ClusterStatus {
 	stored, _ := s.boards.Load(cluster.Name)
 	board, _ := stored.(*schedule.Board)
 	next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
 	status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
-	return status
-}
-
-// readWithPlans reads the cluster's health, and then plans its upgrades with the same connections and read results.
-// planner loads the site for the plans.
-func (m *Monitor) readWithPlans(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
-	r := s.Request
-	r.Cluster = cluster.Name
-	requests := upgradeRequests(s.doc, r)
-	connect := (&dialingOnce{Network: s.net}).Conn // an unreachable node costs only one timeout
-	reads := &sharedReads{dial: connect}           // the forecast reuses what the plans have read
-	ctx = frame.Once(ctx, readsOfHealthAndPlan())  // the plans reuse what the health check has read
-
-	// Read the health, and use the cached answers if they are still valid.
-	stored, _ := s.readiness.LoadOrStore(cluster.Name, &cachedReadiness{})
-	cached, _ := stored.(*cachedReadiness)
-	expired := !m.c.Now().Before(cached.until)
-	status := m.readCluster(ctx, s, cluster, connect)
-	status.Report.Readiness = cached.answers
-	status.Report.Forecast = cached.forecast
-	current := clusterFingerprint(status.Report)
-	if !expired && current == cached.fingerprint {
-		return status
-	}
-	if m.BeforeReadiness != nil && ctx.Err() == nil {
-		m.BeforeReadiness(m.withFreshObstacles(s, cluster, status)) // lets the caller show the health during the slow part
-	}
-
-	// The forecast needs the reads of a completed readiness check. Without those, it is made only on request (m.Failures).
-	status.Report.Forecast = failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
-	if reason := whyUnplannable(status.Report); reason != nil {
-		if m.Failures {
-			status.Report.Forecast = m.predictFailures(ctx, s, cluster, reads)
-		}
-		status.Report.Readiness = unknownReadiness(requests, reason)
-	} else {
-		planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(m.Timeout, readinessWithin), errReadinessLate)
-		defer cancel()
-		connectForPlans := func(_ context.Context, host string) (transport.Conn, error) {
-			return reads.connectRecording(planning, host) // the connection is shared, so it must not depend on one plan's context
-		}
-		planned, runActive := planner.planReadiness(planning, connectForPlans, s.doc.Site, requests)
-		status.Report.Readiness = planned
-		if completed := !runActive && planning.Err() == nil; completed || m.Failures {
-			status.Report.Forecast = m.predictFailures(ctx, s, cluster, reads)
-		}
-		reads.dropEndedLocks(planning, &status.Report, cluster.Nodes) // a backup may have unlocked its guest during planning
-		if runActive {
-			// A run has taken the lease since the report was read. The fingerprint would not change when that run ends,
-			// so the answer is stored as expired.
-			*cached = cachedReadiness{answers: planned}
-			return status
-		}
-	}
-	*cached = cachedReadiness{answers: status.Report.Readiness, forecast: status.Report.Forecast, fingerprint: current, until: m.c.Now().Add(readinessFor)}
 	return status
 }

@@ -17,139 +17,147 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// In an upgrade in waves, the boards only say which clusters are upgraded. Before another cluster follows, the
-// upgraded clusters are also examined: for incidents since their upgrade (such as a crashed guest), for their health,
-// and in the first wave for changed packages. The results go into each cluster's schedule.Member, from which package
-// schedule decides who may start. Member.ReadError is the reason why a cluster could not be read.
+// Suppose that the cluster "test" was upgraded on Monday, and "prod" is to follow on Thursday. The board of test only says that
+// its upgrade has succeeded. Before prod starts, this file asks three more questions about test:
+//
+//  1. Has it had an incident, such as a crashed guest? That blocks its own wave and all later waves.
+//  2. Is it healthy? If not, the later waves wait.
+//  3. Are its packages unchanged? This concerns only the first wave, whose versions the other waves install.
+//
+// A schedule.Rollout lists the clusters (members) in the order of their waves. The answers are stored in those members, from
+// which package schedule decides who may start. While prod is being upgraded, incidentsElsewhere repeats the first question.
 
 // accessMode says whether a check of a cluster may store what it finds on that cluster.
 type accessMode int
 
 const (
 	readOnly  accessMode = iota // for plans and status views
-	readWrite                   // for runs
+	readWrite                   // for runs, which store incidents and their acceptances
 )
 
-// examineClusters adds to r the incidents and health problems of the clusters that others wait for. With readWrite,
-// it stores the incidents and their acceptances on the clusters. It returns the first wave's clusters, or nil unless
-// all of them are upgraded and unchanged.
+// examinedCluster is a member with its answers.
+type examinedCluster struct {
+	member schedule.Member
+	// testedPackages has the packages by node. It is nil unless the third question was asked, and answered with yes.
+	testedPackages map[string]packages.State
+}
+
+// examineClusters examines all clusters in parallel, and updates r. It returns the tested packages of the first wave, or nil
+// if any cluster of that wave has none.
 func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mode accessMode) (firstWave []firstWaveCluster) {
-	type result struct {
-		member schedule.Member
-		nodes  map[string]packages.State
-	}
-	results := wait.All(r, maxConnections, func(m schedule.Member) result {
+	results := wait.All(r, maxConnections, func(m schedule.Member) examinedCluster {
 		w := s.newWorker(m.Schedule, nil)
 		defer w.board.Close()
-		nodes := w.examineCluster(ctx, r, &m, mode)
-		return result{m, nodes}
+		return w.examineCluster(ctx, r, m, mode)
 	})
-	for i, found := range results {
-		r[i] = found.member
-		if r.InFirstWave(found.member) {
-			firstWave = append(firstWave, firstWaveCluster{found.member.Cluster, found.nodes})
+	for i, examined := range results {
+		r[i] = examined.member
+		if r.InFirstWave(examined.member) {
+			firstWave = append(firstWave, firstWaveCluster{cluster: examined.member.Cluster, nodes: examined.testedPackages})
 		}
 	}
-	if slices.ContainsFunc(firstWave, func(l firstWaveCluster) bool { return l.nodes == nil }) {
+	if slices.ContainsFunc(firstWave, func(c firstWaveCluster) bool { return c.nodes == nil }) {
 		return nil
 	}
 	return firstWave
 }
 
-// examineCluster examines the worker's cluster and updates m. It returns the packages if the cluster is in the first
-// wave, upgraded and unchanged.
-func (w *worker) examineCluster(
-	ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode,
-) map[string]packages.State {
-	sameOrLaterWaves := r[len(r.EarlierWaves(*m)):] // r is sorted by wave
-	needsUpgrade := func(other schedule.Member) bool { return other.Cluster != m.Cluster && !r.Stage(other).Done() }
-	// Incidents block the same and later waves, so they only matter while one of those clusters needs the upgrade.
-	if m.ReadError != "" || !slices.ContainsFunc(sameOrLaterWaves, needsUpgrade) {
-		return nil
+// examineCluster asks the three questions about m, the worker's cluster. It stops when no cluster waits for the next answer.
+func (w *worker) examineCluster(ctx context.Context, r schedule.Rollout, m schedule.Member, mode accessMode) examinedCluster {
+	waiting := clustersStillToFollow(r, m)
+	if m.ReadError != "" || len(waiting) == 0 {
+		return examinedCluster{member: m}
 	}
-	record, err := w.findIncidents(ctx, r, m, mode)
+	lastUpgrade, err := w.fillIncidents(ctx, r, &m, mode)
 	if err != nil {
 		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
-		m.BegunRound = nil // unknown, so the cluster counts as one that may have the update
-		return nil
+		m.BegunRound = nil // Its progress is unknown, so the cluster counts as one that may have the update.
+		return examinedCluster{member: m}
 	}
 
-	// Health only blocks later waves, once this cluster is upgraded.
-	waitsInLaterWave := func(other schedule.Member) bool { return other.Wave != m.Wave && needsUpgrade(other) }
-	if !r.Stage(*m).Done() || !slices.ContainsFunc(sameOrLaterWaves, waitsInLaterWave) {
-		return nil
+	isUpgraded := r.Stage(m).Done()
+	laterWaveWaits := slices.ContainsFunc(waiting, func(other schedule.Member) bool { return other.Wave != m.Wave })
+	if !isUpgraded || !laterWaveWaits {
+		return examinedCluster{member: m}
 	}
 	m.HealthProblem, m.Accept = w.checkHealth(ctx, m.Schedule)
 
-	// Only the first wave decides which versions the others install. Green describes its successful run.
-	if !r.InFirstWave(*m) {
-		return nil
+	if !r.InFirstWave(m) {
+		return examinedCluster{member: m}
 	}
-	nodes, stale, err := w.readSoakedPackages(ctx, *m.Green, record) // if the packages have changed, nodes is nil and stale says why
+	lastSuccess := *m.Green
+	tested, whyNotTested, err := w.readSoakedPackages(ctx, lastSuccess, lastUpgrade)
 	if err != nil {
 		m.HealthProblem = cmp.Or(m.HealthProblem, "the packages of cluster "+m.Cluster+" cannot be read")
-		return nil
+		return examinedCluster{member: m}
 	}
-	m.Stale = stale
-	return nodes
+	m.Stale = whyNotTested
+	return examinedCluster{member: m, testedPackages: tested}
 }
 
-// findIncidents sets the incidents in m that block other clusters, and returns the record of the cluster's last
-// upgrade.
-func (w *worker) findIncidents(
-	ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode,
-) (soak.Record, error) {
-	record, err := w.readSoakRecord(ctx, *m, mode)
+// clustersStillToFollow lists the other clusters, in the wave of m or a later wave, that still need the upgrade.
+func clustersStillToFollow(r schedule.Rollout, m schedule.Member) []schedule.Member {
+	startOfWave := len(r.EarlierWaves(m))
+	return lists.Filter(r[startOfWave:], func(other schedule.Member) bool { return other.Cluster != m.Cluster && !r.Stage(other).Done() })
+}
+
+// fillIncidents stores in m the incidents that block other clusters. It returns the record of the cluster's last upgrade.
+func (w *worker) fillIncidents(ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode) (soak.Record, error) {
+	lastUpgrade, err := w.readSoakRecord(ctx, *m, mode)
 	if err != nil {
-		return record, err
+		return lastUpgrade, err
 	}
 	var found []incident.Incident
-	if r.OthersLackUpdate(*m, record.Round) {
-		found = w.incidentsSinceUpgrade(ctx, *m, record, mode)
+	if r.OthersLackUpdate(*m, lastUpgrade.Round) {
+		found = w.incidentsSinceUpgrade(ctx, *m, lastUpgrade, mode)
 	}
-	m.SoakRound = record.Round
+	m.SoakRound = lastUpgrade.Round
 	accepted := w.incidentPolicy(m.Cluster, m.Schedule)
 	storeOnCluster := mode == readWrite
 	// The first list has the incidents since the upgrade, and the second those that have stopped an upgrade halfway.
-	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, record, found, accepted, storeOnCluster)
-	return record, err
+	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, lastUpgrade, found, accepted, storeOnCluster)
+	return lastUpgrade, err
 }
 
-// otherClustersTimeout limits the check of other clusters, because a node stays drained meanwhile.
+// otherClustersTimeout limits incidentsElsewhere, because a node stays drained meanwhile.
 const otherClustersTimeout = 2 * time.Minute
 
-// incidentsElsewhere returns the incidents of the other clusters in the same round. A running upgrade calls it.
+// incidentsElsewhere returns the incidents of other clusters that block the worker's running upgrade.
 // It also blocks the package versions that other clusters have rolled back meanwhile, so that the remaining nodes skip them.
-func (w *worker) incidentsElsewhere(ctx context.Context) ([]incident.Incident, error) {
+func (w *worker) incidentsElsewhere(ctx context.Context) (found []incident.Incident, err error) {
 	ctx, cancel := context.WithTimeout(ctx, otherClustersTimeout)
 	defer cancel()
 	r := w.readBoards(ctx, w.members)
 	own := r[w.memberIndex()]
-	type result struct {
-		found []incident.Incident
-		err   error
-	}
 	others := lists.Filter(r, func(m schedule.Member) bool { return m.Cluster != own.Cluster })
-	results := wait.All(others, maxConnections, func(m schedule.Member) result {
-		if m.ReadError != "" {
-			return result{err: errors.New(m.ReadError)}
-		}
-		if m.Round.Number != own.Round.Number {
-			return result{}
-		}
-		other := w.newWorker(m.Schedule, nil)
-		defer other.board.Close()
-		_, err := other.findIncidents(ctx, r, &m, readWrite)
-		return result{m.IncidentsBlocking(own), err}
+	results := wait.All(others, maxConnections, func(other schedule.Member) incidentsOrError {
+		return w.readIncidentsOfOther(ctx, r, own, other)
 	})
-	var found []incident.Incident
 	blockErr := w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)
 	errs := []error{blockErr}
-	for i, checked := range results {
-		found = append(found, checked.found...)
-		if checked.err != nil {
-			errs = append(errs, fmt.Errorf("cluster %s: %w", others[i].Cluster, checked.err))
+	for i, result := range results {
+		found = append(found, result.incidents...)
+		if result.err != nil {
+			errs = append(errs, fmt.Errorf("cluster %s: %w", others[i].Cluster, result.err))
 		}
 	}
 	return found, errors.Join(errs...)
+}
+
+type incidentsOrError struct {
+	incidents []incident.Incident
+	err       error
+}
+
+func (s *Scheduler) readIncidentsOfOther(ctx context.Context, r schedule.Rollout, own, other schedule.Member) incidentsOrError {
+	if other.ReadError != "" {
+		return incidentsOrError{err: errors.New(other.ReadError)}
+	}
+	if hasSameUpdate := other.Round.Number == own.Round.Number; !hasSameUpdate {
+		return incidentsOrError{}
+	}
+	w := s.newWorker(other.Schedule, nil)
+	defer w.board.Close()
+	_, err := w.fillIncidents(ctx, r, &other, readWrite)
+	return incidentsOrError{other.IncidentsBlocking(own), err}
 }

@@ -13,35 +13,33 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// A schedule can require a person's approval some time before it runs. That approval must not cover later edits of the
-// site, such as another hook or argument. The request for approval therefore stores fingerprints (a hash for each
-// setting), which are compared again before the run. With waves, only the first wave asks, and its approval covers the
-// settings of all waves.
+// Suppose that a person approves Saturday's upgrade on Thursday, and somebody adds a hook to the site on Friday. The approval
+// must not cover that edit. The request for approval therefore stores fingerprints: a hash for each setting, such as "var.size".
+// This file computes them, and package schedule compares them again before the run.
 //
-// The board has two forms of them:
-//
-//   - The request has each fingerprint (readApprovalSettings), so that a message can name the edited setting.
-//   - When the first wave starts, one hash per cluster (readSettingsHash) is stored for the later waves.
+// In an upgrade in waves, only the first wave asks, and its approval covers the settings of all waves. The request is gone by
+// the time the later waves start. saveApproval therefore keeps one hash for each cluster, and checkApproval compares it.
 
-// readApprovalSettings reads what an approval of the schedule covers. It reads no secrets, and connects to nothing.
+// loadApprovalSettings sets w.sch.Settings if the schedule needs an approval, or if a controller with other files has
+// requested one.
+func (w *worker) loadApprovalSettings(ctx context.Context, e *schedule.Entry) {
+	needsApproval, isRequested := w.sch.Approval != nil, e.Question != nil
+	if (needsApproval || isRequested) && w.sch.Settings == nil {
+		w.sch.Settings = w.readApprovalSettings(ctx, w.sch)
+	}
+}
+
+// readApprovalSettings reads what an approval of the schedule covers: its own fingerprints, and one more for each cluster of a
+// later wave. It reads no secrets, and connects to nothing.
 func (s *Scheduler) readApprovalSettings(ctx context.Context, sch schedule.Schedule) *schedule.Settings {
-	settings := &schedule.Settings{Fingerprints: s.readFingerprints(ctx, sch)}
+	fingerprints := s.readFingerprints(ctx, sch)
 	for _, other := range s.doc.Schedules {
-		laterWave := sch.Approval != nil && other.Approval == nil && other.Wave != nil // only the first wave's schedules have an Approval
-		if laterWave && other.Family == sch.Family {                                   // the approval of the first wave covers this cluster too
-			fingerprints := s.doc.ScheduleSettings(other)
-			fingerprints["arguments"] = other.Terms() // the runbook, cluster and arguments as a text
-			settings.Fingerprints["the settings of cluster "+other.Cluster] = hashOf(fingerprints)
+		if reliesOnApprovalOf(other.Schedule, sch) {
+			fingerprints["the settings of cluster "+other.Cluster] = hashWithArguments(s.doc.ScheduleSettings(other), other.Schedule)
 		}
 	}
 	// A request of an older release has no fingerprints. It is valid only if it is newer than the last edit.
-	siteFiles := s.doc.Names
-	for _, file := range slices.Concat(siteFiles, s.siteRequest.VarFiles) {
-		if info, err := os.Stat(file); err == nil && info.ModTime().After(settings.Edited) {
-			settings.Edited = info.ModTime()
-		}
-	}
-	return settings
+	return &schedule.Settings{Fingerprints: fingerprints, Edited: s.lastEditOfSite()}
 }
 
 // readFingerprints loads the site as the run would, because only that evaluates the hooks and the arguments.
@@ -53,42 +51,49 @@ func (s *Scheduler) readFingerprints(ctx context.Context, sch schedule.Schedule)
 	return doc.ScheduleSettings(runbooks.Schedule{Schedule: sch})
 }
 
-// loadApprovalSettings sets w.sch.Settings if the schedule needs an approval, or if a controller with other files has
-// requested one.
-func (w *worker) loadApprovalSettings(ctx context.Context, e *schedule.Entry) {
-	needed := w.sch.Approval != nil || e.Question != nil
-	if needed && w.sch.Settings == nil {
-		w.sch.Settings = w.readApprovalSettings(ctx, w.sch)
+// reliesOnApprovalOf reports whether two schedules are waves of the same upgrade, of which only first asks for an approval.
+func reliesOnApprovalOf(later, first schedule.Schedule) bool {
+	sameUpgrade := later.Wave != nil && later.Family == first.Family
+	return sameUpgrade && first.Approval != nil && later.Approval == nil
+}
+
+func (s *Scheduler) lastEditOfSite() (last time.Time) {
+	siteFiles := s.doc.Names
+	for _, file := range slices.Concat(siteFiles, s.siteRequest.VarFiles) {
+		if info, err := os.Stat(file); err == nil && info.ModTime().After(last) {
+			last = info.ModTime()
+		}
 	}
+	return last
 }
 
-// readSettingsHash returns one hash of the settings and the schedule's own arguments.
-func (s *Scheduler) readSettingsHash(ctx context.Context, sch schedule.Schedule) string {
-	fingerprints := s.readFingerprints(ctx, sch)
-	fingerprints["arguments"] = sch.Terms()
-	return hashOf(fingerprints)
-}
-
-// saveApproval stores the settings of all waves, because the request is gone by the time the later waves start.
+// saveApproval stores the hashes of all clusters on the board, when an approved run of the first wave begins.
 func (w *worker) saveApproval(ctx context.Context) error {
-	settings := map[string]string{}
-	for _, m := range w.members {
-		settings[m.Cluster] = w.readSettingsHash(ctx, m)
+	hashByCluster := map[string]string{}
+	for _, sch := range w.members {
+		hashByCluster[sch.Cluster] = hashWithArguments(w.readFingerprints(ctx, sch), sch)
 	}
 	return w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {
-		b.SetApproved(w.sch.Name, settings)
+		b.SetApproved(w.sch.Name, hashByCluster)
 		return nil
 	})
 }
 
-// checkApproval returns a hold, which blocks the run, if the worker's settings differ from the approved ones. A manual
-// start needs no approval.
+// checkApproval returns a hold, which blocks the run, if the hash of the worker's cluster differs from the saved one.
+// r lists the clusters in the order of their waves.
 func (w *worker) checkApproval(ctx context.Context, r schedule.Rollout) schedule.Hold {
 	startedByPerson := w.selectedClusters != nil
-	if startedByPerson || r[0].Approval == nil {
+	if needsApproval := !startedByPerson && r[0].Approval != nil; !needsApproval {
 		return schedule.Hold{}
 	}
-	return r.ApprovalHold(r[w.memberIndex()], w.readSettingsHash(ctx, w.sch))
+	own := r[w.memberIndex()]
+	return r.ApprovalHold(own, hashWithArguments(w.readFingerprints(ctx, w.sch), w.sch))
+}
+
+// hashWithArguments adds a schedule's runbook, cluster and arguments to its fingerprints, and returns one hash of them all.
+func hashWithArguments(fingerprints map[string]string, sch schedule.Schedule) string {
+	fingerprints["arguments"] = sch.Terms()
+	return hashOf(fingerprints)
 }
 
 func hashOf(fingerprints map[string]string) string {

@@ -13,12 +13,16 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// A schedule's own process normally counts the lost runs (due, but not successful), and notifies the user if there are
-// too many. But that process may hang, crash, or fail to reach the cluster. The timer therefore starts a separate
-// watch job, which repeats the count and reports a run that has outlasted its time window. The schedule's memory, a
-// local copy of its state on the board, tells a tick when that job is due.
+// Suppose that a nightly schedule hangs on Monday. Its own process would normally report trouble, but now it reports nothing.
+// The timer therefore starts a separate watch job when a run's time window has ended without an outcome. That job
+//
+//   - counts the lost runs (due, but not successful), and notifies the user if there are so many that the schedule is stalled;
+//   - reports a run that is still in progress.
+//
+// The timer decides without a connection whether the job is due. It uses the schedule's memory, a local copy of its state on
+// the board. The count of lost runs has the type schedule.Success.
 
-// watchPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
+// watchPrefix begins the names of watch jobs. The site's own schedules cannot have such a name.
 const watchPrefix = "watch@"
 
 func isWatch(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, watchPrefix) }
@@ -30,28 +34,34 @@ func watchJob(d runbooks.Schedule) schedule.Schedule {
 
 func (s *Scheduler) watchJobs() []schedule.Schedule { return lists.Map(s.doc.Schedules, watchJob) }
 
-// updateWatches updates this machine's memory of each schedule, and lists the jobs that are due. It connects to nothing.
+// updateWatches brings the memory of each schedule up to date with the site, and lists the watch jobs that are due.
 func (s *Scheduler) updateWatches(now time.Time) (due []schedule.Schedule, err error) {
-	for _, d := range s.doc.Schedules {
-		old := s.controller.ScheduleMemory(s.siteRequest, d.Name)
-		// Adopt edits of the schedule. A new count starts slightly in the past, to include a run that is due this minute.
-		memory := d.Remember(old, now.Add(-firstLookBack))
+	countFrom := now.Add(-firstLookBack) // A new count starts slightly in the past, to include a run that is due this minute.
+	for _, sch := range s.doc.Schedules {
+		old := s.controller.ScheduleMemory(s.siteRequest, sch.Name)
+		memory := sch.Remember(old, countFrom)
 		if memory != old {
-			err = errors.Join(err, s.controller.SaveScheduleMemory(s.siteRequest, d.Name, memory))
+			err = errors.Join(err, s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory))
 		}
-		var noBoardEntry *schedule.Entry
-		if stalled := s.stalledFinding(d.Schedule, memory.Success, noBoardEntry); stalled != nil && stalled.Accepted != "" {
-			memory.Notified = now // not saved: it only keeps CheckDue from reminding of an accepted problem
-		}
-		hasRecipients := len(s.doc.Notifies) > 0 || d.Ping != nil
-		if hasRecipients && d.CheckDue(memory, now) {
-			due = append(due, watchJob(d))
+		if s.isWatchJobDue(sch, memory, now) {
+			due = append(due, watchJob(sch))
 		}
 	}
 	return due, err
 }
 
-// watchSuccess does the work of a watch job.
+func (s *Scheduler) isWatchJobDue(sch runbooks.Schedule, memory schedule.Memory, now time.Time) bool {
+	// CheckDue also asks for regular reminders of a stalled schedule. A user who has accepted that problem needs none, so
+	// pretend that a reminder has just been sent.
+	if stalled := s.stalledFinding(sch.Schedule, memory.Success, nil); stalled != nil && stalled.Accepted != "" {
+		memory.Notified = now
+	}
+	hasRecipients := len(s.doc.Notifies) > 0 || sch.Ping != nil
+	return hasRecipients && sch.CheckDue(memory, now)
+}
+
+// watchSuccess runs a watch job. It tries the board for a while, because this machine may have just started. If the board
+// stays unreachable, it falls back on the memory.
 func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) error {
 	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, watchPrefix))
 	if err != nil {
@@ -60,15 +70,17 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	w := s.newWorker(sch, nil)
 	defer w.board.Close()
 	began := s.controller.Now()
-	endedWindowDue := sch.LastEnded(s.controller.ScheduleMemory(s.siteRequest, sch.Name), began)
-	boardErr := w.checkOnBoard(ctx, endedWindowDue)
-	for boardErr != nil && s.controller.Now().Sub(began) < pollLimit { // this machine may have just started
+	overdue := sch.LastEnded(s.controller.ScheduleMemory(s.siteRequest, sch.Name), began)
+
+	boardErr := w.checkOnBoard(ctx, overdue)
+	for boardErr != nil && s.controller.Now().Sub(began) < pollLimit {
 		if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
 			return err
 		}
-		boardErr = w.checkOnBoard(ctx, endedWindowDue)
+		boardErr = w.checkOnBoard(ctx, overdue)
 	}
-	memory := s.controller.ScheduleMemory(s.siteRequest, sch.Name)
+
+	memory := s.controller.ScheduleMemory(s.siteRequest, sch.Name) // checkOnBoard may have updated it.
 	if boardErr != nil {
 		memory.Success = w.checkFromMemory(memory, boardErr)
 	}
@@ -80,16 +92,53 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	return err
 }
 
-// checkOnBoard updates the board, which counts the lost runs as every updateAndNotify does, and reports a run that
-// overruns. endedWindowDue is the due time whose window has just ended, or zero.
-func (w *worker) checkOnBoard(ctx context.Context, endedWindowDue time.Time) error {
+// checkOnBoard does both parts of the job in one update of the board: updateAndNotify itself counts the lost runs.
+// overdue is the due time of the run whose window has just ended without an outcome, or zero if there is no such run.
+func (w *worker) checkOnBoard(ctx context.Context, overdue time.Time) error {
 	if err := w.refreshOutcome(ctx); err != nil {
 		return err
 	}
 	return w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-		w.reportOverrun(b.Entry(w.sch.Name), endedWindowDue, now, post)
+		w.reportOverrun(b.Entry(w.sch.Name), overdue, now, post)
 		return nil
 	})
+}
+
+// reportOverrun reports an unattended run that is still in progress. In the example, it reports on Monday that the hanging run
+// is late, and on Tuesday that Tuesday's run could not start.
+func (w *worker) reportOverrun(e *schedule.Entry, overdue, now time.Time, post postFunc) {
+	running := e.Claim
+	runsUnattended := running.Live(now) && startedByTimer(*running)
+	if overdue.IsZero() || !runsUnattended || w.sch.Drift { // A drift check changes nothing, so it may overrun.
+		return
+	}
+	pastDeadline := !running.Deadline.IsZero() && now.After(running.Deadline)
+	if delaysLaterRun := overdue.After(running.Due); !delaysLaterRun {
+		if pastDeadline {
+			post(w.lateMessage(running.Due, "it is still in progress on "+running.Controller))
+		}
+		return
+	}
+	if w.sch.Blocked(e, overdue) != "" { // A pause or blackout would have prevented the later run anyway.
+		return
+	}
+	if w.sch.Wave != nil && !pastDeadline { // A wave has many start times for one upgrade, which is already running.
+		return
+	}
+	w.reportDelayedRun(running, overdue, now, post)
+}
+
+// reportDelayedRun reports a run that waits for the one in progress: as late if it may still start, and otherwise as left out.
+func (w *worker) reportDelayedRun(running *schedule.Claim, due, now time.Time, post postFunc) {
+	reason := "the run that was due " + w.sch.Stamp(running.Due) + " is still in progress on " + running.Controller
+	if !w.sch.TooLate(due, now) {
+		post(w.lateMessage(due, reason))
+		return
+	}
+	// The schedule's own process later posts this message too, with the same ID, so it is sent only once.
+	m := w.outcomeMessage(schedule.Outcome{Firing: schedule.Firing{Due: due}, Status: schedule.LeftOut}, eventByStatus)
+	m.Body = w.sch.Runbook + " (due " + w.sch.Stamp(due) + ") was left out: " + reason + ". See: " + w.command("schedule list")
+	post(m)
 }
 
 // checkFromMemory counts the lost runs from local state when the board cannot be read. It does not alert the
@@ -105,32 +154,4 @@ func (w *worker) checkFromMemory(memory schedule.Memory, cause error) (lostRuns 
 		w.postLocally(m)
 	}
 	return count
-}
-
-// reportOverrun posts that a run is still in progress at the end of a window. For example, Monday's run hangs. At the end
-// of Monday's window it is reported as late, and at the end of Tuesday's window, Tuesday's run is reported as left out.
-// The schedule's own process later posts that message too, with the same ID, so it is sent only once.
-func (w *worker) reportOverrun(e *schedule.Entry, endedWindowDue, now time.Time, post postFunc) {
-	claim := e.Claim
-	runsUnattended := claim.Live(now) && startedByTimer(*claim)
-	windowJustEnded := !endedWindowDue.IsZero()
-	if !windowJustEnded || !runsUnattended || w.sch.Drift { // a drift check changes nothing, so it may overrun
-		return
-	}
-	reason := "the run that was due " + w.sch.Stamp(claim.Due) + " is still in progress on " + claim.Controller
-	pastDeadline := !claim.Deadline.IsZero() && now.After(claim.Deadline)
-	switch {
-	case !endedWindowDue.After(claim.Due): // the run's own window has ended
-		if pastDeadline {
-			post(w.lateMessage(claim.Due, "it is still in progress on "+claim.Controller))
-		}
-	case w.sch.Blocked(e, endedWindowDue) != "": // the later run would not have started anyway
-	case w.sch.Wave != nil && !pastDeadline: // a wave has many start times for one upgrade, which is already running
-	case w.sch.TooLate(endedWindowDue, now):
-		m := w.outcomeMessage(schedule.Outcome{Firing: schedule.Firing{Due: endedWindowDue}, Status: schedule.LeftOut}, eventByStatus)
-		m.Body = w.sch.Runbook + " (due " + w.sch.Stamp(endedWindowDue) + ") was left out: " + reason + ". See: " + w.command("schedule list")
-		post(m)
-	default:
-		post(w.lateMessage(endedWindowDue, reason))
-	}
 }
