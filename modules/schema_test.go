@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/hcl/v2"
@@ -25,16 +26,27 @@ var all = module.NewRegistry(modules.All()...)
 // fileSchema is the schema of files that pxrun schema writes.
 func fileSchema(t *testing.T) *jsonschema.Schema {
 	t.Helper()
-	text, err := runbooks.Language(all).JSON()
-	require.NoError(t, err)
-	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
-	require.NoError(t, err)
-	compiler := jsonschema.NewCompiler()
-	require.NoError(t, compiler.AddResource("pxrun.json", document))
-	compiled, err := compiler.Compile("pxrun.json")
+	compiled, err := compileFileSchema()
 	require.NoError(t, err)
 	return compiled
 }
+
+// compileFileSchema takes more than a second, so the tests share its result.
+var compileFileSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {
+	text, err := runbooks.Language(all).JSON()
+	if err != nil {
+		return nil, err
+	}
+	document, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	compiler := jsonschema.NewCompiler()
+	if err := compiler.AddResource("pxrun.json", document); err != nil {
+		return nil, err
+	}
+	return compiler.Compile("pxrun.json")
+})
 
 // jsonForm is a text of HCL in HCL's JSON syntax.
 func jsonForm(t *testing.T, src []byte, name string) any {

@@ -26,7 +26,7 @@ func systemd(t *testing.T, l *testkit.Local, unit string, properties map[string]
 	}
 	l.Program(t, "systemctl", fmt.Sprintf(`cd %s
 		if [ "$1" = show ]; then
-			for k in $(echo "$3" | tr , ' '); do echo "$k=$(cat $k 2>/dev/null)"; done; exit 0
+			for k in $(echo "$3" | tr , ' '); do v=; [ ! -e $k ] || read -r v <$k; echo "$k=$v"; done; exit 0
 		fi
 		if [ "$1" = is-enabled ]; then cat UnitFileState; exit; fi
 		echo "$*" >>log

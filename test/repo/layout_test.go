@@ -159,7 +159,19 @@ func TestOnlyCommandsAndTestsUseTheLab(t *testing.T) {
 // texts calls f for every text file of the repository.
 func texts(t *testing.T, f func(path, text string)) {
 	t.Helper()
-	require.NoError(t, filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+	files, err := readTextFiles()
+	require.NoError(t, err)
+	for _, file := range files {
+		f(file.path, file.text)
+	}
+}
+
+type textFile struct{ path, text string }
+
+// readTextFiles reads the repository once for all tests.
+var readTextFiles = sync.OnceValues(func() ([]textFile, error) {
+	var files []textFile
+	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -173,11 +185,12 @@ func texts(t *testing.T, f func(path, text string)) {
 			return err
 		}
 		if !bytes.ContainsRune(content[:min(len(content), 8000)], 0) {
-			f(filepath.ToSlash(path), string(content))
+			files = append(files, textFile{filepath.ToSlash(path), string(content)})
 		}
 		return nil
-	}))
-}
+	})
+	return files, err
+})
 
 // containsAny is a quick filter before a regular expression, which would take seconds for the whole repository.
 func containsAny(text string, parts ...string) bool {
@@ -298,6 +311,9 @@ func TestAnswersHaveOneReader(t *testing.T) {
 		if filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "lab/") {
 			return
 		}
+		if !containsAny(text, "@@", `" begin"`, "frame.Stored(", "Abridge") { // each rule needs one of these
+			return
+		}
 		for rule, allowed := range rules {
 			if found := rule.FindString(text); found != "" && !slices.Contains(allowed, path) {
 				t.Errorf("%s has %s: see docs/adr/0067-an-answer-is-whole-or-an-error.md", path, found)
@@ -316,6 +332,9 @@ func TestTheManualHasShortLinesAndNamesNoTests(t *testing.T) {
 		for i, line := range strings.Split(text, "\n") {
 			if width := utf8.RuneCountInString(line); width > docwidth.Limit {
 				t.Errorf("%s:%d has %d columns", path, i+1, width)
+			}
+			if !containsAny(line, "Test", "Fuzz", "Benchmark", "_test.go") {
+				continue
 			}
 			if found := testName.FindString(line); found != "" && !slices.Contains(aboutTests, path) {
 				t.Errorf("%s:%d names a Go test: %s", path, i+1, found)

@@ -56,13 +56,15 @@ runbook "all" {
   }
 }`
 
+var builtInLanguage = runbooks.Language(module.NewRegistry(modules.All()...))
+
 func complete(t *testing.T, text string) []string {
 	t.Helper()
 	file, diags := hclsyntax.ParseConfig([]byte(site), "site.hcl", hcl.InitialPos)
 	require.Empty(t, diags)
 	src, offset := cut(t, text)
 	var labels []string
-	for _, item := range Complete(runbooks.Language(module.NewRegistry(modules.All()...)), NamesIn(map[string]*hcl.File{"site.hcl": file}), At(src, offset)) {
+	for _, item := range Complete(builtInLanguage, NamesIn(map[string]*hcl.File{"site.hcl": file}), At(src, offset)) {
 		require.NotEmpty(t, item.Insert, item.Label)
 		labels = append(labels, item.Label)
 	}

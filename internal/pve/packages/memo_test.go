@@ -47,6 +47,8 @@ func newAptRoot(t *testing.T) aptRoot {
 		h.dir+"/", filepath.Join(h.dir, statusOfRoot)))
 	// apt's binary cache misses an edit that keeps a file's size and is made within the same second.
 	h.write("etc/apt/apt.conf.d/uncached", "Dir::Cache::pkgcache \"\"; Dir::Cache::srcpkgcache \"\";\n")
+	// By default, each call of apt asks dpkg for the architectures, and scans hash tables that are sized for all of Debian.
+	h.write("etc/apt/apt.conf.d/small", `APT::Architectures { "amd64"; }; APT::Cache-HashTableSize "101";`)
 	h.write("etc/apt/sources.list", "deb [trusted=yes] http://repo.invalid stable main\n")
 	for _, folder := range []string{"var/cache/apt/archives/partial", "var/log/apt", "etc/apt/apt.conf.d", "etc/apt/preferences.d"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(h.dir, folder), 0o700))

@@ -11,11 +11,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labdisk "github.com/pxrun/pxrun/lab/disk"
 	labguest "github.com/pxrun/pxrun/lab/guest"
-	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/stretchr/testify/require"
 )
@@ -139,6 +137,23 @@ func tasksCount(t *testing.T, tgt *labkit.Target) {
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, all)
 }
 
+// createCeph gives each node a monitor and an OSD, and creates the pool vm.
+func createCeph(tgt *labkit.Target) {
+	for _, host := range tgt.All {
+		tgt.Must(host.Name, "yes | pveceph install --version squid --repository no-subscription")
+	}
+	tgt.Must("pve1", "pveceph init --network 10.0.2.0/24")
+	for _, host := range tgt.All {
+		tgt.Must(host.Name, "pveceph mon create")
+	}
+	tgt.Must("pve2", "pveceph mgr create")
+	tgt.Must("pve3", "pveceph mgr create")
+	for _, host := range tgt.All {
+		tgt.Must(host.Name, "pveceph osd create /dev/disk/by-id/ata-ACME_"+host.Name)
+	}
+	tgt.Must("pve1", "pveceph pool create vm --size 3 --min_size 2 --pg_autoscale_mode on --pg_num 32")
+}
+
 func TestGatesOfCephOnALab(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -148,12 +163,7 @@ func TestGatesOfCephOnALab(t *testing.T) {
 			}
 		})
 		tgt.Form()
-		for i, h := range tgt.Whole.Hosts {
-			h.Node.OSDs = []inventory.OSD{{Device: "/dev/disk/by-id/ata-ACME_" + h.Name}}
-			tgt.All[i] = h
-		}
-		whole := "network = \"10.0.2.0/24\"\nrepository = \"no-subscription\"\npool \"vm\" {\n size = 3\n min_size = 2\n}\n"
-		tgt.Converge(labkit.Only(t, ceph.All(), "ceph_init"), whole)
+		createCeph(tgt)
 		o := gates.Options{Gate: "reboot pve2", Empty: true}
 		becomes(t, tgt, "pve2", o, all)
 		require.Contains(t, saw(t, tgt, "pve2", gates.CephStop), "OSDs ")

@@ -1,4 +1,4 @@
-package words_test
+package modules_test
 
 import (
 	"encoding/json"
@@ -9,15 +9,12 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-var registry = module.NewRegistry(modules.All()...)
 
 // load reads one task. Its text begins with the module's name, and a semicolon and a space end a line.
 func load(t *testing.T, task string) (doc *runbooks.Document, problems []string) {
@@ -27,7 +24,7 @@ func load(t *testing.T, task string) (doc *runbooks.Document, problems []string)
 	site := fmt.Sprintf(`cluster "c" {; node "a" { address = "192.0.2.1" }; node "b" { address = "192.0.2.2" }; }; `+
 		`runbook "r" {; cluster = cluster.c; task %q "one" {; %s; }; }; `, name, body)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "site.hcl"), []byte(strings.ReplaceAll(site, "; ", "\n")), 0o600))
-	doc, diags := runbooks.Load(t.Context(), []string{dir}, runbooks.Options{Modules: registry})
+	doc, diags := runbooks.Load(t.Context(), []string{dir}, runbooks.Options{Modules: all})
 	for _, d := range diags {
 		problems = append(problems, d.Detail)
 	}

@@ -1,4 +1,4 @@
-package boot_test
+package health_test
 
 import (
 	"strings"
