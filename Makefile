@@ -58,7 +58,7 @@ CHECK := $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
   ./internal/app/journal ./internal/app/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
 # These have one goroutine, and take the detector minutes.
-SEQUENTIAL := TestScenarioRunaways|TestScenarioGeneratedPrograms|TestSyntaxThatNests|TestWhatIsCharged|TestWrongArguments
+SEQUENTIAL := TestScenarioRunaways|TestScenarioGeneratedPrograms|TestScenarioSyntaxThatNests|TestScenarioWhatIsCharged|TestWrongArguments
 # Ciphers and hashes share nothing, and are many times slower with the detector.
 ARITHMETIC := crypto/internal/fips140/edwards25519/field crypto/internal/fips140/mlkem golang.org/x/crypto/blowfish
 UNWATCHED := $(foreach packages,$(ARITHMETIC),'-gcflags=$(packages)=-race=false -dwarf=false')

@@ -93,7 +93,7 @@ func (w *world) live(t *testing.T, p *process, rb *engine.Runbook, past *event.H
 }
 
 // Wherever a run dies, resuming it ends in the same state, leaves nothing behind, and repeats no change that was proved.
-func TestKillAnywhereAndResume(t *testing.T) {
+func TestScenarioKillAnywhereAndResume(t *testing.T) {
 	steps := func() []engine.Step {
 		return []engine.Step{
 			task("prepare", kv{Key: "p", Value: "1", Extra: "pp"}),

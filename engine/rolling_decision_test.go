@@ -148,7 +148,7 @@ func (s *story) outcome(began time.Time) string {
 	return fmt.Sprintf("%s after %s; asked %v; %v", status, time.Since(began).Round(10*time.Minute), s.questions, worked)
 }
 
-func TestARunKeepsItsTermsWhereverItIsCut(t *testing.T) {
+func TestScenarioARunKeepsItsTermsWhereverItIsCut(t *testing.T) {
 	between := []engine.Step{task("check", kv{Key: "checked", Value: "1"}, func(t *engine.Task) { t.Aside = true })}
 	for name, tt := range map[string]struct {
 		block  engine.Rolling

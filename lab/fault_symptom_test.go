@@ -69,7 +69,7 @@ func TestTheTaskLogRotatesAndKeepsWhatAResetCutOff(t *testing.T) {
 	})
 }
 
-func TestAFaultComesWithAPackage(t *testing.T) {
+func TestScenarioAFaultComesWithAPackage(t *testing.T) {
 	steps := []string{"reboot", "qm start 100", update, "reboot", "pct start 200", "qm start 100", "sleep 3600"}
 	for name, c := range map[string]struct {
 		fault lab.Fault

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestANodeRefreshesItsListsAtNightAndDebianDropsOldVersions(t *testing.T) {
+func TestScenarioANodeRefreshesItsListsAtNightAndDebianDropsOldVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // it begins at midnight
 		host := lab.HostSpec{Name: "pve1", Address: "192.0.2.11", PVE: "9.1.8", Subscription: "pve1c-0123456789"}
 		l, err := lab.New(lab.Spec{Seed: 1, Hosts: []lab.HostSpec{host}})

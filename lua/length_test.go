@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLargeKeysLongListsAndGrowingTextsFitTheLimitsOfAGate(t *testing.T) {
+func TestScenarioLargeKeysLongListsAndGrowingTextsFitTheLimitsOfAGate(t *testing.T) {
 	env, _ := world()
 	for _, src := range []string{
 		`local all = {} for i = 1, 1000 do local t = {[10010050] = 1} t[999999999] = 2 rawset(t, 500000, 3) table.insert(t, 60000000, 4) all[i] = t end

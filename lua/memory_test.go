@@ -50,7 +50,7 @@ var hoards = map[string]string{
 }
 
 // What a script keeps must not be more than what it was charged for, or the limit would mean nothing.
-func TestWhatIsChargedCoversWhatIsUsed(t *testing.T) {
+func TestScenarioWhatIsChargedCoversWhatIsUsed(t *testing.T) {
 	for name, body := range hoards {
 		script := compile(t, lua.New(nil), "x.lua", "local t = {} "+body+" print() return #t")
 		var before, now runtime.MemStats
@@ -70,7 +70,7 @@ func TestWhatIsChargedCoversWhatIsUsed(t *testing.T) {
 	}
 }
 
-func TestATextThatIsFormattedAgainAndAgainFits(t *testing.T) {
+func TestScenarioATextThatIsFormattedAgainAndAgainFits(t *testing.T) {
 	const src = `local s = "" for i = 1, 8000 do s = string.format("%s%s\n", s, ("x"):rep(40)) end`
 	_, err := compile(t, lua.New(nil), "x.lua", src).Run(t.Context(), lua.Call{})
 	require.NoError(t, err)

@@ -34,7 +34,7 @@ func (s *session) hiddenFunctions() []lua.LValue {
 	return functions
 }
 
-// What the things that a block makes cost, in bytes, at most: measured, see TestWhatIsChargedCoversWhatIsUsed.
+// What the things that a block makes cost, in bytes, at most: measured, see TestScenarioWhatIsChargedCoversWhatIsUsed.
 const (
 	tableCost   = 128
 	namesCost   = 500 // of a table that has named fields

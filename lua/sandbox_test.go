@@ -165,7 +165,7 @@ func TestNestedCallsEndAtTheDepth(t *testing.T) {
 	require.Equal(t, list(false), got, "a script may catch it, for the stack is free again")
 }
 
-func TestSyntaxThatNestsWithoutEndIsRefused(t *testing.T) {
+func TestScenarioSyntaxThatNestsWithoutEndIsRefused(t *testing.T) {
 	for _, src := range []string{
 		"return " + strings.Repeat("(", 20_000) + "1" + strings.Repeat(")", 20_000),
 		"return " + strings.Repeat("{", 20_000) + strings.Repeat("}", 20_000),
@@ -215,7 +215,7 @@ func TestACallEndsWithItsTimeAndWithItsCaller(t *testing.T) {
 	require.ErrorIs(t, <-done, context.Canceled)
 }
 
-func TestLongLibraryCallsEndInTime(t *testing.T) {
+func TestScenarioLongLibraryCallsEndInTime(t *testing.T) {
 	for _, src := range []string{
 		`return (("a"):rep(1000000)):find((".-"):rep(20) .. "b")`,
 		`local t = {} for i = 1, 100000 do t[i] = i % 1000 end while true do table.sort(t) end`,

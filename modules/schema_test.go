@@ -103,7 +103,7 @@ func jsonExpression(t *testing.T, e hclsyntax.Expression, src []byte) any {
 
 func inRunbook(steps string) string { return "runbook \"all\" {\n" + steps + "\n}" }
 
-func TestTheSchemaAcceptsWhatIsRight(t *testing.T) {
+func TestScenarioTheSchemaAcceptsWhatIsRight(t *testing.T) {
 	compiled := fileSchema(t)
 	checked := 0
 	check := func(src []byte, name string) {
@@ -145,7 +145,7 @@ func dynamicDisk(block, attribute string) string {
 }`
 }
 
-func TestTheSchemaRefusesWhatIsWrong(t *testing.T) {
+func TestScenarioTheSchemaRefusesWhatIsWrong(t *testing.T) {
 	compiled := fileSchema(t)
 	for src, where := range map[string]string{
 		inRunbook(dynamicDisk("disc", "size")):                                "/dynamic/0/disc",

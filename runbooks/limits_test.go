@@ -82,7 +82,7 @@ var growingSites = map[string]func(n int) string{
 	},
 }
 
-func TestLoadingAllocatesInProportionToTheSite(t *testing.T) {
+func TestScenarioLoadingAllocatesInProportionToTheSite(t *testing.T) {
 	allocated := func(src string) uint64 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -60,7 +60,7 @@ func told(doc *runbooks.Document, problems diag.List) []any {
 	return all
 }
 
-func TestSharedLoadsAreLikeSingleOnes(t *testing.T) {
+func TestScenarioSharedLoadsAreLikeSingleOnes(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string]string{
 		"sound":         "",
@@ -104,7 +104,7 @@ func TestSharedLoadsAreLikeSingleOnes(t *testing.T) {
 	}
 }
 
-func TestSharedLoadsGrowWithTheClusters(t *testing.T) {
+func TestScenarioSharedLoadsGrowWithTheClusters(t *testing.T) {
 	allocations := func(clusters int) float64 {
 		var site strings.Builder
 		for i := range clusters {

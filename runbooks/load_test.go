@@ -29,7 +29,7 @@ func loadFiles(t testing.TB, files map[string]string, o runbooks.Options) (*runb
 	return runbooks.Load(context.Background(), []string{"."}, o)
 }
 
-func TestFilesThatAreNoSourceAreRefusedQuickly(t *testing.T) {
+func TestScenarioFilesThatAreNoSourceAreRefusedQuickly(t *testing.T) {
 	large := strings.Repeat("# a comment that goes on and on\n", 10<<20/32)
 	for name, c := range map[string]struct{ text, want string }{
 		"10 MB":                    {large, "File too large"},

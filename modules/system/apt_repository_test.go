@@ -22,7 +22,7 @@ printf 'Date: Thu, 02 Jan 2025 00:00:00 UTC\nComponents: main\nSHA256:\n %.64s 1
 	"$(echo 'Package: hello' | sha256sum)" | gpg --batch -u signer --clearsign >dists/stable/InRelease
 gpg -k --with-colons | awk -F: '/^fpr/ { print $10 }'`
 
-func TestRealAptJudgesARepository(t *testing.T) {
+func TestScenarioRealAptJudgesARepository(t *testing.T) {
 	for _, program := range []string{"apt-get", "gpg"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)

@@ -110,7 +110,7 @@ func TestACopyOfAPlannedFileCanBeEdited(t *testing.T) {
 	require.Equal(t, "set a line in x?", s.describe(plans[2]))
 }
 
-func TestSymbolicModesAgreeWithChmod(t *testing.T) {
+func TestScenarioSymbolicModesAgreeWithChmod(t *testing.T) {
 	target, _ := local(t)
 	s := scratch{target, t, t.TempDir()}
 	s.sh("touch ours theirs")

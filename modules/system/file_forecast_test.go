@@ -47,7 +47,7 @@ func remove(name string) string       { return fileAt(name, `state = "absent"`) 
 func folder(name string) string       { return fileAt(name, `state = "directory"`) }
 func link(name, target string) string { return fileAt(name, `state = "link" | target = "`+target+`"`) }
 
-func TestPlanOfFileTasksIsWhatTheRunDoes(t *testing.T) {
+func TestScenarioPlanOfFileTasksIsWhatTheRunDoes(t *testing.T) {
 	const text, chmod, addLine = `content = "a\n"`, `mode = "0600"`, `line = "b" | create = true`
 	for name, tt := range map[string]struct {
 		before string

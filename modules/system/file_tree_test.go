@@ -54,7 +54,7 @@ l/ü'; do printf odd >"./$name"; done; seq 30000 >large`)
 	})
 }
 
-func TestATreeTakesFewCommands(t *testing.T) {
+func TestScenarioATreeTakesFewCommands(t *testing.T) {
 	target, conn := local(t)
 	s := scratch{target, t, t.TempDir()}
 	require.Len(t, s.runTask(fileAt("d", sourceTree(t, "for n in $(seq 600); do echo $n >$n; done"))), 601)
@@ -87,7 +87,7 @@ func TestRewritingATreeTakesFewRoundTrips(t *testing.T) {
 	require.Less(t, conn.trips, 20)
 }
 
-func TestPlansBuildOnTrees(t *testing.T) {
+func TestScenarioPlansBuildOnTrees(t *testing.T) {
 	tree := fileAt("d", sourceTree(t, "mkdir e; echo a >e/x"))
 	onBothShells(t, "tree", func(t *testing.T, s scratch) {
 		s.sh("mkdir -p d/e; touch d/old d/e/x")

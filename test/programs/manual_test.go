@@ -42,8 +42,8 @@ var (
 	firstBlock = regexp.MustCompile(`(?m)^(\w+(?: "[^"]+")*) \{`)
 )
 
-// TestExamplesOfTheManual applies each HCL example of two pages, and fails for one that has no case here.
-func TestExamplesOfTheManual(t *testing.T) {
+// TestScenarioManualExamples applies each HCL example of two pages, and fails for one that has no case here.
+func TestScenarioManualExamples(t *testing.T) {
 	for page, cases := range map[string][]example{"reference/language.md": languageExamples, "guides/from-ansible.md": ansibleExamples} {
 		texts := examplesOf(t, page)
 		for head := range texts {

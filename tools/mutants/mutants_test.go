@@ -44,7 +44,7 @@ func TestAMalformedListIsRefused(t *testing.T) {
 	}
 }
 
-func TestOnlyATestThatBeginsToFailCatchesAMutant(t *testing.T) {
+func TestScenarioOnlyATestThatBeginsToFailCatchesAMutant(t *testing.T) {
 	root := t.TempDir()
 	for name, content := range map[string]string{
 		"go.mod":   "module votes\n",

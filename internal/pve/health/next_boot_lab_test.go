@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEditsThatWaitForTheNextBoot(t *testing.T) {
+func TestScenarioEditsThatWaitForTheNextBoot(t *testing.T) {
 	const (
 		hook  = "printf '#!/bin/sh\\nsystemctl restart frr\\n' >$f; chmod +x $f; "
 		mount = "mkdir -p /mnt/a; mount -t tmpfs none /mnt/a; pvesm add dir usb --path /mnt/a/pve --content images; "

@@ -103,7 +103,7 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 	}
 }
 
-func TestRecoveryIsJudgedByTheStorages(t *testing.T) {
+func TestScenarioRecoveryIsJudgedByTheStorages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := labkit.New(t, 2, func(s *lab.Spec) {
 			s.Hosts[0].Guests = []guest.Spec{{ID: 100}, {ID: 101, Type: "lxc"}, {ID: 102}}

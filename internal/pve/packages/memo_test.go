@@ -122,7 +122,7 @@ func (h aptRoot) plan(m *Memo, solverRuns int, why string) (next Solutions, seen
 	return next, outlook(h.t, r)
 }
 
-func TestAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
+func TestScenarioAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	last, before := h.plan(&Memo{}, 1, "the first plan")
@@ -168,7 +168,7 @@ func TestAPlanReadsEachKindOfChangeAsASimulationDoes(t *testing.T) {
 	require.Contains(t, seen, "Removes:[{Name:old Arch: From:1.0 To: Origin:}] KeptBack:[held]")
 }
 
-func TestAPlanGetsBackWhatTheLastOneFoundSettled(t *testing.T) {
+func TestScenarioAPlanGetsBackWhatTheLastOneFoundSettled(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	digest := strings.Repeat("a", 64)

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
+func TestScenarioARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	conn := Memoize("pve1", frame.Packing("pve1", h))

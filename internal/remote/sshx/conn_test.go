@@ -109,7 +109,7 @@ func TestBatchIsOneSessionAndKeepsOrder(t *testing.T) {
 	require.EqualValues(t, 1, s.sessions.Load())
 }
 
-func TestBatchLargerThanEveryBufferDoesNotBlock(t *testing.T) {
+func TestScenarioBatchLargerThanEveryBufferDoesNotBlock(t *testing.T) {
 	c := connect(t, newServer(t).serve())
 	var commands []transport.Command
 	in := bytes.Repeat([]byte("0123456789abcde\n"), 4000)
@@ -180,7 +180,7 @@ func TestLinesArriveWhileTheCommandRuns(t *testing.T) {
 	}
 }
 
-func TestGiantOutputKeepsHeadAndTailInBoundedMemory(t *testing.T) {
+func TestScenarioGiantOutputKeepsHeadAndTailInBoundedMemory(t *testing.T) {
 	c := connect(t, newServer(t).serve())
 	for _, own := range []bool{false, true} {
 		r := run(t, c, transport.Command{Script: "echo first; head -c 50000000 /dev/zero | tr '\\0' x; echo; echo last", Own: own, Abridge: true})

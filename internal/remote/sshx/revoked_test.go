@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-func TestHostKeySourcesAgreeWithOpenSSH(t *testing.T) {
+func TestScenarioHostKeySourcesAgreeWithOpenSSH(t *testing.T) {
 	program, s := openSSH(t), newServer(t).serve()
 	stranger, _ := newKey(t)
 	own, other := publicLine(s.hostKey.PublicKey()), publicLine(stranger.PublicKey())

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAnInstallationIsNeverKilled(t *testing.T) {
+func TestScenarioAnInstallationIsNeverKilled(t *testing.T) {
 	const goesOn = "the package installation is still in progress (apt-get, process"
 	for name, tt := range map[string]struct {
 		on, script, end, says string

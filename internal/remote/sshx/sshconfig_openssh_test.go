@@ -56,7 +56,7 @@ func describe(ep endpoint, home string) string {
 		ep.identities, ep.identitiesOnly, ep.certificates, ep.agent, ep.knownHosts, ep.globalHosts, hopNames(ep.jump), ep.proxy, ep.policy), home, "~")
 }
 
-func TestOwnReadingAgreesWithOpenSSH(t *testing.T) {
+func TestScenarioOwnReadingAgreesWithOpenSSH(t *testing.T) {
 	local := localAccount().name
 	for name, tt := range map[string]struct{ config, system, want string }{
 		"defaults":            {"Port 22", "", `me@box:22 keys=[] only=false certs=[] agent="" known=["~/.ssh/known_hosts" "~/.ssh/known_hosts2"]`},

@@ -54,7 +54,7 @@ notify "pager" { url = secret.pager }
 	})
 }
 
-func TestTheServerGoesOnWithWhatItHandedOver(t *testing.T) {
+func TestScenarioTheServerGoesOnWithWhatItHandedOver(t *testing.T) {
 	for name, tt := range map[string]struct {
 		off    time.Duration
 		site   string

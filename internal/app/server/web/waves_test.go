@@ -109,7 +109,7 @@ func (w *world) member(cluster string) string {
 	return strings.Join(strings.Fields(regexp.MustCompile(`<.*?>`).ReplaceAllString(row, " ")), " ")
 }
 
-func TestThePagesShowTheWaves(t *testing.T) {
+func TestScenarioThePagesShowTheWaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, lab := onWaves(t)
 		night := func(day int) string { return date(time.Date(2000, 1, day, 2, 0, 0, 0, time.UTC).Local(), time.Now()) }
@@ -145,7 +145,7 @@ func TestThePagesShowTheWaves(t *testing.T) {
 	})
 }
 
-func TestTheNextUpgradeHeedsASoakThatEndsInAWindow(t *testing.T) {
+func TestScenarioTheNextUpgradeHeedsASoakThatEndsInAWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := onWaves(t)
 		file := filepath.Join(w.Dir, "site.hcl")
