@@ -4,60 +4,52 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
-// A rolling upgrade tests its first host, the canary, with guests before it upgrades the second host. This file fits that
-// test into the run's time limits. A module.Trial describes the test: First is the canary, Second is the next host, and Wait
-// is the test's estimated duration.
+// A rolling upgrade tests its first host, the canary, with guests before it upgrades the second host. This file works out how
+// much time that test adds, and what happens if the run does not have that time.
 //
-// The canary also has a soak, the time for which every upgraded host is watched. Normally the order is: soak, drain of the
-// second host, test. The canary may already run guests, such as its own after their return. If it needs those of the second
-// host instead, that drain may start early, and the test covers the soak.
+// Every upgraded host is also watched for a while, which is its soak. With pve1 as the canary, the normal order is:
 //
-// A rollingSnapshot has the inputs for deciding whether the next host, the candidate, may start.
+//	upgrade pve1, soak, drain pve2, wait for the rest of the test, upgrade pve2
+//
+// If pve1 gets the guests for its test only from the drain of pve2, the run would wait twice. It therefore drains pve2 early:
+//
+//	upgrade pve1, drain pve2, soak and test at the same time, upgrade pve2
+//
+// A module.Trial describes the test. First is pve1, Second is pve2, and Wait is about how long pve2 waits after its drain.
 
-// overlapsSoak reports whether the second host may be drained during the canary's soak, so that the soak and the
-// canary test share one wait. Approvals and tasks between hosts prevent this, because they come after the soak and
-// before the drain.
+// overlapsSoak reports whether the block may use the second order. It may not if an approval or a task must come between the
+// soak and the next drain.
 func (b *Rolling) overlapsSoak(t module.Trial) bool {
 	pauses := b.Pause == BeforeHost || b.Pause == AfterFirst
 	needsGuestsOfSecond := t.Loads
 	return needsGuestsOfSecond && len(b.Between) == 0 && !pauses
 }
 
-// canaryTestTime returns how much time the canary tests add to the soaks of the given hosts.
-func (b *Rolling) canaryTestTime(order []string, trials []module.Trial) (sum time.Duration) {
-	for _, host := range order {
-		sum += canaryTestBefore(trials, host).Wait // The host is the second one, and waits for the test.
-		if b.overlapsSoak(canaryTestOf(trials, host)) {
-			sum -= b.Soak // The host is the canary, and its soak takes no time of its own.
+// canaryTestTime returns how much longer the upgrade of the hosts takes because of the canary tests.
+func (b *Rolling) canaryTestTime(hosts []string, tests []module.Trial) time.Duration {
+	var waits, overlappedSoaks time.Duration
+	for _, host := range hosts {
+		waits += canaryTestBefore(tests, host).Wait
+		if b.overlapsSoak(canaryTestOf(tests, host)) {
+			overlappedSoaks += b.Soak
 		}
 	}
-	return sum
+	return waits - overlappedSoaks
 }
 
-// withCanaryTime returns a copy in which the candidate's duration includes the canary test.
-func (p rollingSnapshot) withCanaryTime() rollingSnapshot {
-	p.estimate += p.canaryTest.Wait
-	return p
-}
-
-// canaryCoversSoak reports whether the canary test before the candidate also covers the rest of a host's soak. That requires
-// enough time for the full test.
-func (p rollingSnapshot) canaryCoversSoak(host string) bool {
-	return host == p.canaryTest.First && p.block.overlapsSoak(p.canaryTest) && p.withCanaryTime().checkTimeLimits().action == proceed
-}
-
-// checkTimeWithCanary is checkTimeLimits including the canary test. Work that does not fit is normally postponed to the next
-// maintenance window. But if no host has started yet, even a whole window is too short, and the upgrade would never finish. The
-// test is then shortened instead.
+// checkTimeWithCanary decides whether there is time to start the next host. The snapshot has that host's estimated duration,
+// and the canary test that the host must wait for, if any.
+//
+// A host that does not fit is normally postponed to a resume in the next maintenance window. If it does not even fit as the first
+// host of that resume, postponing it again would not help. The test is then shortened.
 func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
-	withTest := p.withCanaryTime().checkTimeLimits()
-	_, anyHostStarted := p.terms.Find(func(h event.HostTerms) bool { return !h.Attempt.StartedAt.IsZero() })
-	if withTest.action != postponeRest || anyHostStarted {
+	withTest := p.checkTimeWithFullTest()
+	_, anotherHostWentFirst := p.firstStart()
+	if withTest.action != postponeRest || anotherHostWentFirst {
 		return withTest
 	}
 	if withoutTest := p.checkTimeLimits(); withoutTest.action != proceed {
@@ -66,22 +58,35 @@ func (p rollingSnapshot) checkTimeWithCanary() rollingDecision {
 	return rollingDecision{action: proceed, canaryLimit: shortCanaryWait(p.spareTimeForCanary())}
 }
 
-// spareTimeForCanary returns how much of the test fits between the end of the candidate's work and the earliest time limit.
-func (p rollingSnapshot) spareTimeForCanary() time.Duration {
-	workDone := p.now.Add(p.estimate)
-	end := capAt(workDone.Add(p.canaryTest.Wait), p.beginBy)
-	if p.block.Hours != nil {
-		_, closes := p.block.Hours.At(p.now)
-		end = capAt(end, closes)
-	}
-	if p.block.StopAfter > 0 {
-		end = capAt(end, p.began.Add(p.block.StopAfter))
-	}
-	return end.Sub(workDone)
+func (p rollingSnapshot) checkTimeWithFullTest() rollingDecision {
+	longer := p
+	longer.estimate += p.canaryTest.Wait
+	return longer.checkTimeLimits()
 }
 
-// shortCanaryWait returns the duration of a canary test for which there is not enough time. spare is the time left
-// after the host's work. Half of it is kept in reserve, because the work may take longer than estimated.
+// canaryCoversSoak reports whether the next host may start during the soak of the given host, as in the second order above.
+// That requires enough time for the full test.
+func (p rollingSnapshot) canaryCoversSoak(host string) bool {
+	isCanary := host == p.canaryTest.First
+	return isCanary && p.block.overlapsSoak(p.canaryTest) && p.checkTimeWithFullTest().action == proceed
+}
+
+// spareTimeForCanary returns how much of the test fits between the end of the next host's work and the earliest time limit.
+func (p rollingSnapshot) spareTimeForCanary() time.Duration {
+	workEnds := p.now.Add(p.estimate)
+	scheduleEnds := p.beginBy
+	testEnds := capAt(workEnds.Add(p.canaryTest.Wait), scheduleEnds)
+	if window := p.block.Hours; window != nil {
+		_, closes := window.At(p.now)
+		testEnds = capAt(testEnds, closes)
+	}
+	if p.block.StopAfter > 0 {
+		testEnds = capAt(testEnds, p.began.Add(p.block.StopAfter))
+	}
+	return testEnds.Sub(workEnds)
+}
+
+// shortCanaryWait gives a shortened test only half of the spare time, because the work may take longer than estimated.
 func shortCanaryWait(spare time.Duration) time.Duration {
 	return max(spare/2, time.Second).Round(time.Second)
 }

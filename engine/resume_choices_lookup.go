@@ -8,20 +8,24 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// When a resume is in doubt about finished work, the user chooses to continue (resume.Skip) or to start over. This file finds
-// the recorded choices that apply to a call: a task evaluated for one host and item. A choice can apply in three ways:
+// When a resume is in doubt about finished work, it asks the user, who chooses to continue (resume.Skip) or to start over.
+// The choice is stored in the journal. This file looks up the stored choices that concern a task (node).
 //
-//  1. It is about the call itself (choiceAboutCall).
-//  2. It starts over at that task or an earlier one, which includes the tasks that follow (startsOver).
-//  3. It is about a read-only command (a read) whose output (answer) the call uses (choiceAboutUsedRead).
+// Suppose that a runbook reads the latest version, downloads that version, and restarts a service. On resume, the read prints
+// another version, and the user is asked about it. That one choice concerns:
 //
-// A choice expires once the call has run again. A position, the number of an event in the journal, shows which came first.
+//  1. the read itself (choiceAboutCall);
+//  2. the read and both later tasks, if the user starts over (startsOver);
+//  3. the download, because it uses the read's output (choiceAboutUsedRead).
+//
+// A choice is used up once the task has run again. The lookups therefore compare positions, which number the journal's events.
 
-// choiceAboutCall returns the newest choice about the call itself that is yet to be carried out, or the zero value.
+// choiceAboutCall returns the newest choice that the user has made about a call since it finished, or the zero value.
 func (w *pastWork) choiceAboutCall(pc pastCall) progress.Choice {
-	finishedAt := pc.recorded.End
-	if !pc.recorded.IsDone() && pc.recorded.HasMade(pc.call.item) { // The task has not finished, but this item has.
-		finishedAt = pc.recorded.MadeAt(pc.call.item)
+	task, item := pc.recorded, pc.call.item
+	finishedAt := task.End
+	if onlyItemFinished := !task.IsDone() && task.HasMade(item); onlyItemFinished {
+		finishedAt = task.MadeAt(item)
 	}
 	for _, c := range slices.Backward(w.listChoices()) {
 		if c.Work == pc.work() && c.Position > finishedAt {
@@ -31,40 +35,39 @@ func (w *pastWork) choiceAboutCall(pc pastCall) progress.Choice {
 	return progress.Choice{}
 }
 
-// callStartsOver reports whether the user has chosen to start over at or before a call, since its task last ran.
+// callStartsOver is startsOver for the choices made since the call's task last ran.
 func (w *pastWork) callStartsOver(pc pastCall) bool {
 	return w.startsOver(pc.node, pc.host, pc.recorded.Latest())
 }
 
-// startsOver reports whether the user has chosen to start over at task n or an earlier task. Only choices since the given
-// journal position count.
-func (w *pastWork) startsOver(n *node, host string, position int) bool {
+// startsOver reports whether the user has chosen to start over at task n or an earlier task.
+func (w *pastWork) startsOver(n *node, host string, sincePosition int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		if c.Action != resume.StartOver || c.Position < position {
-			return false
-		}
-		from := w.book.byPath(c.Step)
-		if from == nil { // An edit has removed the task.
-			return false
-		}
-		if c.Host != host && !from.once() { // Only a choice about a run_once task applies to all hosts.
-			return false
-		}
-		if from == n { // A choice about one for_each item does not repeat the other items.
-			return n.task.Items == nil
-		}
-		return from.index < n.index
+		return c.Action == resume.StartOver && c.Position >= sincePosition && w.startingOverIncludes(c, n, host)
 	})
 }
 
-// choiceAboutUsedRead finds the newest choice that repeats a read whose output task n uses on a host. Only choices since the
-// given journal position count.
-func (w *pastWork) choiceAboutUsedRead(n *node, host string, position int) (_ progress.Choice, found bool) {
+func (w *pastWork) startingOverIncludes(c progress.Choice, n *node, host string) bool {
+	first := w.book.byPath(c.Step)
+	if first == nil { // An edit has removed the task.
+		return false
+	}
+	if c.Host != host && !first.once() { // Only a choice about a run_once task applies to all hosts.
+		return false
+	}
+	if first == n { // A choice about one for_each item does not repeat the other items.
+		return n.task.Items == nil
+	}
+	return first.index < n.index
+}
+
+// choiceAboutUsedRead finds the newest choice that repeats a read whose output task n uses on a host.
+func (w *pastWork) choiceAboutUsedRead(n *node, host string, sincePosition int) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
-		if !choiceRepeatsRead(c) || c.Position < position || !n.refersToTaskAt(c.Step) {
+		if !choiceRepeatsRead(c) || c.Position < sincePosition || !n.refersToTaskAt(c.Step) {
 			continue
 		}
-		// The task uses another host's answer if the read runs only once, or not on this host.
+		// The task uses another host's output if the read runs only once, or not on this host.
 		if read := w.book.byPath(c.Step); c.Host == host || read.once() || !read.includes(host) {
 			return c, true
 		}
@@ -72,19 +75,18 @@ func (w *pastWork) choiceAboutUsedRead(n *node, host string, position int) (_ pr
 	return progress.Choice{}, false
 }
 
-// actsOnNewAnswer reports whether task n is a command that uses a read whose output has changed, and the user has chosen to
-// continue. That choice keeps the later tasks finished after the command has run, so here it does not expire.
+// actsOnNewAnswer reports whether task n is a command that uses a changed output with which the user has chosen to continue.
+// Running such a command must not repeat all finished tasks after it. This matters after the command has run, so even a choice
+// that is used up counts.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
 	const startOfRun = 0
 	choice, found := w.choiceAboutUsedRead(n, host, startOfRun)
 	return found && choice.Action == resume.Skip && n.hasImperativeModule()
 }
 
-// repeatedReadPrefix marks a choice after which a read or check runs again. The journal has no field for that, so the mark is
-// the start of Choice.Label, the text that identifies the question, as in "answer 12".
+// repeatedReadPrefix begins the label of a choice that makes a read or check run again, as in "answer 12".
 const repeatedReadPrefix = "answer "
 
-// choiceRepeatsRead reports whether a choice makes a read run again, so that later tasks get its new answer.
 func choiceRepeatsRead(c progress.Choice) bool {
 	return strings.HasPrefix(c.Label, repeatedReadPrefix)
 }

@@ -7,17 +7,53 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
-// This file keeps plans usable that older versions of pxrun have saved. A saved plan is valid if its digest equals that of a
-// new plan. There are three generations of digests:
+// A user may save a plan, update pxrun, and then apply the plan. pxrun plans again, and requires that the new plan has the saved
+// plan's digest. But older digests depend on texts: if "no guest moves" has become "no guest migrates", they differ although the
+// work is the same. This file therefore also tries the new plan with the old texts put back.
 //
-//  1. Plan.Digest covers the texts of the changes, so it depends on their wording.
-//  2. digestWithoutWording covers their facts, of which some still contain phrases.
-//  3. Plan.values is the current one (saved_values.go). This file is used if it is missing, or was made with another secret key.
-//
-// For the first two, the new plan is also tried in the saved plan's wording. In all methods here, p is the saved plan unless
-// stated otherwise.
+// It handles two older digests. Plan.Digest covers all texts of the changes. Its successor, digestWithoutWording, covers their
+// values, some of which still contain phrases. Both matter only if the current digest (saved_values.go) cannot be compared.
 
-// addLegacyCodes derives the missing reason codes of a loaded plan from its messages.
+// matchesLegacyDigests reports whether the saved plan p does the same as the new plan, now.
+func (p *Plan) matchesLegacyDigests(now *Plan) bool {
+	if digest := p.digestWithoutWording(); digest != "" {
+		return hasFactsDigest(now, digest) || hasFactsDigest(revertKnownRewordings(now, p), digest)
+	}
+	return p.Digest() == now.Digest() || p.Digest() == now.wordedLike(p).Digest()
+}
+
+// hasFactsDigest compares a new plan with a saved digestWithoutWording. It also tries the sum over all values, because earlier
+// releases did not leave out the volatile ones.
+func hasFactsDigest(now *Plan, digest string) bool {
+	return digest == now.digestWithoutWording() || digest == now.sum(changeFactsDigest)
+}
+
+// digestWithoutWording computes that digest for a new plan. For a saved plan it returns the stored one, which may be "".
+func (p *Plan) digestWithoutWording() string {
+	if p.isFromFile() {
+		return p.factsDigest
+	}
+	withoutVolatileValues := p.withHosts((*HostPlan).keepComparedValues)
+	return withoutVolatileValues.sum(changeFactsDigest) // sum combines the digests of all changes.
+}
+
+func changeFactsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
+
+// revertKnownRewordings returns a copy of the new plan with the saved plan's texts, wherever a fixed table of reworded phrases
+// explains the difference.
+func revertKnownRewordings(now, saved *Plan) *Plan {
+	aligned := now.alignedWith(saved) // This removes other harmless differences, such as a new task without changes.
+	return aligned.mergedWith(saved, legacy.WithReleasedPhrases)
+}
+
+// wordedLike returns a copy of p with as many of the saved plan's texts as possible. Beyond the table, it guesses that texts
+// which mention the same values mean the same, such as "stop vm 100" and "shut down vm 100".
+func (p *Plan) wordedLike(saved *Plan) *Plan {
+	return revertKnownRewordings(p, saved).mergedWith(saved, legacy.WithSavedWording)
+}
+
+// addLegacyCodes completes a plan from an older file, which has messages but no reason codes. It derives the codes from the
+// messages.
 func (p *Plan) addLegacyCodes() {
 	for i := range p.Tasks {
 		t := &p.Tasks[i]
@@ -32,40 +68,4 @@ func (p *Plan) addLegacyCodes() {
 		legacy.AddRefusalCodes(b.Refused)
 	}
 	legacy.AddFindingCodes(p.Findings)
-}
-
-// matchesLegacyDigests reports whether the new plan, now, does the same as the saved plan.
-func (p *Plan) matchesLegacyDigests(now *Plan) bool {
-	if p.digestWithoutWording() == "" { // generation 1
-		return p.Digest() == now.Digest() || p.Digest() == now.wordedLike(p).Digest()
-	}
-	return p.matchesWithoutWording(now) || p.matchesWithoutWording(now.withOldPhrases(p))
-}
-
-// withOldPhrases copies the new plan p. It takes from the saved plan the details in which versions may differ, and the phrases
-// that are known to have been reworded.
-func (p *Plan) withOldPhrases(saved *Plan) *Plan {
-	return p.alignedWith(saved).mergedWith(saved, legacy.WithReleasedPhrases)
-}
-
-// wordedLike goes further than withOldPhrases: it takes any text of the saved plan that seems to say the same.
-func (p *Plan) wordedLike(saved *Plan) *Plan {
-	return p.withOldPhrases(saved).mergedWith(saved, legacy.WithSavedWording)
-}
-
-func changeFactsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
-
-// digestWithoutWording returns generation 2 of a saved or new plan, or "" if a saved plan has none.
-func (p *Plan) digestWithoutWording() string {
-	if p.isFromFile() {
-		return p.factsDigest
-	}
-	withoutVolatileValues := p.withHosts((*HostPlan).keepComparedValues)
-	return withoutVolatileValues.sum(changeFactsDigest) // sum combines the digests of all changes.
-}
-
-// matchesWithoutWording compares the digests without wording. Earlier releases included volatile values in theirs.
-func (p *Plan) matchesWithoutWording(now *Plan) bool {
-	saved := p.digestWithoutWording()
-	return saved == now.digestWithoutWording() || saved == now.sum(changeFactsDigest)
 }

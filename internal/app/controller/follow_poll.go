@@ -10,17 +10,21 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 )
 
-// This file is the loop of `pxrun runs follow`. Each round does three things:
+// `pxrun runs follow` shows a run that another process is executing, much like `tail -f` on its journal. It repeats three steps:
 //
 //  1. If the run is on another controller, copy its record from the nodes to the local journal.
 //  2. Send the journal's new events to the sink.
-//  3. Stop if the run's process is gone, unless the run has restarted its own machine and will be back.
+//  3. Stop if the run's process is gone.
+//
+// Step 3 has one exception. A run may reboot the node, or migrate the container, in which pxrun itself is running. Its process
+// then ends, but a new process resumes the run, and the follower waits for that (awaitsRestart).
 
-// How often a follower reads the local journal, and the records on the nodes.
-const followLocal, followRemote = 150 * time.Millisecond, 3 * time.Second
+const (
+	localFollowInterval  = 150 * time.Millisecond
+	remoteFollowInterval = 3 * time.Second
 
-// containerMigrationTimeout is how long a follower waits if pxrun runs in a container that the run itself migrates.
-const containerMigrationTimeout = 5 * time.Minute
+	containerMigrationTimeout = 5 * time.Minute
+)
 
 // follower is the state of one call of Follow.
 type follower struct {
@@ -38,7 +42,7 @@ type follower struct {
 
 func (f *follower) readsNodes() bool { return f.pull != nil }
 
-// follow runs the loop for the run whose ID, or a part of it, the user has typed, and fills in f.Followed.
+// follow follows the run whose ID, or a part of it, the user has typed. It leaves the outcome in f.Followed.
 func (f *follower) follow(ctx context.Context, typedID string) error {
 	run, err := currentRun(f.store, typedID)
 	if err != nil {
@@ -49,31 +53,36 @@ func (f *follower) follow(ctx context.Context, typedID string) error {
 		return Invalid("run %s is on another controller, %s: specify its site with -i", run.ID, run.LastBy())
 	}
 	for {
-		// Nodes reboot during a run, so it is normal that they cannot be read (isInconclusive). That error is reported only
-		// once the copied heartbeat has expired, so that the run no longer counts as running.
 		var pullErr error
-		pause := followLocal
+		interval := localFollowInterval
 		if (onOtherController(run) || f.awaitsRestart(run)) && f.readsNodes() {
-			pause = followRemote
-			if pullErr = f.pull(); pullErr != nil && !isInconclusive(pullErr) {
-				return pullErr
-			}
+			interval = remoteFollowInterval
+			pullErr = f.pull()
+		}
+		if pullErr != nil && !isInconclusive(pullErr) { // An inconclusive read is normal while nodes reboot.
+			return pullErr
 		}
 		if run, err = f.forwardNewEvents(ctx); err != nil {
 			return err
 		}
-		switch {
-		case run.State == journal.Running, f.awaitsRestart(run): // keep polling
-		case f.done == nil && pullErr != nil:
-			return Fail(engine.ExitUnreachable, fmt.Errorf("cannot determine whether run %s is still running: %w", run.ID, pullErr))
-		default:
-			f.Result, f.Killed = f.result(run), f.done == nil
-			return nil
+		if run.State != journal.Running && !f.awaitsRestart(run) {
+			return f.setOutcome(run, pullErr)
 		}
-		if engine.SystemClock().Sleep(ctx, pause) != nil {
+		if engine.SystemClock().Sleep(ctx, interval) != nil {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// setOutcome concludes a run that no longer shows signs of life. Without a final event, it was killed. That conclusion is not
+// safe if the last pull has failed, because the local copy may just be out of date.
+func (f *follower) setOutcome(run journal.Info, pullErr error) error {
+	lacksFinalEvent := f.done == nil
+	if lacksFinalEvent && pullErr != nil {
+		return Fail(engine.ExitUnreachable, fmt.Errorf("cannot determine whether run %s is still running: %w", run.ID, pullErr))
+	}
+	f.Result, f.Killed = f.result(run), lacksFinalEvent
+	return nil
 }
 
 // onOtherController reports whether only the nodes can say how a run continues.
@@ -85,58 +94,63 @@ func onOtherController(run journal.Info) bool {
 	return !copyIsFinal && !resumedHere
 }
 
-// forwardNewEvents sends the journal's new events to the sink, and returns the run's present state. A local journal only grows,
-// so it is read from an offset. A copy from the nodes can change anywhere, so it is read from the start each time.
+// forwardNewEvents sends the journal's new events to the sink, and returns the run's present state.
 func (f *follower) forwardNewEvents(ctx context.Context) (journal.Info, error) {
 	tail, err := f.store.Tail(f.ID, f.offset)
 	if err != nil {
 		return journal.Info{}, err
 	}
-	if f.offset == 0 { // a read from the start includes events that the sink already has
+	if f.offset == 0 { // A read from the start includes events that the sink already has.
 		tail.Events = journal.After(tail.Events, f.last)
 	}
-	f.offset = tail.Next
-	if onOtherController(tail.Info) {
-		f.offset = 0 // the next copy may fill a gap
-	}
 	for _, e := range tail.Events {
-		switch b := e.Body.(type) {
-		case event.RunStarted:
-			f.done = nil
-		case event.ChangeStarted:
-			f.changed = f.changed || !b.Change.Asks // a question changes nothing
-		case event.RunDone:
-			f.done = &b
-		}
-		f.last = e
+		f.rememberEvent(e)
 		if err := f.sink.Handle(ctx, e); err != nil {
 			return tail.Info, err
 		}
 	}
-	if f.awaitsRestart(tail.Info) {
-		f.offset = 0 // another controller's copy may replace the journal
+	f.offset = tail.Next
+	if f.awaitsRestart(tail.Info) || onOtherController(tail.Info) {
+		f.offset = 0 // The next pull may rewrite any part of the journal, so it must be read from the start.
 	}
 	return tail.Info, nil
 }
 
-// awaitsRestart reports whether the run has recently restarted the machine that it runs on, and this follower will see
-// its next process. Such a run first asks for a resume in its metadata, and then emits HandedOver as its last event.
+func (f *follower) rememberEvent(e event.Event) {
+	switch b := e.Body.(type) {
+	case event.RunStarted:
+		f.done = nil
+	case event.ChangeStarted:
+		f.changed = f.changed || !b.Change.Asks // A question changes nothing.
+	case event.RunDone:
+		f.done = &b
+	}
+	f.last = e
+}
+
+// awaitsRestart reports whether the run has recently restarted its own machine, and is worth waiting for. A run announces a
+// reboot in its last event. A migrated container is stopped before the run can write that event.
 func (f *follower) awaitsRestart(run journal.Info) bool {
-	const rebootTimeout = restartWithin
 	silentFor := f.c.Now().Sub(f.last.Time)
-	resumeRequest := run.HandedOver
-	lastEvent, hasLastEvent := f.last.Body.(event.HandedOver)
-	if !hasLastEvent { // A migrated container is stopped before the run can write that event.
-		resumesAtBoot := resumeRequest != nil && resumeRequest.Unit // through a systemd unit
-		return run.Ended == nil && resumesAtBoot && silentFor < containerMigrationTimeout
+	if announcement, announced := f.last.Body.(event.HandedOver); announced {
+		rebootsOwnMachine := announcement.Restart != ""
+		return rebootsOwnMachine && silentFor < restartWithin && f.canSeeResumeOf(run)
 	}
-	if restartsOwnMachine := lastEvent.Restart != ""; !restartsOwnMachine || silentFor >= rebootTimeout {
-		return false
-	}
+	return run.Ended == nil && isResumedByBootUnit(run) && silentFor < containerMigrationTimeout
+}
+
+// canSeeResumeOf reports whether the run's next process will write to a journal that this follower can read.
+func (f *follower) canSeeResumeOf(run journal.Info) bool {
 	isLocalRun := run.Remote == nil
-	if isLocalRun && resumeRequest != nil { // this machine will resume it, in the local journal
+	if isLocalRun && hasRequestedResume(run) {
 		return true
 	}
-	mayResumeElsewhere := !isLocalRun || run.Schedule != "" // any controller may take over a scheduled run
+	mayResumeElsewhere := !isLocalRun || run.Schedule != "" // Any controller may take over a scheduled run.
 	return mayResumeElsewhere && f.readsNodes()
+}
+
+func hasRequestedResume(run journal.Info) bool { return run.HandedOver != nil }
+
+func isResumedByBootUnit(run journal.Info) bool {
+	return hasRequestedResume(run) && run.HandedOver.Unit
 }

@@ -15,62 +15,42 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// After a refusal, pxrun prints a remedy: ways to continue, such as the same command with --accept. Package remedy
-// words that advice. This file tells it how the run was started, so that the suggested commands can be pasted. An
-// acceptance is the user's decision to continue despite one named problem.
+// When a safety check refuses a run, pxrun prints a remedy, which lists the ways to continue. The user may repeat the command
+// with --accept PROBLEM or another --arg, or make that choice permanent in the site's files. Package remedy words this advice.
+// This file tells it how the run was started, so that the suggested commands and blocks can be pasted as they are.
 
-// acceptances returns the acceptances in force. An acceptance that expires during a run lasts until the run is
-// finished.
-func (s *session) acceptances() []checks.Acceptance {
-	at := s.c.Now()
-	if s.past != nil && s.past.Changes > 0 {
-		at = s.run.Meta().Created
-	}
-	return checks.InForce(slices.Concat(s.doc.Acceptances, checks.FromFlags(s.req.Accept)), at)
-}
-
-// describeInvocation is what the engine needs to word a remedy.
+// describeInvocation describes the session for package remedy. command is the pxrun subcommand, such as "apply".
 func (s *session) describeInvocation(command string) remedy.Invocation {
 	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now(), Script: s.script != nil, Risk: explain.Risk}
-	if s.past != nil {
-		in.Recorded = s.run.Meta().Accept // the problems that the run had accepted before this resume
+	if isResume := s.past != nil; isResume {
+		in.Recorded = s.run.Meta().Accept // the problems that the run had already accepted
 	}
 	if s.book == nil {
 		return in
 	}
+	s.addRunbookToInvocation(&in)
+	sch := s.originSchedule()
+	addScheduleToInvocation(&in, sch)
+	s.addCommandsToInvocation(&in, command, sch)
+	return in
+}
 
-	// A remedy may suggest an edit of the runbook's defaults block. It must know whether other clusters share that edit.
+// addRunbookToInvocation lets a remedy suggest an edit of the runbook's defaults. In a site with several clusters, the advice
+// must be about the session's cluster only.
+func (s *session) addRunbookToInvocation(in *remedy.Invocation) {
 	in.Runbook = s.book.Name
 	in.BuiltIn, in.HasDefaults = s.doc.TakesDefaults(in.Runbook)
-	if s.book.Cluster != nil && len(s.doc.Site.Clusters) > 1 {
-		in.Cluster = s.book.Cluster.Name
-		_, in.HasDefaults = s.doc.ClusterDefaults(in.Runbook, in.Cluster)
-		in.SharedRunbook = len(runbookInfo(s.doc, in.Runbook).Clusters) > 1
-		in.Accept = lists.Filter(in.Accept, func(name string) bool { // one command may cover several clusters
-			host, known := s.doc.Site.Host(checks.NodeOf(name))
-			return !known || host.Cluster == in.Cluster
-		})
+	if s.book.Cluster == nil || len(s.doc.Site.Clusters) < 2 {
+		return
 	}
-
-	// The same applies to the arguments of a schedule block. Family is the name of a block with several clusters.
-	sch := s.originSchedule()
-	in.Schedule = cmp.Or(sch.Family, sch.Name)
-	in.SharedSchedule = sch.Family != "" && in.Cluster != ""
-	in.ScheduleSets = lists.Map(sch.Arguments, assignedName) // the names of the arguments that the schedule sets
-
-	// A remedy may also suggest a command: the same one again, or a resume.
-	typed := lists.Filter(s.req.Arguments, func(argument string) bool { return !slices.Contains(sch.Arguments, argument) })
-	in.Arguments = lists.Filter(typed, func(argument string) bool { return !s.sensitiveArgument(argument) })
-	switch command {
-	case "plan":
-		in.CommandLine = s.repeatCommand(sch.Name, typed)
-	case "apply", "run", "resume":
-		in.Resume = "pxrun resume " + s.run.ID() + s.c.Hint(s.req)
-		if s.past == nil {
-			in.CommandLine = s.repeatCommand(sch.Name, typed)
-		}
+	in.Cluster = s.book.Cluster.Name
+	_, in.HasDefaults = s.doc.ClusterDefaults(in.Runbook, in.Cluster)
+	in.SharedRunbook = len(runbookInfo(s.doc, in.Runbook).Clusters) > 1
+	concernsCluster := func(problem string) bool {
+		host, known := s.doc.Site.Host(checks.NodeOf(problem))
+		return !known || host.Cluster == in.Cluster
 	}
-	return in
+	in.Accept = lists.Filter(in.Accept, concernsCluster)
 }
 
 // originSchedule is the schedule that gave the run its arguments, or the zero value.
@@ -82,29 +62,61 @@ func (s *session) originSchedule() runbooks.Schedule {
 	return lists.First(s.doc.Schedules, func(sch runbooks.Schedule) bool { return sch.Name == name })
 }
 
-// repeatCommand starts the same work again. It lacks --accept and the public arguments, which a remedy adds.
-func (s *session) repeatCommand(scheduleName string, typed []string) string {
+// addScheduleToInvocation lets a remedy suggest an edit of the schedule block. A block with several clusters yields a schedule
+// for each of them, and Family is then the block's name.
+func addScheduleToInvocation(in *remedy.Invocation, sch runbooks.Schedule) {
+	in.Schedule = cmp.Or(sch.Family, sch.Name)
+	in.SharedSchedule = sch.Family != "" && in.Cluster != ""
+	in.ScheduleSets = lists.Map(sch.Arguments, assignedName) // the NAME of each NAME=VALUE
+}
+
+// addCommandsToInvocation lets a remedy suggest the same command again, or a resume.
+func (s *session) addCommandsToInvocation(in *remedy.Invocation, command string, sch runbooks.Schedule) {
+	userArguments := lists.Filter(s.req.Arguments, func(argument string) bool { return !slices.Contains(sch.Arguments, argument) })
+	in.Arguments = lists.Filter(userArguments, func(argument string) bool { return !s.sensitiveArgument(argument) })
+	switch command {
+	case "plan":
+		in.CommandLine = s.repeatCommand(sch.Name, userArguments)
+	case "apply", "run", "resume":
+		in.Resume = "pxrun resume " + s.run.ID() + s.c.Hint(s.req)
+		if isNewRun := s.past == nil; isNewRun {
+			in.CommandLine = s.repeatCommand(sch.Name, userArguments)
+		}
+	}
+}
+
+// repeatCommand returns a command line that starts the same work again. Of the user's arguments, it has only the sensitive ones,
+// as NAME=... without their values. The remedy appends the other arguments and --accept.
+func (s *session) repeatCommand(scheduleName string, userArguments []string) string {
 	r := s.req
-	verb, scheduleVerb := "plan", "plan"
-	if s.hasJournal || r.beforeApply {
-		verb, scheduleVerb = "apply", "run"
-	}
-	words := []string{"pxrun", verb, s.book.Name}
-	// No plan is saved here. The type only serves to format these options as flags.
-	given := SavedPlan{Cluster: r.Cluster, Limit: r.Limit, Tags: r.Tags, SkipTags: r.SkipTags, Only: r.Only}
-	switch {
-	case r.Script.File != "": // its words may hold secrets
+	if r.Script.File != "" { // The command line of a script file may contain secrets.
 		return ""
+	}
+	var options SavedPlan // No plan is saved. The type is used because it can format its fields as flags.
+	if scheduleName == "" {
+		options = SavedPlan{Cluster: r.Cluster, Limit: r.Limit, Tags: r.Tags, SkipTags: r.SkipTags, Only: r.Only}
+	}
+	options.Vars = r.Vars
+	options.VarFiles, _ = Absolute(r.VarFiles) // cannot fail, since the site was loaded from these paths
+	for _, argument := range lists.Filter(userArguments, s.sensitiveArgument) {
+		options.Args = append(options.Args, assignedName(argument)+"=...")
+	}
+	words := lists.Map(s.commandWithoutFlags(scheduleName), shellescape.Quote)
+	siteFlags := s.c.Hint(r)
+	return strings.Join(append(words, options.flags()...), " ") + siteFlags
+}
+
+func (s *session) commandWithoutFlags(scheduleName string) []string {
+	onlyPlans := !s.hasJournal && !s.req.beforeApply
+	switch {
+	case scheduleName != "" && onlyPlans:
+		return []string{"pxrun", "schedule", "plan", scheduleName}
 	case scheduleName != "":
-		words = []string{"pxrun", "schedule", scheduleVerb, scheduleName}
-		given = SavedPlan{}
+		return []string{"pxrun", "schedule", "run", scheduleName}
+	case onlyPlans:
+		return []string{"pxrun", "plan", s.book.Name}
 	}
-	given.Vars = r.Vars
-	given.VarFiles, _ = Absolute(r.VarFiles) // cannot fail, since the site was loaded from these paths
-	for _, argument := range lists.Filter(typed, s.sensitiveArgument) {
-		given.Args = append(given.Args, assignedName(argument)+"=...")
-	}
-	return strings.Join(append(lists.Map(words, shellescape.Quote), given.flags()...), " ") + s.c.Hint(r)
+	return []string{"pxrun", "apply", s.book.Name}
 }
 
 // CommandFlags returns the flags that select the site (Hint) and its variables in a suggested command. A --var's value is
@@ -130,4 +142,14 @@ func (c *Controller) AcceptBlocks(site *inventory.Site, cluster string, names ..
 		in.Cluster = cluster
 	}
 	return in.AcceptBlocks(names)
+}
+
+// acceptances returns the problems that the user has accepted, in such blocks or with --accept. An acceptance can expire, but
+// it lasts for the resume of a run that has already made changes.
+func (s *session) acceptances() []checks.Acceptance {
+	at := s.c.Now()
+	if s.past != nil && s.past.Changes > 0 {
+		at = s.run.Meta().Created
+	}
+	return checks.InForce(slices.Concat(s.doc.Acceptances, checks.FromFlags(s.req.Accept)), at)
 }

@@ -11,41 +11,42 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// `pxrun release` must start the guests that went down with a drained node. Most have their own undo in a journal, but
-// guests with the policy "leave" and those of a lost journal have none. Normally the node's last undo, which returns it to
-// service, starts them. That is not enough in two cases, for which this file derives undos from the node's drain record:
+// `pxrun release` must start the guests that went down with a drained node. Most of them have an undo in a journal that does
+// this, called a start here. A guest has none if its policy is "leave", or if the journal is lost. Such a guest is normally
+// started at the very end, when the node returns to service. That is not enough in two cases:
 //
-//  1. The node is unfit for service, so its last undo does not run.
-//  2. Such a guest is a server, for example for storage, and must start before the guests that have their own undos.
+//  1. The node is unfit: it has failed a check, and does not return to service.
+//  2. Other guests depend on the guest, for example as their storage server, so it must start before them.
+//
+// For these cases, this file derives the missing starts from the node's drain record. Note that a list of undos is a stack: its
+// last element runs first.
 
-// addMissingGuestStarts returns the scope's undos, plus the derived starts.
+// addMissingGuestStarts returns the undos of the release, plus the derived starts.
 func (s *session) addMissingGuestStarts(ctx context.Context, scope releaseScope, unfit unfitNodes) []event.Pending {
 	undos := scope.undos
-	for _, f := range scope.drained {
-		n, isUnfit := lists.Find(unfit, func(n unfitNode) bool { return n.name == f.Node })
-		mayRunOnUnfitNode := n.permits // a filter for undos
-		serverIsDown := slices.ContainsFunc(f.Record.Servers(), drainrecord.Guest.DownWithNode)
-		serverMustStartFirst := serverIsDown && slices.ContainsFunc(undos, startsGuestOn(f.Node))
-		switch {
-		case isUnfit && mayRunOnUnfitNode == nil: // no undo may run for this node
-		case isUnfit:
-			starts, order := s.readStarts(ctx, f.Node)
-			undos = mergeStarts(undos, lists.Filter(starts, mayRunOnUnfitNode), f.Node, order)
-		case serverMustStartFirst:
-			starts, order := s.readStarts(ctx, f.Node)
-			undos = mergeStarts(undos, starts, f.Node, order)
+	for _, drained := range scope.drained {
+		if node, isUnfit := lists.Find(unfit, func(n unfitNode) bool { return n.name == drained.Node }); isUnfit {
+			undos = s.addStartsOnUnfitNode(ctx, undos, node)
+		} else if serverMustStartFirst(drained, undos) {
+			starts, order := s.readStarts(ctx, drained.Node)
+			undos = mergeStarts(undos, starts, drained.Node, order)
 		}
 	}
 	return undos
 }
 
-// startsGuest reports whether an undo starts a guest. An undo whose From and To nodes differ migrates the guest instead.
-func startsGuest(p event.Pending) bool {
-	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
+// addStartsOnUnfitNode adds only the starts that the node's failed check permits. Some checks permit no undo at all.
+func (s *session) addStartsOnUnfitNode(ctx context.Context, undos []event.Pending, node unfitNode) []event.Pending {
+	if node.permits == nil {
+		return undos
+	}
+	starts, order := s.readStarts(ctx, node.name)
+	return mergeStarts(undos, lists.Filter(starts, node.permits), node.name, order)
 }
 
-func startsGuestOn(node string) func(event.Pending) bool {
-	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
+func serverMustStartFirst(drained drainrecord.Facts, undos []event.Pending) bool {
+	serverIsDown := slices.ContainsFunc(drained.Record.Servers(), drainrecord.Guest.DownWithNode)
+	return serverIsDown && slices.ContainsFunc(undos, startsGuestOn(drained.Node))
 }
 
 // readStarts derives starts from a node's drain record. It also returns the names of all guests, in their start order.
@@ -67,25 +68,43 @@ func (s *session) readStarts(ctx context.Context, node string) (starts []event.P
 	return starts, lists.Map(slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder), guest.Guest.String)
 }
 
-// mergeStarts adds the derived starts that undos lack, and gives all starts on a node one order. Undos run from last to
-// first. The starts run where the first start of a journal would have run, or else before all other undos.
+// mergeStarts adds the derived starts that undos lacks. It gathers all starts on the node in one place, and makes them run in
+// the given order of guests. For example, with a derived start of the server nas:
+//
+//	before:  end drain, start web, other undo
+//	after:   end drain, start web, start nas, other undo
 func mergeStarts(undos, derived []event.Pending, node string, order []string) []event.Pending {
 	isStart := startsGuestOn(node)
+	guestOf := func(p event.Pending) string { return p.Undo.Guest.Guest }
 	starts := lists.Filter(undos, isStart)
 	for _, p := range derived {
-		if !slices.ContainsFunc(starts, func(q event.Pending) bool { return q.Undo.Guest.Guest == p.Undo.Guest.Guest }) {
+		if !slices.ContainsFunc(starts, func(q event.Pending) bool { return guestOf(q) == guestOf(p) }) {
 			starts = append(starts, p)
 		}
 	}
-	rank := func(p event.Pending) int { return slices.Index(order, p.Undo.Guest.Guest) }
-	slices.SortStableFunc(starts, func(a, b event.Pending) int { return rank(b) - rank(a) })
-	end := len(undos)
-	for i, p := range undos {
+	lastGuestFirst := func(a, b event.Pending) int { return slices.Index(order, guestOf(b)) - slices.Index(order, guestOf(a)) }
+	slices.SortStableFunc(starts, lastGuestFirst)
+
+	head, tail := cutAfterLastStart(undos, node)
+	headWithoutStarts := slices.DeleteFunc(slices.Clone(head), isStart)
+	return slices.Concat(headWithoutStarts, starts, tail)
+}
+
+func cutAfterLastStart(undos []event.Pending, node string) (head, tail []event.Pending) {
+	isStart := startsGuestOn(node)
+	for i, p := range slices.Backward(undos) {
 		if isStart(p) {
-			end = i + 1
+			return undos[:i+1], undos[i+1:]
 		}
 	}
-	runEarlier := undos[end:]
-	runLater := slices.DeleteFunc(slices.Clone(undos[:end]), isStart)
-	return slices.Concat(runLater, starts, runEarlier)
+	return undos, nil
+}
+
+func startsGuestOn(node string) func(event.Pending) bool {
+	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
+}
+
+// startsGuest reports whether an undo starts a guest. An undo whose From and To nodes differ migrates the guest instead.
+func startsGuest(p event.Pending) bool {
+	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
 }

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -11,54 +10,50 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// A schedule can go without success for weeks although no run fails, for example if every run is skipped. The board
-// therefore counts each schedule's lost runs: those that were due since its last success (schedule.Success). With too
-// many, the schedule is stalled, and the user is notified every week. Each machine keeps a copy of the count
+// A schedule can go without success for weeks although no run fails, for example if every run is skipped. The board therefore
+// counts each schedule's lost runs: those that were due since its last success. With too many, the schedule is stalled, and the
+// user is notified every week.
+//
+// This file updates that count (schedule.Success) and posts the notification. It also keeps a copy of the count on this machine
 // (schedule.Memory), in case the board cannot be read.
-//
-// Whether a skipped run is lost depends on its schedule.Skip:
-//
-//   - SkipLost counts, and SkipPlanned does not.
-//   - SkipWaiting counts once the wait has lasted a day longer than the schedule declares.
-//   - SkipUpToDate resets the count, because there was nothing to do.
 
-// successCheck is the result of the check of a schedule's last success.
+// successCheck is the result of checkSuccess.
 type successCheck struct {
-	// count has the time of the last success, and the number of runs lost since. Its Timing is the cron expression and time
-	// zone for which they were counted, and is empty until the count has been started.
-	count schedule.Success
-	pause *schedule.Pause // the schedule's pause on the board, or nil
-	// problem describes the lost runs; "" if there is no problem, or if it is accepted.
-	problem string
-	// notified says that this check has posted the problem.
-	notified bool
+	count    schedule.Success
+	pause    *schedule.Pause // the schedule's pause on the board, or nil
+	problem  string          // describes the lost runs; "" if there is no problem, or if it is accepted
+	notified bool            // whether this check has posted the problem
 }
 
-// checkSuccess wraps change, an edit of the board that may record the outcome of a run. It brings the count of lost
-// runs up to date, and posts a notification if the schedule is stalled.
-func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, change func() error) (successCheck, error) {
-	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled { // internal jobs, removed and disabled schedules have no count
-		return successCheck{}, change()
+// checkSuccess calls editBoard, which may record the outcome of the worker's run. It then counts that run, and posts a
+// notification if the schedule is stalled.
+func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, editBoard func() error) (successCheck, error) {
+	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled { // Internal jobs, removed and disabled schedules have no count.
+		return successCheck{}, editBoard()
 	}
-	// CountLost adds the runs that are not counted yet. The first call catches up on earlier runs. Why those were skipped
-	// is unknown, so their skips do not count. The second call then adds only the run that change has recorded.
 	memory := w.controller.ScheduleMemory(w.siteRequest, w.sch.Name)
-	b.SetSuccess(w.sch.Name, w.sch.CountLost(b, memory, now, schedule.SkipPlanned))
-	if err := change(); err != nil {
+	countEarlierRuns(b, w.sch, memory, now) // This comes first, so that classifySkip below applies only to the worker's own run.
+	if err := editBoard(); err != nil {
 		return successCheck{}, err
 	}
-	e := b.Entry(w.sch.Name)
-	check := successCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: e.Pause}
-	if stalled := w.stalledFinding(w.sch, check.count, e); isUnaccepted(stalled) {
+	entry := b.Entry(w.sch.Name)
+	check := successCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: entry.Pause}
+	if stalled := w.stalledFinding(w.sch, check.count, entry); isUnaccepted(stalled) {
 		check.problem = stalled.Saw
-		check.notified = check.count.NeedsNotice(e, now)
-		if check.notified {
+		if check.count.NeedsNotice(entry, now) {
+			check.notified = true
 			check.count.Notified = now.UTC()
 			post(w.stalledMessage(*stalled, now))
 		}
 	}
 	b.SetSuccess(w.sch.Name, check.count)
 	return check, nil
+}
+
+// countEarlierRuns adds the due runs that nobody has counted yet. If one was skipped, the cause is no longer known, so the skip
+// is taken to be planned, and the run is not lost.
+func countEarlierRuns(b *schedule.Board, sch schedule.Schedule, memory schedule.Memory, now time.Time) {
+	b.SetSuccess(sch.Name, sch.CountLost(b, memory, now, schedule.SkipPlanned))
 }
 
 // stalledFinding returns the finding for too many lost runs, or nil. e is nil if the board cannot be read.
@@ -74,55 +69,17 @@ func (s *Scheduler) stalledFinding(sch schedule.Schedule, count schedule.Success
 // isUnaccepted reports whether there is a finding, and the user has not accepted its problem.
 func isUnaccepted(f *pve.Finding) bool { return f != nil && f.Accepted == "" }
 
-// classifySkip decides how to count the run, in case the worker has skipped it.
-func (w *worker) classifySkip() schedule.Skip {
-	if w.inWaitingPeriod { // the schedule follows another one, whose last success is too recent
-		return schedule.SkipWaiting // lost only if the wait lasts too long
-	}
-	if w.skippedByWave != nil {
-		return w.skippedByWave.classify(w.sch)
-	}
-	return schedule.SkipLost
-}
-
-// classify decides how to count a run of sch that the waves of an upgrade did not let start.
-func (skip *waveSkip) classify(sch schedule.Schedule) schedule.Skip {
-	clusters := skip.rollout
-	waitsForPerson := !skip.heldUntilDate() && skip.Held() // a hold, such as an incident, without a known end
-	if waitsForPerson {
-		inFirstWave := clusters.InFirstWave(schedule.Member{Schedule: sch})
-		if inFirstWave {
-			return schedule.SkipLost
-		}
-		// A later wave may try to start every hour. If each try counted, it would be stalled after two hours.
-		return schedule.SkipWaiting
-	}
-	alreadyUpgraded := slices.ContainsFunc(clusters, func(m schedule.Member) bool { return m.Name == sch.Name && clusters.Stage(m).Done() })
-	if alreadyUpgraded {
-		return schedule.SkipUpToDate
-	}
-	return schedule.SkipPlanned // the user has planned the wait, or it is for another wave, which has its own count
-}
-
-// heldUntilDate reports whether the hold is a pause with an end.
-func (skip *waveSkip) heldUntilDate() bool {
-	return skip.Hold.Cause == schedule.Paused && slices.ContainsFunc(skip.rollout, func(m schedule.Member) bool {
-		return m.Name == skip.Hold.Blocker.Name && !m.Pause.Endless()
-	})
-}
-
 func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 	body := fmt.Sprintf("%s.\nTo do: %s\nSee: %s\nThis message is repeated every week, until a run succeeds or you accept the problem %s.",
 		f.Saw, f.Remedy, f.Look, f.Name)
 	return notify.Message{ID: w.messageIDPrefix(now) + "/stalled", Event: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
 }
 
-// rememberCheck copies the result to this machine, if a timer runs here.
+// rememberCheck updates this machine's copy of the count and the pause. Only a machine with a timer has such a copy.
 func (w *worker) rememberCheck(name string, check successCheck) {
 	memory := w.controller.ScheduleMemory(w.siteRequest, name)
-	timerRunsHere := memory.Timing != "" // only a timer starts the local count
 	sameDueTimes := memory.Timing == check.count.Timing
-	if !timerRunsHere || !sameDueTimes {
+	if !isCountStarted(memory.Success) || !sameDueTimes {
 		return
 	}
 	memory.Success = check.count
@@ -136,15 +93,17 @@ func (w *worker) rememberCheck(name string, check successCheck) {
 // every machine notices a first run that never starts. It also copies the pauses to this machine, in case the cluster
 // is switched off during a pause.
 func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
-	for _, d := range w.doc.Schedules {
-		if !d.Enabled || d.Cluster != w.sch.Cluster {
+	for _, sch := range w.doc.Schedules {
+		if !sch.Enabled || sch.Cluster != w.sch.Cluster {
 			continue
 		}
-		memory := w.controller.ScheduleMemory(w.siteRequest, d.Name)
-		neverCounted := b.Success(d.Name).Timing == ""
-		if neverCounted {
-			b.SetSuccess(d.Name, d.CountLost(b, memory, now, schedule.SkipPlanned))
+		memory := w.controller.ScheduleMemory(w.siteRequest, sch.Name)
+		if !isCountStarted(b.Success(sch.Name)) {
+			countEarlierRuns(b, sch.Schedule, memory, now)
 		}
-		w.rememberCheck(d.Name, successCheck{count: memory.Success, pause: b.Entry(d.Name).Pause})
+		w.rememberCheck(sch.Name, successCheck{count: memory.Success, pause: b.Entry(sch.Name).Pause})
 	}
 }
+
+// isCountStarted relies on every count storing the cron expression and time zone (Timing) of the runs that it counts.
+func isCountStarted(count schedule.Success) bool { return count.Timing != "" }
