@@ -40,7 +40,7 @@ type Engine struct {
 
 	restarting atomic.Pointer[string] // see restartingMachine
 
-	counterparts sync.Map // of event.Owed: the hooks that ran outside a turn, by their first task
+	finishedHooks sync.Map // of event.Owed: the hooks that ran outside a turn, by their first task
 
 	leftRunning sync.Map // has the hosts on which a sheltered command may have gone on
 

@@ -47,7 +47,7 @@ func (s siteUndo) runMatchingAfterHook(ctx context.Context, beforeTask *node, ho
 	if len(tasks) == 0 {
 		return fmt.Errorf("no hook follows task %s any more", beforeTask.declaredPath())
 	}
-	finishedHooks := &s.r.e.counterparts
+	finishedHooks := &s.r.e.finishedHooks
 	key := event.Owed{Step: tasks[0].task.Path, Host: host}
 	if _, ran := finishedHooks.Load(key); ran {
 		return nil

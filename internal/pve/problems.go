@@ -33,8 +33,8 @@ func OfflineProblem(node string) checks.Problem {
 	return checks.Problem{Check: checks.Offline, Node: node}
 }
 
-// ReachableProblem is a node that cannot be read, and that is not known to be offline.
-func ReachableProblem(node string) checks.Problem {
+// UnreachableProblem is a node that cannot be read, and that is not known to be offline.
+func UnreachableProblem(node string) checks.Problem {
 	return checks.Problem{Check: "reachable", Node: node}
 }
 
@@ -114,7 +114,7 @@ func BackupsProblem(guest, fault string) checks.Problem {
 func (j JoinState) Problem(node string) checks.Problem {
 	switch j.Phase {
 	case PhaseUnknown:
-		return ReachableProblem(node)
+		return UnreachableProblem(node)
 	case PhaseOffline, PhaseReinstalled:
 		return MembershipProblem(node)
 	case PhaseFresh:

@@ -111,7 +111,7 @@ func (a restartArgs) glance(ctx context.Context, t module.Target, host string) g
 	notes := string(answers.Get("ceph_notes").Text)
 	old, err := oldcode.Of(answers)
 	g := glance{host: host, err: err, noted: strings.Contains(notes, `"`+ceph.NotePrefix)}
-	for _, p := range old.EndedBy(oldcode.Ceph) {
+	for _, p := range old.Needing(oldcode.Ceph) {
 		if p.Program || a.Libraries {
 			g.old = append(g.old, p.Service)
 		}

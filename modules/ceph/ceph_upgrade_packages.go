@@ -173,21 +173,21 @@ func (in installer) judge(host string, s packages.State) error {
 
 // stock pins Ceph's packages of a node, unless the run has done so, and downloads them.
 func (in installer) stock(ctx context.Context, t module.Target, host string, s packages.State) (err error) {
-	if !cephRelease.Bind(t, host, s).Terms.Pinned {
+	if !cephRelease.LimitToRunVersions(t, host, s).Terms.Pinned {
 		if s.Upgrade, err = in.selection(ctx, t, host, s); err != nil {
 			return err
 		}
 	}
-	_, err = apt.Stock{
+	_, err = apt.Downloader{
 		Installer: cephRelease, Gate: in.gate, Job: "ceph-download", Allow: in.other,
 		Refresh: func(ctx context.Context) error { return refresh(ctx, t, host) },
-		Judge: func(_ context.Context, s packages.State) error {
+		CheckUpgrade: func(_ context.Context, s packages.State) error {
 			if o := in.judgeOffer(s); o != nil {
 				return o.Refusal(host, in.gate)
 			}
 			return in.judge(host, s)
 		},
-	}.Fill(ctx, t, host, cephRelease.Follow(t, host, s))
+	}.Download(ctx, t, host, cephRelease.LimitToClusterVersions(t, host, s))
 	return err
 }
 
@@ -300,7 +300,7 @@ func (in installer) installOn(ctx context.Context, t module.Target, host string)
 		}
 		active = slices.DeleteFunc(in.storagesOf("rbd", "cephfs"), func(id string) bool { return inactive(ctx, t, host, id) != nil })
 	}
-	c := apt.Get(slices.Concat(apt.FromStock, []string{
+	c := apt.Get(slices.Concat(apt.InstallDownloadedOptions, []string{
 		"-q", "-y", "-o", "DPkg::Lock::Timeout=300", "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold",
 		"dist-upgrade",
 	})...)

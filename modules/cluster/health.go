@@ -71,7 +71,7 @@ func healthModule() module.Module {
 			if r.Ceph != nil {
 				out.Ceph = r.Ceph.Health
 			}
-			for _, f := range r.Under(accept.PolicyOf(t)).Findings {
+			for _, f := range r.WithPolicy(accept.PolicyOf(t)).Findings {
 				if f.Accepted != "" {
 					continue
 				}
@@ -200,7 +200,7 @@ func (a healthArgs) HealthOverrides() checks.Overrides {
 
 // recordExcused keeps the problems visible that do not count.
 func recordExcused(t module.Target, policy checks.Policy, r health.Report) {
-	for _, f := range r.Under(policy).Folded().Findings {
+	for _, f := range r.WithPolicy(policy).Folded().Findings {
 		if why, excused := policy.Excuses(f.Problem()); excused && f.Severity != pve.Info {
 			one := refusalOfFinding(f)
 			t.Record(f.Node, accept.Excused(module.Reading{Gate: one.Gate, Saw: f.Saw, Want: one.Want}, f.Problem(), why))

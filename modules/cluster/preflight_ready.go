@@ -189,8 +189,8 @@ func (n readyNode) storages(full int) []problem {
 		return lists.Map(n.hanging(), func(id string) problem { return bad(id, hangs, repair) })
 	case late:
 		return []problem{bad("unread", hangs, repair)}
-	case forms.In(n.unlisted) != nil:
-		return withUnread(nil, n.host, forms.In(n.unlisted))
+	case forms.EssentialUnreadIn(n.unlisted) != nil:
+		return withUnread(nil, n.host, forms.EssentialUnreadIn(n.unlisted))
 	case n.unlisted != nil:
 		unread := bad("unread", n.unlisted.Error(), "")
 		unread.is.Causes = append(unread.is.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})

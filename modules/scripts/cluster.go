@@ -36,7 +36,7 @@ func (c *cluster) Name() string { return c.wanted.Name }
 // report reads and judges. A cluster of which nothing could be read is an error: a gate must not take silence for calm.
 func (c *cluster) report(ctx context.Context) (health.Report, error) {
 	r := health.Judge(health.Read(ctx, c.wanted.Nodes, c.connect), pve.WantedCluster(c.wanted, c.site))
-	r = r.Under(accept.PolicyOf(c.target))
+	r = r.WithPolicy(accept.PolicyOf(c.target))
 	if err := ctx.Err(); err != nil {
 		return r, context.Cause(ctx)
 	}

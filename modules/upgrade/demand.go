@@ -28,7 +28,7 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 	if !drainIsUndecided {
 		return d
 	}
-	untraced := s.Untraced(sim) // the packages that may come from a third party
+	untraced := s.PossiblyThirdParty(sim) // the packages that may come from a third party
 	if len(untraced) == 0 {
 		return d
 	}
@@ -43,7 +43,7 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	// apt made this plan before its list of blocked versions was updated. Unblocking a version may add packages.
 	if c.Code == reasons.OutdatedPins {
-		return !s.MayOfferMore()
+		return !s.NewPinsMayAddPackages()
 	}
 	isForecast := c.Predicted != ""
 	onlyAwaitsDownload := c.Code == reasons.AfterDownload
@@ -59,7 +59,7 @@ func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.Sta
 	d.Unsure = !known
 	// Newer package lists only add packages to an upgrade. A hold, changed apt sources or the versions of a staging
 	// cluster may also remove some.
-	mayShrink := len(sim.Installs) < len(s.Upgrade.Installs) || s.Estimated() || planned(t, forecast.Sources)
+	mayShrink := len(sim.Installs) < len(s.Upgrade.Installs) || s.EstimatedFromStaging() || planned(t, forecast.Sources)
 	if mayShrink {
 		d.Reboot, d.MayReboot = nil, slices.Concat(d.Reboot, d.MayReboot)
 	}
@@ -81,7 +81,7 @@ func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	if pinsOldKernel && b.Kernel != b.state.Boot.Running {
 		d.Reboot = lists.AppendNew([]string{"kernel " + b.Kernel}, d.Reboot...)
 	}
-	if removesRunningKernel := len(b.Later) > 0; removesRunningKernel {
+	if removesRunningKernel := len(b.RemoveAfterReboot) > 0; removesRunningKernel {
 		d.MayReboot = append(d.MayReboot, "the running kernel is removed")
 	}
 	return d

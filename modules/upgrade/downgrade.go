@@ -103,7 +103,7 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	}
 	earlierTaskIntent, _ := forecast.Last[rollbackIntent](forecast.Of(t).On(host))
 	job, jobRunning := plan.state.Running(Job) // Job names the detached apt process
-	nothingToDo := plan.Nothing() && len(plan.Objections) == 0 && !jobRunning
+	nothingToDo := plan.IsEmpty() && len(plan.Objections) == 0 && !jobRunning
 	if nothingToDo || earlierTaskIntent == a.intent() {
 		return a.predictKernelRemoval(t, plan), nil
 	}
@@ -134,7 +134,7 @@ const removedAfterReboot = "the kernel is removed after the reboot"
 
 // predictKernelRemoval returns the forecast that the running kernel is removed after a planned reboot.
 func (a downgradeArgs) predictKernelRemoval(t module.Target, b rollback) []module.Change {
-	runningKernelPackages := b.Later // they cannot be removed while the kernel runs
+	runningKernelPackages := b.RemoveAfterReboot // they cannot be removed while the kernel runs
 	if len(runningKernelPackages) == 0 || !planned(t, forecast.Reboots) {
 		return nil
 	}

@@ -30,7 +30,7 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return module.Untouched(err)
 	}
-	if !plan.Nothing() {
+	if !plan.IsEmpty() {
 		plan.recordRestoring(t)
 		if err := rejected.Record(ctx, t, host, plan.Rejected()); err != nil {
 			return module.Untouched(err)
@@ -45,9 +45,9 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if plan.Kernel != "" { // pin the old kernel
-		return rejected.StayOn(ctx, t, host, plan.Kernel, plan.BadKernel)
+		return rejected.BlockKernelsAndPin(ctx, t, host, plan.Kernel, plan.BadKernel)
 	}
-	return rejected.Settle(ctx, t, host)
+	return rejected.UpdatePins(ctx, t, host)
 }
 
 // beginInstall prepares the node with beforeInstall, and reports whether /etc/pve is writable. It skips the preparation
@@ -94,7 +94,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 // install runs the background job and verifies its result. It returns the remaining part of the rollback.
 func (b rollback) install(ctx context.Context, t module.Target) (rollback, error) {
 	host := t.Host().Name
-	c := b.Restore()
+	c := b.RestoreCommand()
 	c.Script = loggedScript("take an upgrade back", "(\n"+c.Script+")", "true")
 	c.Env = apt.Get().Env
 	r, err := followJob(ctx, t, c)
@@ -125,16 +125,16 @@ func (b rollback) install(ctx context.Context, t module.Target) (rollback, error
 func (b rollback) recordResult(t module.Target, after rollback, r transport.Result) (missing []string) {
 	host := t.Host().Name
 	for _, c := range slices.Concat(b.Packages.Installs, b.Packages.Removes) {
-		if after.archivedVersions.Reached(c) {
+		if after.archivedVersions.HasCompleted(c) {
 			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
 		} else {
 			missing = append(missing, c.Name)
 		}
 	}
-	for _, script := range pkgarchive.SetAside(r.Out()) {
+	for _, script := range pkgarchive.ParseSkippedScripts(r.Out()) {
 		t.Warn(host, "skipped "+script+" of the new version, because it fails")
 	}
-	for _, text := range b.StayForSecureBoot().Texts() {
+	for _, text := range b.KeptForSecureBoot().Texts() {
 		t.Warn(host, "not rolled back: "+text)
 	}
 	reportKeptConfigFiles(t, b.state, after.state, r)

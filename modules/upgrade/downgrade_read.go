@@ -69,7 +69,7 @@ func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own pk
 
 // objections reports a requested run or package that the given hosts have no record of.
 func (a downgradeArgs) objections(cluster []pkgarchive.Host) packages.Objections {
-	return pkgarchive.Unknown(cluster, a.Run, a.Packages)
+	return pkgarchive.UnknownRunOrPackages(cluster, a.Run, a.Packages)
 }
 
 // readCluster reads the upgrade history of every node. It skips an unreachable node only if that node is allowed to be
@@ -89,7 +89,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkg
 		if err == nil || a.Run != "" || slices.Contains(away, *node) {
 			return h, nil
 		}
-		refusals := accept.RefuseProblem(t, policy, pve.ReachableProblem(*node), &module.Refusal{
+		refusals := accept.RefuseProblem(t, policy, pve.UnreachableProblem(*node), &module.Refusal{
 			Host: host, Gate: rollbackGate, Saw: fmt.Sprintf("cannot read the upgrade history of %s: %v", *node, err),
 			Want: "the upgrade history of every node", Look: "pxrun runs", Fix: "set the \"run\" argument to the upgrade's run ID",
 		})
@@ -105,7 +105,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkg
 // the plan.
 func (b rollback) check(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
-	r, err := members.Exec(ctx, t, host, b.Verify())
+	r, err := members.Exec(ctx, t, host, b.ListDamagedCommand())
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (b rollback) check(ctx context.Context, t module.Target) error {
 	if rs := refused(host, rollbackGate, b.archivedVersions.Plan(b.state, b.records, b.request).Objections); len(rs) > 0 {
 		return rs
 	}
-	args, possible := b.Simulate()
+	args, possible := b.SimulationArgs()
 	if !possible {
 		return nil
 	}

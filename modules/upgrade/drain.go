@@ -224,7 +224,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if refusals := e.taken(t); len(refusals) > 0 {
 		return nil, false, refusals
 	}
-	if args.workForTaskNode(t, old).InPlace {
+	if args.decideDrain(t, old).InPlace {
 		return e.planWithoutDrain(ctx, t)
 	}
 	policy := args.gatePolicy(t)
@@ -243,7 +243,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans, args.workForTaskNode(t, old)),
+		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans, args.decideDrain(t, old)),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {

@@ -69,8 +69,8 @@ func (a drainArgs) workFor(t module.Target, h module.RollHost, drainRecord *ledg
 	return w
 }
 
-// workForTaskNode calls workFor for the task's node. Outside a rolling block, the work is unknown.
-func (a drainArgs) workForTaskNode(t module.Target, drainRecord *ledger) rolling.Work {
+// decideDrain calls workFor for the task's node. Outside a rolling block, the work is unknown.
+func (a drainArgs) decideDrain(t module.Target, drainRecord *ledger) rolling.Work {
 	h, found := blockwatch.RollOf(t).Find(t.Host().Name)
 	if !found {
 		return rolling.Work{}

@@ -24,7 +24,7 @@ import (
 // readSoak returns the duration of the soak, the canary (First), and the guests that already run there (Ran).
 func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll, remaining []rolling.Node) (*rolling.Soak, error) {
 	canary, noneFinishedByThisRun := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
-	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), Opening: noneFinishedByThisRun}
+	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), NoNodeFinished: noneFinishedByThisRun}
 	if noneFinishedByThisRun && block.Soak == 0 {
 		return soak, nil // a block without a soak, such as a maintenance, ignores the canary of an earlier run
 	}
@@ -80,9 +80,9 @@ func canaryGuestsOf(u guest.Uptimes, site *guest.Site, drainRecord *ledger) (all
 func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 	for _, trial := range p.Trials {
 		out := module.Trial{
-			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.Loads,
+			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.NeedsGuestOfSecond,
 		}
-		getsGuestFromSecondNode := trial.Loads
+		getsGuestFromSecondNode := trial.NeedsGuestOfSecond
 		lacksGuestType := len(trial.Gaps) > 0 // the HA manager may still move such a guest there
 		if getsGuestFromSecondNode || trial.Wait > 0 || lacksGuestType {
 			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {

@@ -23,7 +23,7 @@ func (d drainer) locateController(ctx context.Context, t module.Target, cluster 
 	if !inBlock {
 		return own
 	}
-	own.Allow = args.of(own.Node).AllowOwn
+	own.Allow = args.forHost(own.Node).AllowOwn
 	work := workOf(h)
 	mayBeRebooted := work.Reboot != rolling.No && !work.Manual
 	if own.Container || mayBeRebooted {

@@ -27,7 +27,7 @@ func blockArgsOf(hosts []module.RollHost) blockArgs {
 	return b
 }
 
-func (b blockArgs) of(host string) drainArgs {
+func (b blockArgs) forHost(host string) drainArgs {
 	if a, ok := b.byHost[host]; ok {
 		return a
 	}
@@ -40,20 +40,20 @@ func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string
 	if len(hosts) == 0 {
 		return list(b.fallback)
 	}
-	return slices.DeleteFunc(slices.Clone(list(b.of(hosts[0]))), func(name string) bool {
-		return slices.ContainsFunc(hosts, func(host string) bool { return !slices.Contains(list(b.of(host)), name) })
+	return slices.DeleteFunc(slices.Clone(list(b.forHost(hosts[0]))), func(name string) bool {
+		return slices.ContainsFunc(hosts, func(host string) bool { return !slices.Contains(list(b.forHost(host)), name) })
 	})
 }
 
 // settings returns the drain settings of each host, or nil if all hosts have the same arguments.
 func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Settings {
-	differs := func(host string) bool { return !reflect.DeepEqual(b.of(host), b.fallback) }
+	differs := func(host string) bool { return !reflect.DeepEqual(b.forHost(host), b.fallback) }
 	if !slices.ContainsFunc(hosts, differs) {
 		return nil
 	}
 	out := make(map[string]rolling.Settings, len(hosts))
 	for _, host := range hosts {
-		a := b.of(host)
+		a := b.forHost(host)
 		reserve, _ := reserveOf(a.Reserve) // validated
 		out[host] = rolling.Settings{
 			Policies: w.successors.dropUnconfirmedPolicies(a.policies()), Return: rolling.Return(a.BringHome),

@@ -29,13 +29,13 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 		},
 	}
 	// A node that is already drained cannot be upgraded in place. Its drain record is read only if that matters.
-	work := a.workForTaskNode(t, nil)
+	work := a.decideDrain(t, nil)
 	if work.InPlace {
 		drainRecord, err := readLedger(ctx, t, node)
 		if err != nil {
 			return nil, err
 		}
-		work = a.workForTaskNode(t, drainRecord)
+		work = a.decideDrain(t, drainRecord)
 	}
 	switch {
 	case work.InPlace:

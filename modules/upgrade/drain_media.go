@@ -23,7 +23,7 @@ const listImagesWithin = 20 * time.Second
 // gate gates.CannotStart.
 func (b blockArgs) migratingGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
-		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)
+		ignored := slices.Contains(b.forHost(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {
 			if g.Fate == rolling.Moves && !ignored {
 				ids = append(ids, g.ID)

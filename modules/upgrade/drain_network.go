@@ -39,7 +39,7 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	var routes []moves.Route
 	for _, step := range p.Steps() {
-		if a := b.of(step.Node); !slices.Contains(a.Ignore, gates.MigrationNetwork) {
+		if a := b.forHost(step.Node); !slices.Contains(a.Ignore, gates.MigrationNetwork) {
 			routes = append(routes, a.routes(step.Guests)...)
 		}
 	}

@@ -237,7 +237,7 @@ func (e emptying) taken(t module.Target) module.Refusals {
 // What cannot be read is not taken for gone, and a command that still waits for the HA master counts too.
 // The request goes first, then the LRM changes its mode, then the manager has the node online and sends guests back (pve-ha-manager 5.2.0,
 // NodeStatus.pm, update). A node that is down gets no further than the first step. Returning guests get five minutes.
-var leaveScript = quorateScript + reviveAllScript + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat) + reviveHAScript
+var leaveScript = quorateScript + reviveAllFunc + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat) + reviveHAScript
 
 //go:embed drain_leave.sh
 var leaveFile string
@@ -355,7 +355,7 @@ const endedScript = `ended() {
 // bringBackScript takes a guest ($2, with the program $1) back from $3 to $4, if it still is where it was put and nothing holds it.
 // pvesh passes the migration on to the node that the guest is on. It runs in a unit, which an attempt after this one waits for: it would die
 // with the connection, a container between its stop and its start. A node that does not answer would keep it waiting.
-var bringBackScript = endedScript + quorateScript + reviveScript + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
+var bringBackScript = endedScript + quorateScript + reviveFunc + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
 
 //go:embed drain_bring_back.sh
 var bringBackFile string

@@ -20,12 +20,12 @@ import (
 // in the journal, so that any later run can execute it. The first two scripts only define shell functions. The last two
 // call them from the undos of a drain. ledgerFile is the path of the drain record, which lists the guests.
 
-// reviveScript defines the shell function "revive GUEST HOME TARGET". GUEST has the form vm:100, HOME is the node on
+// reviveFunc defines the shell function "revive GUEST HOME TARGET". GUEST has the form vm:100, HOME is the node on
 // which it ran, and TARGET is the node to which it was to migrate. revive starts the guest, or fails with its name.
 //
 // revive skips a guest that a person has stopped or removed. A guest that is down on TARGET first returns to HOME: the
 // guest is known to run there, and a stopped VM may migrate to an older version.
-var reviveScript = haStateScript + haManagerScript + olderScript + ordersScript + // functions that revive calls
+var reviveFunc = haStateScript + haManagerScript + remoteNodeFuncs + taskLogFuncs + // functions that revive calls
 	"\nstart_function=" + shellescape.Quote(guest.StartFunc) + // the code that starts a guest
 	"\nlocked=" + strconv.Itoa(gueststart.LockedExit) + "\n" + // its exit status for a locked guest
 	shellfile.Fill(reviveFile, "caveat", module.UndoCaveat, "stopped", stoppedNotes, "ledger", ledgerFile) + "\n"
@@ -33,10 +33,10 @@ var reviveScript = haStateScript + haManagerScript + olderScript + ordersScript 
 //go:embed drain_revive.sh
 var reviveFile string
 
-// reviveAllScript defines the shell function "revive_all HOME PATTERN", which reads a drain record from standard input.
+// reviveAllFunc defines the shell function "revive_all HOME PATTERN", which reads a drain record from standard input.
 // The record says what the drain did with each guest. revive_all revives the guests for which that word matches
 // PATTERN, and prints those that stay down.
-var reviveAllScript = reviveScript + guest.RunningFunc + reviveAllFile
+var reviveAllFunc = reviveFunc + guest.RunningFunc + reviveAllFile
 
 //go:embed drain_revive_all.sh
 var reviveAllFile string
@@ -58,7 +58,7 @@ fi`
 // revertDrainRecordScript is the last undo of a drain of the node $2. Each run that still needs the drain record has a
 // "claim" on it, which is a file on the node. The script removes the claim $1. If no other claim exists, it first
 // revives all guests of the record. If a guest stays down, the script fails and keeps the claim.
-var revertDrainRecordScript = restorePinScript + reviveAllScript + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
+var revertDrainRecordScript = restoreKernelPinScript + reviveAllFunc + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
 if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
 	lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `) || {
 		failure=$?

@@ -219,7 +219,7 @@ func TestTheLastOrderForAGuest(t *testing.T) {
 			tgt.Must("pve1", "n=4026531840; for task in "+tasks+`; do
 				n=$((n + 1)); printf "UPID:pve1:00000001:00000001:%08X:$task:root@pam: F0000009 OK\n" $n
 			done >/var/log/pve/tasks/index; : >/var/log/pve/tasks/active`)
-			order, err := lastOrder(t.Context(), tgt, "pve1", 100, 0xF0000002)
+			order, err := readLastOrder(t.Context(), tgt, "pve1", 100, 0xF0000002)
 			require.NoError(t, err)
 			require.Equal(t, want, order, tasks)
 		}

@@ -74,7 +74,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 			return c, nil
 		}
 	}
-	if unread := w.refuseUnread(r); r.Planning && len(p.Blocks) > 0 && len(unread) > 0 {
+	if unread := w.refuseUnparsed(r); r.Planning && len(p.Blocks) > 0 && len(unread) > 0 {
 		c.Refusals = unread // the blocks would call these nodes unreachable
 		return c, nil
 	}
@@ -150,7 +150,7 @@ func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Rol
 		return nil, err
 	}
 	args := blockArgsOf(r.Hosts)
-	starting := lists.AppendNew(args.guestsToStop(p), w.findDeletedMedia(ctx, t, args.migratingGuests(p))...)
+	starting := lists.AppendNew(args.guestsToStopInRun(p), w.findDeletedMedia(ctx, t, args.migratingGuests(p))...)
 	stuck := refuseToStop(ctx, t, accept.PolicyOf(t), starting)
 	return slices.Concat(taken, closed, stuck), nil
 }
@@ -248,9 +248,9 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		if slices.Contains(r.Done, h.Name) {
 			continue
 		}
-		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.of(h.Name).Canary, h.Name)}
-		n.Work = args.of(h.Name).workFor(t, h, w.ledgers[h.Name])
-		n.Work.OldVMs = args.of(h.Name).OnlyOld
+		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.forHost(h.Name).Canary, h.Name)}
+		n.Work = args.forHost(h.Name).workFor(t, h, w.ledgers[h.Name])
+		n.Work.OldVMs = args.forHost(h.Name).OnlyOld
 		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)
 		if n.Work.InPlace {
 			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })

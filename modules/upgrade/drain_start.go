@@ -39,11 +39,11 @@ func (a drainArgs) guestsToStop(plans []rolling.Plan, reboots bool) (ids []int) 
 	return ids
 }
 
-// guestsToStop returns the IDs of the guests that stop in any drain of a simulated run. It skips the nodes whose
+// guestsToStopInRun returns the IDs of the guests that stop in any drain of a simulated run. It skips the nodes whose
 // arguments ignore the check; their own drains record what was ignored.
-func (b blockArgs) guestsToStop(simulation rolling.Proof) (ids []int) {
+func (b blockArgs) guestsToStopInRun(simulation rolling.Proof) (ids []int) {
 	for _, step := range simulation.Steps() {
-		if args := b.of(step.Node); !slices.Contains(args.Ignore, gates.CannotStart) {
+		if args := b.forHost(step.Node); !slices.Contains(args.Ignore, gates.CannotStart) {
 			mayReboot := step.Reboot != rolling.No
 			ids = append(ids, args.guestsToStop(step.Guests, mayReboot)...)
 		}
@@ -75,7 +75,7 @@ func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found
 func (b blockArgs) guestsAllowedToStayDown(t module.Target, simulation rolling.Proof) (ids []int) {
 	policy := accept.PolicyOf(t)
 	for _, step := range simulation.Steps() {
-		ignored := slices.Contains(b.of(step.Node).Ignore, gates.CannotStart)
+		ignored := slices.Contains(b.forHost(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {
 			if !g.Stopping() || g.Fate == rolling.Moves {
 				continue

@@ -15,17 +15,17 @@ import (
 // changed its format. The parsers list such output in fields named NotUnderstood. A drain that went on could overlook a
 // guest, so it refuses, unless the output is of minor importance or the user has accepted the problem.
 
-// excuseUnread warns about each node's minor unread output, and applies the user's acceptances to the rest.
-func excuseUnread(t module.Target, nodes map[string]*guest.Node) {
+// excuseUnparsed warns about each node's minor unread output, and applies the user's acceptances to the rest.
+func excuseUnparsed(t module.Target, nodes map[string]*guest.Node) {
 	for name, n := range nodes {
 		gates.WarnOfUnread(t, name, n.NotUnderstood)
 		n.AcceptUnread(accept.PolicyOf(t))
 	}
 }
 
-// refuseUnread refuses a rolling block if the cluster's files, which were read on the node w.From, Ceph's answers,
+// refuseUnparsed refuses a rolling block if the cluster's files, which were read on the node w.From, Ceph's answers,
 // or the guests, bridges or drain record of one of the block's nodes were not understood.
-func (w *world) refuseUnread(block module.Roll) module.Refusals {
+func (w *world) refuseUnparsed(block module.Roll) module.Refusals {
 	refusals := slices.Concat(refuseOutput(w.From, w.NotUnderstood), w.cephUnread)
 	for _, h := range block.Hosts {
 		if n := w.Nodes[h.Name]; n != nil {
@@ -48,10 +48,10 @@ func refuseOutput(node string, found forms.List) (refusals module.Refusals) {
 	return refusals
 }
 
-// unreadByNode collects the unread output of several nodes. The zero value is empty.
-type unreadByNode struct{ found map[string]forms.List }
+// unparsedByNode collects the unread output of several nodes. The zero value is empty.
+type unparsedByNode struct{ found map[string]forms.List }
 
-func (u *unreadByNode) add(node string, found forms.List) {
+func (u *unparsedByNode) add(node string, found forms.List) {
 	if u.found == nil {
 		u.found = map[string]forms.List{}
 	}
@@ -60,7 +60,7 @@ func (u *unreadByNode) add(node string, found forms.List) {
 
 // refuseUnaccepted returns one refusal for each problem that the run has not accepted. Without these refusals, a guest
 // would count as unable to migrate, and its policy might stop it.
-func (u *unreadByNode) refuseUnaccepted(t module.Target) (refusals module.Refusals) {
+func (u *unparsedByNode) refuseUnaccepted(t module.Target) (refusals module.Refusals) {
 	for _, node := range slices.Sorted(maps.Keys(u.found)) {
 		refusals = append(refusals, gates.RefuseUnaccepted(t, node, u.found[node])...)
 	}

@@ -36,6 +36,6 @@ func TestAnUnknownManagerStatusIsUnread(t *testing.T) {
 	}
 	for _, stat := range []string{"changed", "{}", `{"active_name":"pv`} {
 		_, err := parseActiveManager(stat)
-		require.NotEmpty(t, forms.In(err), stat)
+		require.NotEmpty(t, forms.EssentialUnreadIn(err), stat)
 	}
 }

@@ -68,17 +68,17 @@ func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolli
 		}
 	}
 	for node, err := range w.ReadMachines(ctx, t.Conn, names, coming...) {
-		w.unreadQueries.add(node, forms.NeededIn(err)) // output that was not understood is refused later
+		w.unreadQueries.add(node, forms.AcceptableUnreadIn(err)) // output that was not understood is refused later
 	}
 }
 
-// olderScript defines two shell functions for undos. "older" prints the software in which a node ($1) is older than
+// remoteNodeFuncs defines two shell functions for undos. "older" prints the software in which a node ($1) is older than
 // another ($2), or nothing. An undo never migrates a VM to an older node, because nothing depends on that migration.
 // "on" runs a command on another node, and connects as a migration does (pve-cluster 9, SSHInfo.pm,
 // ssh_info_to_ssh_opts).
 //
 //go:embed drain_older.sh
-var olderScript string
+var remoteNodeFuncs string
 
 // strandedGuests returns the guests that could not return to the node when an earlier drain of this run was reverted.
 // They are added to the new drain record, so that bring_home applies to them once the node is upgraded.

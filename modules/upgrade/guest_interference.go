@@ -41,7 +41,7 @@ func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Mo
 	case g.Node != move.Guest.Node && g.Node != move.Target:
 		return fmt.Sprintf("%s was migrated to %s outside this run", g, g.Node)
 	case known && !runs:
-		if byHand, _ := stoppedByHand(ctx, t, g, since, move.Guest.Node); byHand { // in doubt the move has failed
+		if byHand, _ := stoppedOnPurpose(ctx, t, g, since, move.Guest.Node); byHand { // in doubt the move has failed
 			return g.String() + " was stopped outside this run"
 		}
 	}
@@ -51,7 +51,7 @@ func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Mo
 // restartedInPlace reports whether somebody has started a guest on the migration's source node since the given Unix
 // time.
 func restartedInPlace(ctx context.Context, t module.Target, move *moves.Move, since int64) bool {
-	order, _ := lastOrder(ctx, t, move.Guest.Node, move.Guest.ID, since) // in doubt the move has failed
+	order, _ := readLastOrder(ctx, t, move.Guest.Node, move.Guest.ID, since) // in doubt the move has failed
 	return order == orderStart && !move.DownOnTarget
 }
 
@@ -69,8 +69,8 @@ func wasChangedExternally(ctx context.Context, t module.Target, was guest.Guest,
 	if g.Node != was.Node && !g.ByHA() { // an HA guest may move without a person
 		return true
 	}
-	byHand, _ := stoppedByHand(ctx, t, g, since) // in doubt the start has failed
-	timeKnown := since > 0                       // otherwise the stop may be an old one
+	byHand, _ := stoppedOnPurpose(ctx, t, g, since) // in doubt the start has failed
+	timeKnown := since > 0                          // otherwise the stop may be an old one
 	return byHand && timeKnown
 }
 

@@ -17,22 +17,22 @@ import (
 // has failed, but never one that somebody has stopped on purpose. This file tells the two apart from the task log of
 // Proxmox VE. A deliberate start or stop of a guest is called an "order".
 
-// ordersScript defines two shell functions, which take a guest's ID and a Unix time. tasks_of prints a command that
+// taskLogFuncs defines two shell functions, which take a guest's ID and a Unix time. tasks_of prints a command that
 // lists the guest's tasks since then. last_order reads that list, and prints the last order.
 //
 // The stops of a node's reboot are not orders. They lie between the task stopall and the boot; earlier boots show only
 // as the task startall. The log is rotated at 50 kB (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
-var ordersScript = "task_log=" + shellescape.Quote(tasksFile) + "\n" + ordersFile
+var taskLogFuncs = "task_log=" + shellescape.Quote(listTasksScript) + "\n" + lastOrderFuncs
 
 //go:embed guest_orders.sh
-var ordersFile string
+var lastOrderFuncs string
 
-// tasksFile is the script that distinguishes a guest's power-off from a crash, by the evidence that package incident
+// listTasksScript is the script that distinguishes a guest's power-off from a crash, by the evidence that package incident
 // describes. It is a shell script because undos need it too. A stop that the system journal does not explain counts as
 // a crash.
 //
 //go:embed guest_tasks.sh
-var tasksFile string
+var listTasksScript string
 
 // The outputs of last_order.
 const (
@@ -42,22 +42,22 @@ const (
 	orderStopAndMove = "stop-and-move" // the guest was stopped, and then migrated away
 )
 
-// lastOrder returns the last order for a guest on a node since the given Unix time, or orderNone.
-func lastOrder(ctx context.Context, t module.Target, node string, id int, since int64) (string, error) {
+// readLastOrder returns the last order for a guest on a node since the given Unix time, or orderNone.
+func readLastOrder(ctx context.Context, t module.Target, node string, id int, since int64) (string, error) {
 	r, err := members.Try(ctx, t, node, transport.Command{
-		Script: ordersScript + `sh -c "$(tasks_of "$1" "$2")" | last_order "$1" "$2"`,
+		Script: taskLogFuncs + `sh -c "$(tasks_of "$1" "$2")" | last_order "$1" "$2"`,
 		Argv:   []string{strconv.Itoa(id), strconv.FormatInt(since, 10)}, Timeout: 20 * time.Second,
 	})
 	return r.Out(), err
 }
 
-// stoppedByHand reports whether somebody has stopped a guest since the given Unix time, with a Proxmox VE task or from
+// stoppedOnPurpose reports whether somebody has stopped a guest since the given Unix time, with a Proxmox VE task or from
 // inside the guest. earlier lists nodes on which the guest may have been stopped before it was migrated.
-func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since int64, earlier ...string) (bool, error) {
+func stoppedOnPurpose(ctx context.Context, t module.Target, g guest.Guest, since int64, earlier ...string) (bool, error) {
 	if g.ByHA() { // the tasks of the HA manager look like a person's
 		return g.Managed.State == "stopped" || g.Managed.State == "disabled", nil
 	}
-	order, err := lastOrder(ctx, t, g.Node, g.ID, since)
+	order, err := readLastOrder(ctx, t, g.Node, g.ID, since)
 	if order != orderNone || err != nil {
 		return order == orderStop || order == orderStopAndMove, err
 	}
@@ -66,7 +66,7 @@ func stoppedByHand(ctx context.Context, t module.Target, g guest.Guest, since in
 		if node == "" || node == g.Node {
 			continue
 		}
-		order, err := lastOrder(ctx, t, node, g.ID, since)
+		order, err := readLastOrder(ctx, t, node, g.ID, since)
 		if err != nil {
 			return false, err
 		}

@@ -56,12 +56,12 @@ printf 'UPID:pve2:000001AF:00117671:%08X:qmstart:100:root@pam: %08X OK\n' "${at:
 		tgt.Fault(lab.Fault{Kind: "guest-poweroff", Target: "pve2", Value: "100"})
 		tgt.Must("pve2", logStart)
 
-		order, err := lastOrder(t.Context(), tgt, "pve2", 100, 0)
+		order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
 		require.NoError(t, err)
 		require.Equal(t, orderStop, order)
 
 		tgt.Must("pve2", "qm start 100")
-		order, err = lastOrder(t.Context(), tgt, "pve2", 100, 0)
+		order, err = readLastOrder(t.Context(), tgt, "pve2", 100, 0)
 		require.NoError(t, err)
 		require.Equal(t, orderStart, order)
 	})

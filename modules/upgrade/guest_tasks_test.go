@@ -25,7 +25,7 @@ func TestAContainerWhoseInitWasKilledDidNotPowerOff(t *testing.T) {
 		"1998.5" + kill + "1080/ns,task=init":              true,
 		"1500.5" + kill + "108/ns/system.slice,task=java":  true,
 	} {
-		script := node + strings.Replace(tasksFile, "/var/log/pve/tasks", t.TempDir(), 1)
+		script := node + strings.Replace(listTasksScript, "/var/log/pve/tasks", t.TempDir(), 1)
 		r, err := testkit.NewLocal(t).Run(t.Context(), transport.Command{Script: script, Argv: []string{started + line + ended}})
 		require.NoError(t, err)
 		require.Equal(t, poweredOff, strings.Contains(r.Out(), ":poweroff:108:"), line)
@@ -55,7 +55,7 @@ timeout() { case $* in *json*) echo "$json" ;; *) echo "$text" ;; esac; }
 		tasks := t.TempDir()
 		require.NoError(t, os.WriteFile(tasks+"/index", []byte(start+c.result+"\n"), 0o600))
 		r, err := testkit.NewLocal(t).Run(t.Context(), transport.Command{
-			Script: node + strings.Replace(tasksFile, "/var/log/pve/tasks", tasks, 1),
+			Script: node + strings.Replace(listTasksScript, "/var/log/pve/tasks", tasks, 1),
 			Argv:   []string{fmt.Sprintf(text, 1000+c.byClock), fmt.Sprintf(json, 9000+c.lived)},
 		})
 		require.NoError(t, err)

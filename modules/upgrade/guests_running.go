@@ -151,7 +151,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 			continue
 		}
 		lost := lostGuest{deadGuest: d}
-		switch byHand, err := stoppedByHand(ctx, t, g, c.ran.since[g.SID()], h.lastNode()); {
+		switch byHand, err := stoppedOnPurpose(ctx, t, g, c.ran.since[g.SID()], h.lastNode()); {
 		case err != nil:
 			lost.saw += " (cannot read the node's task list)"
 		case byHand:

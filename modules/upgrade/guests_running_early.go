@@ -55,12 +55,12 @@ func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest
 		t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
 		t.Record(h.node, down)
 	case h.lostWithNode:
-		if byHand, _ := stoppedByHand(ctx, t, g, h.since); !byHand { // in doubt it is reported
+		if byHand, _ := stoppedOnPurpose(ctx, t, g, h.since); !byHand { // in doubt it is reported
 			t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
 			t.Record(h.node, down)
 		}
 	case !h.running && g.Lock == "":
-		if byHand, _ := stoppedByHand(ctx, t, g, h.since, h.node); !byHand {
+		if byHand, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node); !byHand {
 			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
 				g, g.Node, g.Kind.Tool(), g.ID))
 			t.Record(g.Node, down)
@@ -68,7 +68,7 @@ func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest
 	case !h.running:
 		t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
 		// A backup restarts a guest that it has shut down, but not a guest that has crashed.
-		byTask, _ := stoppedByHand(ctx, t, g, h.since, h.node)
+		byTask, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node)
 		wasShutDown := byTask || isShutDownByBackup(ctx, t, g)
 		if g.Lock != "backup" || !wasShutDown {
 			t.Record(g.Node, down)

@@ -35,10 +35,10 @@ func (h housekeeping) planBefore(
 		return nil, err
 	}
 	if _, running := state.Running(Job); running { // an installation is in progress, so it is too late for housekeeping
-		return planTask(minorUpgrade.Bind(t, host, state))
+		return planTask(minorUpgrade.LimitToRunVersions(t, host, state))
 	}
-	_, alreadyPlanned := rejected.Allowed(t, host)
-	pinsOutdated := state.Misinformed() && !alreadyPlanned // Misinformed: apt's pins differ from the blocked versions
+	_, alreadyPlanned := rejected.PlannedPinUpdate(t, host)
+	pinsOutdated := state.AptPinsOutdated() && !alreadyPlanned // Misinformed: apt's pins differ from the blocked versions
 	changes := rejected.Plan(host, state.Boot, pinsOutdated, h.allow)
 	state = state.Allowing(h.allow)
 	dpkgUnfinished := state.Interrupted || len(state.Unfinished) > 0
@@ -50,7 +50,7 @@ func (h housekeeping) planBefore(
 			state = state.Without(old)
 		}
 	}
-	state = minorUpgrade.Bind(t, host, state)
+	state = minorUpgrade.LimitToRunVersions(t, host, state)
 	if err := rejected.Report(ctx, t, host, state, h.allow); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (h housekeeping) planBefore(
 
 // afterHousekeeping is the state of a host after the housekeeping of the plan's earlier tasks.
 func afterHousekeeping(t module.Target, host string, s packages.State) packages.State {
-	if allowed, updatesPins := rejected.Allowed(t, host); updatesPins {
+	if allowed, updatesPins := rejected.PlannedPinUpdate(t, host); updatesPins {
 		s = s.Allowing(allowed)
 	}
 	for _, old := range forecast.Each[packages.OldKernels](forecast.Of(t).On(host)) {
@@ -75,7 +75,7 @@ func afterHousekeeping(t module.Target, host string, s packages.State) packages.
 // downloadPlanned reports whether an earlier task fetches something for the task's host.
 func downloadPlanned(t module.Target) bool {
 	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
-		_, updatesPins := forecast.Value[rejected.Settles](c)
+		_, updatesPins := forecast.Value[rejected.PinUpdate](c)
 		_, removesKernels := forecast.Value[packages.OldKernels](c)
 		return c.Does(forecast.Downloads) && !updatesPins && !removesKernels
 	})
@@ -87,7 +87,7 @@ const blockedVersionsFirst = "apt's list of blocked versions is updated first, s
 // awaitsBlockedVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
 func awaitsBlockedVersions(s packages.State) bool {
 	versionsFixed := s.Terms.Pinned
-	return s.MayOfferOthers() && !versionsFixed
+	return s.NewPinsMayChangeUpgrade() && !versionsFixed
 }
 
 // readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that
@@ -95,8 +95,8 @@ func awaitsBlockedVersions(s packages.State) bool {
 func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {
 	const rounds = 20 // apt shows only one such version at a time
 	s, err := readPackagesOf(ctx, t, host)
-	for round := 0; err == nil && s.Misinformed() && round < rounds; round++ {
-		if err := rejected.Spread(ctx, t, host, s.Boot.Rejected); err != nil {
+	for round := 0; err == nil && s.AptPinsOutdated() && round < rounds; round++ {
+		if err := rejected.MergeAndUpdatePins(ctx, t, host, s.Boot.Rejected); err != nil {
 			return s, err
 		}
 		s, err = readPackagesOf(ctx, t, host)
@@ -141,9 +141,9 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 // boot loader has dropped. before is the state before the package change.
 func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
 	hasBlockedVersions := len(before.Boot.Rejected) > 0
-	hasKernelPin := before.Boot.Fixed()
+	hasKernelPin := before.Boot.PinBlocksNewKernels()
 	if !hasBlockedVersions && !hasKernelPin {
 		return nil
 	}
-	return rejected.Settle(ctx, t, t.Host().Name)
+	return rejected.UpdatePins(ctx, t, t.Host().Name)
 }

@@ -26,7 +26,7 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 		tgt.Must("pve1", "apt-get update && apt-get -y dist-upgrade && apt-get -y --allow-downgrades install pve-docs=9.1.1")
 		back := []packages.Change{{Name: "pve-docs", From: "9.9.2", To: "9.1.1"}}
 		require.NoError(t, rejected.Record(t.Context(), tgt, "pve1", back))
-		require.NoError(t, rejected.Kernel(t.Context(), tgt, "pve1", "6.17.2-1-pve", "6.17.4-1-pve"))
+		require.NoError(t, rejected.BlockKernels(t.Context(), tgt, "pve1", "6.17.2-1-pve", "6.17.4-1-pve"))
 		require.Equal(t, []string{"pin kernel 6.17.2-1-pve, because the newer kernel is blocked"},
 			tgt.Converge(reboot(func() string { return "" }), ""))
 		require.Len(t, upkeep().Rejected, 2)

@@ -17,7 +17,7 @@ import (
 // readBeforeInPlace reads what the record of an upgrade in place needs: the guests, which of them run, and HA. The
 // gates read the votes, the tasks and Ceph afterwards. It returns nil if the whole cluster must be read.
 func (a drainArgs) readBeforeInPlace(ctx context.Context, t module.Target, node string, away []string) *world {
-	if !a.workForTaskNode(t, nil).InPlace || t.Cluster() == nil || rollbacks.Tolerates(t).BrokenNodes {
+	if !a.decideDrain(t, nil).InPlace || t.Cluster() == nil || rollbacks.Tolerates(t).BrokenNodes {
 		return nil
 	}
 	if record, err := readLedger(ctx, t, node); err != nil || record != nil {

@@ -94,8 +94,8 @@ func aptStateProbes(t module.Target) []module.Probe {
 // readAptState reads both views, and limits their upgrades to the versions that the run has fixed.
 func readAptState(ctx context.Context, t module.Target) (major.AptState, error) {
 	s, err := readParsed(ctx, t, major.AptProbe(), major.ParseAptState)
-	s.Live = majorUpgrade.Bind(t, t.Host().Name, s.Live)
-	s.Staged = majorUpgrade.Follow(t, t.Host().Name, s.Staged) // like Bind, but falls back to the other nodes' versions
+	s.Live = majorUpgrade.LimitToRunVersions(t, t.Host().Name, s.Live)
+	s.Staged = majorUpgrade.LimitToClusterVersions(t, t.Host().Name, s.Staged) // like Bind, but falls back to the other nodes' versions
 	return s, err
 }
 
@@ -113,7 +113,7 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 	if installationBegun := s.Stage > major.Switched; err != nil || installationBegun {
 		return nil, err
 	}
-	sources, whyUnchecked, err := args.preview(ctx, t, s)
+	sources, whyUnchecked, err := args.checkStaged(ctx, t, s)
 	if downloadedAndChecked := whyUnchecked == ""; err != nil || downloadedAndChecked {
 		return nil, err
 	}
@@ -128,9 +128,9 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 	return []module.Change{c}, nil
 }
 
-// preview derives the new apt sources of a Proxmox VE 8 node, and checks the staged upgrade. If the upgrade cannot be
+// checkStaged derives the new apt sources of a Proxmox VE 8 node, and checks the staged upgrade. If the upgrade cannot be
 // checked yet, whyUnchecked gives the reason.
-func (a MajorArgs) preview(
+func (a MajorArgs) checkStaged(
 	ctx context.Context, t module.Target, s major.AptState,
 ) (sources major.Sources, whyUnchecked string, err error) {
 	if planned(t, forecast.Sources) {
@@ -139,14 +139,14 @@ func (a MajorArgs) preview(
 	if sources, err = a.sources(t.Host().Name, s.Live); err != nil {
 		return sources, "", err
 	}
-	isDownloaded := a.hasCurrentLists(s, sources) && s.Staged.Stocked()
+	isDownloaded := a.hasCurrentLists(s, sources) && s.Staged.IsDownloaded()
 	switch {
 	case !isDownloaded:
 		return sources, "the packages are known after the Proxmox VE 9 package lists are fetched", nil
 	case planned(t, forecast.Stages): // an earlier task of this plan prepares the node
 		return sources, "the node is prepared first", nil
 	}
-	_, err = checkMajorUpgrade(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.StockLists))
+	_, err = checkMajorUpgrade(ctx, t, s.Staged, a.limits(), slices.Concat(major.StagedOptions, apt.DownloadedListsOptions))
 	return sources, "", err
 }
 

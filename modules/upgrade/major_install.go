@@ -80,7 +80,7 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 	}
 	switch {
 	case s.Stage <= major.Switched:
-		sources, predicted, err := args.preview(ctx, t, s) // predicted says why the packages are not known yet
+		sources, predicted, err := args.checkStaged(ctx, t, s) // predicted says why the packages are not known yet
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func describeMajorPackages(install *module.Change, simulation packages.Simulatio
 // needsMajorCleanUp reports whether the staging folder or an unused enterprise repository is left.
 func needsMajorCleanUp(s major.AptState) bool {
 	// WithoutStrayEnterprise returns only the source files that need a correction.
-	return s.Staging || (s.Stage == major.Installed && len(major.WithoutStrayEnterprise(s.Live.Files)) > 0)
+	return s.Staging || (s.Stage == major.Installed && len(major.StrayEnterpriseFixes(s.Live.Files)) > 0)
 }
 
 // majorPackagesRemain reports whether an installation may only look complete. apt may have stopped between two runs of

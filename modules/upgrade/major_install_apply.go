@@ -41,7 +41,7 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 // installation.
 func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
 	host := t.Host().Name
-	aptChoosesVersions := !s.Terms.Pinned && !s.Estimated() // fixed or tested versions are only checked by the downloader
+	aptChoosesVersions := !s.Terms.Pinned && !s.EstimatedFromStaging() // fixed or tested versions are only checked by the downloader
 	if aptChoosesVersions {
 		if _, err := checkMajorUpgrade(ctx, t, s, limits, nil); err != nil {
 			return module.Untouched(err)
@@ -49,11 +49,11 @@ func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, 
 	}
 	downloader := a.newDownloader()
 	downloader.Refresh = func(ctx context.Context) error { return refreshLists(ctx, t, host, majorGate) }
-	downloader.Judge = func(ctx context.Context, s packages.State) error {
-		_, err := checkMajorUpgrade(ctx, t, s, limits, apt.StockLists)
+	downloader.CheckUpgrade = func(ctx context.Context, s packages.State) error {
+		_, err := checkMajorUpgrade(ctx, t, s, limits, apt.DownloadedListsOptions)
 		return err
 	}
-	s, err := downloader.Fill(ctx, t, host, s) // downloads; it calls Refresh for new lists, and Judge to check the result
+	s, err := downloader.Download(ctx, t, host, s) // downloads; it calls Refresh for new lists, and Judge to check the result
 	complete := s.Upgrade.Nothing() && len(s.Unfinished) == 0
 	if err != nil || complete {
 		return module.Untouched(err)
@@ -65,7 +65,7 @@ func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, 
 }
 
 func majorCommand() transport.Command {
-	return upgradeCommand(append([]string{major.FixBroken}, apt.FromStock...)...)
+	return upgradeCommand(append([]string{major.FixBroken}, apt.InstallDownloadedOptions...)...)
 }
 
 // resumeFreeRoot caps min_free_root for an upgrade that has already used part of that space.
@@ -93,7 +93,7 @@ func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.A
 	if err := disableStrayEnterprise(ctx, t, s); err != nil {
 		return err
 	}
-	downloaded := s.Live.Stocked()
+	downloaded := s.Live.IsDownloaded()
 	mayNeedMirror := len(s.Live.Missing) > 0 || !s.Staging
 	if !downloaded && mayNeedMirror { // the mirror may no longer have the versions of the lists
 		if err := refreshLists(ctx, t, host, majorGate); err != nil {
@@ -111,7 +111,7 @@ func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.A
 
 // disableStrayEnterprise rewrites the source files that enable an enterprise repository which the node does not use.
 func disableStrayEnterprise(ctx context.Context, t module.Target, s major.AptState) error {
-	for path, text := range major.WithoutStrayEnterprise(s.Live.Files) {
+	for path, text := range major.StrayEnterpriseFixes(s.Live.Files) {
 		if err := putText(ctx, t, path, text, 0); err != nil {
 			return err
 		}

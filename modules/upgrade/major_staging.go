@@ -51,8 +51,8 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 	downloader.Lists = major.StagingDir + "/lists"
 	downloader.Options = slices.Concat(major.StagedOptions, downloader.Options)
 	downloader.Refresh = func(ctx context.Context) error { return fetchStaged(ctx, t, sources) }
-	downloader.Judge = func(ctx context.Context, s packages.State) error { return a.checkAndReportDownload(ctx, t, s) }
-	_, err = downloader.Fill(ctx, t, host, staged)
+	downloader.CheckUpgrade = func(ctx context.Context, s packages.State) error { return a.checkAndReportDownload(ctx, t, s) }
+	_, err = downloader.Download(ctx, t, host, staged)
 	return err
 }
 
@@ -69,7 +69,7 @@ func (a MajorArgs) checkOrExpireLists(ctx context.Context, t module.Target, s pa
 
 // checkAndReportDownload checks the upgrade with the downloader's final versions, and tells the user what it does.
 func (a MajorArgs) checkAndReportDownload(ctx context.Context, t module.Target, s packages.State) error {
-	removals, err := a.checkOrExpireLists(ctx, t, s, slices.Concat(major.StagedOptions, apt.StockLists))
+	removals, err := a.checkOrExpireLists(ctx, t, s, slices.Concat(major.StagedOptions, apt.DownloadedListsOptions))
 	if err != nil {
 		return err
 	}
@@ -83,8 +83,8 @@ func (a MajorArgs) checkAndReportDownload(ctx context.Context, t module.Target, 
 
 // newDownloader returns a downloader whose Fill fetches the packages. The caller sets two callbacks: Refresh fetches
 // the package lists again, and Judge checks the resulting upgrade.
-func (a MajorArgs) newDownloader() apt.Stock {
-	return apt.Stock{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
+func (a MajorArgs) newDownloader() apt.Downloader {
+	return apt.Downloader{Installer: majorUpgrade, Gate: majorGate, Job: "major-download", Options: []string{major.FixBroken}, Allow: a.Other}
 }
 
 // fetchStaged writes the new sources to the staging folder, and runs apt-get update for them.

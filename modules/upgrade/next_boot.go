@@ -34,8 +34,8 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 	summary := "end the attempt to boot a new kernel on " + n.node
 	repaired := n
 	if n.mustPin() {
-		repaired.Boot = n.Settled()
-		summary = "make kernel " + repaired.Intended() + " the boot loader's default on " + n.node
+		repaired.Boot = n.WithCorrectedPin()
+		summary = "make kernel " + repaired.IntendedKernel() + " the boot loader's default on " + n.node
 	}
 	var refusals module.Refusals
 	if !repaired.mustRemoveFallback() { // the result of step 1 is not predicted, so Apply does step 3 in that case
@@ -48,7 +48,7 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 	}
 	return []module.Change{{
 		ID: n.node + "/next-boot", Host: n.node, Action: module.Update, Summary: summary, Implied: true,
-		Facts: []any{repaired.Intended()},
+		Facts: []any{repaired.IntendedKernel()},
 		Apply: func(ctx context.Context, t module.Target) error {
 			conn, err := t.Conn(ctx, n.node)
 			if err != nil {
@@ -64,7 +64,7 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 }
 
 func (n nextBoot) warnOfUnverifiedPin(t module.Target) {
-	hasOnlyLastingPin := n.Stays() && n.pinned == nil
+	hasOnlyLastingPin := n.HasLastingPin() && n.pinned == nil
 	loaderUnreadable := len(n.Choices) == 0
 	if hasOnlyLastingPin && loaderUnreadable {
 		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
@@ -86,7 +86,7 @@ func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accep
 		n, err = n.removeFallback(ctx, conn)
 	}
 	if err == nil && n.mustPin() {
-		log("making kernel " + n.Settled().Intended() + " the boot loader's default")
+		log("making kernel " + n.WithCorrectedPin().IntendedKernel() + " the boot loader's default")
 		n, err = n.writePin(ctx, conn)
 	}
 	if err != nil {
@@ -95,9 +95,9 @@ func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accep
 	return asError(n.refusals(accepted))
 }
 
-// restorePinScript restores pxrun's kernel pin in the automatic revert of a drain, which can only run shell commands.
+// restoreKernelPinScript restores pxrun's kernel pin in the automatic revert of a drain, which can only run shell commands.
 // That revert never follows an installation, so only an earlier update of the boot loader can have dropped the pin.
-const restorePinScript = `if [ -e ` + packages.StayFile + ` ] && [ ! -e ` + pinsFile + ` ] && [ -s /etc/kernel/proxmox-boot-uuids ]; then
+const restoreKernelPinScript = `if [ -e ` + packages.LastingPinFile + ` ] && [ ! -e ` + pinsFile + ` ] && [ -s /etc/kernel/proxmox-boot-uuids ]; then
 	proxmox-boot-tool refresh >/dev/null 2>&1 ||
 		echo "` + module.UndoCaveat + `proxmox-boot-tool refresh has failed, so the next boot may use a rejected kernel"
 fi
@@ -111,16 +111,16 @@ func (n nextBoot) mustRemoveFallback() bool {
 
 // mustPin reports whether a pin that is already decided is missing from the node or its boot loader.
 func (n nextBoot) mustPin() bool {
-	settled := n.Settled()
-	if n.bootReadErr != nil || n.SamePin(settled) {
+	settled := n.WithCorrectedPin()
+	if n.bootReadErr != nil || n.SamePinAndLoader(settled) {
 		return false
 	}
-	needsLastingPin := settled.Stays()
+	needsLastingPin := settled.HasLastingPin()
 	return needsLastingPin || n.LoaderOutdated() // an update of the boot loader can drop a pin
 }
 
 func (n nextBoot) removeFallback(ctx context.Context, conn transport.Conn) (nextBoot, error) {
-	end := fallback.Undo(rejected.KernelScript(n.Boot, n.pinned.Old, n.pinned.New))
+	end := fallback.UndoCommand(rejected.BlockKernelScript(n.Boot, n.pinned.Old, n.pinned.New))
 	r, err := conn.Run(ctx, end)
 	if err := cmp.Or(err, r.Err(end)); err != nil {
 		return n, fmt.Errorf("%s: cannot remove the kernel pins: %w", n.node, err)
@@ -131,7 +131,7 @@ func (n nextBoot) removeFallback(ctx context.Context, conn transport.Conn) (next
 func (n nextBoot) writePin(ctx context.Context, conn transport.Conn) (nextBoot, error) {
 	records, err := rejections.Read(ctx, conn)
 	if err == nil {
-		err = records.Pin(ctx, records.Boot.Settled())
+		err = records.Pin(ctx, records.Boot.WithCorrectedPin())
 	}
 	if err != nil {
 		return n, fmt.Errorf("%s: %w", n.node, err)

@@ -61,10 +61,10 @@ func TestReleaseLeavesNoBadKernelForTheNextBoot(t *testing.T) {
 				require.NoError(t, planAndApply(tgt, drainModule(), ""))
 				tgt.Must("pve2", addKernel(laterKernel))
 				if c.rejected {
-					require.NoError(t, rejected.StayOn(t.Context(), tgt, "pve2", goodKernel, laterKernel))
+					require.NoError(t, rejected.BlockKernelsAndPin(t.Context(), tgt, "pve2", goodKernel, laterKernel))
 				}
 				if c.armed {
-					arm := fallback.Arm(tgt.Lab.Machine("pve2").BootID(), goodKernel, laterKernel, time.Minute)
+					arm := fallback.ArmCommand(tgt.Lab.Machine("pve2").BootID(), goodKernel, laterKernel, time.Minute)
 					require.NoError(t, runOn(t.Context(), tgt, "pve2", "arm", arm))
 				}
 				tgt.Must("pve2", "true; "+strings.Replace(c.edit, "RUN", tgt.Run(), 1))
@@ -92,7 +92,7 @@ func TestRebootAndRevertRestoreALostPin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := drainLab(t, func(s *lab.Spec) { s.Hosts[1].ESP = true })
 		tgt.Must("pve2", addKernel(laterKernel))
-		require.NoError(t, rejected.StayOn(t.Context(), tgt, "pve2", goodKernel, laterKernel))
+		require.NoError(t, rejected.BlockKernelsAndPin(t.Context(), tgt, "pve2", goodKernel, laterKernel))
 		tgt.Must("pve2", losePin)
 		addGuest(t, tgt, "pve2", onSAN(100))
 		changes, err := tgt.Plan(drainModule(), "")
@@ -113,7 +113,7 @@ func TestReleaseRefusesTheRunningKernelOnlyInItsOwnRollback(t *testing.T) {
 		tgt := drainLab(t, nil)
 		addGuest(t, tgt, "pve2", onSAN(100))
 		require.NoError(t, planAndApply(tgt, drainModule(), ""))
-		require.NoError(t, rejected.Kernel(t.Context(), tgt, "pve2", "6.17.1-1-pve", goodKernel))
+		require.NoError(t, rejected.BlockKernels(t.Context(), tgt, "pve2", "6.17.1-1-pve", goodKernel))
 		_, err := tgt.Plan(release(), "")
 		require.NoError(t, err)
 		tgt.Must("pve2", "mkdir -p /var/lib/pxrun/wayback/1; touch /var/lib/pxrun/wayback/1/back")

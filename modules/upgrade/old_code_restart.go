@@ -50,9 +50,9 @@ func oldCodeRestart() module.Module {
 }
 
 func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartArgs) ([]module.Change, error) {
-	host, kind := t.Host().Name, oldcode.Cure(a.Of)
+	host, kind := t.Host().Name, oldcode.RestartKind(a.Of)
 	outdated, err := oldcode.Ask(ctx, host, t.Conn)
-	outdated = outdated.EndedBy(kind) // keeps only the services, or only the VMs
+	outdated = outdated.Needing(kind) // keeps only the services, or only the VMs
 	switch {
 	case err != nil || len(outdated) == 0:
 		return nil, err
@@ -116,7 +116,7 @@ func (a drainArgs) guestsToDrain(ctx context.Context, t module.Target, nodes ...
 		if n.err != nil {
 			return nil, n.err
 		}
-		for _, p := range n.old.EndedBy(oldcode.VMs) {
+		for _, p := range n.old.Needing(oldcode.VMs) {
 			ids[p.VM] = true
 		}
 	}

@@ -31,7 +31,7 @@ func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]gues
 		if entry, _ := e.old.Find(g.SID()); entry.DownWithNode() { // e.old is the existing drain record
 			continue // stopped for this drain
 		}
-		byHand, err := stoppedByHand(ctx, t, g, history.since, history.node)
+		byHand, err := stoppedOnPurpose(ctx, t, g, history.since, history.node)
 		if err != nil {
 			return nil, err
 		}

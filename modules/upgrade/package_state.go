@@ -42,7 +42,7 @@ func readPackages(ctx context.Context, t module.Target) (packages.State, error) 
 
 func readPackagesOf(ctx context.Context, t module.Target, host string) (packages.State, error) {
 	s, err := readUnbound(ctx, t, host)
-	return minorUpgrade.Bind(t, host, s), err
+	return minorUpgrade.LimitToRunVersions(t, host, s), err
 }
 
 func readUnbound(ctx context.Context, t module.Target, host string) (packages.State, error) {
@@ -116,11 +116,11 @@ func refreshLists(ctx context.Context, t module.Target, host, gate string) error
 func minorStock(
 	t module.Target, host, gate string, hold, allow []string,
 	l packages.Limits, judge func(packages.State) packages.Objections,
-) apt.Stock {
-	return apt.Stock{
+) apt.Downloader {
+	return apt.Downloader{
 		Installer: minorUpgrade, Gate: gate, Job: "packages-download", Hold: hold, Allow: allow,
 		Refresh: func(ctx context.Context) error { return refreshLists(ctx, t, host, gate) },
-		Judge: func(ctx context.Context, s packages.State) error {
+		CheckUpgrade: func(ctx context.Context, s packages.State) error {
 			if rs := refused(host, gate, judge(s)); len(rs) > 0 {
 				return rs
 			}

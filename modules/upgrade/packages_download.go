@@ -98,7 +98,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 	case awaitsBlockedVersions(s):
 		c.Summary, c.Predicted = "download updates", blockedVersionsFirst
 		c.Code = reasons.OutdatedPins
-	case s.Estimated(): // described below
+	case s.EstimatedFromStaging(): // described below
 	case len(anotherRelease(s)) > 0:
 		return nil, refused(host, gate, anotherRelease(s))
 	case len(s.Missing) > 0 && !s.Interrupted:
@@ -107,7 +107,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 		}
 		c.Summary = fmt.Sprintf("download %s, %s", packages.Count(len(s.Missing)), packages.Bytes(s.Download()))
 		c.Facts = []any{len(s.Missing), s.Download()}
-	case !s.Upgrade.Nothing() && !s.Stocked() && !s.Interrupted:
+	case !s.Upgrade.Nothing() && !s.IsDownloaded() && !s.Interrupted:
 		c.Summary = "keep " + packages.Count(len(s.Upgrade.Installs)) + " for the upgrade, even if newer versions are published"
 	default:
 		if s.Unknown != "" && !s.Interrupted && len(s.Unfinished) == 0 {
@@ -163,9 +163,9 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 	case s.Terms.Tested != nil:
 		warnOfNotOffered(t, host, s, a.Hold)
 	default:
-		s = minorUpgrade.Follow(t, host, s)
+		s = minorUpgrade.LimitToClusterVersions(t, host, s)
 	}
-	if s.Upgrade.Nothing() || s.Stocked() {
+	if s.Upgrade.Nothing() || s.IsDownloaded() {
 		apt.WarnOfUnlike(t, host, s)
 		if !open {
 			minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
@@ -174,7 +174,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 	}
 	stock := minorStock(t, host, gate, a.Hold, a.Other, a.limits(), judge)
 	stock.Open = open
-	_, err = stock.Fill(ctx, t, host, s)
+	_, err = stock.Download(ctx, t, host, s)
 	return err
 }
 

@@ -92,12 +92,12 @@ type clusterStop struct {
 	power.Stop // the order of the shutdown (Stages, Last, Waves), with the commands that perform it
 }
 
-// readAndSchedule reads the cluster, and decides in which order the guests and the nodes shut down.
-func (s *clusterStop) readAndSchedule(ctx context.Context, t module.Target, within time.Duration) {
+// readAndDecideOrder reads the cluster, and decides in which order the guests and the nodes shut down.
+func (s *clusterStop) readAndDecideOrder(ctx context.Context, t module.Target, within time.Duration) {
 	s.powerView = readPowerViewWithServers(ctx, t, s.declaredNodes, within)
 	needed, servers := s.lastGuests()
 	stopsLast := func(g guest.Guest) bool { return slices.Contains(needed, g.ID) || slices.Contains(servers, g.ID) }
-	haActive := s.site.HA.Armed() != ""
+	haActive := s.site.HA.WhyArmed() != ""
 	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: haActive}
 	s.Last = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && stopsLast(g) })
 	s.LastServers = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })

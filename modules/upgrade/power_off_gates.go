@@ -46,7 +46,7 @@ func (s *clusterStop) addNodeProblems(found *stopProblems) {
 	for _, node := range s.unreachableNodes {
 		p := pve.OfflineProblem(node)
 		if s.site.Online(node) { // the cluster sees the node, and only pxrun cannot reach it
-			p = pve.ReachableProblem(node)
+			p = pve.UnreachableProblem(node)
 		}
 		found.add("nodes", p, fmt.Sprintf("cannot reach %s: %v", node, s.unreachableErr), "all nodes are reachable", "pxrun status")
 	}

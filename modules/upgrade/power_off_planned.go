@@ -28,7 +28,7 @@ import (
 // plan reads the cluster and runs the safety checks, both the site's own gates and the built-in ones. It returns either
 // their refusals or the steps of the stop.
 func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
-	if s.readAndSchedule(ctx, t, 30*time.Second); len(s.up) == 0 {
+	if s.readAndDecideOrder(ctx, t, 30*time.Second); len(s.up) == 0 {
 		return nil, s.unreachableErr
 	}
 	siteGates := s.siteGates(t)
@@ -37,7 +37,7 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 		return nil, context.Cause(ctx)
 	}
 	if len(siteGates) > 0 && module.Performing(t) { // the gates may have waited, so the state may be outdated
-		if s.readAndSchedule(ctx, t, 30*time.Second); len(s.up) == 0 {
+		if s.readAndDecideOrder(ctx, t, 30*time.Second); len(s.up) == 0 {
 			return nil, s.unreachableErr
 		}
 	}
@@ -112,7 +112,7 @@ func (s *clusterStop) powerOff(ctx context.Context, t module.Target) error {
 		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
 	}
 	err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
-		return runOn(ctx, t, node, "schedule the power-off", s.Order(node, 0))
+		return runOn(ctx, t, node, "schedule the power-off", s.ScheduleCommand(node, 0))
 	})
 	if err = errors.Join(err, s.checkNoReboots(ctx, t)); err != nil {
 		return fmt.Errorf("%w\nThe other nodes will power off. Manually power off any node that stays on", err)

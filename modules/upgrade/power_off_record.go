@@ -78,7 +78,7 @@ func (s *clusterStop) shutdownRecord() power.Record {
 	for _, g := range s.guestsWhere(onlyForBackup) { // an entry marked as done overrides the entry that the node writes itself
 		r[power.Entry{Stop: s.ID, Kind: power.Ran, Name: g.SID()}] = true
 	}
-	for _, name := range s.servesEntries() {
+	for _, name := range s.serverRoleEntries() {
 		add(power.Serves, name)
 	}
 	onboots, resources := s.autostartsToDisable()

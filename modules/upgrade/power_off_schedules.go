@@ -32,7 +32,7 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 	if recordErr != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
 		h.warnAndContinue(node, recordErr.Error())
 	}
-	if err := runOn(ctx, h.t, node, "schedule the power-off", h.Order(node, h.spent())); err != nil {
+	if err := runOn(ctx, h.t, node, "schedule the power-off", h.ScheduleCommand(node, h.spent())); err != nil {
 		return err
 	}
 	h.mu.Lock()

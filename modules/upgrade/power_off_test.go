@@ -21,5 +21,5 @@ func TestTheRecordHasTheGuestsThatRan(t *testing.T) {
 	}}
 	record := s.shutdownRecord()
 	record.Add("7 ran vm:101 open\n") // its node sees only a process
-	require.Equal(t, []string{"vm:100", "vm:103"}, record.Open(power.Ran))
+	require.Equal(t, []string{"vm:100", "vm:103"}, record.Pending(power.Ran))
 }

@@ -40,7 +40,7 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	// The timetable costs a read of the cluster, so only a plan that somebody has time to review gets one.
 	if forReview := !module.Performing(t) && !module.SituationOf(t).Urgent; forReview {
-		s.readAndSchedule(ctx, t, urgentTimeout)
+		s.readAndDecideOrder(ctx, t, urgentTimeout)
 		s.Within = s.args.Deadline
 		c.After = s.timetable()
 		c.Varies = true                              // the stages may differ when the plan is applied
@@ -77,8 +77,8 @@ func (s *clusterStop) timetable() map[string]any {
 // emergencyStop is the state of a running emergency stop.
 type emergencyStop struct {
 	*clusterStop
-	t     module.Target
-	began time.Duration // from the start of the pxrun command to the start of the schedule
+	t              module.Target
+	scheduleOffset time.Duration // from the start of the pxrun command to the start of the schedule
 
 	mu          sync.Mutex
 	scheduled   []string          // the nodes that have accepted their schedule
@@ -87,7 +87,9 @@ type emergencyStop struct {
 }
 
 // spent returns the time since the start of the schedule.
-func (h *emergencyStop) spent() time.Duration { return module.SituationOf(h.t).Elapsed - h.began }
+func (h *emergencyStop) spent() time.Duration {
+	return module.SituationOf(h.t).Elapsed - h.scheduleOffset
+}
 
 func (h *emergencyStop) warnAndContinue(host, what string) {
 	h.t.Warn(host, "continuing although "+what)
@@ -98,7 +100,7 @@ var errSlowGate = errors.New("no response within " + urgentTimeout.String())
 // begin reads the cluster, and warns about the problems that would have prevented a planned stop.
 func (h *emergencyStop) begin(ctx context.Context, t module.Target) {
 	h.t = t
-	h.readAndSchedule(ctx, t, urgentTimeout)
+	h.readAndDecideOrder(ctx, t, urgentTimeout)
 	brief, cancel := context.WithTimeoutCause(ctx, urgentTimeout, errSlowGate)
 	defer cancel()
 	for _, v := range h.findProblems(nil, nil, checks.Policy{}) {
@@ -107,8 +109,8 @@ func (h *emergencyStop) begin(ctx context.Context, t module.Target) {
 	for _, r := range checkSiteGates(brief, h.siteGates(t)) {
 		h.warnAndContinue(r.Host, r.Saw)
 	}
-	h.began = module.SituationOf(t).Elapsed
-	h.Within = max(h.args.Deadline-h.began, 2*urgentTimeout) // the time that is left for the schedule
+	h.scheduleOffset = module.SituationOf(t).Elapsed
+	h.Within = max(h.args.Deadline-h.scheduleOffset, 2*urgentTimeout) // the time that is left for the schedule
 }
 
 // stopCluster performs steps 1 to 4.

@@ -75,7 +75,7 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 		summary = fmt.Sprintf("cancel the scheduled power-off of %s; %s", strings.Join(scheduled, ", "), summary)
 	}
 	apply := func(ctx context.Context, t module.Target) error {
-		withdraw := transport.Command{Argv: []string{"rm", "-rf", power.Orders}, Mutates: true, Timeout: time.Minute}
+		withdraw := transport.Command{Argv: []string{"rm", "-rf", power.ScheduleDir}, Mutates: true, Timeout: time.Minute}
 		if err := runOnEach(ctx, t, scheduled, "cancel the scheduled power-off", withdraw); err != nil {
 			return err
 		}

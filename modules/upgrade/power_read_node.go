@@ -33,8 +33,8 @@ const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/r
 running_guests || exit 1
 for d in /var/lib/ceph/mon/*; do [ ! -d "$d" ] || echo monitor; done
 [ ! -L /etc/ceph/ceph.conf ] || echo ceph
-[ ! -d ` + power.Orders + ` ] || echo ordered
-[ ! -e ` + power.Going + ` ] || echo going
+[ ! -d ` + power.ScheduleDir + ` ] || echo ordered
+[ ! -e ` + power.PoweringOffFile + ` ] || echo going
 systemctl is-system-running
 systemctl is-active pve-ha-lrm pve-ha-crm
 echo record

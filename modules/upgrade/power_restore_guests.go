@@ -101,7 +101,7 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 	}
 	nodeIsUp := r.usable(g.Node) // otherwise the node stays off, and HA recovers the guest elsewhere
 	if nodeIsUp {
-		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), startTests(r.servers, g)); err != nil {
+		if err := awaitTests(ctx, t, g.Node, "the storages of "+g.String(), storageReadyTests(r.servers, g)); err != nil {
 			return err
 		}
 	}

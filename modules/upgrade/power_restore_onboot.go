@@ -13,9 +13,9 @@ import (
 // Before a whole cluster is shut down, pxrun turns off the option onboot of guests that the next boot must not start.
 // This file reverts that when the cluster is back. The shutdown record lists the guests that were running as power.Ran.
 
-// restoreOnboot turns a guest's onboot on again. If it was never turned off and the guest should not run, restoreOnboot
+// restoreOnbootOrShutDown turns a guest's onboot on again. If it was never turned off and the guest should not run, restoreOnboot
 // shuts the guest down instead.
-func (r clusterRestore) restoreOnboot(ctx context.Context, t module.Target, g guest.Guest) error {
+func (r clusterRestore) restoreOnbootOrShutDown(ctx context.Context, t module.Target, g guest.Guest) error {
 	if r.startsUnwanted(g) {
 		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
 			Script: stopStrayScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,

@@ -125,7 +125,7 @@ func (r clusterRestore) onbootSteps() []module.Change {
 		summary += ", and shut down " + guestList(unwanted) + ", which did not run before the stop"
 	}
 	restoreAll := func(ctx context.Context, t module.Target) error {
-		restore := func(ctx context.Context, g guest.Guest) error { return r.restoreOnboot(ctx, t, g) }
+		restore := func(ctx context.Context, g guest.Guest) error { return r.restoreOnbootOrShutDown(ctx, t, g) }
 		return onlyWarn(ctx, t, forGuestsByNode(ctx, guests, restore))
 	}
 	return []module.Change{r.newStep("onboot", summary, restoreAll, guestList(guests), guestList(unwanted))}

@@ -69,7 +69,7 @@ func (r clusterRestore) findUnrestored(t module.Target) (map[power.Entry]bool, [
 		keepOpen("noout", "Ceph's noout is still set", power.Flag)
 	}
 	// These entries name the guests that others need, such as a storage VM. Another attempt needs them for its start order.
-	for _, name := range r.record.Open(power.Serves) {
+	for _, name := range r.record.Pending(power.Serves) {
 		open[power.Entry{Kind: power.Serves, Name: name}] = len(problems) > 0
 	}
 	return open, problems

@@ -59,7 +59,7 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	}
 	roles := gates.ServerRoles(t, &now, locations)
 	exports := infra.FindExports(v.site, locations)
-	for _, entry := range v.record.Open(power.Serves) {
+	for _, entry := range v.record.Pending(power.Serves) {
 		server, role, _ := strings.Cut(entry, "=") // the server is a guest's ID or a node's name
 		if id, err := strconv.Atoi(server); err == nil {
 			roles.Add(id, infra.Role(role))
@@ -70,12 +70,12 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	v.servers = infra.New(v.site, roles)
 	v.servers.Exports = exports
 	v.servers.ManualLogins = infra.FindManualLogins(v.site, locations)
-	v.servers.Order()
+	v.servers.AdjustStartOrder()
 }
 
-// servesEntries returns the shutdown record's entries for servers, in the form "server=role". orderServers reads them
+// serverRoleEntries returns the shutdown record's entries for servers, in the form "server=role". orderServers reads them
 // when the cluster starts.
-func (v *powerView) servesEntries() (names []string) {
+func (v *powerView) serverRoleEntries() (names []string) {
 	for id, roles := range v.servers.Roles {
 		for _, role := range roles {
 			names = append(names, strconv.Itoa(id)+"="+string(role))
@@ -93,10 +93,10 @@ func (v *powerView) servesEntries() (names []string) {
 func (s *clusterStop) lastGuests() (last, servers []int) {
 	for _, g := range s.guestsWhere(s.runs) {
 		neededVote := len(s.unreachableNodes) > 0 && s.servers.Has(g.ID, infra.QDevice)
-		neededByRun := neededVote || isControllerGuest(g, s.controllerIDs) || s.servers.Has(g.ID, infra.Access, infra.Names)
+		neededByRun := neededVote || isControllerGuest(g, s.controllerIDs) || s.servers.Has(g.ID, infra.NetworkAccess, infra.SoleDNS)
 		if neededByRun || slices.Contains(s.args.Last, g.ID) {
 			last = append(last, g.ID)
-			servers = append(servers, s.servers.Behind(g)...)
+			servers = append(servers, s.servers.NeededBy(g)...)
 		}
 	}
 	return last, servers

@@ -143,7 +143,7 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	if err := results[1].Err(notesProbe); err != nil {
 		return start{}, fmt.Errorf("%s: cannot read pxrun's reboot records: %w", host, err)
 	}
-	unread := forms.NeededIn(forms.RebootNotes(results[1].Out()))
+	unread := forms.AcceptableUnreadIn(forms.RebootNotes(results[1].Out()))
 	if refusals := gates.RefuseUnaccepted(t, host, unread); len(refusals) > 0 {
 		return start{}, refusals
 	}
@@ -191,7 +191,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootArgs, s start) ([]module.Change, error) {
 	host := t.Host().Name
 	t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Reasons())})
-	if s.Next() != s.Intended() {
+	if s.Next() != s.IntendedKernel() {
 		t.Warn(host, s.Deviation())
 	}
 	next, err := decideReboot(ctx, t, s, args)

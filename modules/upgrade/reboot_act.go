@@ -29,7 +29,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err != nil {
 		return module.Untouched(err)
 	}
-	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() && !s.newSettingsSince() {
+	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() && !s.hasSettingsAwaitingReboot() {
 		return cameBack(t, host, s.sent.Kernel, s.sent.Expect, s.Running) // between the plan and now
 	}
 	var breaker *powercycle.Switch
@@ -114,7 +114,7 @@ const replyDelay, handOverDelay = "2", "20"
 // Without AccuracySec the timer fires up to a minute after the gates were read (systemd.timer(5)).
 const sendScript = guest.RunningFunc + `set -e
 [ "$(cat /proc/sys/kernel/random/boot_id)" = "$1" ] || { echo "the node has been restarted meanwhile" >&2; exit 1; }
-[ ! -e ` + power.Hurry + ` ] || { echo "the node is powering off under a deadline" >&2; exit 1; }
+[ ! -e ` + power.DeadlineFile + ` ] || { echo "the node is powering off under a deadline" >&2; exit 1; }
 guests=$(running_guests) || { echo "cannot tell which guests run on it" >&2; exit 1; }
 for g in $guests; do
 	case " $5 " in *" $g "*) ;; *) echo "$g has come to run on it" >&2; exit 1;; esac

@@ -30,10 +30,10 @@ func pinFallbackChange(host string, s start, next string, args rebootArgs) modul
 		Undo: &module.Undo{
 			Host: host, State: "a kernel is pinned on " + host, Minor: true,
 			Summary: "remove the kernel pins on " + host + ", unless the new kernel has failed",
-			Command: fallback.Undo(rejected.KernelScript(s.Boot, s.Running, next)),
+			Command: fallback.UndoCommand(rejected.BlockKernelScript(s.Boot, s.Running, next)),
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return runOn(ctx, t, host, "pin kernels", fallback.Arm(s.BootID, s.Running, next, args.networkTimeout()))
+			return runOn(ctx, t, host, "pin kernels", fallback.ArmCommand(s.BootID, s.Running, next, args.networkTimeout()))
 		},
 	}
 }
@@ -92,7 +92,7 @@ func (s start) skippedNewKernel() bool {
 
 // planFallback warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
 func planFallback(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
-	r, err := members.Try(ctx, t, host, fallback.Survey())
+	r, err := members.Try(ctx, t, host, fallback.SurveyCommand())
 	if err != nil {
 		return false, fmt.Errorf("%s: cannot inspect the boot loader: %w", host, err)
 	}
@@ -138,7 +138,7 @@ func awaitKernelCheck(ctx context.Context, t module.Target, host string, args re
 	err := t.WaitFor(ctx, module.Condition{
 		Name: host + " has checked its network", Timeout: args.networkTimeout() + args.Return, Every: time.Second,
 		Check: func(ctx context.Context) error {
-			r, err := members.Try(ctx, t, host, fallback.Judged())
+			r, err := members.Try(ctx, t, host, fallback.CheckFinishedCommand())
 			if err == nil && r.Exit != 0 {
 				return errors.New("pxrun-fallback.service has not finished; pxrun release stops the service")
 			}
@@ -156,22 +156,22 @@ func awaitKernelCheck(ctx context.Context, t module.Target, host string, args re
 func removeFallbackPins(ctx context.Context, t module.Target, host string, s start) error {
 	const what = "remove the kernel pins"
 	if !s.fellBack() {
-		return runOn(ctx, t, host, what, fallback.End(""))
+		return runOn(ctx, t, host, what, fallback.RemoveCommand(""))
 	}
 	// Block the kernel on the other nodes first. After an interruption, the remaining record of the pins makes pxrun
 	// repeat this step.
 	good, bad := s.pinned.Old, s.pinned.New
-	if err := rejected.Kernel(ctx, t, host, good, bad); err != nil {
+	if err := rejected.BlockKernels(ctx, t, host, good, bad); err != nil {
 		return err
 	}
 	s, err := readStart(ctx, t, host)
 	if err != nil {
 		return err
 	}
-	if err := runOn(ctx, t, host, what, fallback.End(rejected.KernelScript(s.Boot, good, bad))); err != nil {
+	if err := runOn(ctx, t, host, what, fallback.RemoveCommand(rejected.BlockKernelScript(s.Boot, good, bad))); err != nil {
 		return err
 	}
-	if err := rejected.Settle(ctx, t, host); err != nil {
+	if err := rejected.UpdatePins(ctx, t, host); err != nil {
 		return err
 	}
 	return &module.RevertedError{Cause: fellBackError{host: host, good: s.Running, bad: bad}}

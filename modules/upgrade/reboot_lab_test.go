@@ -256,10 +256,10 @@ func TestPinsOfPeopleAreKept(t *testing.T) {
 		}, tgt.Converge(reboot(nobody), "fallback_kernel = true"))
 		require.Equal(t, laterKernel+"\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))
 
-		arm := fallback.Arm(tgt.Lab.Machine("pve2").BootID(), laterKernel, "8.0.1-1-pve", time.Minute)
+		arm := fallback.ArmCommand(tgt.Lab.Machine("pve2").BootID(), laterKernel, "8.0.1-1-pve", time.Minute)
 		require.NoError(t, runOn(t.Context(), tgt, "pve2", "arm", arm))
 		tgt.Must("pve2", "proxmox-boot-tool kernel pin 6.17.2-1-pve")
-		require.NoError(t, runOn(t.Context(), tgt, "pve2", "end", fallback.End("")))
+		require.NoError(t, runOn(t.Context(), tgt, "pve2", "end", fallback.RemoveCommand("")))
 		require.Equal(t, "6.17.2-1-pve\n", tgt.Must("pve2", "cat /etc/kernel/proxmox-boot-pin"))
 	})
 }

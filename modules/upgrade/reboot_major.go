@@ -69,7 +69,7 @@ func decideMajor(bootState start, stage major.Stage, args rebootArgs, run string
 		return d, err
 	}
 	bootsOldKernel := bootState.Next() == bootState.Running
-	pinnedByPxrun := bootState.Stays()
+	pinnedByPxrun := bootState.HasLastingPin()
 	if bootsOldKernel && pinnedByPxrun {
 		return decision{}, &module.Refusal{
 			Saw:  "the node stays on " + bootState.Running + ", because its Proxmox VE 9 kernel failed and is blocked",

@@ -24,9 +24,9 @@ const missedSettings = "kernel:settings"
 
 func isMissedSetting(d kernel.Difference) bool { return d.Missed }
 
-// newSettingsSince reports whether a setting that needs a reboot was changed after the last boot.
-func (s start) newSettingsSince() bool {
-	return slices.ContainsFunc(s.Settings, func(d kernel.Difference) bool { return !d.Missed && !d.AtOnce })
+// hasSettingsAwaitingReboot reports whether a setting that needs a reboot was changed after the last boot.
+func (s start) hasSettingsAwaitingReboot() bool {
+	return slices.ContainsFunc(s.Settings, func(d kernel.Difference) bool { return !d.Missed && !d.NeedsNoReboot })
 }
 
 // refuseMissedSettings returns a refusal that lists the kernel settings that are not in effect after the reboot.

@@ -134,7 +134,7 @@ func (f filling) readStops(ctx context.Context, t module.Target) (err error) {
 	for _, d := range f.l.Guests {
 		// The stop of a guest that the drain has shut down is pxrun's own.
 		if g, down := f.down(d); down && d.Fate != rolling.StopsIt {
-			if f.stopped[d.SID], err = stoppedByHand(ctx, t, g, f.l.Since, f.node, d.To); err != nil {
+			if f.stopped[d.SID], err = stoppedOnPurpose(ctx, t, g, f.l.Since, f.node, d.To); err != nil {
 				return err
 			}
 		}

@@ -139,7 +139,7 @@ func (f filling) explained(ctx context.Context, t module.Target, d deadGuest) bo
 		return false
 	}
 	was, _ := f.l.Find(d.guest.SID())
-	byHand, _ := stoppedByHand(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
+	byHand, _ := stoppedOnPurpose(ctx, t, d.guest, f.l.Since, f.node, was.To) // in doubt it has to run
 	if byHand || mayStayDown(t, f.l, d.guest) {
 		return true
 	}

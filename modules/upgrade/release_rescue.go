@@ -25,7 +25,7 @@ import (
 
 // rescueScript starts a stopped guest ($1) on the node where it last ran ($2), and first migrates it there from the
 // released node ($3). It respects a stop that somebody has ordered since a time ($4).
-var rescueScript = reviveScript + `mkdir -p ` + notesDir + ` || exit 1
+var rescueScript = reviveFunc + `mkdir -p ` + notesDir + ` || exit 1
 since=$4
 revive "$1" "$2" "$3"`
 

@@ -17,7 +17,7 @@ import (
 // task log that no person has stopped the guest.
 var startInPlaceScript = `(
 if [ ! -e "` + stoppedNotes + `$3" ]; then
-` + reviveScript + `revive "$3" "$7"
+` + reviveFunc + `revive "$3" "$7"
 exit
 fi
 ` + startScript + `

@@ -21,11 +21,11 @@ type serverLocator struct {
 	t  module.Target
 	mu sync.Mutex
 
-	locations []infra.Location
-	coverage  infra.Coverage
-	complete  bool         // at least one node has answered
-	failure   error        // of the latest answer
-	unread    unreadByNode // output that was not understood
+	locations   []infra.Location
+	coverage    infra.Coverage
+	anyAnswered bool           // at least one node has answered
+	lastErr     error          // of the latest answer
+	unread      unparsedByNode // output that was not understood
 }
 
 // connect returns a connection that asks for the servers in the round trip of another read.
@@ -38,17 +38,17 @@ func (l *serverLocator) add(node string, found []infra.Location, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.locations = append(l.locations, found...)
-	l.complete = l.complete || err == nil
-	l.failure = err
+	l.anyAnswered = l.anyAnswered || err == nil
+	l.lastErr = err
 	l.coverage[node] = gates.LocatorAnswer(l.t, err)
-	l.unread.add(node, forms.In(err))
+	l.unread.add(node, forms.EssentialUnreadIn(err))
 }
 
 // findServers finds the running guests that the cluster depends on.
 func (w *world) findServers(l *serverLocator) {
 	w.unreadQueries = l.unread
-	if noNodeAnswered := !l.complete && l.failure != nil; noNodeAnswered {
-		w.Unread["the neighbour tables"] = l.failure.Error()
+	if noNodeAnswered := !l.anyAnswered && l.lastErr != nil; noNodeAnswered {
+		w.Unread["the neighbour tables"] = l.lastErr.Error()
 	}
 	w.servers.Coverage = l.coverage
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)        // what each guest provides

@@ -54,7 +54,7 @@ func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerG
 	}
 	// The drain left such a guest running, so a user may have stopped it on purpose.
 	if entry.StaysOnDrainedNode() {
-		if byHand, err := stoppedByHand(ctx, t, g, f.l.Since); byHand || err != nil {
+		if byHand, err := stoppedOnPurpose(ctx, t, g, f.l.Since); byHand || err != nil {
 			return err
 		}
 	}

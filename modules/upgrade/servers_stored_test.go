@@ -18,5 +18,5 @@ func TestStoredServers(t *testing.T) {
 	v := powerView{record: power.Record{}, servers: infra.Servers{Roles: infra.Roles{200: l.Guests[0].Serves}}}
 	v.record.Add("1795330134 serves 200=mount:pve1:/mnt/a open\n")
 	v.record.Add("1795330134 serves 200=qdevice open\n1795330134 serves 200=storage:tank open\n")
-	require.Equal(t, v.record.Open(power.Serves), v.servesEntries())
+	require.Equal(t, v.record.Pending(power.Serves), v.serverRoleEntries())
 }

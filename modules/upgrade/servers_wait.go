@@ -99,9 +99,9 @@ func awaitScript(tests []string) string {
 `, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "), infra.LoginScript)
 }
 
-// startTests returns shell tests that pass when a guest's node has the shares and storages that the guest needs from
+// storageReadyTests returns shell tests that pass when a guest's node has the shares and storages that the guest needs from
 // servers in the cluster.
-func startTests(servers infra.Servers, g guest.Guest) []string {
+func storageReadyTests(servers infra.Servers, g guest.Guest) []string {
 	return append(lists.Map(servers.MountsOf(g), mountTest), lists.Map(servers.StoragesOf(g), storageTest)...)
 }
 

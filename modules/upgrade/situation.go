@@ -42,7 +42,7 @@ type world struct {
 	// cephUnread has the refusals for Ceph's answers that are not understood.
 	cephUnread module.Refusals
 	// unreadQueries is the unread output of the server locator, the list of VMs and the migration checks.
-	unreadQueries unreadByNode
+	unreadQueries unparsedByNode
 	// ledgers are those of the nodes that are out of service; only lookWithLedgers reads them.
 	ledgers map[string]*ledger
 	// latest also has the last closed ledger of the other nodes.
@@ -87,14 +87,14 @@ func lookThrough(
 		all.Go(func() { settled = told.askCeph(ctx, t, []string{first}) })
 	}
 	all.Wait()
-	excuseUnread(t, nodes)
+	excuseUnparsed(t, nodes)
 	w.states = w.seen.States
 	var unread module.Refusals
 	for _, name := range w.actors(avoid, away) {
 		if name != first || site == nil {
 			var err error
 			if site, err = moves.ReadFrom(ctx, t, name); err != nil {
-				unread = append(unread, refuseOutput(name, forms.In(err))...)
+				unread = append(unread, refuseOutput(name, forms.EssentialUnreadIn(err))...)
 				continue
 			}
 		}
@@ -111,7 +111,7 @@ func lookThrough(
 		return w, nil
 	}
 	for _, s := range w.states {
-		unread = append(unread, refuseOutput(s.Host, forms.In(s.NotUnderstood.Err()))...)
+		unread = append(unread, refuseOutput(s.Host, forms.EssentialUnreadIn(s.NotUnderstood.Err()))...)
 	}
 	if len(unread) > 0 {
 		return nil, unread
@@ -239,7 +239,7 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 			defer mu.Unlock()
 			for _, id := range all {
 				if p, answered := said[id]; answered {
-					w.unreadQueries.add(node, forms.In(p.NotUnderstood))
+					w.unreadQueries.add(node, forms.EssentialUnreadIn(p.NotUnderstood))
 					if p.NotUnderstood != nil && rollbacks.Tolerates(t).BrokenTools {
 						// Such an answer is no reason to stop the VM. pxrun's own checks decide, and the migration repeats this one.
 						continue

@@ -175,7 +175,7 @@ func TestAFailedStartByHAIsReportedWhileHARetries(t *testing.T) {
 	t.Run("cluster start", func(t *testing.T) { testFailedHAStart(t, startAsClusterStart) })
 	t.Run("undo", func(t *testing.T) {
 		undo := &module.Undo{Host: "pve2"}
-		undo.Command.Script = reviveScript + "ha-manager set vm:100 --state started && revive vm:100 pve2"
+		undo.Command.Script = reviveFunc + "ha-manager set vm:100 --state started && revive vm:100 pve2"
 		undo.Command.Timeout = time.Hour
 		testFailedHAStart(t, func(tgt *labkit.Target, _ []module.Change) error {
 			return revertWithEngine(tgt, []module.Change{{ID: "revive", Undo: undo}})
@@ -325,7 +325,7 @@ func TestAnUndoReportsALaterHAGuestWhileItWaitsForTheFirst(t *testing.T) {
 			tgt.Must("pve2", forBoth+"sed -i /^net5/d /etc/pve/qemu-server/$id.conf; done")
 		})
 		undo := &module.Undo{Host: "pve2"}
-		undo.Command.Script = reviveAllScript + "\n" + forBoth + "ha-manager set vm:$id --state started; done\n" +
+		undo.Command.Script = reviveAllFunc + "\n" + forBoth + "ha-manager set vm:$id --state started; done\n" +
 			`echo '{"sid":"vm:100","fate":"stops"},{"sid":"vm:101","fate":"stops"}' | revive_all pve2 stops`
 		undo.Command.Timeout = time.Hour
 		require.NoError(t, revertWithEngine(tgt, []module.Change{{ID: "revive", Undo: undo}}))

@@ -74,12 +74,12 @@ func (e emptying) stopAfterUnlocks(g guest.Guest, locked []guest.Guest) module.C
 // withStartOrder extends a guest's start command. As far as each part is needed, the resulting script waits for the
 // boot's own starts, waits for the guest's storages, starts the guest, and sleeps for its startup delay.
 func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Command {
-	if tests := startTests(w.servers, g); len(tests) > 0 {
+	if tests := storageReadyTests(w.servers, g); len(tests) > 0 {
 		c.Script = awaitScript(tests) + c.Script
 		c.Timeout += serverWaitLimit
 	}
 	isServer := len(w.servers.Roles[g.ID]) > 0
-	involvesServer := isServer || len(w.servers.Behind(g)) > 0 // Behind lists the servers that g needs
+	involvesServer := isServer || len(w.servers.NeededBy(g)) > 0 // Behind lists the servers that g needs
 	if w.isSmallCluster() || g.Startup.Ordered || involvesServer {
 		c.Script, c.Timeout = awaitBootScript+c.Script, c.Timeout+awaitBootLimit
 	}

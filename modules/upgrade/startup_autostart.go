@@ -24,7 +24,7 @@ import (
 func (e emptying) guestsNotToAutostart(l *ledger) []guest.Guest {
 	byOrder := lists.Map(e.guestsDelayedByOrder(l), guest.Guest.SID)
 	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
-		if _, ran := l.Find(g.SID()); ran && e.w.servers.Has(g.ID, infra.Access, infra.Names) {
+		if _, ran := l.Find(g.SID()); ran && e.w.servers.Has(g.ID, infra.NetworkAccess, infra.SoleDNS) {
 			return false
 		}
 		return slices.Contains(byOrder, g.SID()) || e.startsAfterServer(l, g)

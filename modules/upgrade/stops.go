@@ -197,7 +197,7 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 	}
 	if !ended {
 		c.Unknown = "Ceph did not respond to all queries"
-		w.cephUnread = refuseOutput(w.ceph.From, forms.In(forms.CephStops(r.Out())))
+		w.cephUnread = refuseOutput(w.ceph.From, forms.EssentialUnreadIn(forms.CephStops(r.Out())))
 	}
 }
 

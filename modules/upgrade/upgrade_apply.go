@@ -36,7 +36,7 @@ const dropDownloads = `(set --; for f in ` + packages.StockDir + `/archives/*.de
 
 // recordedUpgradeCommand is upgradeCommand from the stock, for a run whose upgrade can be taken back.
 func recordedUpgradeCommand(run string) transport.Command {
-	command := pkgarchive.Begin(run) + "\n" + distUpgrade(apt.FromStock)
+	command := pkgarchive.Begin(run) + "\n" + distUpgrade(apt.InstallDownloadedOptions)
 	script := loggedScript("upgrade all packages", command, dropDownloads+"; "+apt.DropStock+"; "+pkgarchive.End)
 	return transport.Command{Env: apt.Get().Env, Script: script}
 }

@@ -49,14 +49,14 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	if err != nil {
 		return err
 	}
-	plan := archive.Secure(s, s.Needs(limits))
-	if err := members.Do(ctx, t, host, plan.Prepare()); err != nil {
+	plan := archive.PlanArchive(s, s.Needs(limits))
+	if err := members.Do(ctx, t, host, plan.PrepareCommand()); err != nil {
 		return fmt.Errorf("cannot write to %s: %w", pkgarchive.Dir, err)
 	}
 	if len(plan.Evicted) > 0 {
 		t.Warn(host, "to free up space, the old versions from before run "+strings.Join(plan.Evicted, ", ")+" were deleted")
 	}
-	repack, needed := plan.Repack()
+	repack, needed := plan.RepackCommand()
 	if !needed {
 		return nil
 	}
@@ -79,12 +79,12 @@ func describeRollback(ctx context.Context, t module.Target, s packages.State, li
 	archive, err := readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.Probe())
 	if err != nil {
 		impact.Permanent = "package upgrades (" + err.Error() + ")"
-		return gates.RefuseUnaccepted(t, t.Host().Name, forms.NeededIn(err))
+		return gates.RefuseUnaccepted(t, t.Host().Name, forms.AcceptableUnreadIn(err))
 	}
-	if refusals := gates.RefuseUnaccepted(t, t.Host().Name, forms.NeededIn(archive.Damage)); len(refusals) > 0 {
+	if refusals := gates.RefuseUnaccepted(t, t.Host().Name, forms.AcceptableUnreadIn(archive.Damage)); len(refusals) > 0 {
 		return refusals
 	}
-	plan := archive.Secure(s, s.Needs(limits))
+	plan := archive.PlanArchive(s, s.Needs(limits))
 	lost := plan.Lost.Texts()
 	if len(lost) > 0 {
 		impact.Permanent = "the upgrade of " + strings.Join(lost, ", ")
@@ -92,7 +92,7 @@ func describeRollback(ctx context.Context, t module.Target, s packages.State, li
 	if s.Upgrade.Nothing() { // the packages are not known yet
 		impact.Permanent = plan.Caveat
 	}
-	if !plan.Any() {
+	if !plan.AllowsRollback() {
 		return nil
 	}
 	impact.WayBack = "the old versions are kept on each node: pxrun apply rollback"

@@ -42,7 +42,7 @@ func (*upgradeArgs) AssumeKernelUpdate(host string) []module.Change {
 // compare clocks by the time of its answer.
 func (*upgradeArgs) AssumedProbes(t module.Target) []module.Probe {
 	host := t.Host().Name
-	reads := []transport.Command{gates.PreviewProbe, ledgerProbe, infra.Probe, guest.NodeProbe(), packages.StandingProbe()}
+	reads := []transport.Command{gates.PreviewProbe, ledgerProbe, infra.Probe, guest.NodeProbe(), packages.UpgradeBlockersProbe()}
 	// Cluster-wide state is read on only one node.
 	if t.Cluster() != nil && host == likely(t.Cluster().Nodes, "") {
 		reads = append(reads, guest.Probe(), ceph.ProbeCluster())
@@ -54,7 +54,7 @@ func (*upgradeArgs) AssumedProbes(t module.Target) []module.Probe {
 // earlier task changes the apt sources (sourcesChange), problems of the present sources are omitted.
 func (a *upgradeArgs) StandingRefusals(ctx context.Context, t module.Target, sourcesChange bool) (module.Refusals, error) {
 	host := t.Host().Name
-	r, err := members.Try(ctx, t, host, packages.StandingProbe())
+	r, err := members.Try(ctx, t, host, packages.UpgradeBlockersProbe())
 	if err != nil {
 		return nil, err
 	}

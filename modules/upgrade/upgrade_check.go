@@ -33,8 +33,8 @@ import (
 var upgradeCheckDoc string
 
 const (
-	checkModule = "upgrade_check"
-	checkGate   = "check the upgrade"
+	checkModule  = "upgrade_check"
+	checkHeading = "check the upgrade"
 )
 
 type upgradeCheckArgs struct {
@@ -133,9 +133,9 @@ func readNodeForCheck(ctx context.Context, t module.Target, host string) (packag
 	if n.State, err = packages.Read(results[0]); err != nil {
 		return n, gates.RefuseUnread(host, fmt.Errorf("%s: %w", host, err))
 	}
-	n.State = afterHousekeeping(t, host, n.State) // as if the planned cleanup had run
-	n.State = minorUpgrade.Bind(t, host, n.State) // with any versions that this run has already recorded
-	health, _ := frame.Split(results[1])          // an unreadable result costs only a warning
+	n.State = afterHousekeeping(t, host, n.State)               // as if the planned cleanup had run
+	n.State = minorUpgrade.LimitToRunVersions(t, host, n.State) // with any versions that this run has already recorded
+	health, _ := frame.Split(results[1])                        // an unreadable result costs only a warning
 	gates.WarnOfUnread(t, host, n.NotUnderstood)
 	warnOfOldProblems(ctx, t, host, gates.ParseBaseline(health))
 	return n, nil

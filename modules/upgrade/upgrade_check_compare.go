@@ -32,7 +32,7 @@ func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) 
 	for _, n := range nodes {
 		_, alreadyInstalling := n.Running(Job)
 		if module.Performing(t) && !alreadyInstalling && !n.Upgrade.Nothing() {
-			rs = append(rs, refused(n.Name, checkGate, n.Objections(a.limits()))...)
+			rs = append(rs, refused(n.Name, checkHeading, n.Objections(a.limits()))...)
 		}
 		rs = append(rs, lagRefusals(n.Name, lags)...)
 		warnOfHarmlessLags(t, n.Name, lags)
@@ -59,7 +59,7 @@ func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 		return nil
 	}
 	return module.Refusals{permit.With(&module.Refusal{
-		Host: node, Gate: checkGate, Saw: "the node would end up with " + strings.Join(saw, ", "),
+		Host: node, Gate: checkHeading, Saw: "the node would end up with " + strings.Join(saw, ", "),
 		Want: "the same versions on all nodes, because guests cannot migrate to a node with older versions",
 		Look: "apt-cache policy " + names[0],
 		Fix:  "give all nodes the same repositories and pins, then run apt-get update",

@@ -55,7 +55,7 @@ func (a upgradeCheckArgs) forecastRefreshes(t module.Target, nodes, fetching []p
 		}
 		c := a.planRefresh(n.Name)
 		c.Predicted = "only if the other nodes find newer packages"
-		upgradedBeforeOthers := slices.ContainsFunc(fetching, n.Ahead)
+		upgradedBeforeOthers := slices.ContainsFunc(fetching, n.IsAheadOf)
 		if upgradedBeforeOthers && !slices.Contains(outdated, n.Name) {
 			c.Predicted = upgradedAlready
 			c.Code = reasons.AlreadyUpgraded
@@ -71,7 +71,7 @@ const upgradedAlready = "the node is already upgraded; if other nodes find even 
 // planOutdatedRefreshes refreshes the outdated nodes, except those that may catch up through new apt pins alone.
 func (a upgradeCheckArgs) planOutdatedRefreshes(t module.Target, nodes []packages.Node, outdated []string) (changes []module.Change) {
 	for _, n := range nodes {
-		heldBackByPins := pinsPlanned(t, n.Name) && n.MayOfferMore()
+		heldBackByPins := pinsPlanned(t, n.Name) && n.NewPinsMayAddPackages()
 		if slices.Contains(outdated, n.Name) && !heldBackByPins {
 			changes = append(changes, a.planRefresh(n.Name))
 		}
@@ -103,14 +103,14 @@ func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 // refreshAndDownload fetches a node's package lists and updates, so that nothing is downloaded while the node is out
 // of service.
 func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
-	versionsAreFixed := minorUpgrade.Bind(t, host, packages.State{}).Terms.Pinned
+	versionsAreFixed := minorUpgrade.LimitToRunVersions(t, host, packages.State{}).Terms.Pinned
 	if versionsAreFixed { // newer lists would not change what this run installs
 		return nil
 	}
-	if err := refreshLists(ctx, t, host, checkGate); err != nil {
+	if err := refreshLists(ctx, t, host, checkHeading); err != nil {
 		return err
 	}
-	return downloadArgs{MaxAge: freshLists, Hold: a.Hold, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}.download(ctx, t, host, checkGate)
+	return downloadArgs{MaxAge: freshLists, Hold: a.Hold, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}.download(ctx, t, host, checkHeading)
 }
 
 // recheck compares the nodes again after a refresh. The node that had the newest lists may now be behind, and is then

@@ -26,7 +26,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, 
 	if rs := together(t, host); len(rs) > 0 { // several nodes must not install at once
 		return s, rs
 	}
-	downloaded := s.Stocked()
+	downloaded := s.IsDownloaded()
 	s, err := a.downloadPackages(ctx, t, host, s)
 	if err != nil || s.Upgrade.Nothing() {
 		return s, err
@@ -57,7 +57,7 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 	}
 	fixedByThisRun, fixedByStagingCluster := s.Terms.Pinned, s.Terms.Tested != nil
 	if !fixedByThisRun && !fixedByStagingCluster {
-		s = minorUpgrade.Follow(t, host, s) // take no newer versions than the other nodes
+		s = minorUpgrade.LimitToClusterVersions(t, host, s) // take no newer versions than the other nodes
 	}
 	simulated := s.Unknown == ""
 	if s.Upgrade.Nothing() && simulated { // record that this run installs nothing here
@@ -68,7 +68,7 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 		return s, rs
 	}
 	downloader := minorStock(t, host, gate, a.Hold, a.Other, a.limits(), objections)
-	return downloader.Fill(ctx, t, host, s)
+	return downloader.Download(ctx, t, host, s)
 }
 
 // refreshBeforeDownload fetches new package lists and reads the host again. It refuses if the host's repositories are wrong.
@@ -115,6 +115,6 @@ func (a upgradeArgs) canDownloadEarly(s packages.State) bool {
 	if len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0) {
 		return false // blocked versions or old kernels are handled first, which changes what apt installs
 	}
-	aptPinsAreOutdated := s.Misinformed()
+	aptPinsAreOutdated := s.AptPinsOutdated()
 	return !aptPinsAreOutdated
 }

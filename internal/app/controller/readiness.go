@@ -105,7 +105,7 @@ func (c *Controller) planReadiness(
 			return unknownReadiness(requests, running), true
 		}
 		cause := context.Cause(ctx)
-		if leaseHasUnknownFormat := forms.In(cause) != nil; leaseHasUnknownFormat {
+		if leaseHasUnknownFormat := forms.EssentialUnreadIn(cause) != nil; leaseHasUnknownFormat {
 			return unknownReadiness(requests, cause), false
 		}
 		if err != nil {

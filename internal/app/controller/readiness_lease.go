@@ -33,7 +33,7 @@ func connectUnlessLeased(planning context.Context, cancel context.CancelCauseFun
 		done, _ := stored.(chan struct{})
 		if !begun {
 			holder, err := lease.New(lease.Config{}).Holder(planning, host, connect)
-			if unknown := forms.In(err).Err(); unknown != nil {
+			if unknown := forms.EssentialUnreadIn(err).Err(); unknown != nil {
 				cancel(fmt.Errorf("cannot read the lease on %s: %w", host, unknown))
 			} else if holder != nil {
 				cancel(runningError{holder.Owner.Run})

@@ -61,7 +61,7 @@ func (s *session) testNode(ctx context.Context, facts drainrecord.Facts) (refusa
 	}
 	names := function.All()
 	if len(facts.Record.Servers()) > 0 { // pvestatd may be waiting for a storage server that the release will start
-		names = lists.Filter(names, func(name string) bool { return !function.IsReported(name) })
+		names = lists.Filter(names, func(name string) bool { return !function.ComesFromReports(name) })
 	}
 	required := requiredFunctions(facts.Record)
 	var broken, hazards []incident.Incident

@@ -82,7 +82,7 @@ func heldBackNews(overdue []health.MissingFix) string {
 func (v review) readMissingFixes(ctx context.Context) (all []health.MissingFix, complete bool) {
 	const nodesAtOnce = 16
 	report := v.report(ctx, v.req.Cluster)
-	if report.Upkeep == nil || whyUnplannable(report) != nil {
+	if report.Maintenance == nil || whyUnplannable(report) != nil {
 		return nil, false
 	}
 	type answer struct {
@@ -90,8 +90,8 @@ func (v review) readMissingFixes(ctx context.Context) (all []health.MissingFix, 
 		err   error
 	}
 	complete = true
-	for _, a := range wait.All(report.Upkeep.Nodes, nodesAtOnce, func(n health.NodeMaintenance) answer {
-		fixes, err := health.ReadMissingFixes(ctx, v.net.Conn, n, report.Upkeep.Rejected)
+	for _, a := range wait.All(report.Maintenance.Nodes, nodesAtOnce, func(n health.NodeMaintenance) answer {
+		fixes, err := health.ReadMissingFixes(ctx, v.net.Conn, n, report.Maintenance.Rejected)
 		return answer{fixes, err}
 	}) {
 		all = append(all, a.fixes...)

@@ -52,7 +52,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report.Findings = slices.Concat(report.Findings, findingsOfRecords)
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
 	report.FitRemedies(maintenance.Findings)
-	report.Upkeep = maintenance
+	report.Maintenance = maintenance
 
 	s.states.Store(cluster.Name, snapshot.States())
 	status.Report = m.finishClusterReport(s, cluster, report, &lookout)
@@ -73,7 +73,7 @@ func (m *Monitor) readNodesWithLookout(
 	snapshot, maintenance := m.readHealth(ctx, s, cluster, lookout.AttachTo(connect))
 
 	maintenance.Findings = append(maintenance.Findings, parseGuestPolicyRead(cluster.Nodes)...)
-	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateRecord(), connect)
+	snapshot.Resolved = m.findResolvedIncidents(ctx, s.doc.Site, snapshot.UpdateFileContent(), connect)
 	return snapshot, maintenance
 }
 
@@ -116,7 +116,7 @@ func (m *Monitor) finishClusterReport(
 	s *monitoredSite, cluster *inventory.Cluster, raw health.Report, lookout *records.Lookout,
 ) health.Report {
 	s.reports.Store(cluster.Name, raw) // This comes first, because staleAcceptances reads it.
-	withAcceptedProblemsMarked := raw.Under(m.policy(s, cluster.Name))
+	withAcceptedProblemsMarked := raw.WithPolicy(m.policy(s, cluster.Name))
 	shown := withAcceptedProblemsMarked.Folded() // Consequences are grouped under their cause.
 	shown.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 

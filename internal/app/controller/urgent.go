@@ -43,7 +43,7 @@ func emergencyStopFile(book *engine.Runbook) string {
 			return ""
 		}
 	}
-	return power.Hurry
+	return power.DeadlineFile
 }
 
 // ensureState replaces a state folder that cannot be written, such as on a full disk, with a temporary one.

@@ -25,8 +25,8 @@ func (p Problems) Names() []string { return slices.Sorted(maps.Keys(p)) }
 func ProblemsOf(d controller.Diagnosis) Problems {
 	p := Problems{}
 	p.addFindings(d.Status.Findings)
-	if d.Status.Upkeep != nil {
-		p.addFindings(d.Status.Upkeep.Findings)
+	if d.Status.Maintenance != nil {
+		p.addFindings(d.Status.Maintenance.Findings)
 	}
 	for _, n := range d.Status.Nodes {
 		p.addResult(n.Name, "status", nil, n.Error)

@@ -16,9 +16,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
-// upkeepHead has a line for each kind of routine work.
-func (l Look) upkeepHead(r health.Report) []string {
-	u := r.Upkeep
+// maintenanceHead has a line for each kind of routine work.
+func (l Look) maintenanceHead(r health.Report) []string {
+	u := r.Maintenance
 	if u == nil || r.Unknown() {
 		return nil
 	}

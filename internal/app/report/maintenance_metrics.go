@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
-// upkeep leaves out what is unknown, and says so in upkeep_complete.
-func (m *metrics) upkeep(u *health.Maintenance) {
+// addMaintenance leaves out what is unknown, and says so in upkeep_complete.
+func (m *metrics) addMaintenance(u *health.Maintenance) {
 	t := u.Totals()
 	topics := map[string]health.Tally{"updates": t.Updates, "reboots": t.Reboots, "backups": t.Backups, "certificates": t.Certificates, "subscriptions": t.Subscriptions}
 	topics["recovery"] = t.Unrecoverable

@@ -16,7 +16,7 @@ func TestUnknownUpkeepIsNotShownAsNone(t *testing.T) {
 		{Node: "pve1", Reboot: &health.Reboot{}, Updates: &health.Updates{Packages: []string{"a"}, Fetched: time.Unix(1, 0), Age: 5 * time.Hour}},
 		{Node: "pve2"},
 	}}
-	c := report.Cluster{Report: health.Report{Report: pve.Report{Cluster: "lab", Formed: true}, Upkeep: u}}
+	c := report.Cluster{Report: health.Report{Report: pve.Report{Cluster: "lab", Formed: true}, Maintenance: u}}
 	require.Contains(t, report.Look{}.ClusterLine(c, 0), "updates: 1+ (security: unknown), lists refreshed 5h ago; unknown: reboots, backups")
 	var out strings.Builder
 	require.NoError(t, report.Metrics(&out, c))
@@ -29,7 +29,7 @@ func TestStatusSaysWhatARecoveryWouldLose(t *testing.T) {
 		Recoverable: 1, Unrecoverable: []string{"211"}, Unknown: []string{"212"}, Encrypted: true,
 		Oldest: &health.RecoveryPoint{Guest: "210", Type: "vm", Age: 25*time.Hour + time.Minute},
 	}}
-	r := health.Report{Report: pve.Report{Cluster: "lab", Formed: true}, Upkeep: u}
+	r := health.Report{Report: pve.Report{Cluster: "lab", Formed: true}, Maintenance: u}
 	r.Guests.Total = 3
 	var out strings.Builder
 	require.NoError(t, report.Status(&out, r, report.Look{}))

@@ -84,8 +84,8 @@ func (m *metrics) cluster(c Cluster) {
 		m.load(l)
 	}
 	m.services(r)
-	if r.Upkeep != nil {
-		m.upkeep(r.Upkeep)
+	if r.Maintenance != nil {
+		m.addMaintenance(r.Maintenance)
 	}
 }
 

@@ -48,7 +48,7 @@ func TestStatusAgreesWithItself(t *testing.T) {
 	r := health.Report{Guests: health.Guests{Total: 3, Running: 2}, GuestList: []health.Guest{{Status: "template"}}}
 	require.Equal(t, "2 of 2 running, and 1 template", runningGuests(r))
 	u := &health.Maintenance{Recovery: health.Recovery{Unrecoverable: []string{"100"}}}
-	require.Contains(t, withoutFindings(health.Report{Upkeep: u}).text, "1 guest cannot be restored")
+	require.Contains(t, withoutFindings(health.Report{Maintenance: u}).text, "1 guest cannot be restored")
 }
 
 func TestTheEndOfARunLeadsBackToItsPlan(t *testing.T) {

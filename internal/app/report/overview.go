@@ -83,15 +83,15 @@ func (c Cluster) summary() (string, role) {
 	if n := len(r.StaleAcceptances); n > 0 {
 		parts = append(parts, Count(n, "acceptance")+" to review")
 	}
-	workIsDue := r.Upkeep != nil && len(namesOf(r.Upkeep.Findings, pve.Warning)) > 0
+	workIsDue := r.Maintenance != nil && len(namesOf(r.Maintenance.Findings, pve.Warning)) > 0
 	if level == good && (len(parts) > 1 || workIsDue) {
 		level = caution
 	}
 	for _, f := range acceptedFindings(r) {
 		parts = append(parts, f.Name+" "+f.Accepted)
 	}
-	if r.Upkeep != nil {
-		parts = append(parts, upkeepSummary(r.Upkeep.Totals())...)
+	if r.Maintenance != nil {
+		parts = append(parts, maintenanceSummary(r.Maintenance.Totals())...)
 	}
 	if a, found := lists.Find(r.Readiness, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }); found {
 		parts = append(parts, "not ready to reboot: "+humanize.Few(a.Names(), 2))
@@ -108,7 +108,7 @@ func namesOf(findings []pve.Finding, severity pve.Severity) (names []string) {
 	return names
 }
 
-func upkeepSummary(t health.Totals) []string {
+func maintenanceSummary(t health.Totals) []string {
 	parts := []string{"updates: " + updateTotals(t)}
 	var unknown []string
 	add := func(n health.Tally, what, state string) {

@@ -11,7 +11,7 @@ import (
 
 // ClusterPage is what Status shows, laid out for PageTemplates.
 type ClusterPage struct {
-	// State and Upkeep are pairs of a name and a text.
+	// State and Maintenance are pairs of a name and a text.
 	State, Maintenance [][2]string
 	Problems, Due      []pve.Finding
 	// Accepted are the accepted problems of both, and Stale the acceptances to review.
@@ -34,10 +34,10 @@ const mostGuestsInFailures = 200
 func NewClusterPage(r health.Report) ClusterPage {
 	l := Look{Unicode: true}
 	r.Cluster = "" // the page has it in its title
-	p := ClusterPage{State: pagePairs(l.statusHead(r)), Maintenance: pagePairs(Look{Whole: true}.upkeepHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
+	p := ClusterPage{State: pagePairs(l.statusHead(r)), Maintenance: pagePairs(Look{Whole: true}.maintenanceHead(r)), Problems: worstFirst(unaccepted(r.Findings))}
 	verdict := withoutFindings(r)
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
-	p.Due = dueFindings(r.Upkeep)
+	p.Due = dueFindings(r.Maintenance)
 	p.Accepted = acceptedFindings(r)
 	p.Readiness = lists.Map(readinessBelowFindings(r), newPageReadiness)
 	p.Failures = Look{Whole: r.Guests.Total <= mostGuestsInFailures}.failureRows(r.Failures)

@@ -19,7 +19,7 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	if l.isScreen() {
 		return writeLines(w, l.statusScreen(r))
 	}
-	lines := append(l.statusHead(r), l.upkeepHead(r)...)
+	lines := append(l.statusHead(r), l.maintenanceHead(r)...)
 	lines[0] += l.labRemark()
 	lines = append(lines, "")
 	lines = append(lines, l.nodes(r).lines()...)
@@ -35,7 +35,7 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	lines = append(lines, declared...)
 	lines = append(lines, l.findingsUnder("Accepted problems:", acceptedFindings(r))...)
 	lines = append(lines, l.findingsUnder(staleHeading, staleFindings(r.StaleAcceptances))...)
-	lines = append(lines, l.findingsUnder("Maintenance that is due:", dueFindings(r.Upkeep))...)
+	lines = append(lines, l.findingsUnder("Maintenance that is due:", dueFindings(r.Maintenance))...)
 	return writeLines(w, lines)
 }
 
@@ -137,10 +137,10 @@ func runningGuests(r health.Report) string {
 	return text
 }
 
-// withoutFindings is the verdict on a healthy cluster. It must not deny what the lines on upkeep say.
+// withoutFindings is the verdict on a healthy cluster. It must not deny what the lines on maintenance say.
 func withoutFindings(r health.Report) cell {
 	const healthy = "Healthy now, but "
-	switch u := r.Upkeep; {
+	switch u := r.Maintenance; {
 	case slices.ContainsFunc(r.Findings, isAccepted):
 		return cell{"All problems that were found are accepted.", good}
 	case u == nil:
@@ -201,7 +201,7 @@ func (l Look) nodes(r health.Report) *grid {
 		load := loads[n.Name]
 		table.row(
 			cell{n.Name, strong}, number(n.ID), number(n.Votes), l.phase(n), cell{n.PVE, plain}, number(n.Version),
-			l.nodeLinks(n), services(n), cpuLoad(load), memory(load), number(n.Guests), nodeUpdates(r.Upkeep, n.Name),
+			l.nodeLinks(n), services(n), cpuLoad(load), memory(load), number(n.Guests), nodeUpdates(r.Maintenance, n.Name),
 		)
 	}
 	return &table

@@ -17,10 +17,10 @@ func unaccepted(findings []pve.Finding) []pve.Finding {
 }
 
 func allFindings(r health.Report) []pve.Finding {
-	if r.Upkeep == nil {
+	if r.Maintenance == nil {
 		return r.Findings
 	}
-	return slices.Concat(r.Findings, r.Upkeep.Findings)
+	return slices.Concat(r.Findings, r.Maintenance.Findings)
 }
 
 func acceptedFindings(r health.Report) []pve.Finding {

@@ -20,7 +20,7 @@ func (l Look) statusScreen(r health.Report) []string {
 	lines := l.statusHead(r)
 	lines[0] += l.labRemark()
 	if !isUrgent {
-		lines = append(lines, l.upkeepHead(r)...)
+		lines = append(lines, l.maintenanceHead(r)...)
 	}
 	stopped := stoppedNodes(r)
 	r.States = lists.Filter(r.States, func(n nodestate.Node) bool { return isUnusualState(n) && !hasNode(stopped, n.Name) })
@@ -32,7 +32,7 @@ func (l Look) statusScreen(r health.Report) []string {
 		verdict := withoutFindings(r)
 		lines = append(lines, "", l.paint(verdict.role, verdict.text))
 	}
-	lines = append(lines, l.dueLines(dueFindings(r.Upkeep), isUrgent)...)
+	lines = append(lines, l.dueLines(dueFindings(r.Maintenance), isUrgent)...)
 	lines = append(lines, declared...)
 	if accepted := acceptedFindings(r); len(accepted) > 0 {
 		names := lists.Map(accepted, func(f pve.Finding) string { return f.Name })

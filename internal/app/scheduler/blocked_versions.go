@@ -94,7 +94,7 @@ func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluste
 	failures := wait.All(s.hosts(cluster), maxConnections, func(h inventory.Host) error {
 		return s.withRejections(ctx, h, func(ctx context.Context, n *rejections.Node) error {
 			record := all.inherited(cluster, n.Boot.Rejected, ahead)
-			return errors.Join(n.Keep(ctx, record), n.Share(ctx)) // writes the node's own copy, and the shared one in /etc/pve
+			return errors.Join(n.MergeLocalCopy(ctx, record), n.WriteClusterCopy(ctx)) // writes the node's own copy, and the shared one in /etc/pve
 		})
 	})
 	if len(failures) == 0 || slices.Contains(failures, nil) { // one node is enough: the others read the shared copy

@@ -24,7 +24,7 @@ func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (rea
 	if status.Code() == engine.ExitDone {
 		return "", nil
 	}
-	status.Report = status.Report.Under(s.healthPolicy(ctx, sch))
+	status.Report = status.Report.WithPolicy(s.healthPolicy(ctx, sch))
 	names, acceptable := holdingProblems(status.Report.Findings)
 	code := status.Code()
 	hasTemporaryChanges := len(status.Left) > 0

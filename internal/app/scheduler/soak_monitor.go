@@ -145,6 +145,6 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 func hasFault(m schedule.Member) bool { return m.ReadError != "" || len(m.Incidents) > 0 }
 
 func hasPermanentFault(m schedule.Member) bool {
-	mayBeTemporary := incident.Incident.MayPass
+	mayBeTemporary := incident.Incident.MayBeTemporary
 	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !mayBeTemporary(i) })
 }

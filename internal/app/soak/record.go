@@ -86,7 +86,7 @@ func (r *Record) OpenIncidentsWith(found []incident.Incident) []incident.Inciden
 // to be replaced: the next one would take them for old trouble.
 func (r *Record) Remember(found []incident.Incident, last bool) {
 	r.Open = r.OpenIncidentsWith(lists.Filter(found, func(i incident.Incident) bool {
-		return i.Kind != incident.Unread && (last || !i.MayPass())
+		return i.Kind != incident.Unread && (last || !i.MayBeTemporary())
 	}))
 }
 

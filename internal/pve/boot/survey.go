@@ -38,7 +38,7 @@ func (s State) surveyKernel() (f findings) {
 				"pxrun apply rolling_upgrade --arg remove_old_kernels=true")
 		}
 	}
-	if s.Fixed() {
+	if s.PinBlocksNewKernels() {
 		pin := cmp.Or(s.OneShotPin, s.Pin)
 		f.add(major.Blocker, "kernel:pin", "kernel "+pin+" is pinned, so the node would not boot the kernel of the new release",
 			"if the pin is no longer needed: proxmox-boot-tool kernel unpin && proxmox-boot-tool refresh")

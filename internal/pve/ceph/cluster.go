@@ -184,7 +184,7 @@ func (c *Cluster) conversation(a frame.Answer) {
 	}
 	if err != nil {
 		c.Silence = "invalid response from the monitors: " + err.Error()
-		c.NotUnderstood = slices.Concat(c.NotUnderstood, forms.In(err))
+		c.NotUnderstood = slices.Concat(c.NotUnderstood, forms.EssentialUnreadIn(err))
 		return
 	}
 	c.store = parseStore(parts["store"])

@@ -21,6 +21,6 @@ func OrderServers(site *guest.Site, running infra.Roles, records ...*Record) inf
 		}
 	}
 	servers := infra.New(site, roles)
-	servers.Order()
+	servers.AdjustStartOrder()
 	return servers
 }

@@ -43,12 +43,12 @@ func script() string {
 		"self", scriptFile, "unit", unitFile, "judged", judgedFile, "caveat", module.UndoCaveat)
 }
 
-// Survey asks how a node can count the attempt. Limit takes its output.
-func Survey() transport.Command {
+// SurveyCommand asks how a node can count the attempt. Limit takes its output.
+func SurveyCommand() transport.Command {
 	return transport.Command{Script: surveyFile + "survey", Timeout: time.Minute}
 }
 
-// Counts reports whether the boot loader counts the attempt, given the way that Survey or the node's note names.
+// Counts reports whether the boot loader counts the attempt, given the way that SurveyCommand or the node's note names.
 func Counts(way string) bool { return way == "grub" || way == "grub-esp" || way == "systemd-boot" }
 
 // Limit says what is left of the fallback on a node, and why; "" if all of it holds.
@@ -74,8 +74,8 @@ func Limit(survey string) string {
 	return "pxrun does not recognize the boot loader, so the node may not return to its old kernel at all"
 }
 
-// Arm makes old the default, and grants next one boot, in which it has so much time to bring up the network.
-func Arm(bootID, old, next string, patience time.Duration) transport.Command {
+// ArmCommand makes old the default, and grants next one boot, in which it has so much time to bring up the network.
+func ArmCommand(bootID, old, next string, patience time.Duration) transport.Command {
 	text := script()
 	return transport.Command{
 		Script: text, Stdin: []byte(text + "\n"), Mutates: true, Timeout: timeout,
@@ -83,20 +83,20 @@ func Arm(bootID, old, next string, patience time.Duration) transport.Command {
 	}
 }
 
-// Judged succeeds once the node will not restart itself any more.
-func Judged() transport.Command {
+// CheckFinishedCommand succeeds once the node will not restart itself any more.
+func CheckFinishedCommand() transport.Command {
 	return transport.Command{Script: "[ ! -e " + unitFile + " ] || [ -e " + judgedFile + " ]", Timeout: 20 * time.Second}
 }
 
-// End removes all that Arm has made, or an earlier release of pxrun. If the new kernel has failed, the node keeps its
+// RemoveCommand removes all that ArmCommand has made, or an earlier release of pxrun. If the new kernel has failed, the node keeps its
 // pin, and calls the shell functions that ifFailed defines.
-func End(ifFailed string) transport.Command {
+func RemoveCommand(ifFailed string) transport.Command {
 	return transport.Command{Script: script(), Argv: []string{"end", ifFailed, ""}, Mutates: true, Timeout: timeout}
 }
 
-// Undo is End for a journal. To reject a kernel it needs quorum, since nothing tells the cluster afterwards.
-func Undo(ifFailed string) transport.Command {
-	c := End(ifFailed)
+// UndoCommand is RemoveCommand for a journal. To reject a kernel it needs quorum, since nothing tells the cluster afterwards.
+func UndoCommand(ifFailed string) transport.Command {
+	c := RemoveCommand(ifFailed)
 	c.Script = "[ ! -e " + scriptFile + " ] || { sh " + scriptFile + ` end "$1" share && rm -f ` + scriptFile + "; }"
 	c.Argv = []string{ifFailed}
 	return c

@@ -34,7 +34,7 @@ func TestSurvey(t *testing.T) {
 		{systemd + "echo x >${vars}EntryDefault-1", "pin firmware", "bootctl"},
 		{systemd + "rm etc/kernel/cmdline", "pin cmdline", "is missing"},
 	} {
-		cmd := exec.CommandContext(t.Context(), "sh", "-ec", tree+test.setup+"\n"+here.Replace(Survey().Script))
+		cmd := exec.CommandContext(t.Context(), "sh", "-ec", tree+test.setup+"\n"+here.Replace(SurveyCommand().Script))
 		cmd.Dir, cmd.Stderr = t.TempDir(), os.Stderr
 		out, err := cmd.Output()
 		require.NoError(t, err, test.setup)

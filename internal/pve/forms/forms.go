@@ -182,17 +182,17 @@ func (l List) Err() error {
 	return nil
 }
 
-// In returns the unread output that has caused an error. Such output is essential, because its reader has given up.
-func In(err error) List {
+// EssentialUnreadIn returns the unread output that has caused an error. Such output is essential, because its reader has given up.
+func EssentialUnreadIn(err error) List {
 	if cause, ok := errors.AsType[*unread.Error](err); ok {
 		return List{{Error: cause, Weight: Essential}}
 	}
 	return nil
 }
 
-// NeededIn is like In, for a reader that can go on without the output if the user accepts the problem.
-func NeededIn(err error) List {
-	found := In(err)
+// AcceptableUnreadIn is like EssentialUnreadIn, for a reader that can go on without the output if the user accepts the problem.
+func AcceptableUnreadIn(err error) List {
+	found := EssentialUnreadIn(err)
 	for i := range found {
 		found[i].Weight = Needed
 	}

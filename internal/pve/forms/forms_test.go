@@ -114,6 +114,6 @@ func TestUnframedScriptsHaveForms(t *testing.T) {
 
 func TestOnlyEssentialOutputExplainsWhyItCannotBeAccepted(t *testing.T) {
 	err := CephStops("changed")
-	assert.Contains(t, In(err)[0].Remedy(), "guess")
-	assert.Equal(t, remedy, NeededIn(err)[0].Remedy())
+	assert.Contains(t, EssentialUnreadIn(err)[0].Remedy(), "guess")
+	assert.Equal(t, remedy, AcceptableUnreadIn(err)[0].Remedy())
 }

@@ -69,7 +69,7 @@ func Probe(ctx context.Context, conn transport.Conn, names []string) (map[string
 		switch {
 		case IsTool(name):
 			results[name] = ResultOf(name, ofTools)
-		case IsReported(name):
+		case ComesFromReports(name):
 			results[name] = reported.Result(node, name, time.Unix(started-1, 0))
 		default:
 			results[name] = ResultOf(name, ofDaemons)

@@ -46,8 +46,8 @@ func StorageID(name string) (id string, isStorage bool) {
 	return strings.CutPrefix(name, storagePrefix)
 }
 
-// IsReported says whether the result of a function comes from Reports.
-func IsReported(name string) bool { return Named(name).runner == reports }
+// ComesFromReports says whether the result of a function comes from Reports.
+func ComesFromReports(name string) bool { return Named(name).runner == reports }
 
 // Reports are the reports of all nodes' pvestatd, as one node has them.
 type Reports struct {

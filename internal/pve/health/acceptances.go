@@ -80,10 +80,10 @@ func (r Report) mayHave(a checks.Acceptance) bool {
 	if !r.Quorate || r.Stale != "" {
 		return true
 	}
-	if r.Upkeep == nil && checks.IsMaintenanceCheck(checks.CheckOf(a.Name)) {
+	if r.Maintenance == nil && checks.IsMaintenanceCheck(checks.CheckOf(a.Name)) {
 		return true
 	}
-	unseen := slices.Concat(r.unseen, r.Upkeep.blindSpots())
+	unseen := slices.Concat(r.unseen, r.Maintenance.blindSpots())
 	for _, f := range r.Problems(checks.Policy{}) {
 		if a.Concerns(f.Problem()) || slices.ContainsFunc(f.Folded, a.Concerns) {
 			return true
@@ -134,7 +134,7 @@ func (s Snapshot) blindSpots() (all []blindSpot) {
 func (u *Maintenance) blindSpots() []blindSpot {
 	switch {
 	case u == nil:
-		return []blindSpot{{check: "certificate"}} // some of them are upkeep
+		return []blindSpot{{check: "certificate"}} // some of them are maintenance
 	case u.Backups.Error != "", u.Recovery.Error != "", len(u.Backups.Unknown)+len(u.Recovery.Unknown) > 0:
 		return slices.Concat(u.unseen, []blindSpot{{check: "backups"}, {check: "recovery"}})
 	}

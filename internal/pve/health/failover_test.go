@@ -19,7 +19,7 @@ func TestUpkeepNamesHAThatCannotWork(t *testing.T) {
 		"guest 100.*/pve/nodes/old,": {"guests": `{"version":1,"ids":{"100":{"node":"old","type":"qemu","version":1}}}`},
 	} {
 		saw := ""
-		for _, f := range upkeep(t, given, nil).Findings {
+		for _, f := range readMaintenanceOf(t, given, nil).Findings {
 			if f.Check == health.CheckFailover || f.Check == "guests" {
 				saw += f.Saw
 			}

@@ -55,7 +55,7 @@ type Reboot struct {
 	Reasons []packages.Reason `json:"reasons,omitempty"`
 }
 
-// ReadWithMaintenance is Read with the upkeep in the same round trip. It brings the cache and the lists, which must not be
+// ReadWithMaintenance is Read with the maintenance in the same round trip. It brings the cache and the lists, which must not be
 // nil, up to date.
 func ReadWithMaintenance(ctx context.Context, hosts []string, connect Connector, cache UpdateCache, lists *BackupLists) (Snapshot, *Maintenance) {
 	kernels := slices.Concat(packages.QuickBootReads(), packages.ESPReads(), []frame.Read{versionsRead})
@@ -77,7 +77,7 @@ func ReadWithMaintenance(ctx context.Context, hosts []string, connect Connector,
 		return untilDeadline(ctx, probeWith(shared, append(reads, api...)...))
 	})
 	lists.complete(ctx, s, connect)
-	return s, judgeUpkeep(s, cache, lists)
+	return s, judgeMaintenance(s, cache, lists)
 }
 
 // untilDeadline leaves it to the caller's deadline, if there is one, when a node is given up.
@@ -88,14 +88,14 @@ func untilDeadline(ctx context.Context, probe transport.Command) transport.Comma
 	return probe
 }
 
-func judgeUpkeep(s Snapshot, cache UpdateCache, lists *BackupLists) *Maintenance {
+func judgeMaintenance(s Snapshot, cache UpdateCache, lists *BackupLists) *Maintenance {
 	u := &Maintenance{}
 	for _, n := range s.Nodes {
 		u.subscription(n) // the updates depend on it
 		kernels, err := packages.ParseBoot(n.answers)
 		u.Nodes = append(u.Nodes, NodeMaintenance{
 			Node: n.Host, Updates: u.updates(n, cache, kernels.Rejected), Reboot: u.reboot(n, kernels, err),
-			Pin: kernels.Pin, PinEnds: kernels.Stays(),
+			Pin: kernels.Pin, PinEnds: kernels.HasLastingPin(),
 		})
 		u.rejected(n, kernels)
 		u.esps(n)
@@ -196,7 +196,7 @@ func (u *Maintenance) nextBoot(n Node, kernels packages.Boot) {
 	}
 }
 
-// unfinished is empty unless it was read with the upkeep. A dpkg that cannot be read shows in the pending updates.
+// unfinished is empty unless it was read with the maintenance. A dpkg that cannot be read shows in the pending updates.
 func (n Node) unfinished() major.Unfinished {
 	u, _ := major.ParseUnfinished(n.answers.Get(major.UnfinishedRead.Name))
 	return u

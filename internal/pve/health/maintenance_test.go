@@ -22,8 +22,8 @@ const (
 	lists = "x_dists_trixie_pve-enterprise_binary-amd64_Packages y_dists_trixie-security_main_binary-amd64_Packages.lz4\n"
 )
 
-// upkeep reads two nodes on which nothing is due, but for some answers of each.
-func upkeep(t *testing.T, pve1, pve2 map[string]string) *health.Maintenance {
+// readMaintenanceOf reads two nodes on which nothing is due, but for some answers of each.
+func readMaintenanceOf(t *testing.T, pve1, pve2 map[string]string) *health.Maintenance {
 	t.Helper()
 	ca := certificate(t, 900)
 	_, u := health.ReadWithMaintenance(t.Context(), []string{"pve1", "pve2"}, func(_ context.Context, host string) (transport.Conn, error) {
@@ -85,7 +85,7 @@ func TestUpkeepFindings(t *testing.T) {
 		{"u_subscription", "rc1|present\nbase64: invalid input", "cannot read /etc/subscription"},
 		{"u_jobs", "vzdump: j\n\tall 1\n\tenabled 0\n", "without an enabled backup job: 100"},
 	} {
-		found := upkeep(t, map[string]string{c.read: c.answer}, nil).Findings
+		found := readMaintenanceOf(t, map[string]string{c.read: c.answer}, nil).Findings
 		if c.want == "" {
 			require.Empty(t, found, c.answer)
 			continue
@@ -126,15 +126,15 @@ func TestBackupClasses(t *testing.T) {
 		"not joined":       {nil, said{"conf": "rc1|No such file or directory", "localconf": "rc1|No such file or directory", "guests": `{"ids":{"7":{"node":"pve2","type":"lxc"}}}`}, health.Backups{Current: 1, Unknown: []string{"7"}}},
 		"unreadable jobs":  {said{"u_jobs": "rc1|I/O error"}, nil, health.Backups{Error: "I/O error"}},
 	} {
-		require.Equal(t, c.want, upkeep(t, c.pve1, c.pve2).Backups, name)
+		require.Equal(t, c.want, readMaintenanceOf(t, c.pve1, c.pve2).Backups, name)
 	}
 }
 
 func TestASilentNodeMakesTotalsPartial(t *testing.T) {
-	require.Equal(t, health.Totals{ListsAge: time.Minute}, upkeep(t, nil, nil).Totals())
+	require.Equal(t, health.Totals{ListsAge: time.Minute}, readMaintenanceOf(t, nil, nil).Totals())
 	p := health.Tally{Partial: true}
 	want := health.Totals{Updates: p, Security: p, Reboots: p, Certificates: p, Subscriptions: p, ListsAge: time.Minute}
-	require.Equal(t, want, upkeep(t, nil, map[string]string{"down": "no route"}).Totals())
+	require.Equal(t, want, readMaintenanceOf(t, nil, map[string]string{"down": "no route"}).Totals())
 }
 
 // limitOf is a node that only notes the limit of its command.

@@ -67,17 +67,17 @@ func (u StorageUse) level() int {
 	return 0
 }
 
-// Problems are the findings of health and upkeep, as Under leaves them.
+// Problems are the findings of health and maintenance, as WithPolicy leaves them.
 func (r Report) Problems(policy checks.Policy) []pve.Finding {
-	r = r.Under(policy)
-	if r.Upkeep == nil {
+	r = r.WithPolicy(policy)
+	if r.Maintenance == nil {
 		return r.Findings
 	}
-	return slices.Concat(r.Findings, r.Upkeep.Findings)
+	return slices.Concat(r.Findings, r.Maintenance.Findings)
 }
 
-// Under gives each finding its Name, and sets Accepted where the policy excuses it. Call it before Folded.
-func (r Report) Under(policy checks.Policy) Report {
+// WithPolicy gives each finding its Name, and sets Accepted where the policy excuses it. Call it before Folded.
+func (r Report) WithPolicy(policy checks.Policy) Report {
 	judge := func(f pve.Finding) pve.Finding {
 		why, _ := policy.Excuses(f.Problem())
 		f.Name = f.Problem().Name()
@@ -85,10 +85,10 @@ func (r Report) Under(policy checks.Policy) Report {
 		return f
 	}
 	r.Findings = lists.Map(r.Findings, judge)
-	if r.Upkeep != nil {
-		upkeep := *r.Upkeep
-		upkeep.Findings = lists.Map(upkeep.Findings, judge)
-		r.Upkeep = &upkeep
+	if r.Maintenance != nil {
+		maintenance := *r.Maintenance
+		maintenance.Findings = lists.Map(maintenance.Findings, judge)
+		r.Maintenance = &maintenance
 	}
 	return r
 }

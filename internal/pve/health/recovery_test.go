@@ -88,7 +88,7 @@ func TestWhetherAGuestCouldBeRecovered(t *testing.T) {
 			"mp2: /srv,backup=1,mp=/f", "[snapshot]", "scsi0: a:b,backup=0",
 		}, "\n"+conf)}, 26, `that is excluded from backups: 100 \(mp0 mp2 scsi1\)$`},
 	} {
-		u := upkeep(t, c.pve1, nil)
+		u := readMaintenanceOf(t, c.pve1, nil)
 		require.Regexp(t, c.saw, sawAll(u), name)
 		switch r := u.Recovery; c.hours {
 		case lost:

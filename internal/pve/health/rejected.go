@@ -52,7 +52,7 @@ func (u *Maintenance) rejected(n Node, b packages.Boot) {
 	case bad != "":
 		override, _ := b.Overriding(bad)
 		u.warn(n.Host, "rejected", "the next boot uses the blocked kernel "+bad, look, cmp.Or(override.Fix, upgradeRemedy))
-	case b.Stays() && b.Settled().Pin != b.Pin:
+	case b.HasLastingPin() && b.WithCorrectedPin().Pin != b.Pin:
 		u.warnOf(checks.Problem{Check: "rejected", Node: n.Host, Subject: "pin"},
 			"pxrun's pin on kernel "+b.Pin+" is no longer needed", look, upgradeRemedy)
 	}

@@ -35,8 +35,8 @@ type Report struct {
 	Stale string `json:"stale,omitempty"`
 	// Jobs are long commands of pxrun whose files lie on nodes, by node.
 	Jobs map[string][]detach.Left `json:"jobs,omitempty"`
-	// Upkeep is set by those who have read it; Judge leaves it nil.
-	Upkeep *Maintenance `json:"upkeep,omitempty"`
+	// Maintenance is set by those who have read it; Judge leaves it nil.
+	Maintenance *Maintenance `json:"upkeep,omitempty"`
 	// Declared is set likewise; nil if no comparison with the runbooks is known.
 	Declared *Declared `json:"declared,omitempty"`
 	// StaleAcceptances are set likewise.

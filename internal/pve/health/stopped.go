@@ -20,7 +20,7 @@ func (r *Report) stopped(nodes []Node) {
 		r.add(pve.Finding{
 			Severity: pve.Warning, Check: "service", Cause: "cluster_stop", Look: "cat " + power.File, Remedy: "pxrun apply cluster_start",
 			Fault: checks.Problem{Check: "out_of_service"},
-			Saw:   fmt.Sprintf("the cluster was stopped at %s and cluster_start has not finished; guests to start: %d", since, len(record.Open(power.Ran))),
+			Saw:   fmt.Sprintf("the cluster was stopped at %s and cluster_start has not finished; guests to start: %d", since, len(record.Pending(power.Ran))),
 		})
 	}
 }

@@ -10,7 +10,7 @@ type Tally struct {
 	Partial bool
 }
 
-// Totals sum up the upkeep of a cluster.
+// Totals sum up the maintenance of a cluster.
 type Totals struct {
 	// Updates and Security count each package once, Reboots counts nodes, and Backups the guests that lack one.
 	Updates, Security, Reboots, Backups Tally

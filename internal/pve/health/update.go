@@ -18,8 +18,8 @@ const UpdateFile = "/etc/pve/priv/pxrun-update.json"
 
 var updateRead = read("h_update", `sh -c '`+frame.ReadIfPresent+`' sh `+UpdateFile)
 
-// UpdateRecord is the content of UpdateFile; empty if the file is missing or was not read.
-func (s Snapshot) UpdateRecord() []byte {
+// UpdateFileContent is the content of UpdateFile; empty if the file is missing or was not read.
+func (s Snapshot) UpdateFileContent() []byte {
 	if s.shared < 0 || len(s.Nodes) == 0 {
 		return nil
 	}
@@ -36,7 +36,7 @@ func (r *Report) openIncidents(s Snapshot) {
 			WayBack bool   `json:"way_back"`
 		} `json:"open"`
 	}
-	_ = json.Unmarshal(s.UpdateRecord(), &update) // the upgrade reports a damaged record
+	_ = json.Unmarshal(s.UpdateFileContent(), &update) // the upgrade reports a damaged record
 	for _, i := range update.Open {
 		if slices.Contains(s.Resolved, i.Name) {
 			continue

@@ -150,7 +150,7 @@ func (n *node) tryDue(ctx context.Context, connect health.Connector, mark NodeBa
 	}
 	due := lists.Filter(n.unproved(mark), func(name string) bool { return n.tried.failingSince[name].IsZero() })
 	n.tryAfter(ctx, connect, mark, function.AwaitNewCode, due)
-	late := lists.Filter(due, func(name string) bool { return function.IsReported(name) && n.tried.results[name].Failure != "" })
+	late := lists.Filter(due, func(name string) bool { return function.ComesFromReports(name) && n.tried.results[name].Failure != "" })
 	n.tryAfter(ctx, connect, mark, function.AwaitReport, late)
 }
 
@@ -177,11 +177,11 @@ func (n *node) addResults(mark NodeBaseline, names []string, answers frame.Answe
 	if n.tried.results == nil {
 		n.tried.results = map[string]function.Result{}
 	}
-	if slices.ContainsFunc(names, function.IsReported) {
+	if slices.ContainsFunc(names, function.ComesFromReports) {
 		n.tried.reports = function.ReportsOf(answers)
 	}
 	for _, name := range names {
-		if function.IsReported(name) {
+		if function.ComesFromReports(name) {
 			n.tried.results[name] = n.tried.reports.Result(n.hostname, name, n.reportsCountFrom(mark, name))
 		} else {
 			n.tried.results[name] = function.ResultOf(name, answers)
@@ -193,7 +193,7 @@ func (n *node) addResults(mark NodeBaseline, names []string, answers frame.Answe
 // report: if none comes, a later reading finds that.
 func (n *node) acceptRecentReports() {
 	for name := range n.tried.results {
-		if function.IsReported(name) {
+		if function.ComesFromReports(name) {
 			n.tried.results[name] = n.tried.reports.Result(n.hostname, name, time.Time{})
 		}
 	}
@@ -250,7 +250,7 @@ func (n node) working() map[string]int64 {
 		}
 	}
 	maps.DeleteFunc(works, func(name string, _ int64) bool { // reports outlive a stopped pvestatd
-		return function.IsReported(name) && len(n.stoppedUnits(name)) > 0
+		return function.ComesFromReports(name) && len(n.stoppedUnits(name)) > 0
 	})
 	return works
 }

@@ -39,7 +39,7 @@ func (n node) failedFunction(f function.Function, failure string) Incident {
 	}
 	if since, again := n.tried.failingSince[f.Name]; again {
 		i.At = since
-		i.lasting = !function.IsReported(f.Name) && n.now.Sub(since) >= startsWithin // a slow storage can delay reports for minutes
+		i.lasting = !function.ComesFromReports(f.Name) && n.now.Sub(since) >= startsWithin // a slow storage can delay reports for minutes
 	}
 	i.lasting = i.lasting || n.tried.results[f.Name].Permanent
 	return i
@@ -62,7 +62,7 @@ func (s search) stoppedInSoak(c candidate) bool {
 
 // waitsForShare reports whether pvestatd is silent while a share hangs. The checks of storages report that.
 func (s search) waitsForShare(c candidate) bool {
-	return function.IsReported(c.Function) && slices.ContainsFunc(s.Report.Findings, func(f pve.Finding) bool {
+	return function.ComesFromReports(c.Function) && slices.ContainsFunc(s.Report.Findings, func(f pve.Finding) bool {
 		return f.Node == c.node.host && f.Check == health.CheckShares
 	})
 }

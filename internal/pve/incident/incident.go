@@ -92,8 +92,8 @@ func (i Incident) String() string {
 	return i.Event() + "; " + Got(i.Node, i.Packages)
 }
 
-// MayPass reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
-func (i Incident) MayPass() bool { return i.Seen && i.Kind != Paused && !i.lasting }
+// MayBeTemporary reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
+func (i Incident) MayBeTemporary() bool { return i.Seen && i.Kind != Paused && !i.lasting }
 
 // DependsOn reports whether a host's read can show that an incident which may pass has ended.
 func (i Incident) DependsOn(host, read string) bool {

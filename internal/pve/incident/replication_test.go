@@ -30,7 +30,7 @@ func TestAFailedReplicationIsExcusedOnlyByTheRebootThatItMet(t *testing.T) {
 			})
 			require.NoError(t, err)
 			require.Equal(t, c.found, len(found) == 1, "%s of the %s", name, restarts)
-			require.Equal(t, c.mayPass, c.found && found[0].MayPass(), "%s of the %s", name, restarts)
+			require.Equal(t, c.mayPass, c.found && found[0].MayBeTemporary(), "%s of the %s", name, restarts)
 		}
 	}
 }
@@ -41,6 +41,6 @@ func TestATryUnderWayIsOnlyADoubt(t *testing.T) {
 		found, err := find(nil, func(w *world) { w.pve2.text["i_replication"] = state })
 		require.NoError(t, err)
 		require.Len(t, found, 1)
-		require.Equal(t, doubt, found[0].MayPass(), pid)
+		require.Equal(t, doubt, found[0].MayBeTemporary(), pid)
 	}
 }

@@ -10,5 +10,5 @@ func (r Reading) Silent(host string) bool {
 // Routine reports whether an incident that may pass is so common that it is notified only once it has lasted:
 // a guest's reboot silences its agent, and a node's reboot disturbs replication.
 func (i Incident) Routine() bool {
-	return i.MayPass() && (i.Kind == Agent || i.Kind == Replication)
+	return i.MayBeTemporary() && (i.Kind == Agent || i.Kind == Replication)
 }

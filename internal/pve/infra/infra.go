@@ -19,11 +19,11 @@ type Role string
 
 // The roles, besides "storage:ID", "mount:NODE:PATH" and "guest:ID".
 const (
-	QDevice Role = "qdevice"
-	Gateway Role = "gateway"
-	DNS     Role = "dns"
-	Access  Role = "access" // it carries pxrun's connections
-	Names   Role = "names"  // it is the only DNS server, and pxrun connects by name
+	QDevice       Role = "qdevice"
+	Gateway       Role = "gateway"
+	DNS           Role = "dns"
+	NetworkAccess Role = "access" // it carries pxrun's connections
+	SoleDNS       Role = "names"  // it is the only DNS server, and pxrun connects by name
 
 	storagePrefix = "storage:"
 	guestPrefix   = "guest:"
@@ -32,7 +32,7 @@ const (
 
 var roleTexts = map[Role]string{
 	QDevice: "the QDevice", Gateway: "the gateway", DNS: "DNS",
-	Access: "pxrun's route to the nodes", Names: "the nodes' names",
+	NetworkAccess: "pxrun's route to the nodes", SoleDNS: "the nodes' names",
 }
 
 func (r Role) String() string {
@@ -194,8 +194,8 @@ func (s Servers) StoragesOf(client guest.Guest) (ids []string) {
 	return ids
 }
 
-// Behind are the IDs of the servers that a guest needs for its start, directly or through others.
-func (s Servers) Behind(client guest.Guest) (ids []int) {
+// NeededBy are the IDs of the servers that a guest needs for its start, directly or through others.
+func (s Servers) NeededBy(client guest.Guest) (ids []int) {
 	servers := s.Guests()
 	for queue := []guest.Guest{client}; len(queue) > 0; queue = queue[1:] {
 		for _, server := range servers {

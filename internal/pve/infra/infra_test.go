@@ -48,7 +48,7 @@ func TestFind(t *testing.T) {
 		"server nas.lan -":                      {100: {"storage:tank"}},
 		"server nas.lan 192.0.2.9":              {},
 		"server [2001:db8::6]:3260 2001:db8::6": {101: {"storage:lun"}},
-		"access - 192.0.2.53":                   {102: {Access}},
+		"access - 192.0.2.53":                   {102: {NetworkAccess}},
 		"own - 192.0.2.53":                      {},
 		"mount /mnt/pve/tank 192.0.2.53":        {102: {"storage:tank"}},
 		`mount /mnt/a\040b 192.0.2.53`:          {102: {"mount:pve1:/mnt/a%20b"}},
@@ -83,13 +83,13 @@ esac`,
 	out, err := exec.Command("sh", "-c", Probe.Script).Output()
 	require.NoError(t, err)
 	require.Equal(t, Roles{
-		100: {"mount:pve1:/a", "mount:pve1:/b", "storage:tank"}, 101: {"mount:pve1:/c", "storage:lun"}, 102: {Access, DNS, Gateway, QDevice},
+		100: {"mount:pve1:/a", "mount:pve1:/b", "storage:tank"}, 101: {"mount:pve1:/c", "storage:lun"}, 102: {NetworkAccess, DNS, Gateway, QDevice},
 	}, found(t, string(out)))
 }
 
 func TestOrderFollowsAChainAndKeepsTheRest(t *testing.T) {
 	site := siteOf("scsi0: sub:a\nstartup: 2", "scsi0: vg:b", "startup: 9", "startup: 1", "", "")
-	New(site, Roles{101: {"storage:tank"}, 102: {"storage:lun"}, 105: {Gateway}}).Order()
+	New(site, Roles{101: {"storage:tank"}, 102: {"storage:lun"}, 105: {Gateway}}).AdjustStartOrder()
 	slices.SortFunc(site.Guests, guest.StartOrder)
 	require.Equal(t, []int{105, 103, 102, 101, 100, 104}, lists.Map(site.Guests, func(g guest.Guest) int { return g.ID }))
 }
@@ -114,12 +114,12 @@ func TestJudge(t *testing.T) {
 		"left in order":        {tank, "startup: 1", disk, []Fate{WithNode, WithNode}, ""},
 		"its own client":       {tank, iso, "", []Fate{Stops, Runs}, "vm100:cycle"},
 		"DNS":                  {DNS, "", "", []Fate{Stops, Runs}, ""},
-		"names without onboot": {Names, "", "", []Fate{Stops, Runs}, "vm100:access"},
-		"router stops":         {Access, "onboot: 1", "", []Fate{Stops, Runs}, "vm100:access"},
-		"router is left":       {Access, "onboot: 1", "", []Fate{WithNode, Runs}, ""},
+		"names without onboot": {SoleDNS, "", "", []Fate{Stops, Runs}, "vm100:access"},
+		"router stops":         {NetworkAccess, "onboot: 1", "", []Fate{Stops, Runs}, "vm100:access"},
+		"router is left":       {NetworkAccess, "onboot: 1", "", []Fate{WithNode, Runs}, ""},
 	} {
 		s := New(siteOf(c.server, c.client), Roles{100: {c.role}})
-		s.Order()
+		s.AdjustStartOrder()
 		harms := s.Judge(func(g guest.Guest) Fate { return c.fates[g.ID-100] }).Harms
 		require.Equal(t, c.want, strings.Join(lists.Map(harms, func(h Harm) string { return h.Problem.Subject }), " "), name)
 	}

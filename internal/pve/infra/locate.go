@@ -127,7 +127,7 @@ func mayRun(site *guest.Site, g guest.Guest) bool {
 }
 
 func (l Location) roles(site *guest.Site) (roles []Role) {
-	if role := Role(l.kind); slices.Contains([]Role{QDevice, Gateway, DNS, Access}, role) {
+	if role := Role(l.kind); slices.Contains([]Role{QDevice, Gateway, DNS, NetworkAccess}, role) {
 		return []Role{role}
 	}
 	if l.kind == targetKind {
@@ -168,7 +168,7 @@ func Find(site *guest.Site, locations []Location, byName bool) Roles {
 	}
 	for id, roles := range found {
 		if byName && len(resolvers) == 1 && slices.Contains(roles, DNS) {
-			found.Add(id, Names)
+			found.Add(id, SoleDNS)
 		}
 	}
 	return found

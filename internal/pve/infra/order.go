@@ -6,8 +6,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// Order moves each server of the site ahead of its first client in the start order. A configured order that is right stays.
-func (s Servers) Order() {
+// AdjustStartOrder moves each server of the site ahead of its first client in the start order. A configured order that is right stays.
+func (s Servers) AdjustStartOrder() {
 	var servers []*guest.Guest
 	for i := range s.site.Guests {
 		g := &s.site.Guests[i]
@@ -35,5 +35,5 @@ func (s Servers) precedes(server, client guest.Guest) bool {
 
 // Circular reports whether a server needs itself for its start.
 func (s Servers) Circular(server guest.Guest) bool {
-	return slices.Contains(s.Behind(server), server.ID)
+	return slices.Contains(s.NeededBy(server), server.ID)
 }

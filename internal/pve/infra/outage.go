@@ -116,9 +116,9 @@ func stopsFirst(client guest.Guest, fate Fate, server guest.Guest, serverFate Fa
 func (s Servers) locksOut(server guest.Guest, fate Fate) bool {
 	returns := server.OnBoot || fate == Restarts || (fate == Dies && server.ByHA())
 	if !returns {
-		return s.Has(server.ID, Access, Names)
+		return s.Has(server.ID, NetworkAccess, SoleDNS)
 	}
-	return fate == Stops && s.Has(server.ID, Access)
+	return fate == Stops && s.Has(server.ID, NetworkAccess)
 }
 
 func harmOf(server guest.Guest, topic string) Harm {
@@ -154,7 +154,7 @@ func (s Servers) lockout(server guest.Guest) Harm {
 	h.Saw = fmt.Sprintf("%s provides %s, so pxrun could not connect to start the guest again", server, s.Provides(server.ID))
 	h.Want = "a guest that starts again without pxrun"
 	h.Fix = "enable onboot for the guest, or specify the nodes by IP address in the site"
-	if s.Has(server.ID, Access) {
+	if s.Has(server.ID, NetworkAccess) {
 		h.MustStay = server.Autostarts()
 		h.Fix = "enable onboot for the guest and set its guest policy to \"leave\". Alternatively, run pxrun on a host in the nodes' own network"
 	}

@@ -168,7 +168,7 @@ func TestDifferencesAreThoseOfNotedSettings(t *testing.T) {
 		all := stateOf(t, byGrub+"grub quiet iommu=pt", files{noteFile: c.note, ownConf: c.conf}).Differences()
 		require.Equal(t, c.want, List(all), c.note)
 		for _, d := range all {
-			require.Equal(t, []bool{c.missed, c.atOnce}, []bool{d.Missed, d.AtOnce}, c.note)
+			require.Equal(t, []bool{c.missed, c.atOnce}, []bool{d.Missed, d.NeedsNoReboot}, c.note)
 		}
 	}
 }

@@ -164,7 +164,7 @@ type Difference struct {
 	Setting
 	Configured, Running string
 	// Missed says that the node has booted since it was set. AtOnce says that it needs no reboot.
-	Missed, AtOnce bool
+	Missed, NeedsNoReboot bool
 }
 
 func (d Difference) String() string {

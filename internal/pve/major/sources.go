@@ -259,9 +259,9 @@ func (e sourceEntry) stanza(keyring string) string {
 	return b.String()
 }
 
-// WithoutStrayEnterprise returns the files that change when the enterprise repositories are disabled that the packages of 9 have
+// StrayEnterpriseFixes returns the files that change when the enterprise repositories are disabled that the packages of 9 have
 // brought to a node that gets the product elsewhere.
-func WithoutStrayEnterprise(files pve.SourceFiles) pve.SourceFiles {
+func StrayEnterpriseFixes(files pve.SourceFiles) pve.SourceFiles {
 	out, all := maps.Clone(files), files.Sources()
 	familyOf := func(e pve.Source) string { return SourceChoices{}.familyOf(e, all) }
 	for _, e := range slices.Backward(all) {

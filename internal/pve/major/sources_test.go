@@ -60,7 +60,7 @@ func TestNewSources(t *testing.T) {
 			require.ElementsMatch(t, strings.Split(c.want, "\n"), strings.Split(DescribeSources(got.Files), "\n"))
 			require.Len(t, got.Disabled, c.disabled)
 			require.Contains(t, got.Files[sourcesDir+"proxmox.sources"], c.has)
-			require.Empty(t, WithoutStrayEnterprise(got.Files))
+			require.Empty(t, StrayEnterpriseFixes(got.Files))
 
 			c.state.Files = got.Files
 			again, err := NewSources(c.state, c.choices)

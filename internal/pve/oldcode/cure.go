@@ -12,19 +12,19 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// Cure is the least that ends a process's old code. All but Reboot are values of rolling_restart's argument "only".
-type Cure string
+// RestartKind is the least that ends a process's old code. All but Reboot are values of rolling_restart's argument "only".
+type RestartKind string
 
 // The cures.
 const (
-	Ceph     Cure = "ceph"     // a restart in Ceph's order
-	Services Cure = "services" // a restart beside the guests
-	VMs      Cure = "vms"      // a migration, or a shutdown and a start
-	Reboot   Cure = "reboot"
+	Ceph     RestartKind = "ceph"     // a restart in Ceph's order
+	Services RestartKind = "services" // a restart beside the guests
+	VMs      RestartKind = "vms"      // a migration, or a shutdown and a start
+	Reboot   RestartKind = "reboot"
 )
 
 // Command is what an admin types.
-func (c Cure) Command(nodes ...string) string {
+func (c RestartKind) Command(nodes ...string) string {
 	if c == Reboot {
 		return "pxrun apply rolling_reboot --arg reboot=always --limit " + strings.Join(nodes, ",")
 	}
@@ -47,8 +47,8 @@ func (p Process) template() string {
 	return name
 }
 
-// Cure is Reboot for a service that is not known to bear a restart.
-func (p Process) Cure() Cure {
+// NeededRestart is Reboot for a service that is not known to bear a restart.
+func (p Process) NeededRestart() RestartKind {
 	switch {
 	case p.VM != 0:
 		return VMs
@@ -86,7 +86,7 @@ const KernelCommand = "pxrun apply rolling_reboot"
 const Look = `grep -s ' r-xp .* /usr/.*(deleted)' /proc/[0-9]*/maps`
 
 var kinds = []struct {
-	cure    Cure
+	cure    RestartKind
 	program bool
 	text    string
 }{
@@ -104,7 +104,7 @@ var kinds = []struct {
 func Findings(byNode map[string]Processes) (all []pve.Finding) {
 	for _, kind := range kinds {
 		of := func(node string) Processes {
-			return lists.Filter(byNode[node].EndedBy(kind.cure), func(p Process) bool { return p.Program == kind.program })
+			return lists.Filter(byNode[node].Needing(kind.cure), func(p Process) bool { return p.Program == kind.program })
 		}
 		severity := pve.Info
 		subject := string(kind.cure) + ":libraries"

@@ -64,9 +64,9 @@ func (p Process) Name() string {
 // Processes are those of one node, by name.
 type Processes []Process
 
-// EndedBy are those with one cure.
-func (all Processes) EndedBy(c Cure) Processes {
-	return lists.Filter(all, func(p Process) bool { return p.Cure() == c })
+// Needing are those with one cure.
+func (all Processes) Needing(c RestartKind) Processes {
+	return lists.Filter(all, func(p Process) bool { return p.NeededRestart() == c })
 }
 
 // Names are the names of all.

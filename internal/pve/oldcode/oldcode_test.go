@@ -33,7 +33,7 @@ func TestWhatEndsOldCode(t *testing.T) {
 	} {
 		got := ""
 		for _, p := range parse(answer(c.group, c.file)) {
-			got += fmt.Sprintf("%s %s %t", p.Name(), p.Cure(), p.Program)
+			got += fmt.Sprintf("%s %s %t", p.Name(), p.NeededRestart(), p.Program)
 		}
 		require.Equal(t, c.want, got, c.group)
 	}

@@ -40,8 +40,8 @@ func (n Node) target(name string) (version string, pending bool) {
 	return n.Versions[name], false
 }
 
-// Ahead reports whether the node has had an upgrade that another still lacks, and knows of no further one.
-func (n Node) Ahead(other Node) bool {
+// IsAheadOf reports whether the node has had an upgrade that another still lacks, and knows of no further one.
+func (n Node) IsAheadOf(other Node) bool {
 	if n.Unknown != "" || !n.Upgrade.Nothing() {
 		return false
 	}

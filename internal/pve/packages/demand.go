@@ -77,9 +77,9 @@ func parseExposure(a frame.Answer) Exposure {
 	return e
 }
 
-// Demand looks an installation up in the table. Origins are left to Untraced and Foreign.
+// Demand looks an installation up in the table. Origins are left to PossiblyThirdParty and Foreign.
 func (s State) Demand(sim Simulation) (d Demand) {
-	if _, kernel := s.bootedAfter(sim); kernel != "" && !s.Boot.Fixed() {
+	if _, kernel := s.bootedAfter(sim); kernel != "" && !s.Boot.PinBlocksNewKernels() {
 		d.Reboot = append(d.Reboot, "kernel "+kernel)
 	}
 	for _, c := range sim.Installs {
@@ -102,7 +102,7 @@ func (s State) Demand(sim Simulation) (d Demand) {
 			d.Reboot = lists.AppendNew(d.Reboot, r.why)
 		case needsRebootIfNewest:
 			ordered := strings.HasPrefix(c.Name, "proxmox-kernel-") // by bootedAfter
-			if c.From == "" && !ordered && !s.Boot.Fixed() {
+			if c.From == "" && !ordered && !s.Boot.PinBlocksNewKernels() {
 				d.MayReboot = append(d.MayReboot, c.Name)
 			}
 		case needsCephRestart:
@@ -140,9 +140,9 @@ func (s State) addLibraries(d *Demand, sim Simulation) {
 	}
 }
 
-// Untraced are the packages whose origin only apt-cache policy can tell. What apt offers on a node without third-party
+// PossiblyThirdParty are the packages whose origin only apt-cache policy can tell. What apt offers on a node without third-party
 // repositories is Debian's or Proxmox's.
-func (s State) Untraced(sim Simulation) []Change {
+func (s State) PossiblyThirdParty(sim Simulation) []Change {
 	thirdParty := slices.ContainsFunc(s.Files.Identify(s.Indexes), func(source pve.Source) bool {
 		return source.Enabled && source.Product() == ""
 	})

@@ -76,11 +76,11 @@ curl:
 `
 	sim := Simulation{Installs: []Change{{Name: "tool", To: "2"}}}
 	s := State{Files: pve.ParseSourceFiles([]byte(debian))}
-	require.Len(t, s.Untraced(sim), 1, "no longer offered")
+	require.Len(t, s.PossiblyThirdParty(sim), 1, "no longer offered")
 	s.Offer = sim
-	require.Empty(t, s.Untraced(sim))
+	require.Empty(t, s.PossiblyThirdParty(sim))
 	s.Files = pve.ParseSourceFiles([]byte(debian + vendor))
-	require.Len(t, s.Untraced(sim), 1)
+	require.Len(t, s.PossiblyThirdParty(sim), 1)
 	for c, foreign := range map[Change]int{
 		{Name: "tool", To: "3"}: 1, {Name: "tool", To: "2"}: 0, {Name: "tool", To: "1"}: 1,
 		{Name: "curl", To: "1"}: 0, {Name: "unlisted", To: "1"}: 1,

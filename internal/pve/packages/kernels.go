@@ -21,7 +21,7 @@ func (b Boot) Needs(kernel string) string {
 	case !slices.Contains(b.Kernels, kernel):
 	case kernel == b.Pin || kernel == b.OneShotPin || kernel == b.Stay.Before:
 		return "is pinned"
-	case kernel != b.Intended() && b.Selects(kernel) && !b.Rejected.HasKernel(kernel):
+	case kernel != b.IntendedKernel() && b.Selects(kernel) && !b.Rejected.HasKernel(kernel):
 		return "is the boot loader's default"
 	case kernel == b.WayBack:
 		return "is needed for a rollback"
@@ -110,7 +110,7 @@ func (s State) Without(old OldKernels) State {
 		return s
 	}
 	s.Boot.Kernels = lists.Filter(s.Boot.Kernels, func(kernel string) bool { return old[kernel] == nil })
-	s.Boot = s.Boot.Settled()
+	s.Boot = s.Boot.WithCorrectedPin()
 	freed := int64(len(old)) * s.KernelSize
 	s.Free = maps.Clone(s.Free)
 	for path, space := range s.Free {

@@ -53,20 +53,20 @@ func (rs Rejections) Listing(offered []Change) Rejections {
 	})
 }
 
-// Misinformed reports whether apt has worked the upgrade out with other pins than the record asks for.
-func (s State) Misinformed() bool {
+// AptPinsOutdated reports whether apt has worked the upgrade out with other pins than the record asks for.
+func (s State) AptPinsOutdated() bool {
 	return s.preferences != strings.TrimSpace(s.Boot.Rejected.Preferences(s.Versions))
 }
 
-// MayOfferOthers reports whether apt may offer another upgrade once it has the right pins. If it offers only rejected
+// NewPinsMayChangeUpgrade reports whether apt may offer another upgrade once it has the right pins. If it offers only rejected
 // versions, further pins leave nothing, unless the host is older than what was taken back to.
-func (s State) MayOfferOthers() bool {
-	return s.MayOfferMore() || (s.Misinformed() && !s.Upgrade.Nothing())
+func (s State) NewPinsMayChangeUpgrade() bool {
+	return s.NewPinsMayAddPackages() || (s.AptPinsOutdated() && !s.Upgrade.Nothing())
 }
 
-// MayOfferMore reports whether the right pins may add to the upgrade. Otherwise they can only keep packages back.
-func (s State) MayOfferMore() bool {
-	if !s.Misinformed() {
+// NewPinsMayAddPackages reports whether the right pins may add to the upgrade. Otherwise they can only keep packages back.
+func (s State) NewPinsMayAddPackages() bool {
+	if !s.AptPinsOutdated() {
 		return false
 	}
 	wanted := s.Boot.Rejected.Preferences(s.Versions)
@@ -84,7 +84,7 @@ func (s State) MayOfferMore() bool {
 func (s State) Allowing(words []string) State {
 	lifted := s.Boot.Rejected.Named(words)
 	s.Boot.Rejected = s.Boot.Rejected.Allow(words)
-	s.Boot = s.Boot.Settled()
+	s.Boot = s.Boot.WithCorrectedPin()
 	if len(lifted) == 0 {
 		return s
 	}

@@ -25,7 +25,7 @@ func TestWhenOutdatedPinsHideTheUpgrade(t *testing.T) {
 		s := State{Versions: map[string]string{"pve-docs": c.have, "pve-manager": c.have}}
 		s.Boot.Rejected, s.Upgrade.Installs = c.record, c.others
 		s.preferences = strings.TrimSpace(c.told.Preferences(s.Versions))
-		require.Equal(t, c.hidden, s.MayOfferOthers(), name)
-		require.Equal(t, c.hidden && c.others == nil, s.MayOfferMore(), name)
+		require.Equal(t, c.hidden, s.NewPinsMayChangeUpgrade(), name)
+		require.Equal(t, c.hidden && c.others == nil, s.NewPinsMayAddPackages(), name)
 	}
 }

@@ -37,8 +37,8 @@ func ParseNextBoot(frames frame.Answers) (b Boot) {
 	return b
 }
 
-// Intended is the kernel that the node's files ask for: the one-shot pin, the pin, or the newest (reference §7.4).
-func (b Boot) Intended() string {
+// IntendedKernel is the kernel that the node's files ask for: the one-shot pin, the pin, or the newest (reference §7.4).
+func (b Boot) IntendedKernel() string {
 	newest := ""
 	if len(b.Kernels) > 0 {
 		newest = b.Kernels[len(b.Kernels)-1]
@@ -52,22 +52,22 @@ func (b Boot) Next() string {
 	if c, found := lists.Find(b.Choices, b.deviates); found {
 		return c.Kernel
 	}
-	return b.Intended()
+	return b.IntendedKernel()
 }
 
 // deviates reports whether the boot loader offers the intended kernel, and selects another installed one.
 func (b Boot) deviates(c kernel.Choice) bool {
-	intended := b.Intended()
+	intended := b.IntendedKernel()
 	return c.Kernel != intended && slices.Contains(c.Menu, intended) && slices.Contains(b.Kernels, c.Kernel)
 }
 
 // Deviation describes a boot loader that will not start the intended kernel; "" if it will.
 func (b Boot) Deviation() string {
-	c, found := lists.Find(b.Choices, func(c kernel.Choice) bool { return c.Kernel != b.Intended() })
-	if !found || b.Intended() == "" {
+	c, found := lists.Find(b.Choices, func(c kernel.Choice) bool { return c.Kernel != b.IntendedKernel() })
+	if !found || b.IntendedKernel() == "" {
 		return ""
 	}
-	return cmp.Or(c.Override, c.Where) + " selects kernel " + c.Kernel + " instead of " + b.Intended()
+	return cmp.Or(c.Override, c.Where) + " selects kernel " + c.Kernel + " instead of " + b.IntendedKernel()
 }
 
 // MayBoot lists every kernel that the next boot may use. The firmware can start any EFI system partition, and any
@@ -84,7 +84,7 @@ func (b Boot) MayBoot() []string {
 // pxrun's pin is meant to take the node off it: a kernel that has failed on other hardware may work here.
 func (b Boot) RejectedNext() string {
 	return lists.First(b.MayBoot(), func(version string) bool {
-		leaving := b.Stays() && b.Pin != b.Running
+		leaving := b.HasLastingPin() && b.Pin != b.Running
 		return b.Rejected.HasKernel(version) && (version != b.Running || leaving)
 	})
 }
@@ -102,7 +102,7 @@ func (b Boot) Overriding(version string) (kernel.Choice, bool) {
 // LoaderOutdated reports whether the boot loader has lost a pin or its partitions disagree, and pinning again is a safe
 // repair. proxmox-boot-tool reinit, which follows each update of a boot loader, resets systemd-boot's default.
 func (b Boot) LoaderOutdated() bool {
-	intended := b.Intended()
+	intended := b.IntendedKernel()
 	if b.Stay.FallbackReboot || b.Rejected.HasKernel(intended) || !slices.Contains(b.Initramfs, intended) {
 		return false
 	}

@@ -32,8 +32,8 @@ func TestTheBootLoaderDecidesTheNextKernel(t *testing.T) {
 			b.Rejected = Rejections{RejectKernel(older, newer)}
 		}
 		require.Equal(t, c.next, b.Next(), name)
-		require.Equal(t, c.settled, b.Settled().Next(), name)
-		require.Equal(t, c.next == c.settled, b.SamePin(b.Settled()), name)
+		require.Equal(t, c.settled, b.WithCorrectedPin().Next(), name)
+		require.Equal(t, c.next == c.settled, b.SamePinAndLoader(b.WithCorrectedPin()), name)
 		require.Equal(t, c.rejected, b.RejectedNext() != "", name)
 	}
 }

@@ -29,7 +29,7 @@ func (b Boot) Reasons() []Reason {
 	}
 	var due []string
 	for _, d := range b.Settings {
-		if !d.AtOnce {
+		if !d.NeedsNoReboot {
 			due = append(due, d.Setting.String())
 		}
 	}
@@ -65,7 +65,7 @@ func (b Boot) isStale(service string) bool {
 
 func (b Boot) because() string {
 	switch {
-	case b.Next() != b.Intended():
+	case b.Next() != b.IntendedKernel():
 		return ", because " + b.Deviation()
 	case b.OneShotPin != "":
 		return " (pinned for the next boot only)"

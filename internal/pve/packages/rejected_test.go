@@ -168,10 +168,10 @@ func TestTheLastingPin(t *testing.T) {
 		b.Kernels = append([]string{oldKernel, goodKernel, badKernel}, b.Kernels...)
 		b.Initramfs = append(b.Initramfs, b.Kernels[:3]...)
 		b.Rejected = b.Rejected.Merge(rolledBack())
-		b = b.Settled()
+		b = b.WithCorrectedPin()
 		assert.Equal(t, c.pin, b.Pin, name)
-		assert.Equal(t, c.ours, b.Stays(), name)
-		assert.True(t, b.SamePin(b.Settled()), name)
+		assert.Equal(t, c.ours, b.HasLastingPin(), name)
+		assert.True(t, b.SamePinAndLoader(b.WithCorrectedPin()), name)
 	}
 }
 

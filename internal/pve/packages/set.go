@@ -47,7 +47,7 @@ func (s State) Under(t Constraints) State {
 	s.Missing = slices.DeleteFunc(slices.Clone(s.Missing), func(a Archive) bool {
 		name, _, _ := strings.Cut(a.File, "_")
 		_, wanted := s.Upgrade.Find(name)
-		return !wanted || s.Stocked()
+		return !wanted || s.IsDownloaded()
 	})
 	return s
 }
@@ -118,8 +118,8 @@ func (s State) RolledBack() bool {
 	})
 }
 
-// Estimated reports whether Upgrade is only an estimate.
-func (s State) Estimated() bool {
+// EstimatedFromStaging reports whether Upgrade is only an estimate.
+func (s State) EstimatedFromStaging() bool {
 	return !s.Terms.Pinned && s.Terms.Tested != nil && !s.Upgrade.Nothing()
 }
 
@@ -145,8 +145,8 @@ func Digest(set []Change) string {
 	return fmt.Sprintf("%.16x", sum.Sum(nil))
 }
 
-// Stocked reports whether StockDir has all that the set needs.
-func (s State) Stocked() bool { return !s.Estimated() && s.Stock == Digest(s.Set()) }
+// IsDownloaded reports whether StockDir has all that the set needs.
+func (s State) IsDownloaded() bool { return !s.EstimatedFromStaging() && s.Stock == Digest(s.Set()) }
 
 // limited reports whether apt still has to work the set out from the tested versions.
 func (s State) limited() bool { return !s.Terms.Pinned && s.Terms.Tested != nil }
@@ -224,7 +224,7 @@ func (s State) Deviations(pins Pins, sim Simulation) []Deviation {
 
 // bootedAfter is the kernel that an upgrade brings and that the host would boot next, with its package; "" if there is none.
 func (s State) bootedAfter(sim Simulation) (name, kernel string) {
-	if s.Boot.Pin != "" && !s.Boot.Stays() {
+	if s.Boot.Pin != "" && !s.Boot.HasLastingPin() {
 		return "", ""
 	}
 	newest := s.Boot.Next()

@@ -58,7 +58,7 @@ func TestPinsOfAnUpgradeToTestedVersions(t *testing.T) {
 			{Name: "raid-tool", From: "1", To: "7"}, {Name: "same", From: "1", To: "3"},
 		}},
 	}.Under(Constraints{Tested: tested})
-	require.True(t, s.Estimated())
+	require.True(t, s.EstimatedFromStaging())
 	require.Equal(t, Pins{"ahead": "2", "behind": "1", "image-2": "2", "meta": "2", "raid-tool": "7", "same": "1"}, s.Pins(nil))
 	require.Equal(t, []string{"behind"}, s.NotOffered())
 	require.Equal(t, neverFetched, s.ListAge, "newer lists may have it")

@@ -22,8 +22,8 @@ func standingReads() []frame.Read {
 	return append(Select("os", "files", "subscription", "audit", "busy"), selectionsRead)
 }
 
-// StandingProbe reads what can refuse every upgrade of a node. It does not start apt.
-func StandingProbe() transport.Command {
+// UpgradeBlockersProbe reads what can refuse every upgrade of a node. It does not start apt.
+func UpgradeBlockersProbe() transport.Command {
 	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 3 * time.Minute}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 )
 
-// StayFile is the note of pxrun's lasting kernel pin, which keeps a node off a rejected kernel.
-const StayFile = kernel.StayNote
+// LastingPinFile is the note of pxrun's lasting kernel pin, which keeps a node off a rejected kernel.
+const LastingPinFile = kernel.StayNote
 
 // Stay is that note.
 type Stay struct {
@@ -28,7 +28,7 @@ const (
 	selectedFile = "/etc/kernel/proxmox-boot-manual-kernels"
 	// beginnings have a line "TIME KERNEL RUN" for each upgrade that can be taken back: see package pkgarchive.
 	beginnings = "/var/lib/pxrun/wayback/*/begun"
-	noteFiles  = StayFile + " " + kernel.FallbackNote + " " + selectedFile + " " + beginnings
+	noteFiles  = LastingPinFile + " " + kernel.FallbackNote + " " + selectedFile + " " + beginnings
 )
 
 // parseNotes reads lines "FILE:TEXT" of the noteFiles.
@@ -45,7 +45,7 @@ func (b *Boot) parseNotes(text []byte) {
 		case f[0] == "done":
 			b.Stay.Done = true
 		case len(f) == 1:
-		case file != StayFile:
+		case file != LastingPinFile:
 			if began := number(f[0]); f[1] != b.Running && began >= latest {
 				b.WayBack, latest = f[1], began
 			}
@@ -79,11 +79,11 @@ func parseRejected(frames frame.Answers) (all Rejections, _ error) {
 	return all, nil
 }
 
-// Stays reports whether Pin is pxrun's lasting pin.
-func (b Boot) Stays() bool { return slices.Contains(b.Stay.Kernels, b.Pin) }
+// HasLastingPin reports whether Pin is pxrun's lasting pin.
+func (b Boot) HasLastingPin() bool { return slices.Contains(b.Stay.Kernels, b.Pin) }
 
-// Settled is the state once the lasting pin agrees with the rejections, and the boot loader with the pins.
-func (b Boot) Settled() Boot {
+// WithCorrectedPin is the state once the lasting pin agrees with the rejections, and the boot loader with the pins.
+func (b Boot) WithCorrectedPin() Boot {
 	next := b.withLastingPin()
 	if next.Pin != b.Pin || next.LoaderOutdated() {
 		return next.Repinned()
@@ -97,7 +97,7 @@ func (b Boot) withLastingPin() Boot {
 	if b.Stay.FallbackReboot {
 		return b
 	}
-	if b.Pin != "" && !b.Stays() {
+	if b.Pin != "" && !b.HasLastingPin() {
 		b.Stay = Stay{}
 		return b
 	}
@@ -124,11 +124,13 @@ func (b Boot) withLastingPin() Boot {
 	return b
 }
 
-// Fixed reports whether a pin keeps a new kernel from being booted. pxrun's own ends when one comes.
-func (b Boot) Fixed() bool { return b.OneShotPin != "" || (b.Pin != "" && !b.Stays()) }
+// PinBlocksNewKernels reports whether a pin keeps a new kernel from being booted. pxrun's own ends when one comes.
+func (b Boot) PinBlocksNewKernels() bool {
+	return b.OneShotPin != "" || (b.Pin != "" && !b.HasLastingPin())
+}
 
-// SamePin reports whether two states agree in the pin, its note and its effect on the boot loader.
-func (b Boot) SamePin(other Boot) bool {
+// SamePinAndLoader reports whether two states agree in the pin, its note and its effect on the boot loader.
+func (b Boot) SamePinAndLoader(other Boot) bool {
 	if b.LoaderOutdated() != other.LoaderOutdated() {
 		return false
 	}

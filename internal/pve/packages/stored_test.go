@@ -16,7 +16,7 @@ func TestStoredStock(t *testing.T) {
 	s := State{Stock: strings.TrimSpace(host.Output(transport.Command{Script: Select("stock")[0].Command}))}
 	s.Upgrade.Installs = []Change{{Name: "libc6", From: "2.41-12", To: "2.41-13"}}
 	s.Upgrade.Removes = []Change{{Name: "exim4", From: "4.98-1"}}
-	require.True(t, s.Stocked())
+	require.True(t, s.IsDownloaded())
 }
 
 // As 42e63911 stores them.

@@ -171,7 +171,7 @@ func (s State) Expect() []Reason {
 	}
 	for _, t := range s.Upgrade.Touches() {
 		switch {
-		case t.Code == "kernel" && !has("kernel") && !s.Boot.Fixed() && s.bringsKernel(),
+		case t.Code == "kernel" && !has("kernel") && !s.Boot.PinBlocksNewKernels() && s.bringsKernel(),
 			t.Code == "microcode" && !has("microcode"):
 			reasons = append(reasons, Reason{t.Code, t.Text})
 		case t.Code == "libc" && !has("libraries"):

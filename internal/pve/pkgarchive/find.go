@@ -33,8 +33,8 @@ func (h Host) runs() (runs []string) {
 	return runs
 }
 
-// Unknown objects to a run or packages that no node of a cluster has on record. The run "" is the last.
-func Unknown(cluster []Host, run string, names []string) packages.Objections {
+// UnknownRunOrPackages objects to a run or packages that no node of a cluster has on record. The run "" is the last.
+func UnknownRunOrPackages(cluster []Host, run string, names []string) packages.Objections {
 	var runs, upgraded []string
 	unrecorded := ""
 	last, _ := latest(cluster)

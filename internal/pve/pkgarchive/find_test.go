@@ -47,7 +47,7 @@ func TestFind(t *testing.T) {
 			got = append(got, cmp.Or(strings.Join(Plan{records: h.Find(cluster, c.run)}.Runs(), ""), "-"))
 		}
 		require.Equal(t, c.want, strings.Join(got, " "), name)
-		require.Empty(t, Unknown(cluster, c.run, nil), name)
+		require.Empty(t, UnknownRunOrPackages(cluster, c.run, nil), name)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestUnknown(t *testing.T) {
 		"did not change y":            {host: history("A:y2 B:x2"), names: []string{"x", "y"}},
 		"run B cannot be rolled back": {host: overtaken},
 	} {
-		objections := Unknown([]Host{c.host}, c.run, c.names)
+		objections := UnknownRunOrPackages([]Host{c.host}, c.run, c.names)
 		require.Len(t, objections, 1, saw)
 		require.Contains(t, objections[0].Saw, saw)
 	}

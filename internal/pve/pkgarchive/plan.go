@@ -21,7 +21,7 @@ type Request struct {
 	Packages   []string
 	// UnreadPools lets ZFS go back although the features of the pools cannot be read.
 	UnreadPools bool
-	// Damaged are the paths that Plan.Verify has found.
+	// Damaged are the paths that Plan.ListDamagedCommand has found.
 	Damaged []string
 }
 
@@ -36,8 +36,8 @@ type step struct {
 type Plan struct {
 	// Packages go from their present versions to the old ones.
 	Packages packages.Simulation
-	// Later is the running kernel, which is removed after the reboot.
-	Later []packages.Change
+	// RemoveAfterReboot is the running kernel, which is removed after the reboot.
+	RemoveAfterReboot []packages.Change
 	// Kernel is the one to pin, instead of BadKernel; "" if the next boot needs no change.
 	Kernel, BadKernel string
 	// Stay are the packages that were asked for only as part of the whole, and cannot go back.
@@ -51,8 +51,8 @@ type Plan struct {
 	unreached []step
 }
 
-// Nothing reports whether there is nothing to do now.
-func (p Plan) Nothing() bool { return len(p.steps) == 0 && p.Kernel == "" }
+// IsEmpty reports whether there is nothing to do now.
+func (p Plan) IsEmpty() bool { return len(p.steps) == 0 && p.Kernel == "" }
 
 const notKept = "the old version was not kept"
 
@@ -340,7 +340,7 @@ func (p *Plan) add(s step, running string) {
 	case c.To != "":
 		p.Packages.Installs = append(p.Packages.Installs, c)
 	case image && kernel == running:
-		p.Later = append(p.Later, c)
+		p.RemoveAfterReboot = append(p.RemoveAfterReboot, c)
 		return
 	case p.host.differs(s.Entry):
 		p.Packages.Removes = append(p.Packages.Removes, c)
@@ -350,7 +350,7 @@ func (p *Plan) add(s step, running string) {
 
 // object sorts what cannot go back. It is refused if it was named, if it is a surprise, or if there is nothing else.
 func (w *planner) object(p *Plan, asked, going []string) {
-	futile := p.Nothing() && !w.first.RollbackBegun
+	futile := p.IsEmpty() && !w.first.RollbackBegun
 	refused := map[obstacle]Reasons{}
 	var order []obstacle
 	for _, name := range asked {

@@ -138,7 +138,7 @@ func Probe() transport.Command {
 	return transport.Command{Script: frame.Script(reads()...), Timeout: 2 * time.Minute}
 }
 
-// FullProbe also reads apt's marks, ZFS and Secure Boot, as Secure's command and Plan need them.
+// FullProbe also reads apt's marks, ZFS and Secure Boot, as PlanArchive's command and Plan need them.
 func FullProbe() transport.Command {
 	// The marks do not depend on the package lists, and apt is ten times as fast without them.
 	const withoutLists = " -o Dir::State::Lists=/nonexistent -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache="

@@ -27,7 +27,7 @@ func (p Plan) Runs() (runs []string) {
 // Rejected are the changes from the bad versions to the old ones. They include what a failed upgrade did not
 // reach: the next one would otherwise install that half alone.
 func (p Plan) Rejected() []packages.Change {
-	all := slices.Clone(p.Later)
+	all := slices.Clone(p.RemoveAfterReboot)
 	for _, s := range slices.Concat(p.steps, p.unreached) {
 		bad := p.host.installed[s.Name].Version
 		if bad == s.Old.Version {
@@ -40,8 +40,8 @@ func (p Plan) Rejected() []packages.Change {
 	return all
 }
 
-// Verify is the command that prints the paths of the damaged archives among those that the plan needs.
-func (p Plan) Verify() transport.Command {
+// ListDamagedCommand is the command that prints the paths of the damaged archives among those that the plan needs.
+func (p Plan) ListDamagedCommand() transport.Command {
 	return transport.Command{
 		Script: `for f in "$@"; do sha256sum --status -c "$f.sum" 2>/dev/null || echo "$f"; done`,
 		Argv:   p.archives(), Timeout: 10 * time.Minute,
@@ -70,8 +70,8 @@ func (p Plan) install() []string {
 	return slices.Concat(args, []string{"install"}, p.archives())
 }
 
-// Simulate returns the arguments of an apt-get that shows what Restore would do. apt cannot tell while a package is torn.
-func (p Plan) Simulate() (args []string, possible bool) {
+// SimulationArgs returns the arguments of an apt-get that shows what RestoreCommand would do. apt cannot tell while a package is torn.
+func (p Plan) SimulationArgs() (args []string, possible bool) {
 	removals := lists.Map(p.Packages.Removes, func(c packages.Change) string { return c.Name + "-" })
 	torn := slices.ContainsFunc(p.steps, func(s step) bool { return p.host.installed[s.Name].torn })
 	return packages.Simulate(append(p.install(), removals...)...), !torn && !p.Packages.Nothing()
@@ -88,8 +88,8 @@ func (p Plan) Unplanned(sim packages.Simulation) (names []string) {
 	return names
 }
 
-// Restore is the command of the rollback. Until it has ended, its packages stay in every later plan.
-func (p Plan) Restore() transport.Command {
+// RestoreCommand is the command of the rollback. Until it has ended, its packages stay in every later plan.
+func (p Plan) RestoreCommand() transport.Command {
 	words := map[string]string{"RECORD": p.records[len(p.records)-1].Path()}
 	add := func(list, word string) { words[list] = strings.TrimSpace(words[list] + " " + word) }
 	for _, r := range p.records {
@@ -124,8 +124,8 @@ func (p Plan) Restore() transport.Command {
 	return transport.Command{Script: script, Argv: append([]string{"-q"}, p.install()...), Mutates: true}
 }
 
-// SetAside takes the output of Restore, and returns the scripts of new versions that failed and were passed over.
-func SetAside(output string) (scripts []string) {
+// ParseSkippedScripts takes the output of RestoreCommand, and returns the scripts of new versions that failed and were passed over.
+func ParseSkippedScripts(output string) (scripts []string) {
 	for line := range strings.Lines(output) {
 		if script, ok := strings.CutPrefix(strings.TrimSpace(line), "pxrun: set aside "); ok {
 			scripts = append(scripts, script)
@@ -134,7 +134,7 @@ func SetAside(output string) (scripts []string) {
 	return scripts
 }
 
-// Reached reports whether a package is completely in the version that a change leads to.
-func (h Host) Reached(c packages.Change) bool {
+// HasCompleted reports whether a package is completely in the version that a change leads to.
+func (h Host) HasCompleted(c packages.Change) bool {
 	return !h.differs(Entry{Name: c.Name, Old: Package{Version: c.To}})
 }

@@ -85,8 +85,8 @@ func (h Host) runsCeph() bool {
 	return slices.ContainsFunc([]string{"ceph-mon", "ceph-osd", "ceph-mgr", "ceph-mds", "radosgw"}, installed)
 }
 
-// Securing is what is done before an upgrade.
-type Securing struct {
+// ArchivePlan is what is done before an upgrade.
+type ArchivePlan struct {
 	// Lost are the packages that are not expected to be able to go back.
 	Lost Reasons
 	// Caveat is what will not be able to, for an upgrade whose packages are not known yet.
@@ -102,9 +102,9 @@ type Securing struct {
 	full           bool
 }
 
-// Secure decides what to keep for a state's upgrade, whose own checks want some bytes free.
-func (h Host) Secure(s packages.State, need int64) Securing {
-	k := Securing{Lost: Reasons{}, words: changeWords(s)}
+// PlanArchive decides what to keep for a state's upgrade, whose own checks want some bytes free.
+func (h Host) PlanArchive(s packages.State, need int64) ArchivePlan {
+	k := ArchivePlan{Lost: Reasons{}, words: changeWords(s)}
 	k.record.Number = 1
 	earlier := h.upgrades()
 	if len(h.Records) > 0 {
@@ -163,7 +163,7 @@ func (h Host) note(s packages.State) Note {
 
 // evict gives up archives, the oldest first, and returns what is free then. Those of the last upgrade go only if the
 // upgrade itself needs their space: the coming one may never be installed.
-func (k *Securing) evict(h Host, earlier []Record, free, need, download int64) int64 {
+func (k *ArchivePlan) evict(h Host, earlier []Record, free, need, download int64) int64 {
 	var wish int64
 	adds := download
 	for _, e := range k.record.Entries {
@@ -191,7 +191,7 @@ func (k *Securing) evict(h Host, earlier []Record, free, need, download int64) i
 }
 
 // choose lists the archives to make, the small ones first, and foresees which of them the script has no space for.
-func (k *Securing) choose(h Host, free int64) {
+func (k *ArchivePlan) choose(h Host, free int64) {
 	var used int64
 	unwanted := slices.Clone(k.record.Archives)
 	bySize := func(a, b Entry) int { return cmp.Compare(a.Old.size, b.Old.size) }
@@ -221,8 +221,8 @@ func (k *Securing) choose(h Host, free int64) {
 	}
 }
 
-// Any reports whether anything can go back.
-func (k Securing) Any() bool {
+// AllowsRollback reports whether anything can go back.
+func (k ArchivePlan) AllowsRollback() bool {
 	if len(k.record.Entries) == 0 {
 		return !k.full
 	}
@@ -231,8 +231,8 @@ func (k Securing) Any() bool {
 	})
 }
 
-// Prepare is the command that frees space and writes the record. Edited configuration files may hold secrets.
-func (k Securing) Prepare() transport.Command {
+// PrepareCommand is the command that frees space and writes the record. Edited configuration files may hold secrets.
+func (k ArchivePlan) PrepareCommand() transport.Command {
 	script := "# note the versions before an upgrade\nset -e\n"
 	if !k.continued {
 		script += End + "\n"
@@ -261,8 +261,8 @@ rm input
 	return c
 }
 
-// Repack is the command that builds the archives from the installed files after Prepare, if one is needed.
-func (k Securing) Repack() (transport.Command, bool) {
+// RepackCommand is the command that builds the archives from the installed files after PrepareCommand, if one is needed.
+func (k ArchivePlan) RepackCommand() (transport.Command, bool) {
 	return transport.Command{
 		Script: repackScript, Env: map[string]string{"LC_ALL": "C"}, Mutates: true,
 		Argv: []string{k.record.Path(), strconv.FormatInt(k.reserve, 10), strconv.FormatInt(budget, 10)},

@@ -61,8 +61,8 @@ func (w *planner) signedLoaders() (names []string) {
 	return names
 }
 
-// StayForSecureBoot is the part of Stay that is due to Secure Boot.
-func (p Plan) StayForSecureBoot() Reasons {
+// KeptForSecureBoot is the part of Stay that is due to Secure Boot.
+func (p Plan) KeptForSecureBoot() Reasons {
 	stay := maps.Clone(p.Stay)
 	maps.DeleteFunc(stay, func(_, why string) bool { return why != secureBootReason })
 	return stay

@@ -29,10 +29,10 @@ func TestSecure(t *testing.T) {
 		h := history(c.history)
 		h.free, h.installed["y"] = c.free<<20, Package{Version: "1", size: 10 << 20}
 		upgrade := packages.Simulation{Installs: []packages.Change{{Name: "y", From: "1", To: "2"}}}
-		k := h.Secure(packages.State{Upgrade: upgrade}, 1000<<20)
+		k := h.PlanArchive(packages.State{Upgrade: upgrade}, 1000<<20)
 		require.Equal(t, c.number, k.record.Number, name)
 		require.Equal(t, c.dropped, strings.Join(lists.Map(k.dropped, path.Base), " "), name)
 		require.Equal(t, c.evicted, strings.Join(k.Evicted, " "), name)
-		require.Equal(t, c.lost, !k.Any(), name)
+		require.Equal(t, c.lost, !k.AllowsRollback(), name)
 	}
 }

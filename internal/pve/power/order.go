@@ -14,14 +14,14 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Orders is the folder of a node's orders. Removing it withdraws them.
-const Orders = "/run/pxrun-power"
+// ScheduleDir is the folder of a node's orders. Removing it withdraws them.
+const ScheduleDir = "/run/pxrun-power"
 
-// Hurry exists on a node that powers off under a deadline. Other runs give way to it.
-const Hurry = Orders + "/deadline"
+// DeadlineFile exists on a node that powers off under a deadline. Other runs give way to it.
+const DeadlineFile = ScheduleDir + "/deadline"
 
-// Going exists on a node whose order has begun to power it off.
-const Going = Orders + "/going"
+// PoweringOffFile exists on a node whose order has begun to power it off.
+const PoweringOffFile = ScheduleDir + "/going"
 
 //go:embed order.sh
 var functions string
@@ -105,11 +105,11 @@ func (s Stop) Kept(stage int) []string {
 
 func seconds(d time.Duration) int { return int(d / time.Second) }
 
-func (s Stop) dir() string { return Orders + "/" + strconv.FormatInt(s.ID, 10) }
+func (s Stop) dir() string { return ScheduleDir + "/" + strconv.FormatInt(s.ID, 10) }
 
 func (s Stop) script(lines ...string) string {
 	return fmt.Sprintf("stop=%d record=%s dir=%s going=%s ordered=\n%s%s%s\n",
-		s.ID, File, s.dir(), Going, guest.RunningFunc, functions, strings.Join(lines, "\n"))
+		s.ID, File, s.dir(), PoweringOffFile, guest.RunningFunc, functions, strings.Join(lines, "\n"))
 }
 
 func (s Stop) down(stage int, by time.Duration, hard bool) string {
@@ -138,12 +138,12 @@ const launch = `unit=pxrun-power-${1##*/}
 mkdir -p "$1" && order=$(mktemp "$1/order.XXXXXX") && cat >"$order" || exit 1
 systemd-run --quiet --collect --unit="$unit" -p DefaultDependencies=no /bin/sh "$order" || systemctl is-active --quiet "$unit"`
 
-// Order has a node go on by itself until it is off. Without a deadline, it begins after the last stage. With one it has all
+// ScheduleCommand has a node go on by itself until it is off. Without a deadline, it begins after the last stage. With one it has all
 // stages, and begins each on its Signal or when the one before has had its time, of which spent is over.
-func (s Stop) Order(node string, spent time.Duration) transport.Command {
+func (s Stop) ScheduleCommand(node string, spent time.Duration) transport.Command {
 	lines := []string{"ordered=1"}
 	if s.Within > 0 {
-		lines = append(lines, "touch "+Hurry, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout -k 2 20 vzdump -stop &",
+		lines = append(lines, "touch "+DeadlineFile, `for g in $(running_guests); do note ran "$g"; done`, "timeout 5 sync "+File, "timeout -k 2 20 vzdump -stop &",
 			fmt.Sprintf("outrun_watchdog %d &", seconds(WithoutQuorum)))
 		if s.HA {
 			lines = append(lines, "stop_ha &", "nap; nap")
@@ -170,7 +170,7 @@ func (s Stop) Order(node string, spent time.Duration) transport.Command {
 		fmt.Sprintf("down $((from + %d)) hard ''", seconds(s.Delay(0))),
 		fmt.Sprintf("await never $((from + %d))", seconds(s.Delay(wave))),
 		fmt.Sprintf("await_dpkg %d", seconds(s.Within-s.shrunk(powerOff)-spent)), // not without a deadline
-		"touch "+Going, "systemctl poweroff")
+		"touch "+PoweringOffFile, "systemctl poweroff")
 	if s.Within > 0 {
 		lines = append(lines, fmt.Sprintf("await never %d", seconds(s.Within-lastResort-spent)), "systemctl poweroff --force")
 	}

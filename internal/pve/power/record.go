@@ -65,8 +65,8 @@ func (r Record) String() string {
 	return "\n" + strings.Join(lines, "")
 }
 
-// Open lists the names of the open entries of a kind, sorted.
-func (r Record) Open(kind string) []string {
+// Pending lists the names of the open entries of a kind, sorted.
+func (r Record) Pending(kind string) []string {
 	names := map[string]bool{}
 	for e, done := range r {
 		if !done && e.Kind == kind {

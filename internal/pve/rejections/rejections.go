@@ -42,8 +42,8 @@ func Read(ctx context.Context, conn transport.Conn) (*Node, error) {
 	return &Node{Boot: boot, Versions: pve.ParsePresentPackages(files.Text("installed")), conn: conn, files: files}, nil
 }
 
-// Keep merges a record into the node's own copy, and tells apt.
-func (n *Node) Keep(ctx context.Context, record packages.Rejections) error {
+// MergeLocalCopy merges a record into the node's own copy, and tells apt.
+func (n *Node) MergeLocalCopy(ctx context.Context, record packages.Rejections) error {
 	n.Boot.Rejected = n.Boot.Rejected.Merge(record)
 	if err := n.write(ctx, "rejected", packages.RejectedFile, n.Boot.Rejected.Text()); err != nil {
 		return err
@@ -51,8 +51,8 @@ func (n *Node) Keep(ctx context.Context, record packages.Rejections) error {
 	return n.write(ctx, "rejected_pins", packages.RejectedPins, n.Boot.Rejected.Preferences(n.Versions))
 }
 
-// Share writes the node's record to pmxcfs, if it has one.
-func (n *Node) Share(ctx context.Context) error {
+// WriteClusterCopy writes the node's record to pmxcfs, if it has one.
+func (n *Node) WriteClusterCopy(ctx context.Context) error {
 	if n.Versions["pve-cluster"] == "" {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (n *Node) write(ctx context.Context, read, path, text string) error {
 // a cut. unpin also takes a pin for one boot away, so $5 is set again.
 const pinScript = `# set or end the lasting kernel pin
 set -e
-pin=$1 kernels=$2 before=$3 stays=$4 once=$5 f=` + packages.StayFile + `
+pin=$1 kernels=$2 before=$3 stays=$4 once=$5 f=` + packages.LastingPinFile + `
 note() { printf 'kernels %s\nbefore %s\n%s\n' "$1" "$before" "$2" >"$f.new"; sync "$f.new"; mv "$f.new" "$f"; }
 mkdir -p "${f%/*}"
 note "$kernels" begun
@@ -100,14 +100,14 @@ if [ "$stays" = true ]; then note "$pin" done; else rm -f "$f"; fi`
 
 // Pin gives the node the kernel pin of a wanted state.
 func (n *Node) Pin(ctx context.Context, want packages.Boot) error {
-	if n.Boot.SamePin(want) && n.Boot.OneShotPin == want.OneShotPin {
+	if n.Boot.SamePinAndLoader(want) && n.Boot.OneShotPin == want.OneShotPin {
 		return nil
 	}
 	ours := lists.AppendNew(slices.Clone(want.Stay.Kernels), n.Boot.Stay.Kernels...)
 	before := cmp.Or(want.Stay.Before, n.Boot.Stay.Before)
 	err := n.do(ctx, "change the kernel pin", transport.Command{
 		Script: pinScript, Timeout: 5 * time.Minute,
-		Argv: []string{want.Pin, strings.Join(ours, " "), before, fmt.Sprint(want.Stays()), want.OneShotPin},
+		Argv: []string{want.Pin, strings.Join(ours, " "), before, fmt.Sprint(want.HasLastingPin()), want.OneShotPin},
 	})
 	if err != nil {
 		return err

@@ -17,8 +17,8 @@ type Soak struct {
 	// First is a finished node that is yet to be proved, and Ran are the guests that have come to it since its drain.
 	First string
 	Ran   []Witness
-	// Opening says that this run has finished no node, so the one that goes next has to be proved.
-	Opening bool
+	// NoNodeFinished says that this run has finished no node, so the one that goes next has to be proved.
+	NoNodeFinished bool
 }
 
 // Witness is a guest that proves a node by running on it, and for how long it has.
@@ -39,8 +39,8 @@ type CanaryTest struct {
 	Soak float64 `json:"soak_seconds"`
 	Wait float64 `json:"wait_seconds"`
 	// Kinds are those of Guests. Loads says that one of them comes only with the drain of Second.
-	Kinds []guest.Kind `json:"-"`
-	Loads bool         `json:"-"`
+	Kinds              []guest.Kind `json:"-"`
+	NeedsGuestOfSecond bool         `json:"-"`
 }
 
 var kinds = []guest.Kind{guest.VM, guest.CT}
@@ -71,7 +71,7 @@ func (s *Situation) trials(p *Proof) (all []CanaryTest) {
 	if s.Soak.First != "" && len(steps) > 0 {
 		all = append(all, s.trial(s.Soak.First, s.Soak.Ran, steps[0], steps))
 	}
-	if s.Soak.Opening && len(steps) > 1 {
+	if s.Soak.NoNodeFinished && len(steps) > 1 {
 		all = append(all, s.trial(steps[0].Node, s.returned(steps[0]), steps[1], steps))
 	}
 	return all
@@ -113,7 +113,7 @@ func (s *Situation) trial(first string, there []Witness, second Step, steps []St
 		switch {
 		case isThere:
 		case comes:
-			witness.Guest, t.Loads = coming.Guest, true
+			witness.Guest, t.NeedsGuestOfSecond = coming.Guest, true
 		default:
 			if slices.ContainsFunc(steps, func(step Step) bool { return slices.ContainsFunc(step.Guests, moves) }) {
 				t.Gaps = append(t.Gaps, t.gap(kind, leaving))
@@ -145,7 +145,7 @@ func (t CanaryTest) summary() []string {
 		return t.Gaps
 	case len(t.Guests) == 0:
 		text = fmt.Sprintf("Canary: %s is not tested with guests before %s is upgraded, because no guest migrates", t.First, t.Second)
-	case t.Loads:
+	case t.NeedsGuestOfSecond:
 		text += fmt.Sprintf(" before the drained %s is upgraded", t.Second)
 	default:
 		text += fmt.Sprintf(" before %s is upgraded", t.Second)
@@ -204,7 +204,7 @@ func (s *Situation) leads(usual Proof) (all [][]string) {
 	nodes := slices.Clone(usual.Order[:min(2, len(steps))])
 	nodes = lists.AppendNew(nodes, richest[:min(mostLeaders, len(steps))]...)
 	for _, first := range nodes {
-		if !s.Soak.Opening || len(nodes) == 1 {
+		if !s.Soak.NoNodeFinished || len(nodes) == 1 {
 			all = append(all, []string{first})
 			continue
 		}

@@ -58,7 +58,7 @@ func TestTheFirstNodeIsProvedWithGuests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld("a", "b", "c")
-			w.s.Policies.Containers, w.s.Soak = RestartContainer, &Soak{Seconds: 600, Opening: true}
+			w.s.Policies.Containers, w.s.Soak = RestartContainer, &Soak{Seconds: 600, NoNodeFinished: true}
 			c.build(w)
 			p := w.prove()
 			require.Contains(t, strings.Join(p.Summary(), "\n"), c.says)
@@ -74,7 +74,7 @@ func TestATrialCostsNothingAndIsWhatTheDrainDoes(t *testing.T) {
 		w.s.Away, w.s.Canary = nil, 1
 		usual := w.prove()
 		s := w.s
-		s.Soak = &Soak{Seconds: 60, Opening: true}
+		s.Soak = &Soak{Seconds: 60, NoNodeFinished: true}
 		p := Prove(s)
 		require.LessOrEqual(t, p.Moves, usual.Moves)
 		require.LessOrEqual(t, len(p.Blocks), len(usual.Blocks))

@@ -68,7 +68,7 @@ func TestTheFirstPolicyHasTheLeastDowntime(t *testing.T) {
 func TestASlowContainerMigratesIfAShutdownIsWorse(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"it runs pxrun": func(w *world) { w.s.Own = Own{Guest: 100, Node: "a", Container: true} },
-		"a router":      func(w *world) { w.s.Servers = infra.New(w.s.Site, infra.Roles{100: {infra.Access}}) },
+		"a router":      func(w *world) { w.s.Servers = infra.New(w.s.Site, infra.Roles{100: {infra.NetworkAccess}}) },
 		"manual work":   func(w *world) { w.node("a").Work.Manual = true },
 	} {
 		w := withGuest(container, localData(400))

@@ -79,7 +79,7 @@ func (m *sim) stopsForAServer(r *resident, stopping map[int]bool) bool {
 	if slices.ContainsFunc(m.places, func(p place) bool { return p.name != r.Node && m.s.Servers.NeedsNode(r.Guest, p.name, r.Node) }) {
 		return true
 	}
-	return slices.ContainsFunc(m.s.Servers.Behind(r.Guest), func(server int) bool { return stopping[server] })
+	return slices.ContainsFunc(m.s.Servers.NeededBy(r.Guest), func(server int) bool { return stopping[server] })
 }
 
 // policyToMove is the policy with which some node could run the guest, memory aside, once the drives are empty.

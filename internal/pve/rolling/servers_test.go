@@ -37,7 +37,7 @@ func TestAServerIsOfferedOnlyWhatWorks(t *testing.T) {
 		role   infra.Role
 		onboot bool
 		want   string
-	}{{infra.Access, true, `100.*leave`}, {infra.Access, false, `^$`}, {"guest:101", true, `^$`}} {
+	}{{infra.NetworkAccess, true, `100.*leave`}, {infra.NetworkAccess, false, `^$`}, {"guest:101", true, `^$`}} {
 		s := synthetic.Cluster(3, 3)
 		s.Site.Guests[0].OnBoot = c.onboot
 		s.Site.Guests[0].Managed = guest.Managed{}

@@ -44,7 +44,7 @@ func drawCluster(seed uint64) *world {
 	if seed%3 == 0 {
 		w.manageAll(managed)
 	}
-	w.s.Soak = &Soak{Seconds: 60, Opening: true}
+	w.s.Soak = &Soak{Seconds: 60, NoNodeFinished: true}
 	return w
 }
 

@@ -20,8 +20,8 @@ import (
 // Installer is the name of a module that upgrades to the exact versions of its run.
 type Installer string
 
-// Bind returns the state of a host under the terms of the run.
-func (in Installer) Bind(t module.Target, host string, s packages.State) packages.State {
+// LimitToRunVersions returns the state of a host under the terms of the run.
+func (in Installer) LimitToRunVersions(t module.Target, host string, s packages.State) packages.State {
 	var terms packages.Constraints
 	if keeper, ok := t.(module.PackageKeeper); ok {
 		var set []module.Version
@@ -39,10 +39,11 @@ func (in Installer) Bind(t module.Target, host string, s packages.State) package
 	return s.Under(terms)
 }
 
-// Follow is Bind for a host that has just fetched its lists. If other nodes of its cluster have a set already, it is limited to
+// LimitToClusterVersions is LimitToRunVersions for a host that has just fetched its lists. If other nodes of its cluster have a set
+// already, it is limited to
 // their versions: something newer may have been published since.
-func (in Installer) Follow(t module.Target, host string, s packages.State) packages.State {
-	bound := in.Bind(t, host, s)
+func (in Installer) LimitToClusterVersions(t module.Target, host string, s packages.State) packages.State {
+	bound := in.LimitToRunVersions(t, host, s)
 	keeper, ok := t.(module.PackageKeeper)
 	if !ok || bound.Terms.Pinned || bound.Terms.Tested != nil || t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return bound
@@ -68,7 +69,7 @@ func (in Installer) Follow(t module.Target, host string, s packages.State) packa
 // Pin makes the upgrades of some hosts terms of the run. Those that are pinned already, or not known exactly, are left out.
 func (in Installer) Pin(t module.Target, nodes ...packages.Node) {
 	in.record(t, slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool {
-		return n.Terms.Pinned || n.Estimated() || n.Unknown != "" || n.Interrupted || len(n.Unfinished) > 0
+		return n.Terms.Pinned || n.EstimatedFromStaging() || n.Unknown != "" || n.Interrupted || len(n.Unfinished) > 0
 	})...)
 }
 
@@ -90,23 +91,23 @@ const (
 	pinsFile    = packages.StockDir + "/pins"
 )
 
-// StockLists make apt see the lists and pins of the stock. Its binary caches are left alone: they belong to the live lists.
-var StockLists = []string{
+// DownloadedListsOptions make apt see the lists and pins of the stock. Its binary caches are left alone: they belong to the live lists.
+var DownloadedListsOptions = []string{
 	"-o", "Dir::State::Lists=" + packages.StockDir + "/lists", "-o", "Dir::Etc::Preferences=" + pinsFile,
 	"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=",
 }
 
-// cachedLists are StockLists with a binary cache in the stock. apt writes that file, so a plan must not use them.
-var cachedLists = slices.Concat(StockLists, []string{"-o", "Dir::Cache::pkgcache=" + packages.StockDir + "/pkgcache.bin"})
+// cachedLists are DownloadedListsOptions with a binary cache in the stock. apt writes that file, so a plan must not use them.
+var cachedLists = slices.Concat(DownloadedListsOptions, []string{"-o", "Dir::Cache::pkgcache=" + packages.StockDir + "/pkgcache.bin"})
 
-// FromStock are the options with which dist-upgrade installs the set that Stock.Fill has returned.
-var FromStock = slices.Concat(cachedLists, []string{"-o", "Dir::Cache::archives=" + packages.StockDir + "/archives"})
+// InstallDownloadedOptions are the options with which dist-upgrade installs the set that Downloader.Download has returned.
+var InstallDownloadedOptions = slices.Concat(cachedLists, []string{"-o", "Dir::Cache::archives=" + packages.StockDir + "/archives"})
 
 // DropStock is the command that removes the stock.
 const DropStock = "rm -rf " + packages.StockDir
 
-// Stock puts aside on a host what the installation of its set needs.
-type Stock struct {
+// Downloader puts aside on a host what the installation of its set needs.
+type Downloader struct {
 	Installer Installer
 	// Gate names refusals, Job the download.
 	Gate, Job string
@@ -117,15 +118,15 @@ type Stock struct {
 	Hold, Allow []string
 	// Refresh fetches the lists again.
 	Refresh func(context.Context) error
-	// Judge objects to the upgrade that apt has worked out, before anything is downloaded.
-	Judge func(context.Context, packages.State) error
+	// CheckUpgrade objects to the upgrade that apt has worked out, before anything is downloaded.
+	CheckUpgrade func(context.Context, packages.State) error
 	// Open leaves a set that is not pinned yet unpinned: the nodes are still to be compared.
 	Open bool
 }
 
-// Fill has apt work out the set of a bound state, refuses other versions, and downloads. The state that it returns has exactly
-// the upgrade that dist-upgrade makes with FromStock. Nothing is installed.
-func (k Stock) Fill(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+// Download has apt work out the set of a bound state, refuses other versions, and downloads. The state that it returns has exactly
+// the upgrade that dist-upgrade makes with InstallDownloadedOptions. Nothing is installed.
+func (k Downloader) Download(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	k.Open = k.Open && !s.Terms.Pinned && s.Terms.Tested == nil
 	if k.Open {
 		k.Hold = nil
@@ -141,12 +142,12 @@ func (k Stock) Fill(ctx context.Context, t module.Target, host string, s package
 	return next, err
 }
 
-func (k Stock) fill(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+func (k Downloader) fill(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	next, err := k.resolve(ctx, t, host, s)
 	if err != nil {
 		return s, err
 	}
-	if err := k.Judge(ctx, next); err != nil {
+	if err := k.CheckUpgrade(ctx, next); err != nil {
 		return s, err
 	}
 	digest := packages.Digest(next.Set())
@@ -162,7 +163,7 @@ func (k Stock) fill(ctx context.Context, t module.Target, host string, s package
 	switch {
 	case next.Upgrade.Nothing() && len(s.Unfinished) == 0:
 		_, err = members.Exec(ctx, t, host, transport.Command{Script: DropStock, Mutates: true})
-	case !s.Stocked() || digest != s.Stock:
+	case !s.IsDownloaded() || digest != s.Stock:
 		_, err = members.Exec(ctx, t, host, keepArchives(digest, next.Upgrade.Installs))
 	}
 	next.Missing, next.Stock = nil, digest
@@ -170,7 +171,7 @@ func (k Stock) fill(ctx context.Context, t module.Target, host string, s package
 }
 
 // downloadArchives first waits for a download that is still running. An older pxrun may have started it with other options.
-func (k Stock) downloadArchives(ctx context.Context, t module.Target, host string, s packages.State) error {
+func (k Downloader) downloadArchives(ctx context.Context, t module.Target, host string, s packages.State) error {
 	options := []string{"-y", "-q", "-o", lockTimeout, "--download-only", "dist-upgrade"}
 	c := Get(slices.Concat(k.Options, cachedLists, options)...)
 	if _, running := s.Running(k.Job); running {
@@ -183,7 +184,7 @@ func (k Stock) downloadArchives(ctx context.Context, t module.Target, host strin
 }
 
 // resolve asks apt what it would do under the pins.
-func (k Stock) resolve(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
+func (k Downloader) resolve(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	pins := s.Pins(k.Hold)
 	put, err := members.Exec(ctx, t, host, k.putPins(pins, s))
 	if err != nil {
@@ -226,9 +227,9 @@ func runSimulation(ctx context.Context, t module.Target, host string, c transpor
 
 // putPins writes the pins, before the host's own. A stock that has another set is begun anew, with a copy of the lists.
 // Translated descriptions are left out: they decide nothing, and slow down the building of the cache.
-func (k Stock) putPins(pins packages.Pins, s packages.State) transport.Command {
+func (k Downloader) putPins(pins packages.Pins, s packages.State) transport.Command {
 	script := "# pin the versions of the run\nset -e\numask 022\n"
-	if !s.Stocked() {
+	if !s.IsDownloaded() {
 		script += "[ ! -e " + packages.StockDir + " ] || " + DropStock + `
 mkdir -p ` + packages.StockDir + `/lists/partial ` + packages.StockDir + `/archives/partial
 set --
@@ -249,18 +250,18 @@ done
 }
 
 // query is an apt-get on the stock's lists that takes no lock.
-func (k Stock) query(args ...string) transport.Command {
+func (k Downloader) query(args ...string) transport.Command {
 	c := Get(slices.Concat([]string{"-o", "Debug::NoLocking=1"}, k.Options, cachedLists, args)...)
 	c.Timeout = 2 * simulateLimit
 	return c
 }
 
-func (k Stock) simulation() transport.Command {
+func (k Downloader) simulation() transport.Command {
 	return k.query("-s", "-q", "-o", "Dir::Log::Planner=", "dist-upgrade")
 }
 
 // rememberedSimulation reuses apt's last answer if no input has changed. Options may name inputs that the digest does not cover.
-func (k Stock) rememberedSimulation() transport.Command {
+func (k Downloader) rememberedSimulation() transport.Command {
 	c := k.simulation()
 	if len(k.Options) == 0 {
 		c.Script, c.Argv = packages.Remembered(packages.StockDir, shellescape.QuoteCommand(c.Argv)), nil
@@ -269,10 +270,10 @@ func (k Stock) rememberedSimulation() transport.Command {
 }
 
 // listMissing returns the archives that a simulated upgrade has to download. It asks apt only if the state does not say.
-func (k Stock) listMissing(
+func (k Downloader) listMissing(
 	ctx context.Context, t module.Target, host string, s packages.State, sim packages.Simulation,
 ) ([]packages.Archive, error) {
-	if s.Stocked() {
+	if s.IsDownloaded() {
 		return nil, nil
 	}
 	if missing, known := s.AllMissing(sim.Installs); known {
@@ -302,7 +303,7 @@ echo "$digest" >` + packages.StockFile + "\n"}
 	return c
 }
 
-func (k Stock) refuse(t module.Target, host string, s packages.State, all []packages.Deviation) error {
+func (k Downloader) refuse(t module.Target, host string, s packages.State, all []packages.Deviation) error {
 	var saw, names []string
 	for _, d := range all {
 		if slices.Contains(k.Allow, d.Name) {
@@ -340,7 +341,7 @@ func WarnOfUnlike(t module.Target, host string, s packages.State) {
 }
 
 // warn names what the upgrade does not do although the terms have it, and what it does untested.
-func (k Stock) warn(t module.Target, host string, s packages.State, sim packages.Simulation) {
+func (k Downloader) warn(t module.Target, host string, s packages.State, sim packages.Simulation) {
 	var kept, untested []string
 	for _, c := range s.Upgrade.Installs {
 		if slices.Contains(sim.KeptBack, c.Name) && !slices.Contains(slices.Concat(k.Hold, s.Held), c.Name) {

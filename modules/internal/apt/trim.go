@@ -29,14 +29,14 @@ func reportTrimmed(dir string) string {
 func restoreLists(dir string) string { return "mv " + dir + "/whole/* " + dir + "/lists/" }
 
 // trimmable reports whether the set is known, and leaves apt no choice for which it could need other packages.
-func (k Stock) trimmable(s packages.State) bool {
+func (k Downloader) trimmable(s packages.State) bool {
 	ordinary := k.Lists == "" && len(k.Options) == 0 && len(k.Hold) == 0
-	known := !s.Estimated() && len(s.Unfinished) == 0
+	known := !s.EstimatedFromStaging() && len(s.Unfinished) == 0
 	return ordinary && known && onlyInstalls(s.Upgrade)
 }
 
 // confirms reports whether a simulation on trimmed lists is exactly the expected upgrade.
-func (k Stock) confirms(s packages.State, sim packages.Simulation) bool {
+func (k Downloader) confirms(s packages.State, sim packages.Simulation) bool {
 	same := slices.EqualFunc(s.Upgrade.Installs, sim.Installs, func(a, b packages.Change) bool {
 		return a.Name == b.Name && a.To == b.To
 	})

@@ -36,15 +36,15 @@ func TestListsAreTrimmedAndRestored(t *testing.T) {
 func TestTrimmedListsCountOnlyForTheExpectedUpgrade(t *testing.T) {
 	set := []packages.Change{{Name: "a", To: "2"}}
 	s := packages.State{Upgrade: packages.Simulation{Installs: set}}
-	require.True(t, Stock{}.confirms(s, s.Upgrade))
-	require.False(t, Stock{Options: []string{"-f"}}.confirms(s, s.Upgrade))
-	require.False(t, Stock{Hold: []string{"b"}}.confirms(s, s.Upgrade))
+	require.True(t, Downloader{}.confirms(s, s.Upgrade))
+	require.False(t, Downloader{Options: []string{"-f"}}.confirms(s, s.Upgrade))
+	require.False(t, Downloader{Hold: []string{"b"}}.confirms(s, s.Upgrade))
 	for name, sim := range map[string]packages.Simulation{
 		"nothing":   {},
 		"version":   {Installs: []packages.Change{{Name: "a", To: "3"}}},
 		"removal":   {Installs: set, Removes: []packages.Change{{Name: "b"}}},
 		"kept back": {Installs: set, KeptBack: []string{"b"}},
 	} {
-		require.False(t, Stock{}.confirms(s, sim), name)
+		require.False(t, Downloader{}.confirms(s, sim), name)
 	}
 }

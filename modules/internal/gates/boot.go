@@ -89,7 +89,7 @@ func NextBoot(ctx context.Context, t module.Target, host string, decided map[str
 // JudgeBoot is NextBoot for a state that was read, or failed to be read with err, along with other things.
 func JudgeBoot(t module.Target, host string, s boot.State, err error, decided map[string]string, ahead boot.Ahead) module.Refusals {
 	// A rollback may be the fix, so it can accept an unreadable setup.
-	if unread := forms.In(err); len(unread) > 0 && !rollbacks.IsRollback(t) {
+	if unread := forms.EssentialUnreadIn(err); len(unread) > 0 && !rollbacks.IsRollback(t) {
 		return module.Refusals{UnreadRefusal(host, unread[0])}
 	}
 	var proofs []boot.Proof

@@ -234,7 +234,7 @@ func ParseCeph(out []byte, exit int) CephFacts {
 		}
 	}
 	if err := forms.CephState(string(out)); err != nil && exit == 0 {
-		return CephFacts{Silence: err.Error(), unread: forms.In(err)}
+		return CephFacts{Silence: err.Error(), unread: forms.EssentialUnreadIn(err)}
 	}
 	_, known := parts["state"]
 	if _, ended := parts["end"]; exit != 0 || !known || !ended {
@@ -260,7 +260,7 @@ func ParseCeph(out []byte, exit int) CephFacts {
 	}
 	if err != nil {
 		c.Silence = "cannot parse Ceph's response: " + err.Error()
-		c.unread = forms.In(err)
+		c.unread = forms.EssentialUnreadIn(err)
 		return c
 	}
 	c.groupOSDs()

@@ -45,7 +45,7 @@ func (f Facts) Absent(away []string) map[string]checks.Problem {
 		case down && s.Err == nil:
 			absent[nameOf(s)] = dropout(s.Host)
 		case !down && s.Err != nil && s.Host != f.Node:
-			absent[nameOf(s)] = pve.ReachableProblem(s.Host)
+			absent[nameOf(s)] = pve.UnreachableProblem(s.Host)
 		}
 	}
 	return absent
@@ -67,7 +67,7 @@ func (f Facts) absences(o Options) map[string]fault {
 	}
 	for name, p := range f.Absent(o.Away) {
 		saw := name + " is down"
-		if p.Check == pve.ReachableProblem(name).Check {
+		if p.Check == pve.UnreachableProblem(name).Check {
 			saw = name + " is not responding"
 		}
 		all[name] = fault{problem: p, saw: saw, standing: true}

@@ -38,7 +38,7 @@ func Locate(ctx context.Context, t module.Target, nodes []string) ([]infra.Locat
 		return err
 	})
 	if slices.Contains(errs, nil) {
-		errs = lists.Filter(errs, func(err error) bool { return forms.In(err) != nil })
+		errs = lists.Filter(errs, func(err error) bool { return forms.EssentialUnreadIn(err) != nil })
 	}
 	coverage := infra.Coverage{}
 	for i, node := range nodes {
@@ -92,7 +92,7 @@ func (c LocatingConn) Run(ctx context.Context, command transport.Command) (trans
 // LocatorAnswer classifies a node's answer for a drain or a reboot. Outside a rollback these refuse unread output by its
 // own name, so such an answer must not cause a second problem.
 func LocatorAnswer(t module.Target, parseErr error) infra.Answer {
-	if forms.In(parseErr) != nil && !rollbacks.Tolerates(t).BrokenTools {
+	if forms.EssentialUnreadIn(parseErr) != nil && !rollbacks.Tolerates(t).BrokenTools {
 		return infra.NotAsked
 	}
 	return infra.AnswerOf(parseErr)
@@ -104,7 +104,7 @@ func (r *reader) addLocations(host string, found []infra.Location, err error) {
 	defer r.mu.Unlock()
 	r.locations = append(r.locations, found...)
 	r.coverage[host] = LocatorAnswer(r.t, err)
-	for _, u := range forms.In(err) {
+	for _, u := range forms.EssentialUnreadIn(err) {
 		diagnosis := checks.Diagnosis{Saw: host + ": " + u.Saw(), Want: forms.Want, Look: u.Look(), Fix: u.Remedy()}
 		r.unlocated = append(r.unlocated, infra.Harm{Problem: u.Problem(host), Diagnosis: diagnosis})
 	}

@@ -31,7 +31,7 @@ func withUnread(verdicts []Verdict, s pve.NodeState, policy checks.Policy) []Ver
 
 // RefuseUnread turns an error about unread output into a refusal. It returns any other error unchanged.
 func RefuseUnread(host string, err error) error {
-	found := forms.In(err)
+	found := forms.EssentialUnreadIn(err)
 	if len(found) == 0 {
 		return err
 	}

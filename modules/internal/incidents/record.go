@@ -62,7 +62,7 @@ func (r record) judge(found []incident.Incident, policy checks.Policy, lasted bo
 	next = r
 	next.Open, next.Accepted = nil, slices.Clone(r.Accepted)
 	for _, i := range all {
-		certain := !i.MayPass() || lasted || slices.ContainsFunc(r.Open, i.Repeats)
+		certain := !i.MayBeTemporary() || lasted || slices.ContainsFunc(r.Open, i.Repeats)
 		switch {
 		case policy.Allows(latest(i.Name, found, all).Problem()):
 			next.Accepted = append(next.Accepted, i.Name)

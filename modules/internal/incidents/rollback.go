@@ -63,7 +63,7 @@ func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *rec
 // adopt adds the incidents that the update explains to its list.
 func (u *update) adopt(dismissed []incident.Dismissed) {
 	for _, d := range dismissed {
-		if d.Rule == incident.RuleRollback && !d.MayPass() && !slices.ContainsFunc(u.Open, d.Repeats) {
+		if d.Rule == incident.RuleRollback && !d.MayBeTemporary() && !slices.ContainsFunc(u.Open, d.Repeats) {
 			u.Open = append(u.Open, d.Incident)
 		}
 	}

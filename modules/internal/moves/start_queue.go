@@ -80,6 +80,6 @@ func (q *StartQueue) startRemaining(ctx context.Context, t module.Target) {
 }
 
 func (q *StartQueue) needsLockedGuest(g guest.Guest) bool {
-	servers := q.Servers.Behind(g)
+	servers := q.Servers.NeededBy(g)
 	return slices.ContainsFunc(q.Starts, func(s *QueuedStart) bool { return s.locked.Load() && slices.Contains(servers, s.Guest.ID) })
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// Settles is the forecast of a change that settles its host, after it has allowed what the words name.
-type Settles struct{ Allow []string }
+// PinUpdate is the forecast of a change that settles its host, after it has allowed what the words name.
+type PinUpdate struct{ Allow []string }
 
-// Allowed returns what earlier tasks of the plan allow on a host, and whether any of them settles it.
-func Allowed(t module.Target, host string) (words []string, settles bool) {
-	for _, s := range forecast.Each[Settles](forecast.Of(t).On(host)) {
+// PlannedPinUpdate returns what earlier tasks of the plan allow on a host, and whether any of them settles it.
+func PlannedPinUpdate(t module.Target, host string) (words []string, settles bool) {
+	for _, s := range forecast.Each[PinUpdate](forecast.Of(t).On(host)) {
 		words, settles = append(words, s.Allow...), true
 	}
 	return words, settles
@@ -35,10 +35,10 @@ func Plan(host string, b packages.Boot, misinformed bool, words []string) []modu
 		parts = append(parts, "update apt's list of blocked versions")
 	}
 	switch {
-	case b.SamePin(next):
+	case b.SamePinAndLoader(next):
 	case b.Pin == next.Pin && b.LoaderOutdated():
 		parts = append(parts, "update the boot loader's default, because "+b.Deviation())
-	case next.Stays():
+	case next.HasLastingPin():
 		parts = append(parts, "pin kernel "+next.Pin+", because the newer kernel is blocked")
 	default:
 		parts = append(parts, "remove pxrun's kernel pin: the next boot uses "+next.Next())
@@ -50,20 +50,20 @@ func Plan(host string, b packages.Boot, misinformed bool, words []string) []modu
 		ID: host + "/rejected", Host: host, Action: module.Update, Summary: strings.Join(parts, "; "),
 		Facts:     []any{lifted, []string{next.Pin}},
 		Implied:   len(lifted) == 0,
-		CacheOnly: len(lifted) == 0 && b.SamePin(next),
-		Intent:    Settles{Allow: words},
+		CacheOnly: len(lifted) == 0 && b.SamePinAndLoader(next),
+		Intent:    PinUpdate{Allow: words},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return module.Untouched(Spread(ctx, t, host, b.Rejected.Allow(words)))
+			return module.Untouched(MergeAndUpdatePins(ctx, t, host, b.Rejected.Allow(words)))
 		},
 	}}
 }
 
 // BeforeReboot returns a host's kernels as its reboot will find them, and the change that is still needed for that.
 func BeforeReboot(t module.Target, host string, b packages.Boot) (packages.Boot, []module.Change) {
-	if words, settles := Allowed(t, host); settles {
+	if words, settles := PlannedPinUpdate(t, host); settles {
 		return packages.State{Boot: b}.Allowing(words).Boot, nil
 	}
-	return b.Settled(), Plan(host, b, false, nil)
+	return b.WithCorrectedPin(), Plan(host, b, false, nil)
 }
 
 // RefuseBoot refuses a reboot into a rejected kernel that the admin has selected. pxrun does not change that selection.
@@ -71,8 +71,8 @@ func BeforeReboot(t module.Target, host string, b packages.Boot) (packages.Boot,
 func RefuseBoot(host string, b packages.Boot) module.Refusals {
 	bad := b.RejectedNext()
 	_, overridden := b.Overriding(bad)
-	pinned := bad == b.OneShotPin || (bad == b.Pin && !b.Stays())
-	byAdmin := overridden || pinned || bad != b.Intended()
+	pinned := bad == b.OneShotPin || (bad == b.Pin && !b.HasLastingPin())
+	byAdmin := overridden || pinned || bad != b.IntendedKernel()
 	if bad == "" || b.Stay.FallbackReboot || !byAdmin {
 		return nil
 	}

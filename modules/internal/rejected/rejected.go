@@ -45,8 +45,8 @@ func takenBack(back []packages.Change, kernels []string) (all packages.Rejection
 	return all
 }
 
-// Kernel rejects the kernels after good, up to bad, as uname names them. It pins nothing on the host itself.
-func Kernel(ctx context.Context, t module.Target, host, good, bad string) error {
+// BlockKernels rejects the kernels after good, up to bad, as uname names them. It pins nothing on the host itself.
+func BlockKernels(ctx context.Context, t module.Target, host, good, bad string) error {
 	return reject(ctx, t, host, func(b packages.Boot) (all packages.Rejections) {
 		for _, kernel := range lists.AppendNew(slices.Clone(b.Kernels), bad) {
 			if packages.AtLeast(bad, kernel) && !packages.AtLeast(good, kernel) {
@@ -57,10 +57,10 @@ func Kernel(ctx context.Context, t module.Target, host, good, bad string) error 
 	})
 }
 
-// StayOn is Kernel, and pins the host to good until a better kernel comes. The admin's pin stays, unless its kernel is
+// BlockKernelsAndPin is BlockKernels, and pins the host to good until a better kernel comes. The admin's pin stays, unless its kernel is
 // rejected.
-func StayOn(ctx context.Context, t module.Target, host, good, bad string) error {
-	if err := Kernel(ctx, t, host, good, bad); err != nil {
+func BlockKernelsAndPin(ctx context.Context, t module.Target, host, good, bad string) error {
+	if err := BlockKernels(ctx, t, host, good, bad); err != nil {
 		return err
 	}
 	n, err := read(ctx, t, host)
@@ -74,34 +74,34 @@ func stayingOn(b packages.Boot, good string) packages.Boot {
 	if b.Rejected.HasKernel(b.OneShotPin) {
 		b.OneShotPin = ""
 	}
-	if b.Pin != "" && !b.Stays() {
+	if b.Pin != "" && !b.HasLastingPin() {
 		if !b.Rejected.HasKernel(b.Pin) {
-			return b.Settled()
+			return b.WithCorrectedPin()
 		}
 		b.Stay.Before = b.Pin
 	}
 	b.Pin, b.Stay = good, packages.Stay{Kernels: []string{good}, Before: b.Stay.Before}
-	return b.Settled()
+	return b.WithCorrectedPin()
 }
 
-// Settle makes apt's pins and the kernel pin of a host agree with the record.
-func Settle(ctx context.Context, t module.Target, host string) error {
-	return Spread(ctx, t, host, nil)
+// UpdatePins makes apt's pins and the kernel pin of a host agree with the record.
+func UpdatePins(ctx context.Context, t module.Target, host string) error {
+	return MergeAndUpdatePins(ctx, t, host, nil)
 }
 
-// Spread is Settle with news for the record.
-func Spread(ctx context.Context, t module.Target, host string, record packages.Rejections) error {
+// MergeAndUpdatePins is UpdatePins with news for the record.
+func MergeAndUpdatePins(ctx context.Context, t module.Target, host string, record packages.Rejections) error {
 	n, err := read(ctx, t, host)
 	if err != nil {
 		return err
 	}
-	if err := n.Keep(ctx, record); err != nil {
+	if err := n.MergeLocalCopy(ctx, record); err != nil {
 		return err
 	}
-	if err := n.Share(ctx); err != nil {
+	if err := n.WriteClusterCopy(ctx); err != nil {
 		t.Warn(host, unshared+err.Error())
 	}
-	return n.Pin(ctx, n.Boot.Settled())
+	return n.Pin(ctx, n.Boot.WithCorrectedPin())
 }
 
 const unshared = "offline nodes receive the list of blocked versions only with the next upgrade: "
@@ -127,10 +127,10 @@ func reject(ctx context.Context, t module.Target, host string, what func(package
 	if err := complete(ctx, t, host, news); err != nil {
 		return err
 	}
-	if err := own.Keep(ctx, own.Boot.Rejected.With(news)); err != nil {
+	if err := own.MergeLocalCopy(ctx, own.Boot.Rejected.With(news)); err != nil {
 		return err
 	}
-	notShared := own.Share(ctx)
+	notShared := own.WriteClusterCopy(ctx)
 	var others []string
 	if t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, host) {
 		others = lists.Filter(members.Peers(t, host)[1:], func(node string) bool { return rollbacks.MayBlockVersionsOn(t, node) })
@@ -140,7 +140,7 @@ func reject(ctx context.Context, t module.Target, host string, what func(package
 		if err != nil {
 			return err
 		}
-		return errors.Join(n.Keep(ctx, own.Boot.Rejected), n.Share(ctx), n.Pin(ctx, n.Boot.Settled()))
+		return errors.Join(n.MergeLocalCopy(ctx, own.Boot.Rejected), n.WriteClusterCopy(ctx), n.Pin(ctx, n.Boot.WithCorrectedPin()))
 	})
 	for i, err := range failures {
 		if err != nil {

@@ -28,8 +28,8 @@ func TestTheAdminsPin(t *testing.T) {
 		b := packages.Boot{Running: good, Pin: pin, Kernels: []string{older, good, bad}}
 		b.Initramfs, b.Rejected = b.Kernels, packages.Rejections{packages.RejectKernel(good, bad)}
 		assert.Equal(t, want.pin, stayingOn(b, good).Pin, pin)
-		assert.Equal(t, want.ours, stayingOn(b, good).Stays(), pin)
-		assert.Equal(t, want.refused, len(RefuseBoot("pve1", b.Settled())) > 0, pin)
+		assert.Equal(t, want.ours, stayingOn(b, good).HasLastingPin(), pin)
+		assert.Equal(t, want.refused, len(RefuseBoot("pve1", b.WithCorrectedPin())) > 0, pin)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestPlanMatchesReleasedPlans(t *testing.T) {
 			shown:    "update apt's list of blocked versions; pin kernel " + good + ", because the newer kernel is blocked",
 		},
 		{
-			boot: b.Settled(), allow: []string{"kernel"},
+			boot: b.WithCorrectedPin(), allow: []string{"kernel"},
 			released: "allow the rejected proxmox-kernel-6.8=6.8.4-1; end pxrun's kernel pin: the next boot uses " + bad,
 			shown:    "unblock proxmox-kernel-6.8=6.8.4-1; remove pxrun's kernel pin: the next boot uses " + bad,
 		},

@@ -6,10 +6,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// KernelScript is StayOn for an undo, which has only a shell. It defines three functions. reject_kernel adds to the
+// BlockKernelScript is BlockKernelsAndPin for an undo, which has only a shell. It defines three functions. reject_kernel adds to the
 // node's record as b has it, and share_rejection to the cluster's. stay_on_kernel takes over a pin that is on good
 // already; $1 is the admin's pin from before, if any.
-func KernelScript(b packages.Boot, good, bad string) string {
+func BlockKernelScript(b packages.Boot, good, bad string) string {
 	r := packages.RejectKernel(good, bad)
 	entry := lists.Filter(b.Rejected.With(packages.Rejections{r}), func(o packages.Rejection) bool {
 		return o.String() == r.String()
@@ -25,7 +25,7 @@ reject_kernel() (
 	add_rejected ` + packages.RejectedPins + ` ` + shellescape.Quote(entry.Preferences(nil)) + ` || exit 1
 )
 stay_on_kernel() (
-	good=` + shellescape.Quote(good) + ` f=` + packages.StayFile + `
+	good=` + shellescape.Quote(good) + ` f=` + packages.LastingPinFile + `
 	if [ "$1" = "$good" ]; then exit 0; fi
 	printf 'kernels %s\nbefore %s\ndone\n' "$good" "$1" >"$f.new" && sync "$f.new" && mv "$f.new" "$f"
 )

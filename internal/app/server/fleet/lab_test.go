@@ -162,7 +162,7 @@ func TestSilentClusterKeepsItsLastReportAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := serve(t, newLab(t, 1), labSite)
 		before := must(w.Fleet.Cluster("north", "prod"))
-		require.NotNil(t, before.Report.Upkeep)
+		require.NotNil(t, before.Report.Maintenance)
 		w.silent.Store(true)
 		pass(95 * time.Second)
 		silent := w.Fleet.Clusters()[0]

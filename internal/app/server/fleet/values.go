@@ -71,7 +71,7 @@ type Cluster struct {
 	// Checked is the last attempt to read it, and Error why that failed.
 	Checked time.Time `json:"checked,omitzero"`
 	Error   string    `json:"error,omitempty"`
-	// Read dates Report, which is the last one with an answer from a node; nil if there was none. Its Upkeep is what is due.
+	// Read dates Report, which is the last one with an answer from a node; nil if there was none. Its Maintenance is what is due.
 	Read   time.Time      `json:"read,omitzero"`
 	Report *health.Report `json:"report,omitempty"`
 	// Left are the temporary changes that runs have in place.
