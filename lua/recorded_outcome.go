@@ -10,51 +10,38 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file turns the result of a script's call into a replay.Outcome, from which a resume can return the same result
-// without making the call again. The journal is copied to nodes, so results with secrets must stay out of it.
-
-// outcomeOf encodes the results or the error of a call as JSON. The fields that get it depend on what it contains:
+// A resume does not repeat a finished call such as host:run("hostname"), but returns the call's recorded result. This file
+// encodes that result as JSON, in a replay.Outcome. How much may be stored depends on what the result contains:
 //
-//   - With a known secret: SecretText, of which only a checksum is stored, on the controller.
-//   - With something that looks like a secret: Value, which a resume returns to the script.
-//   - Otherwise: Value, and ChecksumText, whose checksum goes to the journal.
+//	a known secret of the run      SecretText: only a checksum is stored, on the controller
+//	text that looks like a secret  Value: the result is stored, but the journal gets no checksum to test guesses against
+//	anything else                  Value and ChecksumText
+
+// outcomeOf encodes the results or the error of a call of the named Lua function.
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
 	// By default, the journal gets the results of changes but not of reads. Confidential and Harmless override that.
 	outcome := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
 	outcome.Harmless = failure == nil && slices.Contains(harmlessCalls, name)
-	var stored storedResults
-	if len(args) > 0 {
-		if g, isGuest := args[0].(guestObject); isGuest {
-			stored.Guest = g.Fields() // a method such as guest:migrate also updates its receiver
-		}
-	}
+	stored := storedResults{Guest: receiverGuestFields(args)}
 	if failure != nil {
 		stored.Error = failure.Error()
 	}
-	mayBeSecret := optionsOf(args)["sensitive"] == true || secret.InText(stored.Error)
-	// The encoder passes each string to isSecret. A known secret fails the encoding; a suspected one is only noted.
-	isSecret := func(text string) bool {
-		mayBeSecret = mayBeSecret || (!outcome.Harmless && secret.InText(text))
-		return scope.IsSecret(text)
-	}
-	values, err := (&encoder{s: s, isSecret: isSecret}).encodeAll(results)
+	isSensitive := optionsOf(args)["sensitive"] == true || secret.InText(stored.Error)
+	values, looksSecret, err := s.encodeUnlessSecret(scope, results, outcome.Harmless)
 	stored.Values = values
-	if text := stored.text(); err == nil && !scope.IsSecret(stored.Error) && !scope.IsSecret(text) {
+	text := stored.text()
+
+	cannotBeStored := err != nil || scope.IsSecret(stored.Error) || scope.IsSecret(text) || text == ""
+	switch {
+	case cannotBeStored:
+		outcome.SecretText = s.encodeWithSecrets(results, stored.Error)
+	case isSensitive || looksSecret:
 		outcome.Value = text
-	}
-	if isWithheld := outcome.Value == ""; isWithheld {
-		if values, err := (&encoder{s: s}).encodeAll(results); err == nil {
-			outcome.SecretText = storedResults{Values: values, Error: stored.Error}.text()
+	default:
+		outcome.Value, outcome.ChecksumText = text, text
+		if stored.Guest != nil { // The checksum covers only the results, and not the guest's fields.
+			outcome.ChecksumText = storedResults{Values: values, Error: stored.Error}.text()
 		}
-		return outcome
-	}
-	if mayBeSecret {
-		return outcome
-	}
-	outcome.ChecksumText = outcome.Value
-	if stored.Guest != nil { // only the results are compared, not the receiver's fields
-		stored.Guest = nil
-		outcome.ChecksumText = stored.text()
 	}
 	return outcome
 }
@@ -66,8 +53,40 @@ var harmlessCalls = []string{
 	"guest:can_snapshot",
 }
 
-// expectResult lets a command or a request record its result before its change is reported as done, so that a crash cannot
-// separate the two. toTable converts the raw output to the table that the script gets.
+// receiverGuestFields returns the fields of the guest whose method was called, or nil. They are stored with the results,
+// because a method such as guest:migrate updates them.
+func receiverGuestFields(args []Value) map[string]Value {
+	if len(args) > 0 {
+		if g, isGuest := args[0].(guestObject); isGuest {
+			return g.Fields()
+		}
+	}
+	return nil
+}
+
+// encodeUnlessSecret fails if a string in the results has a known secret. It also reports whether a string merely looks like
+// a secret, unless the call is harmless.
+func (s *session) encodeUnlessSecret(scope *replay.Scope, results []lua.LValue, harmless bool) (values []any, looksSecret bool, err error) {
+	inspect := func(text string) bool {
+		looksSecret = looksSecret || (!harmless && secret.InText(text))
+		return scope.IsSecret(text)
+	}
+	values, err = (&encoder{s: s, isSecret: inspect}).encodeAll(results)
+	return values, looksSecret, err
+}
+
+// encodeWithSecrets returns the JSON of the results including their secrets, or "" if they cannot be encoded at all.
+func (s *session) encodeWithSecrets(results []lua.LValue, errorText string) string {
+	values, err := (&encoder{s: s}).encodeAll(results)
+	if err != nil {
+		return ""
+	}
+	return storedResults{Values: values, Error: errorText}.text()
+}
+
+// expectResult takes the place of outcomeOf for a successful command or HTTP request. Its result is recorded as soon as the
+// output arrives, so that a crash cannot leave a finished change without a result. toTable converts the raw output to the
+// table that the script gets.
 func expectResult(ctx context.Context, confidential bool, toTable func(any) Value) {
 	call := replay.CallOf(ctx)
 	call.Expect(func(output any) replay.Outcome {

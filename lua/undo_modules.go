@@ -7,45 +7,54 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, where require must return the same values as in the original run. This file records and restores the
-// state of the loaded Lua modules. record.Modules alternates their names and their encoded values.
+// An undo function, which a script registers to revert a change, may use the state of a Lua module:
 //
-// session.undos.invocation is set only while an undo runs. undos.recreatable has, for each undo function, the values that
-// the other process can recreate itself, by paths such as require("lib").stop.
+//	undo.define("start", function() start(require("lib").stopped) end)
+//
+// The function may run later in another process. There, require recreates the module's functions, but not the data that the
+// run has put into `stopped`. So the original run stores each module's data in the undo's record, and the other process puts
+// the data back. record.Modules is a flat list: name, data, name, data, and so on.
 
+// noteModule is called after require has loaded a module, in both processes.
+func (s *session) noteModule(l *lua.LState, name string) error {
+	if restoreHasBegun := s.undos.isRunningUndo() && s.undos.invocation.restorer != nil; restoreHasBegun {
+		return s.restoreModule(name)
+	}
+	s.undos.modules = append(s.undos.modules, name)
+	s.markModuleRecreatable(l, name)
+	return nil
+}
+
+// markModuleRecreatable notes, for each undo function, the functions, secrets and strings of a freshly loaded module.
+// Another process gets these values by loading the module itself.
+func (s *session) markModuleRecreatable(l *lua.LState, name string) {
+	for undoName, recreatable := range s.undos.recreatable {
+		valuesByPath := s.scanUndoVariables(l, undoName).preamble // all such values that the undo function can reach now
+		for path, v := range valuesByPath {
+			if strings.HasPrefix(path, modulePath(name)) {
+				recreatable[path] = v
+			}
+		}
+	}
+}
+
+// modulePath is how the paths of a module's values begin, as in require("lib").stopped.
 func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
+// hasUnrecordedModule reports whether the undo function uses require, and the script has loaded a module that the record lacks.
 func (c *undoCapture) hasUnrecordedModule() bool {
 	return c.usesRequire && len(c.record.Modules)/2 < len(c.session.undos.modules)
 }
 
+// encodeModule adds a module's current data to the record.
 func (c *undoCapture) encodeModule(name string) error {
 	stored, err := c.encoder.encode(modulePath(name), c.session.loaded[name])
 	c.record.Modules = append(c.record.Modules, name, stored)
 	return err
 }
 
-// noteModule is called after require has loaded a module. While an undo runs, it restores the module's state. Otherwise
-// it marks the module's functions as values that need no recording, because an undo can load the module again.
-func (s *session) noteModule(l *lua.LState, name string) error {
-	// Until the undo's variables are restored, there is no restorer. restoreModules catches up on the modules loaded by then.
-	if s.undos.isRunningUndo() && s.undos.invocation.restorer != nil {
-		return s.restoreModule(name)
-	}
-	s.undos.modules = append(s.undos.modules, name)
-	for function, recreatable := range s.undos.recreatable {
-		reachableNow := s.scanUndoVariables(l, function).preamble
-		for path, v := range reachableNow {
-			if strings.HasPrefix(path, modulePath(name)) {
-				recreatable[path] = v
-			}
-		}
-	}
-	return nil
-}
-
-// restoreModules restores all recorded modules, and keeps d for those that the undo function loads later.
+// restoreModules restores the modules just before the undo function is called. It keeps the decoder, so that noteModule can
+// restore a module that is only loaded during that call.
 func (s *session) restoreModules(d *decoder) error {
 	invocation := s.undos.invocation
 	invocation.restorer = d

@@ -2,89 +2,116 @@ package lua
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, so an undoCapture records its variables. Some later assignments must reach the undo too, such as
-// additions to a list of stopped guests. This file moves them along, before each call that accesses the outside world:
+// A script may go on assigning to the variables of an undo function after it has registered the function:
 //
-//	script's variables --applyAssignments--> slots --refreshRecord--> record --saveUndoRecords--> journal
+//	undo.call("start")    -- the function starts the guests in the table stopped
+//	stopped[100] = true
+//	guest:shutdown()
 //
-// A slot is the undo's copy of one variable or table field. applyAssignments (undo_assignments.go) decides which assignments
-// are copied and which are "ignored", and then calls refreshRecord.
+// The undo may run after a crash, so the journal must have the new table before the shutdown begins. Each registration has an
+// undoCapture, which holds a copy of the variables and its encoded form, the record. Before each call that leaves the script:
+//  1. noteAssignments updates the copy, with applyAssignments (undo_assignments.go).
+//  2. refreshRecord, which applyAssignments calls, encodes the copy again.
+//  3. saveUndoRecords writes the record to the journal.
+//
+// Step 1 ignores an assignment that would overwrite a value which the undo may have to restore; see undo_ignored.go.
 
 // undoRecorder has the additional methods of pxrun's own implementation of Undos.
 type undoRecorder = undo.Recorder
 
-// trackingState is the state of a capture after its registration.
+// trackingState is the part of an undoCapture that these steps maintain.
 type trackingState struct {
-	// id is the undo's ID. call identifies its function and argument values.
-	id, call string
-	// registered is false while the registration is written, during which the other functions of a parallel go on.
-	registered bool
-	// changeMade says that the script has made a change since the registration.
-	changeMade bool
-	// superseded says that the function was registered again, as by undo.call("start", {id = id}) in a loop.
-	superseded bool
-	// final says that this happened after a change, and with the same arguments. No assignment reaches the record any more.
-	final bool
-	// outdated says that the slots differ from the record, and unsaved that the record differs from the journal.
-	outdated, unsaved bool
-	// recordedLookups says how many of the script's lookups in the site, such as var("x"), the record has.
-	recordedLookups int
+	id   string // the ID of the undo
+	call string // identifies the function and the arguments of undo.call
+
+	registered bool // the registration has been written to the journal
+	changeMade bool // the script has made a change, such as the shutdown, since the registration
+	superseded bool // the script has registered the same function again, for example in the next round of a loop
+	final      bool // the copy gets no more updates
+
+	outdated        bool // the copy has changed, so step 2 is due
+	unsaved         bool // the record has changed, so step 3 is due
+	recordedLookups int  // how many of the script's lookups in the site, such as var("x"), the record has
 }
 
-// startTracking begins to track the variables of a new registration. In `id = 101; undo.call("start")`, the assignment is
-// for this registration, so it is not copied to earlier ones of the same function.
+// startTracking adds a new registration to the tracked ones. It replaces a registration with the same ID.
 func (s *session) startTracking(c *undoCapture) {
 	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(old *undoCapture) bool { return old.id == c.id })
 	for _, old := range s.undos.tracked {
-		if old.name != c.name {
-			continue
+		if old.name == c.name {
+			old.supersedeBy(c)
 		}
-		old.superseded = true
-		old.final = old.final || (old.call == c.call && old.changeMade)
-		old.freezeSupersededSlots()
 	}
 	s.undos.tracked = append(s.undos.tracked, c)
 }
 
-// noteAssignments updates all tracked undos before each call that accesses the outside world. It also runs before
-// replayed calls, so that a resume produces the same records. beforeChange is false before a read-only call.
+// supersedeBy keeps c from receiving the assignments that are meant for a newer registration of the same function, as in
+// `id = 101; undo.call("start")`.
+func (c *undoCapture) supersedeBy(newer *undoCapture) {
+	c.superseded = true
+	if c.call == newer.call && c.changeMade { // The change for c is made, and an identical undo.call takes over.
+		c.final = true
+	}
+	c.freezeSupersededSlots()
+}
+
+// noteAssignments is step 1. beforeChange is false if the next call only reads. The step also precedes the calls that a
+// resume only replays, so that the resume produces the same records.
 func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
-	beforeRead := !beforeChange
 	recorder, ok := s.environment().Undos.(undoRecorder)
 	if !ok {
 		return nil
 	}
 	for _, c := range s.undos.tracked {
-		if c.final || !c.registered {
+		if c.final || !c.registered { // Another Lua thread may still be writing the registration.
 			continue
 		}
-		ignored, err := c.applyAssignments(l, beforeRead)
+		ignored, err := c.applyAssignments(l, !beforeChange)
+		if err == nil && beforeChange {
+			err = c.prepareForChange(recorder, ignored)
+		}
 		if err != nil {
 			return err
-		}
-		if beforeRead { // ignored assignments matter only once something must be reverted
-			continue
-		}
-		if err := c.refuseAmbiguity(ignored); err != nil {
-			return err
-		}
-		c.warnOfIgnoredAssignments(recorder, ignored)
-		if !c.changeMade {
-			c.markFirstChange()
 		}
 	}
 	return nil
 }
 
-// saveUndoRecords writes the records that noteAssignments has changed to the journal.
+// prepareForChange reports the ignored assignments, which matter only once there is something to revert, and sets changeMade.
+func (c *undoCapture) prepareForChange(recorder undoRecorder, ignored []*slot) error {
+	if err := c.refuseAmbiguity(ignored); err != nil {
+		return err
+	}
+	c.warnOfIgnoredAssignments(recorder, ignored)
+	if !c.changeMade {
+		c.markFirstChange()
+	}
+	return nil
+}
+
+// refreshRecord is step 2. It encodes the variables and the lookups again if they have changed.
+func (c *undoCapture) refreshRecord() error {
+	if c.outdated || c.hasUnrecordedModule() { // require may have loaded another file since
+		c.outdated = true
+		if err := c.encodeVariables(); err != nil {
+			return err
+		}
+		c.outdated, c.unsaved = false, true
+	}
+	if !c.superseded && c.recordedLookups != len(c.session.undos.lookups) {
+		c.captureLookups()
+		c.unsaved = true
+	}
+	return nil
+}
+
+// saveUndoRecords is step 3. Afterwards, the final captures are no longer tracked.
 func (s *session) saveUndoRecords(*lua.LState) error {
 	recorder, ok := s.activeUndoRecorder()
 	if !ok {
@@ -107,7 +134,7 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 	return nil
 }
 
-// finishTracking completes the records when the script has ended. After a failure it warns of values that they do not have.
+// finishTracking takes the three steps a last time, when the script has ended. Errors are then only warnings.
 func (s *session) finishTracking(failed bool) {
 	recorder, ok := s.activeUndoRecorder()
 	if !ok || len(s.undos.tracked) == 0 {
@@ -133,52 +160,4 @@ func (s *session) finishTracking(failed bool) {
 	if err := s.saveUndoRecords(s.state); err != nil {
 		recorder.Warn(err.Error())
 	}
-}
-
-// refreshRecord encodes the variables and the lookups again if they have changed.
-func (c *undoCapture) refreshRecord() error {
-	if c.outdated || c.hasUnrecordedModule() { // require may have loaded another file since
-		c.outdated = true
-		if err := c.encodeVariables(); err != nil {
-			return err
-		}
-		c.outdated, c.unsaved = false, true
-	}
-	if !c.superseded && c.recordedLookups != len(c.session.undos.lookups) {
-		c.captureLookups()
-		c.unsaved = true
-	}
-	return nil
-}
-
-// refuseAmbiguity fails if an ignored assignment may be meant for the undo, as in `limit = 5; undo.call("restore"); limit = 9`.
-// If a host was changed before the last assignment, there is no doubt: 5 is the value to restore.
-func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
-	if c.superseded { // the new values belong to the newer registration
-		return nil
-	}
-	for _, entry := range ignored {
-		holdsValueToRestore := c.changeMade && !entry.tracked
-		if !holdsValueToRestore {
-			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
-				"call undo.call after the assignment, or use another variable", entry.path, c.name)
-		}
-	}
-	return nil
-}
-
-// warnOfIgnoredAssignments reports the first slot that is not reported yet.
-func (c *undoCapture) warnOfIgnoredAssignments(recorder undoRecorder, ignored []*slot) {
-	i := slices.IndexFunc(ignored, func(entry *slot) bool { return !entry.warned })
-	if i < 0 || c.superseded || c.session.preview != nil {
-		return
-	}
-	for _, entry := range ignored {
-		entry.warned = true
-	}
-	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value", ignored[i].path, c.name)
-	if file, line := c.session.currentLine(c.thread); line > 0 {
-		text = fmt.Sprintf("%s:%d: %s. If the undo needs the new value, call undo.call again", file, line, text)
-	}
-	recorder.Warn(text)
 }

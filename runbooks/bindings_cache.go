@@ -10,17 +10,14 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A binding is a local value or a runbook argument that is evaluated only when another expression, the consumer, uses
-// it. This file computes one binding's value, and keeps it for as long as it stays valid:
+// A binding is a local value or a runbook argument that is evaluated only when another expression, the consumer, uses it.
+// This file computes a binding's value. How long the value is cached depends on what the binding reads:
 //
-//  1. A value that uses neither facts nor task results is kept for the whole run, in b.cache.
-//  2. An alias of a task's result, such as `out = task.a.stdout`, is not kept. A missing output is null for a consumer that
-//     tests `local.out == null`, but an error for others.
-//  3. Any other value is kept while one consumer is evaluated, in the map `evaluated`.
-//
-// A resultUsage describes how an expression reads task results.
+//	dir  = "/srv/${self.name}"    1. neither facts nor results: for the whole run, in binding.cache
+//	text = upper(task.a.stdout)   2. facts or results: only while one consumer is evaluated, in the map `evaluated`
+//	out  = task.a.stdout          3. an alias of a result: not at all, because the value depends on the consumer
 
-// value returns the binding's value from a cache, or else evaluates it.
+// value returns the binding's value. consumerUsage says where the consumer is, and how it reads the results of tasks.
 func (b *binding) value(current engine.Scope, consumerUsage resultUsage, evaluated map[*binding]bindingResult) bindingResult {
 	if b.invalid { // the error was reported when the site was loaded
 		return bindingResult{value: cty.DynamicVal}
@@ -47,8 +44,8 @@ func (b *binding) value(current engine.Scope, consumerUsage resultUsage, evaluat
 	}
 }
 
-// dependenciesFor returns what the binding's expression uses, as if it were written in the consumer's task.
-// Which results and items are visible depends on that task, on its rolling block, and on whether a for_each reads them.
+// dependenciesFor returns what the binding's expression uses, as if the expression were written in the consumer's place.
+// That place determines which results and items are visible. deps.reading is the binding's own resultUsage.
 func (b *binding) dependenciesFor(consumerUsage resultUsage) uses {
 	deps := b.uses
 	deps.reading.task = consumerUsage.task
@@ -57,7 +54,7 @@ func (b *binding) dependenciesFor(consumerUsage resultUsage) uses {
 	return deps
 }
 
-// evaluateOncePerHost returns a value that cannot change during the run.
+// evaluateOncePerHost handles case 1. A value that does not use `self` is shared by all hosts.
 func (b *binding) evaluateOncePerHost(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) bindingResult {
 	const allHosts = ""
 	cacheKey := allHosts
@@ -81,15 +78,20 @@ func (b *binding) isAlias() bool {
 	return !diags.HasErrors() && len(t) > 1
 }
 
-// throughAlias combines how an alias uses a task's result with how the consumer uses the alias. With `out =
-// task.a.stdout`, the expression `local.out == null` thus counts as a test of stdout for null.
+// throughAlias handles case 3. If task a has no stdout, reading task.a.stdout is an error, except in an expression that tests
+// it for null. The test `local.out == null` must work too, although it is in the consumer and does not mention stdout.
+// So the alias is evaluated with its own usage and the consumer's combined.
 func (usage resultUsage) throughAlias(consumerUsage resultUsage, alias string) resultUsage {
-	usage.nullable = maps.Clone(consumerUsage.nullable)
-	if consumerUsage.nullable[alias] {
-		maps.Copy(usage.nullable, usage.names)
+	readByAlias := usage.names // attribute names, such as "stdout"
+
+	testedForNull := maps.Clone(consumerUsage.nullable)
+	if testedForNull[alias] {
+		maps.Copy(testedForNull, readByAlias)
 	}
-	usage.names = maps.Clone(usage.names)
-	maps.Copy(usage.names, consumerUsage.names)
+	readByEither := maps.Clone(readByAlias)
+	maps.Copy(readByEither, consumerUsage.names)
+
+	usage.names, usage.nullable = readByEither, testedForNull
 	return usage
 }
 

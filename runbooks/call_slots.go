@@ -10,14 +10,23 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// If a task calls a runbook with a for_each over earlier results, the items are unknown when the steps are built. So a
-// fixed number of calls, the slots, is reserved (see call_loops.go). With 25 slots and 3 items, 22 slots stay empty.
+// A task can call a runbook once for each item of an earlier task's result:
 //
-// buildItemCall prepares each slot in three steps. bindSlot declares a binding, a lazily evaluated value, that
-// looks up the slot's item during the run. bindEachToSlot makes `each` in the call's arguments read that binding.
-// onlyIfFilled adds the condition that skips an empty slot.
+//	task "check_disk" "all" {
+//	  for_each = toset(split(" ", task.disks.stdout))
+//	  disk     = each.value
+//	}
+//
+// The steps must be built before the items are known. So the builder reserves a fixed number of calls, the slots (see
+// call_loops.go), and the run assigns the items to them. With 25 slots and 3 items, 22 slots stay empty.
+//
+// In effect, buildItemCall uses this file to rewrite the call for each slot as follows:
+//
+//	ITEM = the slot's item, or null   (bindSlot)
+//	disk = ITEM.value                 (bindEachToSlot)
+//	when = ITEM != null               (onlyIfFilled)
 
-// bindSlot declares the lazily evaluated value of `each` for a slot. The value is null if the slot is empty.
+// bindSlot declares ITEM as a binding: a named value that, like a local value, is computed when an expression uses it.
 func (bu *builder) bindSlot(loop *resultLoop, call *hcl.Block, slotKey string) *binding {
 	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slotKey + "]"}, expr: loop.forEach.Expr, env: bu.env}
 	b.collectUses()
@@ -35,8 +44,8 @@ func (bu *builder) bindSlot(loop *resultLoop, call *hcl.Block, slotKey string) *
 	return b
 }
 
-// bindEachToSlot returns a rewrite that binds `each` to the slot's item. In an empty slot the expression fails, but the
-// slot's tasks are skipped and ignore the error.
+// bindEachToSlot returns a function that rewrites one argument of the call, so that `each` means ITEM. In an empty slot the
+// argument fails, but the slot's tasks are skipped and ignore the error.
 func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expression {
 	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
 		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
@@ -48,22 +57,30 @@ func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expressi
 	}
 }
 
-// onlyIfFilled returns pos with the added condition that the slot has an item. Steps built at pos inherit the condition.
+// onlyIfFilled returns the position at which the slot's steps are built. They inherit the condition ITEM != null from it.
 func (bu *builder) onlyIfFilled(loop *resultLoop, slot *binding, call *hcl.Block, pos position) position {
-	when := loop.forEach.AsHCLAttribute() // so that messages about the condition point to for_each
-	when.Expr = dependingOnSlot(slot, loop.forEach.Expr, slotIsFilled)
-	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
-	everyTask := pos.inherited.taskFields                       // these fields are copied to each task of the call
-	everyTask.Condition += " has this item"                     // the text for the plan, which so far quotes for_each
-	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem) // tells the engine which item the slot has got
-	pos.inherited.hasItem = pos.inherited.when                  // for hostsWithItem
-	// Some tasks are not allowed in such a loop. call_places.go refuses them with this information.
+	pos.inherited = bu.inheritSlotCondition(loop, slot, pos)
+
+	// Some tasks are not allowed in such a loop, or in one whose slots have only numbers as keys. call_places.go refuses them.
 	pos.calledIn.loop = describeCall(call, "a loop over results")
-	pos.calledIn.numbered = pos.calledIn.numbered || loop.numbered // numbered slots are "0", "1"…, instead of possible keys
+	pos.calledIn.numbered = pos.calledIn.numbered || loop.numbered
 	return pos
 }
 
-// slotIsFilled computes the HCL condition `each != null`.
+// inheritSlotCondition returns the settings that the steps would inherit if the call had `when = ITEM != null`.
+func (bu *builder) inheritSlotCondition(loop *resultLoop, slot *binding, pos position) inheritedSettings {
+	when := loop.forEach.AsHCLAttribute() // The condition has no source text of its own, so messages quote for_each.
+	when.Expr = dependingOnSlot(slot, loop.forEach.Expr, slotIsFilled)
+	inherited := bu.inherit(hcl.Attributes{"when": when}, pos, "")
+	inherited.hasItem = inherited.when // for hostsWithItem
+
+	everyTask := inherited.taskFields
+	everyTask.Condition += " has this item"                     // the plan shows this after the text of for_each
+	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem) // tells the engine which item the slot has got
+	return inherited
+}
+
+// slotIsFilled computes ITEM != null.
 func slotIsFilled(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
 	if !each.IsKnown() {
 		return cty.UnknownVal(cty.Bool), nil
@@ -71,21 +88,26 @@ func slotIsFilled(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
 	return cty.BoolVal(!each.IsNull()), nil
 }
 
-// dependingOnSlot wraps expr so that it is evaluated by the function value, which gets the slot's `each`. The wrapper
-// declares a reference to the slot's binding, so that the binding is evaluated first.
-func dependingOnSlot(slot *binding, expr hclsyntax.Expression, value func(cty.Value, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
-	reference := hcl.Traversal{hcl.TraverseRoot{Name: slot.kind, SrcRange: expr.Range()}, hcl.TraverseAttr{Name: slot.name, SrcRange: expr.Range()}}
-	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
-		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil {
+// slotFunc computes a value from ITEM.
+type slotFunc func(item cty.Value, ctx *hcl.EvalContext) (cty.Value, diag.List)
+
+// dependingOnSlot returns an expression that looks like expr in messages, but gets its value from compute.
+func dependingOnSlot(slot *binding, expr hclsyntax.Expression, compute slotFunc) hclsyntax.Expression {
+	itemReference := hcl.Traversal{
+		hcl.TraverseRoot{Name: slot.kind, SrcRange: expr.Range()},
+		hcl.TraverseAttr{Name: slot.name, SrcRange: expr.Range()},
+	}
+	wrapped := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil { // ITEM could not be computed
 			return cty.DynamicVal, diag.List{new(*failure)}
 		}
-		each, _ := reference.TraverseAbs(ctx)
-		return value(each, ctx)
+		item, _ := itemReference.TraverseAbs(ctx)
+		return compute(item, ctx)
 	})
-	// To the rest of the loader, the wrapper uses the slot's binding instead of `each`.
-	r.bound = "each"
-	r.implied = []hcl.Traversal{reference}
-	return r
+	// ctx gets only the bindings that an expression lists as its variables. So remove `each` from that list, and add ITEM.
+	wrapped.bound = "each"
+	wrapped.implied = []hcl.Traversal{itemReference}
+	return wrapped
 }
 
 // hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty.

@@ -12,16 +12,20 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// Some built-in runbooks, such as the recovery of a lost cluster, also run the site's own setup runbook:
+// Some built-in runbooks, such as the replacement of a node, also run the site's own setup runbook:
 //
 //	task "apply_runbook" "site" { name = "setup" }
 //
 // apply_runbook is not a module. The builder replaces the task with an engine.Checkpoint, at which the user approves a
 // new plan, followed by the steps of the named runbook.
 //
-// A recovery applies the runbook in three parts: before the guests are restored, before they start, and afterwards. It has
-// one task for each `part`, and the checkpoint follows the first. With `part` or `on_failure`, the run continues after
-// failed tasks.
+// The recovery of a lost cluster has three such tasks, each of which gets one part of the steps:
+//
+//	part = "frame"    the steps before the guests are restored, and then the checkpoint
+//	part = "guests"   the steps before the guests start
+//	part = "rest"     the remaining steps
+//
+// The first task builds all steps, and leaves them in builder.parts for the other two.
 
 // applyRunbook is the first label of such a task.
 const applyRunbook = "apply_runbook"
@@ -35,37 +39,54 @@ func (bu *builder) isApplyRunbook(b *hcl.Block) bool {
 	return !bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b)
 }
 
+// applyRunbookTask is a parsed apply_runbook task. An attribute that is unset or not yet known is "".
+type applyRunbookTask struct {
+	name, part, onFailure string
+
+	block      *hcl.Block
+	attributes hcl.Attributes
+	malformed  bool // a missing or unexpected attribute has been reported
+}
+
 // buildApplyRunbook returns the steps that replace the task b, and the tasks that later steps can refer to.
 func (bu *builder) buildApplyRunbook(b *hcl.Block, pos position) ([]engine.Step, map[string]taskInfo) {
-	l := bu.l
-	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-		{Name: "name", Required: true}, {Name: "part"}, {Name: "on_failure"},
-	}})
-	l.report(diags)
-	var name, part, onFailure string
-	bu.attributes(content).oneOf("on_failure", &onFailure, string(engine.KeepGoing))
-	bu.attributes(content).text("name", &name)
-	bu.attributes(content).text("part", &part)
-	switch partIndex := slices.Index(partNames, part); {
-	case partIndex < 0 && part != "":
-		l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(partNames, ", ")+".",
-			content.Attributes["part"].Expr.Range()))
-		return nil, nil
-	case partIndex > 0: // the task for the first part has built the steps of all parts
+	task := bu.parseApplyRunbook(b)
+	switch partIndex := slices.Index(partNames, task.part); {
+	case task.part == "" || partIndex == 0:
+		return bu.buildAppliedSteps(task, pos)
+	case partIndex > 0:
 		laterPart := traits.BeforeRestore + traits.Part(partIndex) // partNames is in the order of the constants
 		unknownOutputs := taskInfo{any: true}
 		return bu.parts[laterPart], map[string]taskInfo{b.Labels[1]: unknownOutputs}
+	default:
+		bu.l.report(diag.Error(diag.Unknown("part"), "The parts are "+strings.Join(partNames, ", ")+".",
+			task.attributes["part"].Expr.Range()))
+		return nil, nil
 	}
-	if lib := l.libraries.byFile[b.DefRange.Filename]; lib != nil { // a library names one of its own runbooks
-		name = lib.Name + "." + name
+}
+
+func (bu *builder) parseApplyRunbook(b *hcl.Block) applyRunbookTask {
+	content, diags := contentOf(b, &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
+		{Name: "name", Required: true}, {Name: "part"}, {Name: "on_failure"},
+	}})
+	bu.l.report(diags)
+	task := applyRunbookTask{block: b, attributes: content.Attributes, malformed: diags.HasErrors()}
+	read := bu.attributes(content)
+	read.oneOf("on_failure", &task.onFailure, string(engine.KeepGoing))
+	read.text("name", &task.name)
+	read.text("part", &task.part)
+	if lib := bu.l.libraries.byFile[b.DefRange.Filename]; lib != nil { // a library names one of its own runbooks
+		task.name = lib.Name + "." + task.name
 	}
-	called, found := l.decls.runbooks.get(name)
+	return task
+}
+
+// buildAppliedSteps builds the named runbook. It returns the checkpoint with all steps, or with those of the first part.
+func (bu *builder) buildAppliedSteps(task applyRunbookTask, pos position) ([]engine.Step, map[string]taskInfo) {
+	l, b := bu.l, task.block
+	called, found := l.decls.runbooks.get(task.name)
 	if !found {
-		if bu.isFinalRunbookName(name) && !diags.HasErrors() {
-			l.report(diag.Error(diag.Unknown("runbook"),
-				fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.",
-					name, cmp.Or(strings.Join(l.decls.runbooks.order, ", "), "none")), content.Attributes["name"].Expr.Range()))
-		}
+		bu.reportUnknownAppliedRunbook(task)
 		return nil, nil
 	}
 	// The run cannot pause for an approval inside a rolling block, a parallel block or a loop over results.
@@ -73,24 +94,36 @@ func (bu *builder) buildApplyRunbook(b *hcl.Block, pos position) ([]engine.Step,
 		l.report(diag.Error("Step not allowed in this block", where+" apply_runbook needs a separate approval, so it cannot run there.", b.DefRange))
 		return nil, nil
 	}
-	steps, tasks := bu.expandOnOwnHosts(name, called, b, pos)
-	if part != "" || onFailure != "" {
-		l.keepGoing(steps)
+	steps, tasks := bu.expandOnOwnHosts(task.name, called, b, pos)
+	if task.part != "" || task.onFailure != "" {
+		l.keepGoing(steps) // the run continues after failed tasks
 	}
-	if part != "" {
-		delete(bu.env.tasks, b.Labels[1]) // task.NAME has no result yet, because some of its tasks run in later parts
-		bu.parts = l.splitIntoRecoveryParts(steps)
-		return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), tasks
+	if task.part == "" {
+		return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", task.name)}}, steps...), tasks
 	}
-	return append([]engine.Step{&engine.Checkpoint{Name: fmt.Sprintf("the runbook %q", name)}}, steps...), tasks
+	delete(bu.env.tasks, b.Labels[1]) // task.NAME has no result yet, because some of its tasks run in later parts
+	bu.parts = l.splitIntoRecoveryParts(steps)
+	return append(bu.parts[traits.BeforeRestore], &engine.Checkpoint{Name: "the recovery of the guests"}), tasks
 }
 
-// isFinalRunbookName reports whether a run would use this name. If the runbook is only validated, `name = arg.setup` has no
-// value. A real call can have unknown arguments too, those that depend on the host, but then a name that has a value is
-// final.
+func (bu *builder) reportUnknownAppliedRunbook(task applyRunbookTask) {
+	if !bu.isFinalRunbookName(task.name) || task.malformed {
+		return
+	}
+	available := cmp.Or(strings.Join(bu.l.decls.runbooks.order, ", "), "none")
+	detail := fmt.Sprintf("The site has no runbook %q. Specify the runbook that sets up the cluster. Available: %s.", task.name, available)
+	bu.l.report(diag.Error(diag.Unknown("runbook"), detail, task.attributes["name"].Expr.Range()))
+}
+
+// isFinalRunbookName reports whether a run would use this name. That is not so if the calling runbook is only being validated:
+// its arguments are then unknown, and `name = arg.runbook` has no value.
 func (bu *builder) isFinalRunbookName(name string) bool {
+	if bu.env.base.Variables["arg"].IsWhollyKnown() {
+		return true
+	}
+	// An argument that depends on the host or on a result is unknown even in a real call, and is evaluated later.
 	hasLateArguments := len(bu.env.bindings["arg"]) > 0
-	return bu.env.base.Variables["arg"].IsWhollyKnown() || (name != "" && hasLateArguments)
+	return hasLateArguments && name != ""
 }
 
 // expandOnOwnHosts builds the named runbook as if task called it without arguments, and without restricting its hosts.

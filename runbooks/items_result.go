@@ -8,9 +8,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A task block with for_each becomes several engine tasks if its settings differ by item, as with `hosts =
-// each.value.node` (see items.go). Later expressions still expect a single result, task.NAME, so this file merges the
-// results. The taskShape describes the block, and its parts describe the engine tasks.
+// A task block with for_each becomes one engine task for each item if its settings differ by item (see items.go):
+//
+//	for_each = { a = "pve1", b = "pve2" }
+//	hosts    = each.value
+//
+// Later expressions still expect a single result, task.NAME, so this file merges the results of those tasks. A taskShape
+// describes the block, and its parts describe the engine tasks.
 
 // engineTasks returns the shapes of the engine tasks that were built from one task block.
 func (s *taskShape) engineTasks() []*taskShape {
@@ -20,22 +24,10 @@ func (s *taskShape) engineTasks() []*taskShape {
 	return []*taskShape{s}
 }
 
-// joinedValue returns the value of task.NAME for a block that became one engine task per item (see items.go). If any
-// item runs on the current host, the items of other hosts count as skipped there.
-// usage says how the expression reads the result, and withHostResults adds task.NAME.results, the results by host.
+// joinedValue returns the value of task.NAME on the current host. usage says how the expression reads that value, and
+// withHostResults adds task.NAME.results, the results by host.
 func (s *taskShape) joinedValue(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
-	unordered := usage // the items must stay keyed objects until they are merged
-	unordered.onlyLoopsOverItems = false
-	runsHere := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(current) })
-	var results []cty.Value
-	for _, part := range s.parts {
-		result := part.value(current, unordered, withHostResults)
-		if _, ran := current.Results[part.name]; ran && runsHere && !part.hasOwnResult(current) {
-			result = part.asSkipped(result, current, usage)
-		}
-		results = append(results, result)
-	}
-	joined := joinResults(results).AsValueMap()
+	joined := joinResults(s.resultsOfParts(current, usage, withHostResults)).AsValueMap()
 	hasForEach := s.parts[0].items // otherwise "items" is an output of the module
 	if items, has := joined["items"]; has && hasForEach {
 		joined["items"] = usage.inOrder(items) // a loop gets "2" before "10"
@@ -43,16 +35,33 @@ func (s *taskShape) joinedValue(current engine.Scope, usage resultUsage, withHos
 	return cty.ObjectVal(joined)
 }
 
-// asSkipped converts the result of an item that ran on other hosts to what the current host sees: skipped, without outputs.
+// resultsOfParts returns the result of each engine task as the current host sees it. In the example, pve1 sees item b as
+// skipped, so that task.NAME.changed is only about pve1. A host without an item, such as pve3, sees both results as they are.
+func (s *taskShape) resultsOfParts(current engine.Scope, usage resultUsage, withHostResults bool) (results []cty.Value) {
+	usage.onlyLoopsOverItems = false // Otherwise part.value may return the items as a list, but they are merged by key.
+	hostHasItem := slices.ContainsFunc(s.parts, func(part *taskShape) bool { return part.hasOwnResult(current) })
+	for _, part := range s.parts {
+		result := part.value(current, usage, withHostResults)
+		_, ran := current.Results[part.name]
+		if ranElsewhere := ran && !part.hasOwnResult(current); ranElsewhere && hostHasItem {
+			result = part.asSkipped(result, current, usage)
+		}
+		results = append(results, result)
+	}
+	return results
+}
+
+// asSkipped gives the result of an item that ran on other hosts the status "skipped", and removes its outputs.
 func (s *taskShape) asSkipped(result cty.Value, current engine.Scope, usage resultUsage) cty.Value {
 	attrs := result.AsValueMap()
 	addStatus(attrs, engine.HostResult{Status: event.Skipped})
 	for _, name := range s.outputs {
 		delete(attrs, name)
 	}
-	// Hide the item if it ran on several hosts, or in the same rolling block, where it would depend on the order of the hosts.
-	sameBlock := s.block != nil && s.block == usage.block
-	if s.items && (sameBlock || len(current.Results[s.name].Hosts) > 1) {
+	// pve1 can still ask for task.NAME.items["b"], unless that has no definite value.
+	dependsOnHostOrder := s.block != nil && s.block == usage.block // the expression is in the task's own rolling block
+	ranOnSeveralHosts := len(current.Results[s.name].Hosts) > 1
+	if s.items && (dependsOnHostOrder || ranOnSeveralHosts) {
 		attrs["items"] = cty.EmptyObjectVal
 	}
 	return cty.ObjectVal(attrs)

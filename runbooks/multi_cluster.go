@@ -11,10 +11,10 @@ import (
 )
 
 // A runbook with `clusters = ["prod-*"]` applies to several clusters, but each run works on only one. So the loader
-// builds the runbook separately for each cluster. l.runbooks and l.infos list each runbook once, with its first build, and
-// l.further keeps the other builds. multi_cluster_select.go determines the clusters.
+// builds the runbook's steps separately for each cluster. To the user it remains one runbook: it is listed once, and a
+// mistake in it is reported once.
 
-// loadForClusters builds a runbook for the cluster that the user has chosen, or else for each of its clusters.
+// loadForClusters builds the runbook b for the cluster that the user has chosen, or else for each of its clusters.
 func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 	name, chosen := b.Labels[0], l.opts.Cluster
 	if slices.Contains(clusters, chosen) {
@@ -28,56 +28,24 @@ func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
 	l.buildOncePerCluster(b, clusters)
 }
 
-// buildOncePerCluster builds a runbook for each of the clusters, but lists it only once, with the tags of all builds.
 func (l *loader) buildOncePerCluster(b *hcl.Block, clusters []string) {
-	name, first := b.Labels[0], len(l.runbooks)
-	// usedOnce has the tasks of each runbook's first call, which taskCount omits.
+	first := len(l.runbooks)
+	// These two counters enforce the limit on the number of tasks. It applies to one run, so the builds must not add up.
 	taskCountBefore, usedOnceBefore := l.taskCount, l.usedOnce
 	l.forClusters(clusters, func(c *clusterDecl) {
-		// The limit on tasks applies to one run, so each build starts with the same counters.
 		l.taskCount, l.usedOnce = taskCountBefore, maps.Clone(usedOnceBefore)
-		l.loadRunbook(b, c)
-		// That has appended to l.runbooks and l.infos. Move any build but the first to l.further.
-		l.infos[first].Tags = lists.AppendNew(l.infos[first].Tags, l.infos[len(l.infos)-1].Tags...)
-		l.further[name] = append(l.further[name], l.runbooks[first+1:]...)
-		l.runbooks, l.infos = l.runbooks[:first+1], l.infos[:first+1]
+		l.loadRunbook(b, c) // appends the build to l.runbooks, and its description to l.infos
+		l.listOnlyFirstBuild(b.Labels[0], first)
 	})
 }
 
-// rejectOtherCluster returns an error if cluster is not one of the runbook's clusters. who names the caller in the
-// message.
-func rejectOtherCluster(runbook string, clusters []string, cluster, who string, at hcl.Range) diag.List {
-	if clusters == nil || slices.Contains(clusters, cluster) {
-		return nil
-	}
-	where := fmt.Sprintf("the cluster %q", cluster)
-	if cluster == "" {
-		where = "hosts without a cluster"
-	}
-	return diag.Error("Runbook of other clusters", fmt.Sprintf("The runbook %q is for %s, but %s would run it on %s.",
-		runbook, enumerate(clusters), who, where), at)
-}
-
-// skipCallOnCluster reports whether a call is omitted because the called runbook is not for the current cluster. If the
-// caller is for a and b, a callee for b is silently omitted on a. A callee with `clusters = ["c"]` could never run, which is
-// an error.
-func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
-	l, cluster := bu.l, ""
-	if bu.cluster != nil {
-		cluster = bu.cluster.name
-	}
-	allowed := l.allowedClusters(called) // from `cluster` or `clusters`
-	callerClusters := bu.many
-	isClusterOfCaller := func(c string) bool { return slices.Contains(callerClusters, c) }
-	belongsToOtherBuild := !slices.Contains(allowed, cluster) && slices.ContainsFunc(allowed, isClusterOfCaller)
-	if belongsToOtherBuild {
-		bu.info.Uses = append(bu.info.Uses, called.Labels[0]) // the runbook still counts as used
-		return true
-	}
-	// Only `clusters` is checked here. checkCallCluster reports a wrong `cluster`.
-	refused := rejectOtherCluster(called.Labels[0], l.clustersToBuildFor(called), cluster, "this task", task.DefRange)
-	l.report(refused)
-	return refused != nil
+// listOnlyFirstBuild moves any build after l.runbooks[first] to l.further, which holds the unlisted builds of each runbook.
+// The description of the first build collects the tags of all builds.
+func (l *loader) listOnlyFirstBuild(runbook string, first int) {
+	latestTags := l.infos[len(l.infos)-1].Tags
+	l.infos[first].Tags = lists.AppendNew(l.infos[first].Tags, latestTags...)
+	l.further[runbook] = append(l.further[runbook], l.runbooks[first+1:]...)
+	l.runbooks, l.infos = l.runbooks[:first+1], l.infos[:first+1]
 }
 
 // forClusters evaluates something for each cluster. A problem is reported once, and names the clusters that have
@@ -103,4 +71,47 @@ func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
 	}
 	l.diags = append(l.diags, found...)
 	l.errors += countErrors(found)
+}
+
+// skipCallOnCluster reports whether a task that calls another runbook is left out of the current build. Suppose that the
+// caller is for the clusters a and b, and is being built for a. If the called runbook has
+//
+//	clusters = ["a"]   the call is built
+//	clusters = ["b"]   the call is skipped silently, because the build for b has it
+//	clusters = ["c"]   the call is skipped with an error, because it could never run
+func (bu *builder) skipCallOnCluster(called, task *hcl.Block) bool {
+	current := ""
+	if bu.cluster != nil {
+		current = bu.cluster.name
+	}
+	if bu.isCalledInOtherBuild(called, current) {
+		bu.info.Uses = append(bu.info.Uses, called.Labels[0]) // the runbook still counts as used
+		return true
+	}
+	// This list is nil for a runbook with the singular attribute `cluster`, which checkCallCluster checks instead.
+	calledClusters := bu.l.clustersToBuildFor(called)
+	refused := rejectOtherCluster(called.Labels[0], calledClusters, current, "this task", task.DefRange)
+	bu.l.report(refused)
+	return refused != nil
+}
+
+// isCalledInOtherBuild reports whether the called runbook is not for the current cluster, but for another of the caller's.
+func (bu *builder) isCalledInOtherBuild(called *hcl.Block, current string) bool {
+	callerClusters, calledClusters := bu.many, bu.l.allowedClusters(called)
+	return !slices.Contains(calledClusters, current) &&
+		slices.ContainsFunc(calledClusters, func(c string) bool { return slices.Contains(callerClusters, c) })
+}
+
+// rejectOtherCluster returns an error if cluster is not one of the runbook's clusters. who names the caller in the
+// message.
+func rejectOtherCluster(runbook string, clusters []string, cluster, who string, at hcl.Range) diag.List {
+	if clusters == nil || slices.Contains(clusters, cluster) {
+		return nil
+	}
+	where := fmt.Sprintf("the cluster %q", cluster)
+	if cluster == "" {
+		where = "hosts without a cluster"
+	}
+	return diag.Error("Runbook of other clusters", fmt.Sprintf("The runbook %q is for %s, but %s would run it on %s.",
+		runbook, enumerate(clusters), who, where), at)
 }

@@ -2,44 +2,39 @@ package replay
 
 import "context"
 
-// When a call of a Lua script has ended, this file records its result, so that a resume can return that result instead
-// of making the call again. There are three cases:
-//  1. A task of the call has failed. The error is buffered as a TaskFailed entry.
-//  2. The call has made a change. Its result is written to the journal at once.
-//  3. The call has only read, or has raised an error without a failed task. The result is buffered.
+// When a call of a Lua script has ended, this file records its result, so that a resume can return that result instead of
+// making the call again. The result of a change is written to the journal at once. Any other result is buffered as a
+// "pending" entry, and is written with the next change.
 //
-// Buffered ("pending") entries reach the journal with the next change. A call's conditions are the reads that led to its
-// command. They are held back until the command ends, so that a resume tests them again if it was interrupted.
+// In "if the server does not list the host, register it", the read is a condition of the command. Such reads wait in
+// Call.conditions while the command runs, and are recorded only here. A resume thus repeats them after an interrupted command.
 
-// Outcome is how a call has ended. The journal is copied to the nodes, so it gets only what cannot be confidential:
-//
-//	result of                     journal    file on the controller
-//	a change                      Value      -
-//	a Confidential change         -          Value
-//	a Harmless or Textless read   Value      -
-//	a read with a known secret    -          checksum of SecretText
-//	any other read                checksum   Value
+// Outcome is how a call has ended. The journal is copied to the nodes, so a value that may be confidential goes to a private
+// file on the controller instead. By default, the result of a read is private, and the result of a change is not.
 type Outcome struct {
-	// Value has its results or its error; "" if they cannot be stored.
+	// Value has the results or the error. It is "" if they cannot be stored.
 	Value string
-	// ChecksumText is the text from which Entry.Checksum is made; "" if the results may be secret.
+	// ChecksumText is the text whose checksum the journal gets for a private read. It is "" if the results may be secret.
 	ChecksumText string
-	// SecretText has the results if they contain a known secret.
+	// SecretText replaces Value if the results contain a known secret. Only its checksum is stored, in the private file.
 	SecretText string
-	// Failed means that the call raised an error.
-	Failed, ListsGuests bool
-	// Harmless is for fixed queries such as cluster:votes, and Confidential for HTTP requests.
-	Harmless, Confidential bool
-	// Textless means that the host's answer is only a status, which is also allowed in the journal.
+	// Failed means that the call has raised a Lua error.
+	Failed bool
+	// ListsGuests means that the result is a list of guests.
+	ListsGuests bool
+	// Harmless marks a read that is not private because it is a fixed query, such as cluster:votes.
+	Harmless bool
+	// Confidential marks a change that is private, namely an HTTP request.
+	Confidential bool
+	// Textless marks a read that is not private because its result is only a status.
 	Textless bool
 	// Read is what the call has read, if it made no change.
 	Read Subject
 }
 
-// isPrivateRead reports whether the value of a read must stay out of the journal.
 func (o Outcome) isPrivateRead() bool { return !o.Harmless && !o.Textless }
 
-// End records the outcome of a call that was made.
+// End records the outcome of a call. The interpreter calls it when the Lua function returns.
 func (c *Call) End(ctx context.Context, o Outcome) error {
 	s := c.scope
 	s.mu.Lock()
@@ -47,37 +42,33 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	if c.outcomeWritten || !s.IsRecording() {
 		return nil // Report has already written the outcome, or the script is only being planned
 	}
-	raisedError := o.Failed
-	if c.taskFailed {
-		if raisedError { // otherwise a nested script has caught the failure
-			c.bufferConditions()
-			s.addPending(pendingEntry{Entry: c.entry(TaskFailed, o.Value)})
-		}
-		return nil
-	}
-	madeChange := c.begun || c.ChangedBefore() // in this process, or in an earlier one
-	if madeChange && !raisedError {
+	switch {
+	case c.taskFailed && o.Failed: // The engine task that carries out the call has failed.
+		c.bufferConditions()
+		s.addPending(pendingEntry{Entry: c.entry(TaskFailed, o.Value)})
+	case c.taskFailed: // The call ran another script, which has caught the failure. Nothing is recorded.
+	case c.hasEverBegunChange() && !o.Failed:
 		return s.write(ctx, append(c.conditions, pendingEntry{Entry: c.entry(ChangeDone, o.Value), private: o.Confidential}))
+	case o.ListsGuests && c.isFirst && !o.Failed:
+		// The first list stays valid even if its step starts over, because a resume must work on the same guests.
+		s.addPending(pendingEntry{Entry: c.readEntry(GuestSelection, o)})
+	default: // A read, or an error without a failed task.
+		c.bufferConditions()
+		s.addPending(c.pendingRead(o))
 	}
-	c.bufferRead(o)
 	return nil
 }
 
-// bufferRead makes the result of a read pending. Call it with mu held.
-func (c *Call) bufferRead(o Outcome) {
-	s := c.scope
-	if isFirstGuestList := o.ListsGuests && c.isFirst && !o.Failed; isFirstGuestList {
-		// A GuestSelection stays valid when its step starts over, because a resume must work on the same guests.
-		s.addPending(pendingEntry{Entry: c.readEntry(GuestSelection, o)})
-		return
+// hasEverBegunChange reports whether the call has begun a change, in this process of the run or in an earlier one.
+func (c *Call) hasEverBegunChange() bool { return c.begun || c.ChangedBefore() }
+
+func (c *Call) pendingRead(o Outcome) pendingEntry {
+	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead()}
+	read.mayBeCondition = !o.Harmless // a fixed query or a sleep never counts as the condition of a command
+	if o.SecretText != "" {
+		read.privateChecksum = c.scope.checksumOf(o.SecretText)
 	}
-	c.bufferConditions()
-	mayBeScriptsOwnTest := !o.Harmless // such as a command, in contrast to a fixed query or a sleep
-	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead(), mayBeCondition: mayBeScriptsOwnTest}
-	if hasSecret := o.SecretText != ""; hasSecret {
-		read.privateChecksum = s.checksumOf(o.SecretText)
-	}
-	s.addPending(read)
+	return read
 }
 
 func (c *Call) readEntry(kind Kind, o Outcome) Entry {
@@ -90,15 +81,8 @@ func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	return e
 }
 
-// Expect sets the function with which Report converts a result to an Outcome.
-func (c *Call) Expect(outcomeOf func(result any) Outcome) {
-	if c != nil {
-		c.outcomeOf = outcomeOf
-	}
-}
-
-// Report records the result of a successful command or request, before the journal marks its change as done. In the
-// other order, a kill between the two writes would make a resume repeat the call.
+// Report ends a successful command or HTTP request early, before the engine marks its change as done in the journal. If the
+// result were written after that mark, a kill between the two writes would make a resume repeat the call.
 func (c *Call) Report(ctx context.Context, result any) {
 	if c == nil || c.outcomeOf == nil || !c.scope.IsRecording() {
 		return
@@ -107,4 +91,11 @@ func (c *Call) Report(ctx context.Context, result any) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	c.outcomeWritten = err == nil // after an error, the interpreter's own call of End tries again
+}
+
+// Expect prepares a call for Report. outcomeOf converts the raw output of the command or request.
+func (c *Call) Expect(outcomeOf func(result any) Outcome) {
+	if c != nil {
+		c.outcomeOf = outcomeOf
+	}
 }

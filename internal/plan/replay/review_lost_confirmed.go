@@ -5,63 +5,75 @@ import (
 	"strings"
 )
 
-// A resume may lack the result ("answer") that a read of a Lua script first returned, because it was secret or is stored
-// on another controller. This file looks for proof that the read's present answer can stand in for it:
-//   - If the first answer has a checksum, it must match. That is not always enough: in "read A, write B", finding A again
-//     may mean that somebody has reverted the write, which the resume would skip.
-//   - Without a checksum, a recorded call must have had the whole present answer in its arguments.
+// A Lua script reads a file, overwrites it, and fails. Its resume needs what the read first returned, the "first answer".
+// That answer is lost if it was secret, or is stored on another controller. The file can be read again, but this "present
+// answer" may be the run's own work. This file decides whether the resume can use it without asking the user.
 //
-// The journal has only digests of arguments, so the use of an answer is found by experiment. A dry run executes the script
-// without changes, on a variant of the answer in which every string is replaced, or made longer.
-// A recorded call that the dry run then misses depends on the answer.
+// Some of the evidence comes from dry runs, which execute the script without changes, on an altered answer:
+//   - WithOtherText replaces every string. That affects any use of the answer, including a test such as "contains X".
+//   - WithLongerText extends every string. That mostly affects only the calls that get the text as an argument.
+//
+// If such a dry run misses a call that the journal has recorded, that call depends on the answer.
 
-// isConfirmed reports whether the record shows that the present answer to a read is the first one.
-func (r *reviewer) isConfirmed(c *pastCall) bool {
-	firstChecksum := r.log.recordedChecksum(c.Entry)
+// isConfirmed reports whether the present answer to a read can stand in for its first answer.
+func (r *reviewer) isConfirmed(read *pastCall) bool {
+	firstChecksum := r.log.recordedChecksum(read.Entry)
 	if firstChecksum == "" {
-		return r.isQuotedByRecordedCall(c)
+		return r.wasPassedToRecordedCall(read)
 	}
-	if firstChecksum != r.log.checksumOf(r.presentAnswer(c).ChecksumText) {
+	if firstChecksum != r.log.checksumOf(r.presentAnswer(read).ChecksumText) {
 		return false
 	}
-	// There was no revert if nobody has intervened since a crash, or if the answer was still the same when the run stopped.
-	if r.untouchedSinceCrash || firstChecksum == r.log.recordedChecksum(c.atStop) {
+	// The answers are equal. But perhaps the run did overwrite the data, and somebody has reverted that. This is ruled out if
+	// nobody has intervened since a crash, or if the answer was also the same when the run stopped.
+	if r.untouchedSinceCrash || firstChecksum == r.log.recordedChecksum(read.atStop) {
 		return true
 	}
-	return r.isRevertHarmless(c)
+	return r.isInputOfRecordedWork(read)
 }
 
-// isRevertHarmless handles an answer that may be the same only because somebody has reverted the run's work. The recorded
-// calls must depend on the answer, and the answer must not be a value that the script has saved to restore it later.
-func (r *reviewer) isRevertHarmless(c *pastCall) bool {
-	now := r.presentAnswer(c)
-	// Other text also changes the outcome of a test such as "contains X". Longer text mostly changes only the calls that quote it.
-	withOtherText := r.dryRunWithAnswer(c, now.WithOtherText)
-	withLongerText := r.dryRunWithAnswer(c, now.WithLongerText)
-	recordDependsOnAnswer := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
-	recordUsesExactText := len(r.callsMissedBy(withLongerText)) > 0
-	remainingWorkUsesExactText := !r.leavesSameWork(withLongerText)
-	isSavedForLater := remainingWorkUsesExactText && !recordUsesExactText
-	return recordDependsOnAnswer && !isSavedForLater
+// isInputOfRecordedWork distinguishes two uses of an answer:
+//
+//	read a version, install that version      true: a recorded call depends on the answer
+//	read a setting, overwrite it, restore it  false: the text is saved for work that is still to come
+//
+// In the second case the user must be asked, because the resume would skip a write that may have been reverted.
+func (r *reviewer) isInputOfRecordedWork(read *pastCall) bool {
+	present := r.presentAnswer(read)
+	withOtherText := r.dryRunWithAnswer(read, present.WithOtherText)
+	withLongerText := r.dryRunWithAnswer(read, present.WithLongerText)
+	affectsRecordedCalls := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
+	isSavedForLater := len(r.callsMissedBy(withLongerText)) == 0 && !r.leavesSameWork(withLongerText)
+	return affectsRecordedCalls && !isSavedForLater
 }
 
-// isQuotedByRecordedCall reports whether a recorded call had the whole present answer in an argument. A part, such as one
-// field of a table, proves nothing about the rest. Neither does a known secret, which the digest of a call omits.
-func (r *reviewer) isQuotedByRecordedCall(c *pastCall) bool {
-	now := r.presentAnswer(c)
-	whole := strings.TrimSpace(now.SingleString)
-	// If the script no longer makes one of its finished changes, the present answer may have led it another way.
-	isDropped := func(later *pastCall) bool {
-		return later.Scope == c.Scope && r.isFinishedChange(later) && !r.predictedResume.reaches(later)
-	}
-	if whole == "" || now.Secret || slices.ContainsFunc(r.laterChangesAffecting(c), isDropped) {
+// wasPassedToRecordedCall confirms an answer that has no checksum. The journal has a digest of each call's arguments. If the
+// script passes the whole present answer to a call, and that call still has its recorded digest, the answer is unchanged.
+func (r *reviewer) wasPassedToRecordedCall(read *pastCall) bool {
+	present := r.presentAnswer(read)
+	text := strings.TrimSpace(present.SingleString)
+	if text == "" || present.Secret { // One field of a table proves nothing about the rest, and digests omit known secrets.
 		return false
 	}
-	extended := r.dryRunWithAnswer(c, now.WithLongerText)
-	if r.introducesError(extended) { // A failed dry run misses calls that do not use the answer.
+	if r.omitsFinishedChangeAfter(read) {
 		return false
 	}
-	return slices.ContainsFunc(r.callsMissedBy(extended), func(user *pastCall) bool {
-		return slices.ContainsFunc(r.describe(user).Arguments, func(text string) bool { return strings.Contains(text, whole) })
+	withLongerText := r.dryRunWithAnswer(read, present.WithLongerText)
+	if r.introducesError(withLongerText) { // A failed dry run also misses calls that do not use the answer.
+		return false
+	}
+	for _, dependent := range r.callsMissedBy(withLongerText) {
+		if slices.ContainsFunc(r.describe(dependent).Arguments, func(argument string) bool { return strings.Contains(argument, text) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// omitsFinishedChangeAfter reports whether the script no longer reaches a change that it made to the data after reading it.
+// That suggests that the present answer has led the script another way.
+func (r *reviewer) omitsFinishedChangeAfter(read *pastCall) bool {
+	return slices.ContainsFunc(r.laterChangesAffecting(read), func(change *pastCall) bool {
+		return change.Scope == read.Scope && r.isFinishedChange(change) && !r.predictedResume.reaches(change)
 	})
 }

@@ -2,55 +2,69 @@ package replay
 
 import "slices"
 
-// To notice what has changed on the hosts, pxrun checks the recorded calls of a Lua runbook again: when the run stops,
-// and before it is resumed. A read is repeated, and a change is only planned. This file selects those calls:
-//  1. Normally every finished call is checked. Of the equal reads in a polling loop, only the last one is.
-//  2. Directly after a crash nobody has intervened, so only the calls that matter to repeated work are checked.
+// A Lua runbook writes a file and later fails. Before it is resumed, somebody may delete that file. To notice such things,
+// pxrun checks the recorded calls again, both when the run stops and before it is resumed: it repeats each read, and plans
+// each change without making it. This file selects the calls to check.
 
-// selectCallsToRecheck fills r.needsAnswer.
+// selectCallsToRecheck adds the calls to r.needsAnswer. Normally these are all finished calls, except for the early rounds
+// of polling loops. If the run has crashed and nobody has intervened, only the work that runs again needs a check.
 func (r *reviewer) selectCallsToRecheck() {
-	sequels := findSequels(r.recordedCalls)
-	followsLostChange := false // such a change runs again with the work after it, as do calls that are invalidated
+	ahead := lookAheadOfReads(r.recordedCalls)
+	changeWasLost := false // this call or an earlier one is a change whose result is lost
 	for i, c := range r.recordedCalls {
 		isLost := r.isResultLost(c)
 		if c.Kind == ChangeDone && isLost {
-			followsLostChange = true
+			changeWasLost = true
 		}
-		// A poll needs both: an equal read follows before any change, and it follows directly or after a sleep.
-		isEarlierPoll := !isLost && sequels[i].hasEqualCall && r.past.isPolledAgain(c)
-		if !c.isFinished() || isEarlierPoll {
+		isEarlyPollingRound := !isLost && ahead[i].findsSameCall && r.past.isPolledAgain(c)
+		if !c.isFinished() || isEarlyPollingRound {
 			continue
 		}
-		isRepeatedWork := (c.Kind == ChangeDone || c.isSleep()) && (c.invalidated || followsLostChange)
-		// A read before an interrupted change may be its condition, as in "if the user is missing, add it".
-		mayGuideRepeatedWork := c.Kind == Read && (c.invalidated || sequels[i].endsInterrupted || isLost)
-		if !r.untouchedSinceCrash || isRepeatedWork || mayGuideRepeatedWork {
+		if !r.untouchedSinceCrash || c.isWorkToRepeat(changeWasLost) || c.mayGuideRepeatedWork(ahead[i], isLost) {
 			r.needsAnswer[c.address()] = true
 		}
 	}
 }
 
-// sequel describes what follows a read in its scope, such as a step, up to the first call that is not a read.
-type sequel struct {
-	hasEqualCall    bool // one with the same function and arguments
-	endsInterrupted bool // with a change that began but never ended
-}
-
-// findSequels returns the sequel of each read, at the read's index.
-func findSequels(calls []*pastCall) []sequel {
-	sequels := make([]sequel, len(calls))
-	laterDigests, interrupted := map[string]map[string]bool{}, map[string]bool{} // by scope
-	for i, c := range slices.Backward(calls) {
-		if endsSequel := c.Kind != Read || laterDigests[c.Scope] == nil; endsSequel {
-			laterDigests[c.Scope] = map[string]bool{}
-			interrupted[c.Scope] = c.Kind == ChangeBegun
-		}
-		digest := c.address().digest()
-		sequels[i] = sequel{hasEqualCall: laterDigests[c.Scope][digest], endsInterrupted: interrupted[c.Scope]}
-		laterDigests[c.Scope][digest] = true
-	}
-	return sequels
-}
-
 // isResultLost reports whether the call's result was secret, or is stored on another controller.
 func (r *reviewer) isResultLost(c *pastCall) bool { return r.log.valueOf(c.Entry) == "" }
+
+// isWorkToRepeat reports whether the call is a change or a sleep that runs again. That happens if its record is invalidated,
+// for example by an undo. A change whose result is lost also runs again, together with all work after it.
+func (c *pastCall) isWorkToRepeat(changeWasLost bool) bool {
+	return (c.Kind == ChangeDone || c.isSleep()) && (c.invalidated || changeWasLost)
+}
+
+// mayGuideRepeatedWork reports whether the call is a read whose recorded result is invalidated or lost, or that may be the
+// condition of an interrupted change, as in "if the user is missing, add it".
+func (c *pastCall) mayGuideRepeatedWork(ahead readLookahead, isLost bool) bool {
+	return c.Kind == Read && (c.invalidated || isLost || ahead.findsInterruptedChange)
+}
+
+// readLookahead describes the calls that follow a read in its scope (such as a step), up to the first that is not a read.
+// In "read A, read B, read A, interrupted change", the first read finds the same call, and all three find the change.
+type readLookahead struct {
+	findsSameCall          bool // with the same function and arguments, and so the same digest
+	findsInterruptedChange bool
+}
+
+// lookAheadOfReads returns the lookahead of each read, at the read's index.
+func lookAheadOfReads(calls []*pastCall) []readLookahead {
+	type following struct {
+		digests         map[string]bool
+		endsInterrupted bool
+	}
+	byScope := map[string]following{}
+	ahead := make([]readLookahead, len(calls))
+	for i, c := range slices.Backward(calls) {
+		next, found := byScope[c.Scope]
+		if c.Kind != Read || !found { // Earlier reads look no further than this call.
+			next = following{digests: map[string]bool{}, endsInterrupted: c.Kind == ChangeBegun}
+			byScope[c.Scope] = next
+		}
+		digest := c.address().digest()
+		ahead[i] = readLookahead{findsSameCall: next.digests[digest], findsInterruptedChange: next.endsInterrupted}
+		next.digests[digest] = true
+	}
+	return ahead
+}

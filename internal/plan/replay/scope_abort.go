@@ -5,45 +5,52 @@ import (
 	"slices"
 )
 
-// When an error ends a step or a Lua script, a resume must know where it arose, to find the calls that it should retry.
-// The error passes through Abort once for each enclosing scope, and is recorded only at its origin:
-//   - as an ExplainedError entry, if a read or a failed task came just before it and so explains it;
-//   - otherwise as an UnexplainedError entry, for which the resume must search the cause.
+// A Lua script reads the free space of a disk, and then calls error("disk is full"). A resume must repeat that read,
+// instead of returning its recorded result. So the journal gets an entry that says in which scope the error arose, and
+// whether a call just before it explains it. A scope is a step of the script, or the code outside all steps.
 
-// Abort ends a step or a script with an error. raisedHere says that the scope's own code has raised it, and not a call or
-// an inner step. onPurpose says that the code did so with error, assert or fail.
+// Abort ends a scope with an error. It is called for each scope that the error leaves, but records only the error's origin.
+// raisedHere says that the scope's own code has raised the error, and not a call or an inner step. onPurpose says that the
+// code did so with error, assert or fail.
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	followsRead := slices.ContainsFunc(s.pending, pendingEntry.mayExplainError) // pending has the reads since the last change
-	followsFailure := s.failed
-	isNested := s.outer != nil
-
+	entry, isOrigin := s.entryForError(raisedHere, onPurpose)
 	s.markFailed()
-	if isNested {
+	if s.outer != nil {
 		s.movePendingToOuter()
 	}
 	if s.IsDryRun() && raisedHere {
 		s.dryRun.hitScriptBug = !onPurpose
 	}
-	if s.InCompletedStep() {
-		return nil // the step was already complete, and its function is only being replayed
-	}
-
-	// An error that the scope's code has not raised comes from a task, an inner step or a read. The first two mark the scope
-	// as failed and record the error, so without that mark a read has failed. Only a step records that: the pending reads of
-	// the outermost scope are never written, so a resume repeats them anyway.
-	readHasFailed := followsRead && !followsFailure && isNested
-	if isOrigin := raisedHere || readHasFailed; !isOrigin {
+	if s.InCompletedStep() || !isOrigin { // A completed step is only being replayed, and records nothing.
 		return nil
 	}
-	e := Entry{Kind: UnexplainedError, Scope: s.name}
+	return s.write(ctx, []pendingEntry{{Entry: entry}})
+}
+
+// entryForError returns the journal entry for an error, and whether this scope has to write it.
+func (s *Scope) entryForError(raisedHere, onPurpose bool) (entry Entry, isOrigin bool) {
+	followsFailure := s.failed                                                  // of a task or an inner step
+	followsRead := slices.ContainsFunc(s.pending, pendingEntry.mayExplainError) // pending has the reads since the last change
+
+	entry = Entry{Kind: UnexplainedError, Scope: s.name} // the resume must search for the cause
 	if followsRead || followsFailure {
-		e.Kind = ExplainedError
+		entry.Kind = ExplainedError // the resume retries that read or task
 	} else if !onPurpose {
-		e.Value = runtimeError
+		entry.Value = runtimeError
 	}
-	return s.write(ctx, []pendingEntry{{Entry: e}})
+
+	switch {
+	case raisedHere:
+		return entry, true
+	case followsFailure: // The task or the inner step has recorded the error.
+		return Entry{}, false
+	case s.outer == nil: // The pending reads of the outermost scope are not written, so a resume repeats them anyway.
+		return Entry{}, false
+	default: // A read of this step may have raised the error.
+		return entry, followsRead
+	}
 }
 
 // mayExplainError reports whether the entry is a read whose result may have made the script give up: a condition,
