@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -145,4 +146,9 @@ func (h *guestHistory) lastNode() string {
 		return ""
 	}
 	return h.node
+}
+
+// readWholeCluster reads the cluster's state, without avoiding or skipping any node.
+func readWholeCluster(ctx context.Context, t module.Target) (*world, error) {
+	return look(ctx, t, "", nil)
 }

@@ -28,18 +28,19 @@ func demandOf(ctx context.Context, t module.Target, s packages.State, sim packag
 	if !drainIsUndecided {
 		return d
 	}
-	untraced := s.PossiblyThirdParty(sim) // the packages that may come from a third party
-	if len(untraced) == 0 {
+	uncertain := s.PossiblyThirdParty(sim)
+	if len(uncertain) == 0 {
 		return d
 	}
-	names := lists.Map(untraced, func(c packages.Change) string { return c.Name })
+	names := lists.Map(uncertain, func(c packages.Change) string { return c.Name })
 	policy := transport.Command{Argv: append([]string{"apt-cache", "policy"}, names...), Timeout: time.Minute}
 	r, _ := members.Try(ctx, t, host, policy) // without an answer, no origin is known
-	d.Foreign = s.Foreign(untraced, r.Out())
+	d.Foreign = s.Foreign(uncertain, r.Out())
 	return d
 }
 
-// installsOnlyShownPackages reports whether an upgrade installs nothing but what its change shows.
+// installsOnlyShownPackages reports whether an upgrade installs nothing but what its change shows. Only then is its
+// demand certain: the result is the parameter known of upgradeArgs.demand.
 func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	// apt made this plan before its list of blocked versions was updated. Unblocking a version may add packages.
 	if c.Code == reasons.OutdatedPins {
@@ -50,38 +51,39 @@ func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	return !isForecast || onlyAwaitsDownload
 }
 
-// demand returns whether the upgrade requires a drain or a reboot. known means that no more packages will be added to
+// demand returns why the upgrade requires a drain or a reboot. known means that no more packages will be added to
 // the upgrade.
 func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, known bool) packages.Demand {
 	sim := s.Upgrade
 	sim.Installs = lists.Filter(sim.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })
 	d := demandOf(ctx, t, s, sim)
 	d.Unsure = !known
-	// Newer package lists only add packages to an upgrade. A hold, changed apt sources or the versions of a staging
-	// cluster may also remove some.
-	mayShrink := len(sim.Installs) < len(s.Upgrade.Installs) || s.EstimatedFromStaging() || planned(t, forecast.Sources)
-	if mayShrink {
+	// Newer package lists only add packages to an upgrade. A hold, the versions of a staging cluster or changed apt
+	// sources may also remove some, and then the reboot is no longer certain.
+	sourcesWillChange := planned(t, forecast.Sources)
+	holdsPackages := len(sim.Installs) < len(s.Upgrade.Installs)
+	if holdsPackages || s.EstimatedFromStaging() || sourcesWillChange {
 		d.Reboot, d.MayReboot = nil, slices.Concat(d.Reboot, d.MayReboot)
 	}
 	return d
 }
 
-// demand returns whether the rollback requires a drain or a reboot. Removals are ignored: those packages came with the
+// demand returns why the rollback requires a drain or a reboot. Removals are ignored: those packages came with the
 // upgrade, so no older guest depends on them.
-func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
-	d := demandOf(ctx, t, b.state, packages.Simulation{Installs: b.Packages.Installs})
+func (plan rollback) demand(ctx context.Context, t module.Target) packages.Demand {
+	d := demandOf(ctx, t, plan.state, packages.Simulation{Installs: plan.Packages.Installs})
 	// Ends and MayEnd list the present reasons for a reboot that the rollback removes.
-	pinsOldKernel := b.Kernel != ""
+	pinsOldKernel := plan.Kernel != ""
 	if pinsOldKernel {
 		d.Ends = append(d.Ends, "kernel") // with the old kernel pinned, a newer one is no longer a reason to reboot
 	}
-	if slices.ContainsFunc(b.Packages.Removes, func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }) {
+	if slices.ContainsFunc(plan.Packages.Removes, func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }) {
 		d.MayEnd = append(d.MayEnd, "kernel")
 	}
-	if pinsOldKernel && b.Kernel != b.state.Boot.Running {
-		d.Reboot = lists.AppendNew([]string{"kernel " + b.Kernel}, d.Reboot...)
+	if pinsOldKernel && plan.Kernel != plan.state.Boot.Running {
+		d.Reboot = lists.AppendNew([]string{"kernel " + plan.Kernel}, d.Reboot...)
 	}
-	if removesRunningKernel := len(b.RemoveAfterReboot) > 0; removesRunningKernel {
+	if len(plan.RemoveAfterReboot) > 0 {
 		d.MayReboot = append(d.MayReboot, "the running kernel is removed")
 	}
 	return d
@@ -90,10 +92,10 @@ func (b rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 // sumOfDemands combines the reasons for a drain or a reboot from several changes. The result is Unsure if an
 // installation declares no demand.
 func sumOfDemands(changes forecast.Earlier) (sum packages.Demand) {
-	sum.Unsure = changes.Awaits(forecast.Upgrades)
+	sum.Unsure = changes.Awaits(forecast.Upgrades) // an upgrade task is not planned yet
 	for c := range changes.All() {
 		d, declared := forecast.Value[packages.Demand](c)
-		installs := c.Does(forecast.Upgrades) && c.ID == c.Host+"/"+Job
+		installs := c.Does(forecast.Upgrades) && isInstallation(c)
 		sum.Unsure = sum.Unsure || d.Unsure || (installs && !declared)
 		sum.Ceph = sum.Ceph || d.Ceph
 		sum.Reboot = lists.AppendNew(sum.Reboot, d.Reboot...)
@@ -105,3 +107,6 @@ func sumOfDemands(changes forecast.Earlier) (sum packages.Demand) {
 	}
 	return sum
 }
+
+// isInstallation tells the change that runs apt from the other changes of its task, such as holds and repairs.
+func isInstallation(c forecast.Change) bool { return c.ID == c.Host+"/"+packages.UpgradeJob }

@@ -161,35 +161,35 @@ func (a downgradeArgs) change(host string, back packages.Simulation) module.Chan
 }
 
 // describe sets the summary, the effects and the warnings that the plan shows for the rollback.
-func (b rollback) describe(c *module.Change) {
+func (plan rollback) describe(c *module.Change) {
 	var parts []string
-	if n := len(b.Packages.Installs); n > 0 {
+	if n := len(plan.Packages.Installs); n > 0 {
 		parts = append(parts, "restore "+packages.Count(n))
 	}
-	if n := len(b.Packages.Removes); n > 0 {
+	if n := len(plan.Packages.Removes); n > 0 {
 		parts = append(parts, "remove "+packages.Count(n))
 	}
-	if m, ok := b.Packages.Find("pve-manager"); ok && m.From != m.To {
+	if m, ok := plan.Packages.Find("pve-manager"); ok && m.From != m.To {
 		parts = append(parts, fmt.Sprintf("pve-manager %s to %s", m.From, m.To))
 	}
-	if b.Kernel != "" {
-		parts = append(parts, "boot kernel "+b.Kernel)
+	if plan.Kernel != "" {
+		parts = append(parts, "boot kernel "+plan.Kernel)
 	}
 	c.Summary = "roll back the upgrade"
-	if runs := slices.DeleteFunc(b.Runs(), func(run string) bool { return run == "" }); len(runs) > 0 {
+	if runs := slices.DeleteFunc(plan.Runs(), func(run string) bool { return run == "" }); len(runs) > 0 {
 		c.Summary += " of run " + strings.Join(runs, " and of the later run ")
 	}
 	if len(parts) > 0 {
 		c.Summary += ": " + strings.Join(parts, ", ")
 	}
-	c.Facts = []any{b.Runs(), map[string]any{"kernel": b.Kernel}}
-	for _, touch := range b.Packages.Touches() { // the parts of the node that the packages affect
+	c.Facts = []any{plan.Runs(), map[string]any{"kernel": plan.Kernel}}
+	for _, touch := range plan.Packages.Touches() { // the parts of the node that the packages affect
 		if touch.Disruptive {
 			c.Impact.Effects = append(c.Impact.Effects, touch.Text)
 		}
 	}
-	if _, found := b.Packages.Find("pve-qemu-kvm"); found {
+	if _, found := plan.Packages.Find("pve-qemu-kvm"); found {
 		c.Impact.Effects = append(c.Impact.Effects, "running VMs keep the newer QEMU until they are migrated or restarted")
 	}
-	c.Impact.Warnings = lists.Map(b.Stay.Texts(), func(text string) string { return "not rolled back: " + text })
+	c.Impact.Warnings = lists.Map(plan.Stay.Texts(), func(text string) string { return "not rolled back: " + text })
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -15,6 +16,8 @@ import (
 
 // This file performs the rollback that the module downgrade has planned. It also blocks the versions that it removes
 // (package rejected), so that the next upgrade does not install them again.
+//
+// module.Untouched marks an error that occurred before any package changed, so that the node can return to service.
 
 // apply blocks the new versions, installs the old versions in a background job, and sets the kernel of the next boot.
 func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
@@ -40,9 +43,10 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		}
 	}
 	startDaemons(ctx, t, host)
-	// The packages restart cluster services, so wait until /etc/pve is writable again.
-	if err := backAgain(ctx, t, pmxcfsWasWritable); err != nil {
-		return err
+	if pmxcfsWasWritable { // the packages have restarted the cluster services
+		if err := awaitWritablePmxcfs(ctx, t); err != nil {
+			return err
+		}
 	}
 	if plan.Kernel != "" { // pin the old kernel
 		return rejected.BlockKernelsAndPin(ctx, t, host, plan.Kernel, plan.BadKernel)
@@ -50,15 +54,15 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	return rejected.UpdatePins(ctx, t, host)
 }
 
-// beginInstall prepares the node with beforeInstall, and reports whether /etc/pve is writable. It skips the preparation
-// if the rollback only removes a kernel after the reboot. In that case the node must keep pxrun's record of the reboot,
-// or the reboot would count as an incident.
-func (b rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
-	switchesKernel := b.Kernel != "" && b.Kernel != b.state.Boot.Running
-	if !switchesKernel && len(b.Packages.Installs) == 0 {
+// beginInstall reports whether /etc/pve is writable. Through beforeInstall, it also deletes pxrun's note of an earlier
+// reboot, which does not cover the packages that follow. If the rollback only removes a kernel after its reboot, the
+// note must stay, or that reboot would count as an incident.
+func (plan rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
+	switchesKernel := plan.Kernel != "" && plan.Kernel != plan.state.Boot.Running
+	if !switchesKernel && len(plan.Packages.Installs) == 0 {
 		return pmxcfsWritable(ctx, t)
 	}
-	return beforeInstall(ctx, t, b.state)
+	return beforeInstall(ctx, t, plan.state)
 }
 
 // prepare waits for an installation that is still running, and checks the gates.
@@ -67,7 +71,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	if err != nil {
 		return plan, module.Untouched(err)
 	}
-	if _, running := plan.state.Running(Job); running {
+	if _, running := plan.state.Running(packages.UpgradeJob); running {
 		// followJob attaches to the running job, so the command is only a placeholder.
 		if _, err := followJob(ctx, t, transport.Command{Argv: []string{"true"}}); err != nil {
 			return plan, err
@@ -92,40 +96,41 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 }
 
 // install runs the background job and verifies its result. It returns the remaining part of the rollback.
-func (b rollback) install(ctx context.Context, t module.Target) (rollback, error) {
+func (plan rollback) install(ctx context.Context, t module.Target) (rollback, error) {
 	host := t.Host().Name
-	c := b.RestoreCommand()
-	c.Script = loggedScript("take an upgrade back", "(\n"+c.Script+")", "true")
+	c := plan.RestoreCommand()
+	const noCleanup = "true" // the shell command that follows a success
+	c.Script = loggedScript("take an upgrade back", "(\n"+c.Script+")", noCleanup)
 	c.Env = apt.Get().Env
 	r, err := followJob(ctx, t, c)
 	if err != nil {
-		return b, err
+		return plan, err
 	}
-	after := b
-	if after.state, err = readPackages(ctx, t); err != nil {
-		return b, err
+	remaining := plan
+	if remaining.state, err = readPackages(ctx, t); err != nil {
+		return plan, err
 	}
-	if after.archivedVersions, err = readRollbackArchive(ctx, t, host, pkgarchive.FullProbe()); err != nil {
-		return b, err
+	if remaining.archivedVersions, err = readRollbackArchive(ctx, t, host, pkgarchive.FullProbe()); err != nil {
+		return plan, err
 	}
-	after.Plan = after.archivedVersions.Plan(after.state, b.records, b.request)
-	missing := b.recordResult(t, after, r)
+	remaining.Plan = remaining.archivedVersions.Plan(remaining.state, plan.records, plan.request)
+	missing := plan.recordResult(t, remaining, r)
 	err = apt.Error(r, apt.Get("install"))
 	if err == nil && len(missing) > 0 {
 		err = fmt.Errorf("apt-get succeeded, but these packages were not rolled back: %s", strings.Join(missing, ", "))
 	}
 	if err != nil {
-		return b, fmt.Errorf("%w\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run the rollback again",
+		return plan, fmt.Errorf("%w\n  check: dpkg --audit; the output is in %s\n  next: fix the cause and run the rollback again",
 			err, logDir)
 	}
-	return after, nil
+	return remaining, nil
 }
 
 // recordResult records what the job has done, and returns the packages that it has not finished.
-func (b rollback) recordResult(t module.Target, after rollback, r transport.Result) (missing []string) {
+func (plan rollback) recordResult(t module.Target, remaining rollback, r transport.Result) (missing []string) {
 	host := t.Host().Name
-	for _, c := range slices.Concat(b.Packages.Installs, b.Packages.Removes) {
-		if after.archivedVersions.HasCompleted(c) {
+	for _, c := range slices.Concat(plan.Packages.Installs, plan.Packages.Removes) {
+		if remaining.archivedVersions.HasCompleted(c) {
 			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
 		} else {
 			missing = append(missing, c.Name)
@@ -134,12 +139,18 @@ func (b rollback) recordResult(t module.Target, after rollback, r transport.Resu
 	for _, script := range pkgarchive.ParseSkippedScripts(r.Out()) {
 		t.Warn(host, "skipped "+script+" of the new version, because it fails")
 	}
-	for _, text := range b.KeptForSecureBoot().Texts() {
+	for _, text := range plan.KeptForSecureBoot().Texts() {
 		t.Warn(host, "not rolled back: "+text)
 	}
-	reportKeptConfigFiles(t, b.state, after.state, r)
+	reportKeptConfigFiles(t, plan.state, remaining.state, r)
 	if took, ok := parseJobDuration(r.Out()); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})
 	}
 	return missing
+}
+
+// awaitWritablePmxcfs waits until /etc/pve accepts changes.
+func awaitWritablePmxcfs(ctx context.Context, t module.Target) error {
+	const wasWritable = true
+	return backAgain(ctx, t, wasWritable)
 }

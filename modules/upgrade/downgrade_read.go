@@ -34,42 +34,37 @@ type rollback struct {
 }
 
 // readRollback reads the host's packages and archives, and computes the rollback that the arguments request.
-func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (b rollback, err error) {
-	if b.state, err = readPackages(ctx, t); err != nil {
-		return b, err
+func (a downgradeArgs) readRollback(ctx context.Context, t module.Target) (plan rollback, err error) {
+	if plan.state, err = readPackages(ctx, t); err != nil {
+		return plan, err
 	}
-	if b.archivedVersions, err = readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.FullProbe()); err != nil {
-		return b, err
+	if plan.archivedVersions, err = readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.FullProbe()); err != nil {
+		return plan, err
 	}
-	if b.records, err = a.findUpgrades(ctx, t, b.archivedVersions); err != nil {
-		return b, err
+	if plan.records, err = a.findUpgrades(ctx, t, plan.archivedVersions); err != nil {
+		return plan, err
 	}
-	b.request = pkgarchive.Request{KernelOnly: a.KernelOnly, Packages: a.Packages, UnreadPools: a.UnreadPools}
-	b.Plan = b.archivedVersions.Plan(b.state, b.records, b.request)
-	return b, nil
+	plan.request = pkgarchive.Request{KernelOnly: a.KernelOnly, Packages: a.Packages, UnreadPools: a.UnreadPools}
+	plan.Plan = plan.archivedVersions.Plan(plan.state, plan.records, plan.request)
+	return plan, nil
 }
 
 // findUpgrades returns the records of the host's upgrades that must be rolled back. The default is the cluster's last
 // upgrade, which may not have reached this host. The other nodes are therefore read too, unless the host's own records
 // contain the requested run.
 func (a downgradeArgs) findUpgrades(ctx context.Context, t module.Target, own pkgarchive.Host) ([]pkgarchive.Record, error) {
-	cluster := []pkgarchive.Host{own}
-	foundLocally := a.Run != "" && len(a.objections(cluster)) == 0
-	if !foundLocally {
-		var err error
-		if cluster, err = a.readCluster(ctx, t, own); err != nil {
-			return nil, err
-		}
+	onlyThisHost := []pkgarchive.Host{own}
+	if a.Run != "" && len(pkgarchive.UnknownRunOrPackages(onlyThisHost, a.Run, a.Packages)) == 0 {
+		return own.Find(onlyThisHost, a.Run), nil
 	}
-	if rs := refused(t.Host().Name, rollbackGate, a.objections(cluster)); len(rs) > 0 {
+	cluster, err := a.readCluster(ctx, t, own)
+	if err != nil {
+		return nil, err
+	}
+	if rs := refused(t.Host().Name, rollbackGate, pkgarchive.UnknownRunOrPackages(cluster, a.Run, a.Packages)); len(rs) > 0 {
 		return nil, rs
 	}
 	return own.Find(cluster, a.Run), nil
-}
-
-// objections reports a requested run or package that the given hosts have no record of.
-func (a downgradeArgs) objections(cluster []pkgarchive.Host) packages.Objections {
-	return pkgarchive.UnknownRunOrPackages(cluster, a.Run, a.Packages)
 }
 
 // readCluster reads the upgrade history of every node. It skips an unreachable node only if that node is allowed to be
@@ -79,14 +74,14 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkg
 	if t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return []pkgarchive.Host{own}, nil
 	}
-	away := t.Block().Out()
-	policy := gatePolicy(t, a.Tolerate, nil, nil)
+	outOfService := t.Block().Out()
+	policy := gatePolicy(t, a.Tolerate, nil, nil) // accepts no Ceph warning and ignores no gate
 	read := func(node *string) (pkgarchive.Host, error) {
 		if *node == host {
 			return own, nil
 		}
 		h, err := readRollbackArchive(ctx, t, *node, pkgarchive.Probe())
-		if err == nil || a.Run != "" || slices.Contains(away, *node) {
+		if err == nil || a.Run != "" || slices.Contains(outOfService, *node) {
 			return h, nil
 		}
 		refusals := accept.RefuseProblem(t, policy, pve.UnreachableProblem(*node), &module.Refusal{
@@ -103,18 +98,19 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkg
 
 // check refuses the rollback if its plan has objections, if a package archive is damaged, or if apt would deviate from
 // the plan.
-func (b rollback) check(ctx context.Context, t module.Target) error {
+func (plan rollback) check(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
-	r, err := members.Exec(ctx, t, host, b.ListDamagedCommand())
+	r, err := members.Exec(ctx, t, host, plan.ListDamagedCommand())
 	if err != nil {
 		return err
 	}
-	b.request.Damaged = strings.Fields(r.Out())
-	if rs := refused(host, rollbackGate, b.archivedVersions.Plan(b.state, b.records, b.request).Objections); len(rs) > 0 {
+	// Plan again without the damaged archives, to learn whether the rollback needs them.
+	plan.request.Damaged = strings.Fields(r.Out())
+	if rs := refused(host, rollbackGate, plan.archivedVersions.Plan(plan.state, plan.records, plan.request).Objections); len(rs) > 0 {
 		return rs
 	}
-	args, possible := b.SimulationArgs()
-	if !possible {
+	args, possible := plan.SimulationArgs()
+	if !possible { // no package changes, or one is half installed, which apt cannot simulate
 		return nil
 	}
 	c := apt.Get(args...)
@@ -123,7 +119,7 @@ func (b rollback) check(ctx context.Context, t module.Target) error {
 		return err
 	}
 	sim, err := packages.ParseSimulation(r.Out())
-	if extra := b.Unplanned(sim); len(extra) > 0 {
+	if extra := plan.Unplanned(sim); len(extra) > 0 {
 		err = fmt.Errorf("apt would also remove %s", strings.Join(extra, ", "))
 	}
 	if err := cmp.Or(apt.Error(r, c), err); err != nil {

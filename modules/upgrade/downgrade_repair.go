@@ -22,18 +22,20 @@ import (
 
 // Installing the old packages does not undo everything that a bad update has done. This file deals with the rest during
 // a rollback: daemons that are down, leftover kernel pins and crashed guests. It also records in the journal when an
-// installation or a rollback begins, from which package rollbacks derives the advice after a failure.
+// installation or a rollback begins. internal/plan/rollbacks derives the advice after a failure from these records.
 
 // recordInstalling records that a node's installation begins, and whether the run's messages may recommend a rollback.
 func recordInstalling(ctx context.Context, t module.Target, host string) {
 	r, err := members.Try(ctx, t, host, transport.Command{Script: pkgarchive.HasArchives, Timeout: askTimeout})
-	t.Record(host, rollbacks.Installing{WayBack: err == nil && r.Exit == 0 && t.Cluster() != nil})
+	hasArchives := err == nil && r.Exit == 0
+	inCluster := t.Cluster() != nil // the runbook rollback needs a declared cluster
+	t.Record(host, rollbacks.Installing{WayBack: hasArchives && inCluster})
 }
 
 // recordRestoring records the runs whose upgrades are being rolled back on the node.
-func (b rollback) recordRestoring(t module.Target) {
-	r := rollbacks.Restoring{Partial: b.request.KernelOnly || len(b.request.Packages) > 0}
-	for _, record := range b.records {
+func (plan rollback) recordRestoring(t module.Target) {
+	r := rollbacks.Restoring{Partial: plan.request.KernelOnly || len(plan.request.Packages) > 0}
+	for _, record := range plan.records {
 		for _, start := range record.Starts {
 			r.Upgrades = lists.AppendNew(r.Upgrades, start.Run)
 		}
@@ -61,18 +63,20 @@ func startDaemons(ctx context.Context, t module.Target, host string) {
 	r, _ := members.Try(ctx, t, host, start)
 	if started := strings.Fields(r.Out()); len(started) > 0 {
 		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))
-		// Give the node time to rejoin the cluster.
-		_ = backAgain(ctx, t, slices.Contains(started, "corosync") || slices.Contains(started, "pve-cluster"))
+		if slices.Contains(started, "corosync") || slices.Contains(started, "pve-cluster") {
+			_ = awaitWritablePmxcfs(ctx, t) // gives the node time to rejoin the cluster
+		}
 	}
 }
 
-// removeLeftoverFallback removes the fallback kernel pins that the upgrade has left on the node.
+// removeLeftoverFallback removes the kernel pins with which the upgrade has tried its new kernel for one boot
+// (reboot_fallback.go).
 func removeLeftoverFallback(ctx context.Context, t module.Target, host string) error {
-	s, err := readStart(ctx, t, host)
-	if err != nil || s.pinned == nil {
+	bootState, err := readStart(ctx, t, host)
+	if err != nil || !bootState.hasFallbackPins() {
 		return err
 	}
-	err = removeFallbackPins(ctx, t, host, s)
+	err = removeFallbackPins(ctx, t, host, bootState)
 	if _, kernelFailed := errors.AsType[fellBackError](err); kernelFailed { // no reason to stop a rollback
 		return nil
 	}
@@ -82,7 +86,7 @@ func removeLeftoverFallback(ctx context.Context, t module.Target, host string) e
 // hasCrashedSince reports whether a guest has crashed on its node since the given Unix time.
 func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
 	r := incident.Read(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
-	return r.Crashed(strings.ReplaceAll(g.SID(), ":", ""), time.Unix(since, 0))
+	return r.Crashed(nameInIncidents(g), time.Unix(since, 0))
 }
 
 // warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
@@ -98,8 +102,11 @@ func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	r := incident.Read(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
 	down := r.StillDown()
 	for _, g := range guests {
-		if slices.Contains(down, strings.ReplaceAll(g.SID(), ":", "")) {
+		if slices.Contains(down, nameInIncidents(g)) {
 			t.Warn(g.Node, fmt.Sprintf("%s has crashed and is not running. To start it: %s start %d", g, g.Kind.Tool(), g.ID))
 		}
 	}
 }
+
+// nameInIncidents returns a name such as "vm100".
+func nameInIncidents(g guest.Guest) string { return strings.ReplaceAll(g.SID(), ":", "") }

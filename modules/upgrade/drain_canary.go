@@ -23,16 +23,17 @@ import (
 
 // readSoak returns the duration of the soak, the canary (First), and the guests that already run there (Ran).
 func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll, remaining []rolling.Node) (*rolling.Soak, error) {
-	canary, noneFinishedByThisRun := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
-	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), NoNodeFinished: noneFinishedByThisRun}
-	if noneFinishedByThisRun && block.Soak == 0 {
+	canary, noNodeFinished := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
+	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), NoNodeFinished: noNodeFinished}
+	if noNodeFinished && block.Soak == 0 {
 		return soak, nil // a block without a soak, such as a maintenance, ignores the canary of an earlier run
 	}
 	soak.First = canary
-	if nodesInProgress := len(block.Away) > 0; canary == "" || nodesInProgress {
+	secondNodeHasBegun := len(block.Away) > 0 // then it is too late for a soak
+	if canary == "" || secondNodeHasBegun {
 		return soak, nil
 	}
-	state, drainRecord := w.Nodes[canary], w.latest[canary]
+	state, drainRecord := w.Nodes[canary], w.latest[canary] // latest has each node's last drain record
 	guestsKnown := state != nil && state.Err == nil
 	if guestsKnown && (block.Soak == 0 || len(state.Running) == 0) {
 		// The guests' uptimes do not matter here, which saves a round trip.
@@ -76,17 +77,18 @@ func canaryGuestsOf(u guest.Uptimes, site *guest.Site, drainRecord *ledger) (all
 	return all
 }
 
-// canarySoaksOf converts the canary soaks of the simulated run p to the engine's type, module.Trial.
-func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
-	for _, trial := range p.Trials {
+// canarySoaksOf converts the canary soaks of the simulation to the engine's type, module.Trial. First is the canary,
+// and Second the node that waits for it.
+func (w *world) canarySoaksOf(simulation rolling.Proof) (all []module.Trial) {
+	for _, test := range simulation.Trials {
 		out := module.Trial{
-			First: trial.First, Second: trial.Second, Wait: rolling.Duration(trial.Wait), Loads: trial.NeedsGuestOfSecond,
+			First: test.First, Second: test.Second, Wait: rolling.Duration(test.Wait), Loads: test.NeedsGuestOfSecond,
 		}
-		getsGuestFromSecondNode := trial.NeedsGuestOfSecond
-		lacksGuestType := len(trial.Gaps) > 0 // the HA manager may still move such a guest there
-		if getsGuestFromSecondNode || trial.Wait > 0 || lacksGuestType {
+		// If the canary gets no VM or no container in the simulation, the HA manager may still move one there.
+		lacksGuestType := len(test.Gaps) > 0
+		if test.NeedsGuestOfSecond || test.Wait > 0 || lacksGuestType {
 			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
-				return w.awaitCanarySoak(ctx, t, trial, sleep)
+				return w.awaitCanarySoak(ctx, t, test, sleep)
 			}
 		}
 		all = append(all, out)
@@ -97,30 +99,31 @@ func (w *world) canarySoaksOf(p rolling.Proof) (all []module.Trial) {
 // awaitCanarySoak waits until the canary's guests have run for the soak time. If a guest is gone afterwards, the check
 // for incidents decides whether it crashed or was stopped.
 func (w *world) awaitCanarySoak(
-	ctx context.Context, t module.Target, trial rolling.CanaryTest, sleep func(string, time.Duration) error,
+	ctx context.Context, t module.Target, test rolling.CanaryTest, sleep func(string, time.Duration) error,
 ) error {
-	guests, err := w.readCanaryGuests(ctx, t, trial.First)
+	guests, err := w.readCanaryGuests(ctx, t, test.First)
 	if err != nil {
 		return err
 	}
 	var names []string
 	secondsLeft := 0.0
 	for _, g := range rolling.Oldest(guests) { // the longest-running VM and container
-		names, secondsLeft = append(names, g.Guest), max(secondsLeft, trial.Soak-g.Seconds)
+		names, secondsLeft = append(names, g.Guest), max(secondsLeft, test.Soak-g.Seconds)
 	}
 	if secondsLeft > 0 {
-		soak := humanize.Span(rolling.Duration(trial.Soak))
-		until := fmt.Sprintf("the canary %s has run %s for %s", trial.First, strings.Join(names, " and "), soak)
+		soak := humanize.Span(rolling.Duration(test.Soak))
+		until := fmt.Sprintf("the canary %s has run %s for %s", test.First, strings.Join(names, " and "), soak)
 		if err := sleep(until, rolling.Duration(secondsLeft)); err != nil {
 			return err
 		}
-		if guests, err = w.readCanaryGuests(ctx, t, trial.First); err != nil {
+		if guests, err = w.readCanaryGuests(ctx, t, test.First); err != nil {
 			return err
 		}
 	}
-	for _, kind := range trial.Kinds {
+	for _, kind := range test.Kinds {
 		if !slices.ContainsFunc(guests, func(g rolling.Witness) bool { return g.Kind == kind }) {
-			t.Warn(trial.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on that node", rolling.Noun(kind)))
+			t.Warn(test.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on that node",
+				rolling.Noun(kind)))
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 // (drain_auto.go decides that). This file carries the decision through the run:
 //
 //  1. predictDrain shows it in the plan. expect.KeepInPlace commits the run to it.
-//  2. planWithoutDrain replaces the drain when the node's turn comes. It moves no guest, but still writes a drain record.
+//  2. planWithoutDrain replaces the drain during the run. It moves no guest, but still writes a drain record.
 //  3. refuseUndrained stops the installation if the update turns out to need a drain after all.
 
 // predictDrain returns the forecast that stands for the drain, or for its omission, in a rolling block's plan.
@@ -24,12 +24,12 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 	c := module.Change{
 		ID: node + "/drain", Host: node, Action: module.Run, Summary: "drain the running guests from " + node,
 		Predicted: "the target nodes are chosen again when the node is drained",
-		Apply: func(context.Context, module.Target) error {
-			return errors.New("a predicted change cannot be applied")
-		},
+		Apply:     rejectForecast,
 	}
-	// A node that is already drained cannot be upgraded in place. Its drain record is read only if that matters.
-	work := a.decideDrain(t, nil)
+	// Decide as if the node were in service. Only if that avoids the drain is the record worth reading, because a
+	// node that is already drained cannot be upgraded in place.
+	var noDrainRecord *ledger
+	work := a.decideDrain(t, noDrainRecord)
 	if work.InPlace {
 		drainRecord, err := readLedger(ctx, t, node)
 		if err != nil {
@@ -42,10 +42,15 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 		expect.KeepInPlace(t, node)
 		c.ID, c.Summary = inPlaceID(node), "record the guests and the health of "+node+"; no guest migrates"
 		c.Predicted = "the guests and the health are read when the node's upgrade starts"
-	case work.MayStay:
+	case work.MayStay: // undecided until the packages are known
 		c.Summary += " if its update requires a drain"
 	}
 	return []module.Change{c}, nil
+}
+
+// rejectForecast is the Apply of a change that only stands in a plan.
+func rejectForecast(context.Context, module.Target) error {
+	return errors.New("a predicted change cannot be applied")
 }
 
 func inPlaceID(node string) string { return node + "/in-place" }
@@ -58,8 +63,9 @@ func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []mo
 	if existing != nil && existing.Run == t.Run() { // this run has already written it
 		return nil, false, nil
 	}
-	const performing = true
-	// These are the gates of a drain. StaysUp adapts them, and Settle is how long they may take to pass.
+	const performing = true // the run, unlike its plan, may wait longer for locked guests
+	// mayGoDown checks the gates of a drain. With StaysUp, they count on the node's vote and Ceph daemons. Settle is
+	// how long they may take to pass.
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
 		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: e.gateWait(performing),
 		Policy: e.args.gatePolicy(t),
@@ -78,7 +84,7 @@ func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []mo
 	record.Elsewhere = e.elsewhere()             // the guests that run on other nodes
 	c := e.note(record.With(e.inPlaceEntries())) // the change that writes the drain record
 	c.Summary = "leave the guests of " + e.node + " running: its update needs no drain"
-	c.Impact.Routine = false
+	c.Impact.Routine = false // routine changes are hidden, but the user should see that there is no drain
 	c.Undo.Summary = "delete the upgrade record of " + e.node
 	c.Undo.State = e.node + " has a record of an unfinished upgrade"
 	return []module.Change{c}, waited, nil
@@ -95,13 +101,14 @@ func (e emptying) inPlaceEntries() (entries []ledgerGuest) {
 }
 
 // refuseUndrained refuses an installation that now requires a drain, although the approved plan showed none.
-func refuseUndrained(host, gate string, d packages.Demand) module.Refusals {
-	if len(d.Drain) == 0 {
+func refuseUndrained(host, heading string, d packages.Demand) module.Refusals {
+	drainReasons := d.Drain
+	if len(drainReasons) == 0 {
 		return nil
 	}
 	return module.Refusals{{
-		Host: host, Gate: gate, Want: "an approved drain", Look: "apt-get -s dist-upgrade",
-		Saw: "the plan showed no drain, but the node's update now requires a drain: " + strings.Join(d.Drain, ", "),
+		Host: host, Gate: heading, Want: "an approved drain", Look: "apt-get -s dist-upgrade",
+		Saw: "the plan showed no drain, but the node's update now requires a drain: " + strings.Join(drainReasons, ", "),
 		Fix: "apply the runbook again instead of resuming: the new plan shows the drain",
 	}}
 }

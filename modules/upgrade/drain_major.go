@@ -17,7 +17,7 @@ const usualMajorPackages = 750
 // other node, and so migrates no guest from the upgraded node to a Proxmox VE 8 node.
 func withMajorUpgrade(work rolling.Work, host module.RollHost) rolling.Work {
 	for change := range forecast.Work(host).All() {
-		installsNextRelease := change.Does(forecast.NextRelease) && change.ID == change.Host+"/"+Job
+		installsNextRelease := change.Does(forecast.NextRelease) && isInstallation(change)
 		if !installsNextRelease {
 			continue
 		}

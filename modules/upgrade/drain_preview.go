@@ -5,10 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -28,8 +24,9 @@ func (w *world) previewGates(t module.Target, block module.Roll, nodes []string)
 	facts.HA = w.HA
 	drained := slices.Collect(maps.Keys(w.ledgers))
 	options := gateOptions{
-		Away:   slices.Concat(block.Away, block.Failed, drained),
-		Ours:   nodes, // the drain of each node refuses a maintenance mode that pxrun did not enable
+		Away: slices.Concat(block.Away, block.Failed, drained),
+		// Tolerate HA maintenance mode on these nodes. Their drains refuse it themselves, unless pxrun has enabled it.
+		Ours:   nodes,
 		Policy: blockArgsOf(block.Hosts).gatePolicy(t, nodes),
 	}
 	condition := "" // when a problem stops the run; empty if it always does
@@ -56,7 +53,7 @@ const unlessRepaired = "unless an earlier task fixes it"
 func reportPreview(t module.Target, v gates.Verdict, node, gate, condition string) module.Refusals {
 	switch {
 	case !v.Stops():
-		t.Record(v.Fault.Node, v.Reading)
+		t.Record(v.Fault.Node, v.Reading) // the report shows what was seen and why it was accepted
 	case condition != "":
 		t.Warn(v.Fault.Node, v.Problem+": "+v.Saw+"; this problem stops the run "+condition)
 	default:
@@ -65,27 +62,11 @@ func reportPreview(t module.Target, v gates.Verdict, node, gate, condition strin
 	return nil
 }
 
-// mayRepair reports whether an earlier change can remove a problem of the cluster. The preparations of an upgrade cannot.
+// mayRepair reports whether an earlier change is expected to be able to remove a problem of the cluster. That excludes
+// downloads (CacheOnly), bare commands, which declare no resulting state (Imperative), and the upgrade's own steps,
+// which only concern one node's packages and boot loader.
 func mayRepair(c forecast.Change) bool {
 	return !c.CacheOnly && !c.Imperative && !c.Does(forecast.Upgrades|forecast.NextRelease|forecast.RepairsBoot)
-}
-
-// oncePerProblem removes repeated refusals: of those that advise to accept the same problem, it keeps the first.
-func oncePerProblem(all module.Refusals) module.Refusals {
-	offered := map[string]bool{}
-	return slices.DeleteFunc(all, func(r *module.Refusal) bool {
-		if advice, _ := permit.OverrideOf(r); advice != permit.Accept(r.Problem) {
-			return false
-		}
-		repeated := offered[r.Problem]
-		offered[r.Problem] = true
-		return repeated
-	})
-}
-
-// isInHAMaintenance reports whether a node was put into HA's maintenance mode.
-func (w *world) isInHAMaintenance(node string) bool {
-	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
 }
 
 // deleteRecordChangeID identifies the last change of a node's return to service, which deletes the drain record.
@@ -97,11 +78,4 @@ func followsRelease(t module.Target) bool {
 	return !module.Performing(t) && forecast.Of(t).Some(func(c forecast.Change) bool {
 		return c.Host != t.Host().Name && c.ID == deleteRecordChangeID(c.Host)
 	})
-}
-
-// addAbsences adds to the simulation's input which nodes are absent, and which absences the policy tolerates.
-func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
-	s.Accepted = policy
-	s.Absent = w.seen.Absent(s.Away)
-	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
 }

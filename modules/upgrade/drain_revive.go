@@ -17,8 +17,11 @@ import (
 // stopped. To start such a guest is to "revive" it.
 //
 // This file assembles the shell scripts that do so. They cannot be Go code, because an undo is a command that is stored
-// in the journal, so that any later run can execute it. The first two scripts only define shell functions. The last two
-// call them from the undos of a drain. ledgerFile is the path of the drain record, which lists the guests.
+// in the journal, so that any later run can execute it. The variables named ...Func and ...Funcs only define shell
+// functions. reviveHAScript and revertDrainRecordScript call them from the undos of a drain.
+//
+// ledgerFile is the path of the drain record. stoppedNotes is the prefix of the files in which pxrun notes each guest
+// that it has shut down.
 
 // reviveFunc defines the shell function "revive GUEST HOME TARGET". GUEST has the form vm:100, HOME is the node on
 // which it ran, and TARGET is the node to which it was to migrate. revive starts the guest, or fails with its name.
@@ -34,8 +37,8 @@ var reviveFunc = haStateScript + haManagerScript + remoteNodeFuncs + taskLogFunc
 var reviveFile string
 
 // reviveAllFunc defines the shell function "revive_all HOME PATTERN", which reads a drain record from standard input.
-// The record says what the drain did with each guest. revive_all revives the guests for which that word matches
-// PATTERN, and prints those that stay down.
+// The record gives each guest a fate, such as "stops". revive_all revives the guests whose fate matches PATTERN, and
+// prints those that stay down.
 var reviveAllFunc = reviveFunc + guest.RunningFunc + reviveAllFile
 
 //go:embed drain_revive_all.sh
@@ -46,6 +49,7 @@ const reviveAllTimeout = time.Hour
 
 // reviveHAScript is the end of leaveScript, the undo that takes the node $1 out of HA maintenance mode. If the node is
 // up, it reads the drain record there, and revives the guests that the HA manager was to migrate.
+// leaveScript defines the functions "up", which tests that the node is online, and "on NODE COMMAND".
 //
 // It only warns about guests that stay down: a line that begins with module.UndoCaveat becomes a warning. A failure
 // here would keep revertDrainRecordScript from running, which comes later and does fail for such guests.
@@ -58,6 +62,7 @@ fi`
 // revertDrainRecordScript is the last undo of a drain of the node $2. Each run that still needs the drain record has a
 // "claim" on it, which is a file on the node. The script removes the claim $1. If no other claim exists, it first
 // revives all guests of the record. If a guest stays down, the script fails and keeps the claim.
+// Before all this, it restores a kernel pin that the boot loader has lost.
 var revertDrainRecordScript = restoreKernelPinScript + reviveAllFunc + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
 if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
 	lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `) || {

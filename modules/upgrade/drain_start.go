@@ -20,8 +20,9 @@ import (
 // A running guest is not always able to start again: for example, its ISO image may have been deleted. This file keeps
 // a drain from shutting such a guest down, unless the user has accepted the problem "cannot_start".
 //
-// guestsToStop lists the guests that would stop, and refuseToStop checks them. The list comes from the simulation in
-// package rolling. There, a Plan says what happens to one guest, and a Proof holds the plans of all drains of a run.
+// guestsToStop lists the guests that one drain would stop, guestsToStopInRun those of all drains, and refuseToStop
+// checks them. The lists come from the simulation in package rolling. There, a Plan says what the user allows for one
+// guest (Policy) and what happens to it (Fate), and a Proof holds the plans of all drains of a run.
 
 // guestsToStop returns the IDs of the guests that a drain shuts down. If the node reboots, it includes the guests that
 // go down with the node.
@@ -58,13 +59,12 @@ func refuseToStop(ctx context.Context, t module.Target, policy checks.Policy, id
 }
 
 // refuseUnstartable takes the result of provision.StartRefusals, and returns the refusals that policy does not accept.
-// gate becomes their heading.
-func refuseUnstartable(t module.Target, policy checks.Policy, gate string, found module.Refusals) (refusals module.Refusals) {
+func refuseUnstartable(t module.Target, policy checks.Policy, heading string, found module.Refusals) (refusals module.Refusals) {
 	for _, r := range found {
 		_, subject, _ := strings.Cut(r.Problem, ":") // a problem's name has the form "check:subject"
 		problem := pve.CannotStartProblem(cmp.Or(subject, "unknown"))
 		problem.Legacy = gates.CannotStart // the name by which the older argument "ignore" accepts the problem
-		r.Gate = gate
+		r.Gate = heading
 		refusals = append(refusals, accept.RefuseProblem(t, policy, problem, r)...)
 	}
 	return refusals
@@ -77,6 +77,7 @@ func (b blockArgs) guestsAllowedToStayDown(t module.Target, simulation rolling.P
 	for _, step := range simulation.Steps() {
 		ignored := slices.Contains(b.forHost(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {
+			// Stopping means any noticeable downtime. A migrating container has one too, but restarts on another node.
 			if !g.Stopping() || g.Fate == rolling.Moves {
 				continue
 			}
@@ -104,7 +105,8 @@ func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int)
 	return failures
 }
 
-// mayStayDown reports whether the run has taken a guest down, and accepts that it does not start again.
+// mayStayDown reports whether the run has taken a guest down, and accepts that it does not start again. That never
+// applies to an HA guest, whose start is up to the HA manager.
 func mayStayDown(t module.Target, drainRecord ledger, g guest.Guest) bool {
 	entry, _ := drainRecord.Find(g.SID())
 	takenDown := entry.DownWithNode()

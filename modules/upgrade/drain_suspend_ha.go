@@ -136,3 +136,8 @@ func (f filling) awaitHA(ctx context.Context, t module.Target) error {
 		return nil
 	}})
 }
+
+// isInHAMaintenance reports whether a node was put into HA's maintenance mode.
+func (w *world) isInHAMaintenance(node string) bool {
+	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
+}

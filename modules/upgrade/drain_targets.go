@@ -3,6 +3,9 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"slices"
 	"sync"
 )
@@ -49,4 +52,11 @@ func (d *suspectMigrations) await(ctx context.Context, target string) error {
 		}
 	}
 	return nil
+}
+
+// addAbsences adds to the simulation's input which nodes are absent, and which absences the policy tolerates.
+func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
+	s.Accepted = policy
+	s.Absent = w.seen.Absent(s.Away)
+	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
 }

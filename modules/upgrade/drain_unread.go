@@ -2,20 +2,22 @@ package upgrade
 
 import (
 	"errors"
+	"maps"
+	"slices"
+
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/gates"
-	"maps"
-	"slices"
 )
 
-// Output is "unread" if pxrun's parsers do not understand it, for example because a new version of Proxmox VE has
-// changed its format. The parsers list such output in fields named NotUnderstood. A drain that went on could overlook a
-// guest, so it refuses, unless the output is of minor importance or the user has accepted the problem.
+// A new version of Proxmox VE may print output that pxrun cannot parse. The parsers list it in fields named
+// NotUnderstood, and other packages call it "unread". A drain that went on could overlook a guest, so it refuses,
+// unless the output is of minor importance or the user has accepted the problem.
 
-// excuseUnparsed warns about each node's minor unread output, and applies the user's acceptances to the rest.
+// excuseUnparsed warns about each node's minor unparsed output, and applies the user's acceptances to the rest.
 func excuseUnparsed(t module.Target, nodes map[string]*guest.Node) {
 	for name, n := range nodes {
 		gates.WarnOfUnread(t, name, n.NotUnderstood)
@@ -23,13 +25,14 @@ func excuseUnparsed(t module.Target, nodes map[string]*guest.Node) {
 	}
 }
 
-// refuseUnparsed refuses a rolling block if the cluster's files, which were read on the node w.From, Ceph's answers,
-// or the guests, bridges or drain record of one of the block's nodes were not understood.
+// refuseUnparsed refuses a rolling block if a part of the cluster's state was not understood.
 func (w *world) refuseUnparsed(block module.Roll) module.Refusals {
-	refusals := slices.Concat(refuseOutput(w.From, w.NotUnderstood), w.cephUnread)
+	ofClusterFiles := refuseOutput(w.From, w.NotUnderstood) // From is the node on which they were read
+	refusals := slices.Concat(ofClusterFiles, w.cephUnread)
 	for _, h := range block.Hosts {
 		if n := w.Nodes[h.Name]; n != nil {
 			refusals = append(refusals, refuseOutput(h.Name, n.NotUnderstood)...)
+			// A node's read fails with a refusal if its drain record is not understood.
 			if ofRecord, found := errors.AsType[*module.Refusal](n.Err); found {
 				refusals = append(refusals, ofRecord)
 			}
@@ -38,7 +41,7 @@ func (w *world) refuseUnparsed(block module.Roll) module.Refusals {
 	return refusals
 }
 
-// refuseOutput returns a refusal for each unread output of a node that is not minor.
+// refuseOutput returns a refusal for each unparsed output of a node that is not minor.
 func refuseOutput(node string, found forms.List) (refusals module.Refusals) {
 	for _, output := range found {
 		if output.Weight != forms.Minor {
@@ -48,7 +51,8 @@ func refuseOutput(node string, found forms.List) (refusals module.Refusals) {
 	return refusals
 }
 
-// unparsedByNode collects the unread output of several nodes. The zero value is empty.
+// unparsedByNode collects the unparsed output of the queries that supplement the cluster's state, such as the check
+// whether a guest can migrate. The zero value is empty.
 type unparsedByNode struct{ found map[string]forms.List }
 
 func (u *unparsedByNode) add(node string, found forms.List) {
@@ -58,11 +62,24 @@ func (u *unparsedByNode) add(node string, found forms.List) {
 	u.found[node] = append(u.found[node], found...)
 }
 
-// refuseUnaccepted returns one refusal for each problem that the run has not accepted. Without these refusals, a guest
-// would count as unable to migrate, and its policy might stop it.
+// refuseUnaccepted returns one refusal for each problem that the run has not accepted. Otherwise an unparsed migration
+// check would count as "cannot migrate", and the drain might shut the guest down.
 func (u *unparsedByNode) refuseUnaccepted(t module.Target) (refusals module.Refusals) {
 	for _, node := range slices.Sorted(maps.Keys(u.found)) {
 		refusals = append(refusals, gates.RefuseUnaccepted(t, node, u.found[node])...)
 	}
 	return oncePerProblem(refusals)
+}
+
+// oncePerProblem removes repeated refusals: of those that advise to accept the same problem, it keeps the first.
+func oncePerProblem(all module.Refusals) module.Refusals {
+	offered := map[string]bool{}
+	return slices.DeleteFunc(all, func(r *module.Refusal) bool {
+		if advice, _ := permit.OverrideOf(r); advice != permit.Accept(r.Problem) {
+			return false
+		}
+		repeated := offered[r.Problem]
+		offered[r.Problem] = true
+		return repeated
+	})
 }

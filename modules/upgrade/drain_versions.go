@@ -15,17 +15,15 @@ import (
 // A running VM can migrate to a node with newer versions of QEMU and Proxmox VE, but not safely to one with older
 // versions. During an upgrade the nodes differ, so the simulation of the drains (package rolling) needs the versions
 // that each node will have afterwards. This file completes them in rolling.Node.Work, and handles the guests that the
-// same rule keeps from returning to their node.
+// same rule keeps from returning to their node. The versions QEMU, Server and Manager are those of the packages
+// pve-qemu-kvm, qemu-server and pve-manager.
 
-// addDowngrades sets the older versions that the nodes will have after a rollback, as in the simulation of the whole
-// rolling block.
+// addDowngrades sets the older versions that the nodes will have after a rollback.
 func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
-	roll := blockwatch.RollOf(t)
+	roll := blockwatch.RollOf(t) // the planned changes of the rolling block, by host
 	for i, n := range nodes {
 		h, _ := roll.Find(n.Name)
-		planned := []rolling.Node{{Name: n.Name, Work: workOf(h)}}
-		w.keepVersions(planned) // fills in the versions that do not change
-		later := planned[0].Work.Versions()
+		later := w.versionsAfterBlock(n.Name, h)
 		if now := w.Nodes[n.Name]; now != nil && later.Behind(now.Versions()) {
 			work := &nodes[i].Work
 			work.QEMU, work.Server, work.Manager = later.QEMU, later.Server, later.Manager
@@ -33,7 +31,14 @@ func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
 	}
 }
 
-// expectCurrentVersions fills in the target versions of nodes whose package lists are old. It assumes that they will
+// versionsAfterBlock returns a node's versions after its planned changes h.
+func (w *world) versionsAfterBlock(node string, h module.RollHost) guest.Versions {
+	nodes := []rolling.Node{{Name: node, Work: workOf(h)}}
+	w.keepVersions(nodes) // fills in the versions that do not change
+	return nodes[0].Work.Versions()
+}
+
+// expectCurrentVersions fills in the versions that old package lists have left empty for some nodes. It assumes that they will
 // get the same versions as a node that is known to be up to date, and no newer ones.
 func (w *world) expectCurrentVersions(nodes []rolling.Node) {
 	var current guest.Versions
@@ -58,37 +63,41 @@ func (w *world) expectCurrentVersions(nodes []rolling.Node) {
 	}
 }
 
-// readMachines reads the machine types on the nodes that are to be drained, if their VMs may meet older versions.
+// readMachines reads the machine types of the VMs on the nodes that are to be drained. Site.ReadMachines skips the
+// nodes whose VMs cannot meet an older version.
 func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolling.Node) {
 	var names []string
-	var coming []guest.Versions
+	var futureVersions []guest.Versions
 	for _, n := range nodes {
 		if hasWork := n.Idle == ""; hasWork {
-			names, coming = append(names, n.Name), append(coming, n.Work.Versions())
+			names, futureVersions = append(names, n.Name), append(futureVersions, n.Work.Versions())
 		}
 	}
-	for node, err := range w.ReadMachines(ctx, t.Conn, names, coming...) {
+	for node, err := range w.ReadMachines(ctx, t.Conn, names, futureVersions...) {
 		w.unreadQueries.add(node, forms.AcceptableUnreadIn(err)) // output that was not understood is refused later
 	}
 }
 
-// remoteNodeFuncs defines two shell functions for undos. "older" prints the software in which a node ($1) is older than
-// another ($2), or nothing. An undo never migrates a VM to an older node, because nothing depends on that migration.
-// "on" runs a command on another node, and connects as a migration does (pve-cluster 9, SSHInfo.pm,
-// ssh_info_to_ssh_opts).
+// remoteNodeFuncs defines two shell functions for undos:
+//
+//   - "older A B" prints the software in which node A is older than node B, or nothing. An undo leaves a VM where it
+//     is running rather than risk a migration to an older node.
+//   - "on NODE COMMAND" runs a command on a node. It connects as a migration does (pve-cluster 9, SSHInfo.pm,
+//     ssh_info_to_ssh_opts).
 //
 //go:embed drain_older.sh
 var remoteNodeFuncs string
 
 // strandedGuests returns the guests that could not return to the node when an earlier drain of this run was reverted.
-// They are added to the new drain record, so that bring_home applies to them once the node is upgraded.
+// They are added to the new drain record, so that they can migrate back once the node is upgraded.
 func (e emptying) strandedGuests(run string) []ledgerGuest {
 	stranded := []ledgerGuest{}
-	if e.closed == nil || e.closed.Run != run { // e.closed is the record of the node's previous drain
+	previousDrain := e.closed
+	if previousDrain == nil || previousDrain.Run != run {
 		return stranded
 	}
 	for _, g := range e.w.Guests {
-		entry, _ := e.closed.Find(g.SID())
+		entry, _ := previousDrain.Find(g.SID())
 		runs, known := e.w.Runs(g)
 		stillOnTarget := entry.MovesWithoutHA() && entry.To == g.Node
 		if stillOnTarget && known && runs {

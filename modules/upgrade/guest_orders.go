@@ -17,19 +17,20 @@ import (
 // has failed, but never one that somebody has stopped on purpose. This file tells the two apart from the task log of
 // Proxmox VE. A deliberate start or stop of a guest is called an "order".
 
-// taskLogFuncs defines two shell functions, which take a guest's ID and a Unix time. tasks_of prints a command that
-// lists the guest's tasks since then. last_order reads that list, and prints the last order.
+// taskLogFuncs defines two shell functions, which take a guest's ID and a Unix time. tasks_of prints listTasksScript,
+// which it finds in $task_log, with these arguments. It does not run the script, because an undo may have to run it on
+// another node. last_order reads the script's output, and prints the last order.
 //
-// The stops of a node's reboot are not orders. They lie between the task stopall and the boot; earlier boots show only
-// as the task startall. The log is rotated at 50 kB (libpve-common-perl 9, RESTEnvironment.pm, active_workers).
+// The stops of a node's reboot are not orders, so last_order ignores those between the task stopall and the next boot.
+// It recognizes boots before the current one by their task startall.
 var taskLogFuncs = "task_log=" + shellescape.Quote(listTasksScript) + "\n" + lastOrderFuncs
 
 //go:embed guest_orders.sh
 var lastOrderFuncs string
 
-// listTasksScript is the script that distinguishes a guest's power-off from a crash, by the evidence that package incident
-// describes. It is a shell script because undos need it too. A stop that the system journal does not explain counts as
-// a crash.
+// listTasksScript lists a guest's tasks. Old ones may be missing, because the log is rotated at 50 kB
+// (libpve-common-perl 9, RESTEnvironment.pm, active_workers). The script adds a power-off from inside the guest if
+// the system journal shows one. Any other stop without a task counts as a crash.
 //
 //go:embed guest_tasks.sh
 var listTasksScript string

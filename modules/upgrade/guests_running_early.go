@@ -19,13 +19,13 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	if len(guestHistories(t)) == 0 {
 		return
 	}
-	w, err := look(ctx, t, "", nil) // reading the cluster also updates the histories
+	w, err := readWholeCluster(ctx, t) // reading the cluster also updates the histories
 	if err != nil {
 		t.Warn("", "cannot verify that all guests still run: the cluster state cannot be read (check: pxrun status)")
 		return
 	}
 	histories := guestHistories(t)
-	drained := sync.OnceValue(func() *ledger { // what the run's drains have done with each guest
+	readDrainRecords := sync.OnceValue(func() *ledger { // what the run's drains have done with each guest
 		b := readBaseline(ctx, t)
 		return &b.ledger
 	})
@@ -36,7 +36,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 		}
 		for _, o := range history.outages {
 			// A guest that a drain has left on its node is expected to go down with the reboot.
-			if entry, _ := drained().Find(g.SID()); !entry.StaysOnDrainedNode() {
+			if entry, _ := readDrainRecords().Find(g.SID()); !entry.StaysOnDrainedNode() {
 				t.Warn(o.node, o.describe(g))
 			}
 		}
@@ -51,26 +51,28 @@ func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest
 	n := w.Nodes[h.node]
 	unreachable := n == nil || n.Err != nil
 	switch {
-	case h.running && !w.Online(h.node) && unreachable:
+	case h.running && !w.Online(h.node) && unreachable: // its node has failed, and is still down
 		t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
 		t.Record(h.node, down)
-	case h.lostWithNode:
-		if byHand, _ := stoppedOnPurpose(ctx, t, g, h.since); !byHand { // in doubt it is reported
-			t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)", g, h.node, g.Kind.Tool(), g.ID, g.Node))
+	case h.lostWithNode: // it ran until its node failed, so nobody can have stopped it there before a migration
+		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, h.since); !onPurpose { // in doubt it is reported
+			t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)",
+				g, h.node, g.Kind.Tool(), g.ID, g.Node))
 			t.Record(h.node, down)
 		}
-	case !h.running && g.Lock == "":
-		if byHand, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node); !byHand {
+	case !h.running && g.Lock == "": // it may have been stopped on h.node, and then migrated
+		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node); !onPurpose {
 			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
 				g, g.Node, g.Kind.Tool(), g.ID))
 			t.Record(g.Node, down)
 		}
-	case !h.running:
+	case !h.running: // it is locked
 		t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
 		// A backup restarts a guest that it has shut down, but not a guest that has crashed.
-		byTask, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node)
-		wasShutDown := byTask || isShutDownByBackup(ctx, t, g)
-		if g.Lock != "backup" || !wasShutDown {
+		onPurpose, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node)
+		wasShutDown := onPurpose || isShutDownByBackup(ctx, t, g)
+		backupWillRestartIt := g.Lock == "backup" && wasShutDown
+		if !backupWillRestartIt {
 			t.Record(g.Node, down)
 		}
 	}

@@ -72,26 +72,27 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 			Look: "pxrun runbooks show maintenance",
 		}}
 	}
-	heldBy, confirmedIn, err := readHandover(ctx, t, host)
-	alreadyDone := confirmedIn != "" && confirmedIn == t.Run()
+	reservingRun, confirmedRun, err := readHandover(ctx, t, host)
+	alreadyDone := confirmedRun != "" && confirmedRun == t.Run()
 	if err != nil || alreadyDone {
 		return nil, err
 	}
-	h := &manualHandover{host: host, args: args, resumed: heldBy != ""}
+	h := &manualHandover{host: host, args: args, resumed: reservingRun != ""}
 	if !h.resumed {
 		const repin = false // a handover does not repair the boot loader
 		if refusals := planNextBoot(ctx, t, host, args.Decided, repin); len(refusals) > 0 {
 			return nil, refusals
 		}
 	}
-	// The wait is a change of its own, without an undo: once it has begun, the engine reverts nothing on the host by itself.
+	// After a failure, the engine returns a node to service if only changes with Prepares have begun. That must not
+	// happen while a person may be working on it, so neither the wait nor a resumed reservation has Prepares.
 	return []module.Change{{
 		ID: HoldID(host), Host: host, Action: module.Run, Imperative: true, Undo: reservationUndo(host), Prepares: !h.resumed,
 		Summary: "verify that the cluster tolerates losing " + host + ", and reserve it", Apply: h.reserve,
 	}, {
 		ID: host + "/handover", Host: host, Action: module.Run, Imperative: true, Risk: module.RiskDisruptive,
 		Summary: "wait until the work on " + host + " is confirmed as done", Apply: h.await,
-		Impact: module.Impact{Excludes: []string{"the manual work"}},
+		Impact: module.Impact{Excludes: []string{"the manual work"}}, // from the estimated duration
 	}}, nil
 }
 
@@ -113,7 +114,8 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 		options.Settle = h.args.Wait // how long to wait for a closed gate
 	}
 	var bootRefusals module.Refusals
-	checkBoot := func() { bootRefusals = gates.NextBoot(ctx, t, h.host, h.args.Decided, boot.Ahead{}) }
+	var noPendingInstalls boot.Ahead
+	checkBoot := func() { bootRefusals = gates.NextBoot(ctx, t, h.host, h.args.Decided, noPendingInstalls) }
 	var bootCheck conc.WaitGroup
 	bootCheck.Go(checkBoot)
 	refusals, waited, err := mayGoDown(ctx, t, h.host, options)
@@ -125,7 +127,8 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 		checkBoot()
 	}
 	refusals = append(refusals, bootRefusals...)
-	if len(refusals) > 0 && !h.resumed { // closed gates must not keep a node from returning
+	// A resumed handover only shows the refusals in its message, or the node could never return to service.
+	if len(refusals) > 0 && !h.resumed {
 		return refusals
 	}
 	nodes := 1
@@ -134,7 +137,8 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	}
 	single := nodes == 1
 	quorumLoss := nodes == 2 && options.QuorumLoss
-	h.state = handoverState(h.host, options.Stay, refusals, single, quorumLoss)
+	remainingGuests := options.Stay
+	h.state = handoverState(h.host, remainingGuests, refusals, single, quorumLoss)
 	return writeReservation(ctx, t, h.host)
 }
 

@@ -30,19 +30,20 @@ func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, planTask func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
-	state, err := readUnbound(ctx, t, host) // everything that apt offers; Bind limits it to the versions that the run has fixed
+	state, err := readUnbound(ctx, t, host) // everything that apt offers
 	if err != nil {
 		return nil, err
 	}
-	if _, running := state.Running(Job); running { // an installation is in progress, so it is too late for housekeeping
+	if _, running := state.Running(packages.UpgradeJob); running { // an installation is in progress, so it is too late for housekeeping
 		return planTask(minorUpgrade.LimitToRunVersions(t, host, state))
 	}
-	_, alreadyPlanned := rejected.PlannedPinUpdate(t, host)
-	pinsOutdated := state.AptPinsOutdated() && !alreadyPlanned // Misinformed: apt's pins differ from the blocked versions
-	changes := rejected.Plan(host, state.Boot, pinsOutdated, h.allow)
+	_, pinUpdatePlanned := rejected.PlannedPinUpdate(t, host)
+	pinsOutdated := state.AptPinsOutdated() && !pinUpdatePlanned
+	changes := rejected.Plan(host, state.Boot, pinsOutdated, h.allow) // Boot.Rejected has all blocked versions
 	state = state.Allowing(h.allow)
 	dpkgUnfinished := state.Interrupted || len(state.Unfinished) > 0
-	upgradeBegun := dpkgUnfinished || len(summaryOfRun(t, state).Packages) > 0 // or this run has installed packages
+	installedByThisRun := summaryOfRun(t, state).Packages
+	upgradeBegun := dpkgUnfinished || len(installedByThisRun) > 0
 	if h.removeKernels && !upgradeBegun {
 		candidates := approvedKernels(t, findOldKernels(ctx, t, host, state))
 		if old := apt.Removable(ctx, t, host, candidates); len(old) > 0 {
@@ -63,7 +64,7 @@ func (h housekeeping) planBefore(
 
 // afterHousekeeping is the state of a host after the housekeeping of the plan's earlier tasks.
 func afterHousekeeping(t module.Target, host string, s packages.State) packages.State {
-	if allowed, updatesPins := rejected.PlannedPinUpdate(t, host); updatesPins {
+	if allowed, pinUpdatePlanned := rejected.PlannedPinUpdate(t, host); pinUpdatePlanned {
 		s = s.Allowing(allowed)
 	}
 	for _, old := range forecast.Each[packages.OldKernels](forecast.Of(t).On(host)) {
@@ -72,12 +73,13 @@ func afterHousekeeping(t module.Target, host string, s packages.State) packages.
 	return s
 }
 
-// downloadPlanned reports whether an earlier task fetches something for the task's host.
+// downloadPlanned reports whether an earlier task fetches something for the task's host. Every change of the module
+// packages_download has the effect Downloads, so its housekeeping must be excluded.
 func downloadPlanned(t module.Target) bool {
 	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
-		_, updatesPins := forecast.Value[rejected.PinUpdate](c)
+		_, updatesAptPins := forecast.Value[rejected.PinUpdate](c)
 		_, removesKernels := forecast.Value[packages.OldKernels](c)
-		return c.Does(forecast.Downloads) && !updatesPins && !removesKernels
+		return c.Does(forecast.Downloads) && !updatesAptPins && !removesKernels
 	})
 }
 
@@ -137,8 +139,8 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 	}
 }
 
-// reconcilePins removes the pins that a package change has made unnecessary, and restores a pin that an update of the
-// boot loader has dropped. before is the state before the package change.
+// reconcilePins removes the apt pins and the kernel pin that a package change has made unnecessary, and restores a
+// kernel pin that an update of the boot loader has dropped. before is the state before the package change.
 func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
 	hasBlockedVersions := len(before.Boot.Rejected) > 0
 	hasKernelPin := before.Boot.PinBlocksNewKernels()

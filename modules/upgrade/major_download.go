@@ -27,6 +27,7 @@ import (
 // stay unchanged until major_install. This file plans that change, and major_staging.go performs it.
 //
 // A major.AptState therefore has two views: Live uses the node's own sources, and Staged uses the new ones.
+// Its field Stage is unrelated: it says how far the node's upgrade has come, and Switched means "only the sources".
 
 //go:embed major_download.md
 var majorDownloadDoc string
@@ -95,7 +96,7 @@ func aptStateProbes(t module.Target) []module.Probe {
 func readAptState(ctx context.Context, t module.Target) (major.AptState, error) {
 	s, err := readParsed(ctx, t, major.AptProbe(), major.ParseAptState)
 	s.Live = majorUpgrade.LimitToRunVersions(t, t.Host().Name, s.Live)
-	s.Staged = majorUpgrade.LimitToClusterVersions(t, t.Host().Name, s.Staged) // like Bind, but falls back to the other nodes' versions
+	s.Staged = majorUpgrade.LimitToClusterVersions(t, t.Host().Name, s.Staged)
 	return s, err
 }
 
@@ -128,8 +129,8 @@ func planMajorDownload(ctx context.Context, t module.Target, args MajorArgs) ([]
 	return []module.Change{c}, nil
 }
 
-// checkStaged derives the new apt sources of a Proxmox VE 8 node, and checks the staged upgrade. If the upgrade cannot be
-// checked yet, whyUnchecked gives the reason.
+// checkStaged derives the new apt sources of a Proxmox VE 8 node, and checks the staged upgrade. If the upgrade must be
+// staged first, whyUnchecked gives the reason. Otherwise it is empty, and nothing is left to download.
 func (a MajorArgs) checkStaged(
 	ctx context.Context, t module.Target, s major.AptState,
 ) (sources major.Sources, whyUnchecked string, err error) {

@@ -41,9 +41,11 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 // installation.
 func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
 	host := t.Host().Name
-	aptChoosesVersions := !s.Terms.Pinned && !s.EstimatedFromStaging() // fixed or tested versions are only checked by the downloader
-	if aptChoosesVersions {
-		if _, err := checkMajorUpgrade(ctx, t, s, limits, nil); err != nil {
+	// apt's own simulation is worth checking only if neither this run nor a staging cluster dictates other versions.
+	fixedByThisRun := s.Terms.Pinned
+	if !fixedByThisRun && !s.EstimatedFromStaging() {
+		var defaultAptOptions []string
+		if _, err := checkMajorUpgrade(ctx, t, s, limits, defaultAptOptions); err != nil {
 			return module.Untouched(err)
 		}
 	}
@@ -53,7 +55,7 @@ func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, 
 		_, err := checkMajorUpgrade(ctx, t, s, limits, apt.DownloadedListsOptions)
 		return err
 	}
-	s, err := downloader.Download(ctx, t, host, s) // downloads; it calls Refresh for new lists, and Judge to check the result
+	s, err := downloader.Download(ctx, t, host, s)
 	complete := s.Upgrade.Nothing() && len(s.Unfinished) == 0
 	if err != nil || complete {
 		return module.Untouched(err)
@@ -75,27 +77,27 @@ const resumeFreeRoot = 1024 * mib
 // makes the repositories usable, and installs the rest.
 func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.AptState) error {
 	host := t.Host().Name
-	if _, running := s.Live.Running(Job); running {
-		return runUpgradeJob(ctx, t, s.Live, majorCommand())
+	if _, running := s.Live.Running(packages.UpgradeJob); running {
+		return runUpgradeJob(ctx, t, s.Live, majorCommand()) // attaches to the job
 	}
 	if len(s.Live.Unfinished) > 0 || s.Live.Interrupted {
 		// dpkg cannot configure a package whose dependencies are not unpacked yet; apt brings them.
-		failure := configure(ctx, t)
+		configureErr := configure(ctx, t)
 		var err error
 		if s, err = readAptState(ctx, t); err != nil {
-			return errors.Join(failure, err)
+			return errors.Join(configureErr, err)
 		}
 		aptCanContinue := !s.Live.Interrupted && !s.Live.Upgrade.Nothing()
-		if failure != nil && !aptCanContinue {
-			return failure
+		if configureErr != nil && !aptCanContinue {
+			return configureErr
 		}
 	}
 	if err := disableStrayEnterprise(ctx, t, s); err != nil {
 		return err
 	}
-	downloaded := s.Live.IsDownloaded()
-	mayNeedMirror := len(s.Live.Missing) > 0 || !s.Staging
-	if !downloaded && mayNeedMirror { // the mirror may no longer have the versions of the lists
+	// Before anything is fetched, the lists must be refreshed: the mirror may no longer have their versions.
+	allInAptCache := len(s.Live.Missing) == 0 && s.Staging
+	if !s.Live.IsDownloaded() && !allInAptCache {
 		if err := refreshLists(ctx, t, host, majorGate); err != nil {
 			return err
 		}
@@ -130,7 +132,7 @@ func finishMajor(ctx context.Context, t module.Target) error {
 	if err := disableStrayEnterprise(ctx, t, s); err != nil {
 		return err
 	}
-	if err := startQDevice(ctx, t); err != nil {
+	if err := startQDevice(ctx, t); err != nil { // the upgrade may have left its daemon stopped
 		return err
 	}
 	if len(s.LostFilters) > 0 {

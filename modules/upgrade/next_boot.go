@@ -22,8 +22,8 @@ import (
 //  2. Correct the lasting pin, which keeps the node off a kernel that was rolled back.
 //  3. Refuse the hazards that remain, unless the user has accepted them.
 //
-// secureNextBoot performs the steps, and plan predicts them for the module release. In a nextBoot, pinned has the
-// fallback pins or is nil, and Settled returns the boot state as it will be after step 2.
+// secureNextBoot performs the steps, and plan predicts them for the module release. A nextBoot is the node's boot
+// state, and WithCorrectedPin returns that state as it will be after step 2.
 
 // plan returns the repair of the next boot, or refuses a hazard that only the admin can remove. decided has the user's
 // decisions about known problems.
@@ -38,7 +38,8 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 		summary = "make kernel " + repaired.IntendedKernel() + " the boot loader's default on " + n.node
 	}
 	var refusals module.Refusals
-	if !repaired.mustRemoveFallback() { // the result of step 1 is not predicted, so Apply does step 3 in that case
+	// If a hazard outlasts step 2, step 1 may still remove it. That cannot be predicted, so step 3 is then left to Apply.
+	if !repaired.mustRemoveFallback() {
 		for _, h := range repaired.hazards() {
 			refusals = append(refusals, accept.RefuseProblem(t, policy, h.problem, h.refusal)...)
 		}
@@ -64,7 +65,7 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 }
 
 func (n nextBoot) warnOfUnverifiedPin(t module.Target) {
-	hasOnlyLastingPin := n.HasLastingPin() && n.pinned == nil
+	hasOnlyLastingPin := n.HasLastingPin() && !n.hasFallbackPins()
 	loaderUnreadable := len(n.Choices) == 0
 	if hasOnlyLastingPin && loaderUnreadable {
 		t.Warn(n.node, "the boot loader cannot be read, so the pin on kernel "+n.Pin+" is not verified")
@@ -97,7 +98,9 @@ func secureNextBoot(ctx context.Context, conn transport.Conn, node string, accep
 
 // restoreKernelPinScript restores pxrun's kernel pin in the automatic revert of a drain, which can only run shell commands.
 // That revert never follows an installation, so only an earlier update of the boot loader can have dropped the pin.
-const restoreKernelPinScript = `if [ -e ` + packages.LastingPinFile + ` ] && [ ! -e ` + pinsFile + ` ] && [ -s /etc/kernel/proxmox-boot-uuids ]; then
+// The script does nothing while fallback pins exist, which pinsFile records.
+const restoreKernelPinScript = `if [ -e ` + packages.LastingPinFile + ` ] && [ ! -e ` + pinsFile +
+	` ] && [ -s /etc/kernel/proxmox-boot-uuids ]; then
 	proxmox-boot-tool refresh >/dev/null 2>&1 ||
 		echo "` + module.UndoCaveat + `proxmox-boot-tool refresh has failed, so the next boot may use a rejected kernel"
 fi
@@ -106,17 +109,17 @@ fi
 // mustRemoveFallback reports whether the node has a hazard and still has fallback kernel pins, which would undo the
 // hazard's remedy.
 func (n nextBoot) mustRemoveFallback() bool {
-	return n.bootReadErr == nil && n.pinned != nil && len(n.hazards()) > 0
+	return n.bootReadErr == nil && n.hasFallbackPins() && len(n.hazards()) > 0
 }
 
-// mustPin reports whether a pin that is already decided is missing from the node or its boot loader.
+// mustPin reports whether step 2 has work: the blocked kernels call for a lasting pin that the node lacks, or the boot
+// loader has lost a pin.
 func (n nextBoot) mustPin() bool {
-	settled := n.WithCorrectedPin()
-	if n.bootReadErr != nil || n.SamePinAndLoader(settled) {
+	corrected := n.WithCorrectedPin()
+	if n.bootReadErr != nil || n.SamePinAndLoader(corrected) {
 		return false
 	}
-	needsLastingPin := settled.HasLastingPin()
-	return needsLastingPin || n.LoaderOutdated() // an update of the boot loader can drop a pin
+	return corrected.HasLastingPin() || n.LoaderOutdated() // an update of the boot loader can drop a pin
 }
 
 func (n nextBoot) removeFallback(ctx context.Context, conn transport.Conn) (nextBoot, error) {

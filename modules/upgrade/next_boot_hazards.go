@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -21,7 +20,8 @@ import (
 //  3. A rollback of the running kernel has stopped halfway.
 //  4. The next boot may use another kernel than the running one, which lacks a driver or has already failed to boot.
 //
-// Each hazard has a problem, by whose name the user can accept it, and the refusal to show otherwise.
+// Each hazard has a problem, by whose name the user can accept it, and the refusal to show otherwise. Boot checks share
+// the type major.Finding with the checks of a major upgrade.
 
 // bootHazard is a reason to expect that a node's next boot fails.
 type bootHazard struct {
@@ -34,17 +34,18 @@ func (n nextBoot) hazards() []bootHazard {
 	if n.bootReadErr != nil {
 		return []bootHazard{n.unreadable(n.bootReadErr)}
 	}
-	// A reboot may have pinned a new kernel on trial. Unless the node fell back to the old one, the new kernel becomes the
-	// default when those pins are removed. So this copy of n is judged as if it booted the new kernel next.
-	if trial := n.pinned; trial != nil && !n.fellBack() {
-		n.OneShotPin = trial.New
+	// Fallback pins select a new kernel for one boot, and the old kernel for later boots. Unless the new kernel has
+	// failed, it becomes the default once they are removed. To judge that case, pretend that the next boot is pinned
+	// to the new kernel (OneShotPin). n is a copy.
+	if n.hasFallbackPins() && !n.fellBack() {
+		n.OneShotPin = n.pinned.New
 	}
 	problem := checks.Problem{Check: "rejected", Node: n.node}
 	if bad := n.RejectedNext(); bad != "" {
-		return []bootHazard{{problem, rejected.BootRefusal(n.node, n.gate(), n.Boot, bad)}}
+		return []bootHazard{{problem, rejected.BootRefusal(n.node, n.heading(), n.Boot, bad)}}
 	}
 	if n.halfRolledBack() {
-		refusal := rejected.BootRefusal(n.node, n.gate(), n.Boot, n.Running)
+		refusal := rejected.BootRefusal(n.node, n.heading(), n.Boot, n.Running)
 		refusal.Fix = "finish the rollback: pxrun apply rollback"
 		return []bootHazard{{problem, refusal}}
 	}
@@ -55,8 +56,7 @@ func (n nextBoot) hazards() []bootHazard {
 func (n nextBoot) halfRolledBack() bool {
 	running := packages.RejectKernel("", n.Running) // only builds the key to look the kernel up
 	rejection, found := n.Rejected.Find(running.Package, running.Version)
-	begun := bytes.Contains(n.answers.Text(rollbackRead.Name), []byte("begun"))
-	return found && begun && n.drainedBy(rejection.Run) && slices.Contains(n.MayBoot(), n.Running)
+	return found && n.rollbackHasBegun() && n.drainedBy(rejection.Run) && slices.Contains(n.MayBoot(), n.Running)
 }
 
 // otherKernelHazards checks each installed kernel that the next boot may use instead of the running one. Such a kernel
@@ -84,7 +84,8 @@ func (n nextBoot) otherKernelHazards() (all []bootHazard) {
 	return all
 }
 
-// failedToBoot reports whether this drain has rebooted the node into a kernel. The caller knows that another one runs.
+// failedToBoot reports whether this drain has tried to reboot the node into a kernel. It is called only for kernels
+// that are not running, so such an attempt has failed.
 func (n nextBoot) failedToBoot(kernel string) bool {
 	request := n.sent // pxrun's note of the last reboot that it requested
 	rebooted := request != nil && request.BootID != n.BootID
@@ -94,6 +95,7 @@ func (n nextBoot) failedToBoot(kernel string) bool {
 	return n.drainedBy(request.Run) && n.Selects(kernel) // the boot loader is known to choose that kernel
 }
 
+// drainedBy reports whether a run owns the node's present drain (Run), or has taken part in it before (Runs).
 func (n nextBoot) drainedBy(run string) bool {
 	return n.drain != nil && (run == n.drain.Run || slices.Contains(n.drain.Runs, run))
 }
@@ -116,12 +118,12 @@ func (n nextBoot) unreadable(err error) bootHazard {
 
 func (n nextBoot) hazard(f major.Finding, saw, fix string) bootHazard {
 	return bootHazard{boot.Problem(n.node, f), &module.Refusal{
-		Host: n.node, Gate: n.gate(), Saw: saw, Want: "a working kernel for the next boot",
+		Host: n.node, Gate: n.heading(), Saw: saw, Want: "a working kernel for the next boot",
 		Look: "uname -r; proxmox-boot-tool kernel list", Fix: fix,
 	}}
 }
 
-func (n nextBoot) gate() string { return "return " + n.node + " to service" }
+func (n nextBoot) heading() string { return "return " + n.node + " to service" }
 
 func (n nextBoot) refusals(accepted func(checks.Problem) bool) (all module.Refusals) {
 	for _, h := range n.hazards() {

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -76,3 +77,8 @@ var nextBootProbe = sync.OnceValue(func() transport.Command {
 // rollbackRead prints a line if a rollback has begun to install packages since the node was drained.
 var rollbackRead = frame.Read{Name: "rollback", Seconds: 5, Command: `sh -c 'for f in ` + packages.ArchiveDir +
 	`/*/back; do if [ -e "$f" ] && [ ! ` + baselineFile + ` -nt "$f" ]; then echo begun; fi; done'`}
+
+// rollbackHasBegun returns the answer of rollbackRead.
+func (n nextBoot) rollbackHasBegun() bool {
+	return bytes.Contains(n.answers.Text(rollbackRead.Name), []byte("begun"))
+}

@@ -18,30 +18,6 @@ import (
 // off for such guests, and notes them in the drain record (type ledger). The return to service (type filling) turns it
 // on again.
 
-// stoppedMeanwhile finds the guests of the node that somebody has stopped during the run, and that a restart of the node would start.
-func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]guest.Guest, error) {
-	var stopped []guest.Guest
-	histories := guestHistories(t)
-	for _, g := range e.w.Guests {
-		history := histories[g.ID]
-		stoppedDuringRun := history != nil && !history.running // only guests that were seen running have a history
-		if g.Node != e.node || !g.Autostarts() || !stoppedDuringRun {
-			continue
-		}
-		if entry, _ := e.old.Find(g.SID()); entry.DownWithNode() { // e.old is the existing drain record
-			continue // stopped for this drain
-		}
-		byHand, err := stoppedOnPurpose(ctx, t, g, history.since, history.node)
-		if err != nil {
-			return nil, err
-		}
-		if byHand {
-			stopped = append(stopped, g)
-		}
-	}
-	return stopped, nil
-}
-
 func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 
 // suspendOnboot returns changes that turn off onboot for the guests that the node's boot must not start. It adds these
@@ -56,8 +32,11 @@ func (e emptying) suspendOnboot(record *ledger) []module.Change {
 			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: %s", g, e.node, why),
 			Facts:   []any{g.String()},
 			Undo: &module.Undo{
-				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(), Minor: true, Command: restoreOnbootCommand(g), Apart: true,
-				ByHand: fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
+				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(),
+				Command: restoreOnbootCommand(g),
+				Minor:   true, // not worth a notification
+				Apart:   true, // runs even if another undo has failed
+				ByHand:  fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
 			},
 			Apply: func(ctx context.Context, t module.Target) error {
 				if g.Lock != hibernated {
@@ -65,32 +44,22 @@ func (e emptying) suspendOnboot(record *ledger) []module.Change {
 						return err
 					}
 				}
-				return runOn(ctx, t, e.node, "turn off onboot of "+g.String(), transport.Command{
-					Argv: append([]string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}, skipLock(g)...), Mutates: true, Timeout: time.Minute,
-				})
+				return runOn(ctx, t, e.node, "turn off onboot of "+g.String(), disableOnbootCommand(g))
 			},
 		})
 	}
 	return changes
 }
 
-// whyNoAutostart returns the reason that the plan shows for turning off a guest's onboot.
-func (e emptying) whyNoAutostart(record *ledger, g guest.Guest) string {
-	if e.startsAfterServer(record, g) {
-		return "the guest must wait for an infrastructure guest"
-	}
-	if _, ranBeforeDrain := record.Find(g.SID()); ranBeforeDrain {
-		return "the guest must start after another guest that has no onboot"
-	}
-	if e.w.isSmallCluster() {
-		return "the guest must stay stopped"
-	}
-	return "it was stopped outside this run"
-}
-
 // hibernated is the lock of a VM that is suspended to disk. It lasts until the VM is started.
 const hibernated = "suspended"
 
+func disableOnbootCommand(g guest.Guest) transport.Command {
+	argv := []string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}
+	return transport.Command{Argv: append(argv, skipLock(g)...), Mutates: true, Timeout: time.Minute}
+}
+
+// skipLock returns the options that let qm change a hibernated VM.
 func skipLock(g guest.Guest) []string {
 	if g.Kind == guest.VM && g.Lock == hibernated {
 		return []string{"--skiplock", "1"}
@@ -111,6 +80,7 @@ done
 const awaitBootLimit = 30 * time.Minute
 
 // restoreOnbootScript turns onboot of a guest ($2, with the program $1) on again, unless the guest is gone.
+// It ends without a newline, so that options can be appended to its last command.
 const restoreOnbootScript = awaitBootScript + `grep -q "\"$2\":" /etc/pve/.vmlist
 [ $? != 1 ] || exit 0
 exec "$1" set "$2" --onboot 1`
@@ -124,9 +94,10 @@ func restoreOnbootCommand(g guest.Guest) transport.Command {
 
 // restoreOnboot reverts suspendOnboot, on the node that each guest is on now.
 func (f filling) restoreOnboot() []module.Change {
+	cluster, drainRecord := f.w, f.l
 	var out []module.Change
-	for _, g := range f.w.Guests {
-		if g.OnBoot || !slices.Contains(f.l.OnbootOff, g.SID()) {
+	for _, g := range cluster.Guests {
+		if g.OnBoot || !slices.Contains(drainRecord.OnbootOff, g.SID()) {
 			continue
 		}
 		id, what := onbootID(f.node, g.SID()), "turn on onboot of "+g.String()+" again"

@@ -87,16 +87,17 @@ type clusterStop struct {
 	controllerBootID string
 	controllerIDs    []string
 
-	// readAndSchedule sets both of these.
+	// readAndDecideOrder sets both of these.
 	*powerView // the state of the cluster, such as the reachable nodes (up) and the guests (site)
 	power.Stop // the order of the shutdown (Stages, Last, Waves), with the commands that perform it
 }
 
 // readAndDecideOrder reads the cluster, and decides in which order the guests and the nodes shut down.
-func (s *clusterStop) readAndDecideOrder(ctx context.Context, t module.Target, within time.Duration) {
-	s.powerView = readPowerViewWithServers(ctx, t, s.declaredNodes, within)
-	needed, servers := s.lastGuests()
-	stopsLast := func(g guest.Guest) bool { return slices.Contains(needed, g.ID) || slices.Contains(servers, g.ID) }
+func (s *clusterStop) readAndDecideOrder(ctx context.Context, t module.Target, readTimeout time.Duration) {
+	s.powerView = readPowerViewWithServers(ctx, t, s.declaredNodes, readTimeout)
+	// The run itself needs some guests, such as a router. These may in turn need "servers", such as a storage VM.
+	neededByRun, servers := s.lastGuests()
+	stopsLast := func(g guest.Guest) bool { return slices.Contains(neededByRun, g.ID) || slices.Contains(servers, g.ID) }
 	haActive := s.site.HA.WhyArmed() != ""
 	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: haActive}
 	s.Last = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && stopsLast(g) })
@@ -117,7 +118,7 @@ func (s *clusterStop) powerOffWaves() [][]string {
 		switch n := s.nodes[node]; {
 		case n.bootID != "" && n.bootID == s.controllerBootID:
 			controller = append(controller, node)
-		case n.hasMonitor || s.servers.ServedBy(node) != "":
+		case n.hasMonitor || s.servers.ServedBy(node) != "": // the node exports something, such as an NFS share
 			providers = append(providers, node)
 		default:
 			ordinary = append(ordinary, node)
@@ -126,7 +127,7 @@ func (s *clusterStop) powerOffWaves() [][]string {
 	return slices.DeleteFunc([][]string{ordinary, providers, controller}, func(wave []string) bool { return len(wave) == 0 })
 }
 
-// stageName names a stage after its first guest's order.
+// stageName names a stage, which must not be empty, after its first guest's order.
 func stageName(guests []guest.Guest) string { return startupGroup("guests", guests[0]) }
 
 // powerOffSummary describes the shutdowns that happen after the run has ended.

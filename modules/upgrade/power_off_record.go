@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/power"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Before a whole cluster shuts down (power_off.go), pxrun writes the shutdown record to the reachable nodes (s.up). The
@@ -46,46 +43,48 @@ func (s *clusterStop) mustStayStopped(g guest.Guest) bool {
 
 // autostartsToDisable returns the guests whose onboot must be turned off, and the HA guests that must be set to
 // stopped.
-func (s *clusterStop) autostartsToDisable() (onboots, resources []guest.Guest) {
+func (s *clusterStop) autostartsToDisable() (onboots, haGuests []guest.Guest) {
 	onboots = s.guestsWhere(func(g guest.Guest) bool {
 		return g.Autostarts() && s.mustStayStopped(g) && slices.Contains(s.up, g.Node)
 	})
-	resources = s.guestsWhere(func(g guest.Guest) bool {
+	haGuests = s.guestsWhere(func(g guest.Guest) bool {
 		// HA neither starts a resource in the state "error" nor lets it be set to stopped.
 		return g.Managed.State == "started" && g.Managed.Service.State != "error" && s.mustStayStopped(g)
 	})
-	return onboots, resources
+	return onboots, haGuests
 }
 
 // shutdownRecord returns the record that must be on the nodes before anything changes, including all existing entries.
 // The record maps each entry to whether it is done, so false means that cluster_start must still handle it.
 func (s *clusterStop) shutdownRecord() power.Record {
 	r := power.Record{}
-	r.Add(s.record.String())
+	r.Add(s.record.String()) // Add parses the text of a record, so this copies the existing entries
 	add := func(kind, name string) { r[power.Entry{Stop: s.ID, Kind: kind, Name: name}] = false }
 	for _, node := range s.up {
-		add(power.Stopped, node)
+		add(power.Stopped, node) // the node takes part in the stop
 		if s.HA && s.nodes[node].haRunning {
-			add(power.HAOff, node)
+			add(power.HAOff, node) // its HA services will be stopped
 		}
 		for _, sid := range s.nodes[node].running {
-			add(power.Ran, sid)
+			add(power.Ran, sid) // the guest has a process there
 		}
 	}
-	for _, g := range s.guestsWhere(s.wasRunning) {
+	for _, g := range s.guestsWhere(s.wasRunning) { // adds the guests of a node that has just failed
 		add(power.Ran, g.SID())
 	}
-	for _, g := range s.guestsWhere(onlyForBackup) { // an entry marked as done overrides the entry that the node writes itself
+	// While it shuts down, a node adds an entry for each guest that has a process. A VM that has one only for a backup
+	// must not be started later, so its entry is marked as done, which takes precedence.
+	for _, g := range s.guestsWhere(onlyForBackup) {
 		r[power.Entry{Stop: s.ID, Kind: power.Ran, Name: g.SID()}] = true
 	}
 	for _, name := range s.serverRoleEntries() {
-		add(power.Serves, name)
+		add(power.Serves, name) // "200=storage:tank": guest 200 must start before the users of that storage
 	}
-	onboots, resources := s.autostartsToDisable()
+	onboots, haGuests := s.autostartsToDisable()
 	for _, g := range onboots {
 		add(power.Onboot, g.SID())
 	}
-	for _, g := range resources {
+	for _, g := range haGuests {
 		add(power.HAState, g.SID())
 	}
 	return r
@@ -96,13 +95,11 @@ func (s *clusterStop) disableAutostarts(ctx context.Context, t module.Target) er
 	if !s.quorate() { // /etc/pve is read-only, so cluster_start must handle the guests that the boot starts
 		return nil
 	}
-	onboots, resources := s.autostartsToDisable()
+	onboots, haGuests := s.autostartsToDisable()
 	err := forGuestsByNode(ctx, onboots, func(ctx context.Context, g guest.Guest) error {
-		return runOn(ctx, t, g.Node, "turn off onboot of "+g.String(), transport.Command{
-			Argv: append([]string{g.Kind.Tool(), "set", strconv.Itoa(g.ID), "--onboot", "0"}, skipLock(g)...), Mutates: true, Timeout: time.Minute,
-		})
+		return runOn(ctx, t, g.Node, "turn off onboot of "+g.String(), disableOnbootCommand(g))
 	})
-	for _, g := range resources {
+	for _, g := range haGuests {
 		err = errors.Join(err, setHAState(ctx, t, s.site.From, g.SID(), "stopped"))
 	}
 	return err

@@ -39,7 +39,8 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	c := powerStep(s.declaredNodes[0], "deadline", summary, h.stopCluster, s.declaredNodes, s.args.Deadline)
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	// The timetable costs a read of the cluster, so only a plan that somebody has time to review gets one.
-	if forReview := !module.Performing(t) && !module.SituationOf(t).Urgent; forReview {
+	skipsReview := module.SituationOf(t).Urgent // false for "pxrun plan"
+	if !module.Performing(t) && !skipsReview {
 		s.readAndDecideOrder(ctx, t, urgentTimeout)
 		s.Within = s.args.Deadline
 		c.After = s.timetable()
@@ -50,11 +51,11 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	changes := []module.Change{c}
 	for _, node := range s.declaredNodes {
 		confirm := powerStep(node, "confirm/"+node, "confirm that "+node+" is going to power off", func(ctx context.Context, _ module.Target) error {
-			return module.Untouched(h.confirm(ctx, node))
+			return module.Untouched(h.confirm(ctx, node)) // a failed confirmation has changed nothing
 		})
 		confirm.Group = "confirm"
-		confirm.Asks = true // it is a check, on which later tasks do not build
-		confirm.Impact.Takes = time.Millisecond
+		confirm.Asks = true                     // the engine's term for a change that only checks something
+		confirm.Impact.Takes = time.Millisecond // zero would mean an unknown duration
 		changes = append(changes, confirm)
 	}
 	return changes, nil
@@ -101,12 +102,12 @@ var errSlowGate = errors.New("no response within " + urgentTimeout.String())
 func (h *emergencyStop) begin(ctx context.Context, t module.Target) {
 	h.t = t
 	h.readAndDecideOrder(ctx, t, urgentTimeout)
-	brief, cancel := context.WithTimeoutCause(ctx, urgentTimeout, errSlowGate)
+	gateCtx, cancel := context.WithTimeoutCause(ctx, urgentTimeout, errSlowGate)
 	defer cancel()
-	for _, v := range h.findProblems(nil, nil, checks.Policy{}) {
+	for _, v := range h.findProblems(nil, nil, checks.Policy{}) { // without Ceph, which prepareNextBoot reads later
 		h.warnAndContinue("", v.Saw)
 	}
-	for _, r := range checkSiteGates(brief, h.siteGates(t)) {
+	for _, r := range checkSiteGates(gateCtx, h.siteGates(t)) {
 		h.warnAndContinue(r.Host, r.Saw)
 	}
 	h.scheduleOffset = module.SituationOf(t).Elapsed
@@ -125,7 +126,7 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 	for _, node := range h.declaredNodes {
 		retries.Go(func() { h.keepScheduled(background, node) })
 	}
-	bootPrepared := make(chan struct{})
+	bootPrepared := make(chan struct{}) // the nodes are not told to power off early before this is closed
 	preparation.Go(func() {
 		defer close(bootPrepared)
 		h.prepareNextBoot(background)

@@ -13,8 +13,9 @@ import (
 // Before a whole cluster is shut down, pxrun turns off the option onboot of guests that the next boot must not start.
 // This file reverts that when the cluster is back. The shutdown record lists the guests that were running as power.Ran.
 
-// restoreOnbootOrShutDown turns a guest's onboot on again. If it was never turned off and the guest should not run, restoreOnboot
-// shuts the guest down instead.
+// restoreOnbootOrShutDown is called for each guest whose onboot the stop meant to turn off. Normally it turns onboot on
+// again. But a stop without quorum cannot change the option, so the boot may have started a guest that was not running
+// before. Such a guest is shut down.
 func (r clusterRestore) restoreOnbootOrShutDown(ctx context.Context, t module.Target, g guest.Guest) error {
 	if r.startsUnwanted(g) {
 		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
@@ -24,7 +25,7 @@ func (r clusterRestore) restoreOnbootOrShutDown(ctx context.Context, t module.Ta
 	return runOn(ctx, t, g.Node, "turn on onboot of "+g.String(), restoreOnbootCommand(g))
 }
 
-// startsUnwanted reports whether the boot starts a guest that did not run, because the stop could not turn off its onboot.
+// startsUnwanted reports whether a guest still has onboot, although it was not running before the stop.
 func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
 	return g.OnBoot && !r.record.Has(power.Ran, g.SID())
 }

@@ -20,17 +20,17 @@ import (
 // start first. They can only be detected while they run, so the stop saves their roles in the shutdown record.
 
 // readPowerViewWithServers calls readPowerView, and meanwhile asks the nodes where their servers are.
-func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, within time.Duration) *powerView {
+func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, timeout time.Duration) *powerView {
 	var locations []infra.Location
-	var coverage infra.Coverage
+	var coverage infra.Coverage // how completely each node has answered
 	var locateErr error
 	var locating conc.WaitGroup
 	locating.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, within)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		locations, coverage, locateErr = gates.Locate(ctx, t, nodes)
 	})
-	v := readPowerView(ctx, t, nodes, within)
+	v := readPowerView(ctx, t, nodes, timeout)
 	locating.Wait()
 	if locateErr != nil && len(v.up) > 0 {
 		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+locateErr.Error())
@@ -47,18 +47,18 @@ func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []stri
 // or listed in the shutdown record.
 func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	// The cluster's guest status is some seconds old, so the detection uses a copy with the processes that were just read.
-	now := *v.site
-	now.Nodes = map[string]*guest.Node{}
+	currentSite := *v.site
+	currentSite.Nodes = map[string]*guest.Node{}
 	for _, node := range v.up {
-		now.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
+		currentSite.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
 	}
 	for _, g := range v.guestsWhere(v.runs) {
-		if n := now.Nodes[g.Node]; n != nil {
+		if n := currentSite.Nodes[g.Node]; n != nil {
 			n.Running[g.ID] = g.Kind
 		}
 	}
-	roles := gates.ServerRoles(t, &now, locations)
-	exports := infra.FindExports(v.site, locations)
+	roles := gates.ServerRoles(t, &currentSite, locations) // what guests provide
+	exports := infra.FindExports(v.site, locations)        // what nodes provide
 	for _, entry := range v.record.Pending(power.Serves) {
 		server, role, _ := strings.Cut(entry, "=") // the server is a guest's ID or a node's name
 		if id, err := strconv.Atoi(server); err == nil {
@@ -69,7 +69,7 @@ func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
 	}
 	v.servers = infra.New(v.site, roles)
 	v.servers.Exports = exports
-	v.servers.ManualLogins = infra.FindManualLogins(v.site, locations)
+	v.servers.ManualLogins = infra.FindManualLogins(v.site, locations) // remote disks, such as iSCSI, that a boot does not reconnect
 	v.servers.AdjustStartOrder()
 }
 
@@ -89,11 +89,13 @@ func (v *powerView) serverRoleEntries() (names []string) {
 	return names
 }
 
-// lastGuests are the IDs of the guests that run until the run has ended, and of the servers that these need.
+// lastGuests returns the IDs of the guests that must stay up until pxrun has finished, and of the servers that these
+// need.
 func (s *clusterStop) lastGuests() (last, servers []int) {
 	for _, g := range s.guestsWhere(s.runs) {
 		neededVote := len(s.unreachableNodes) > 0 && s.servers.Has(g.ID, infra.QDevice)
-		neededByRun := neededVote || isControllerGuest(g, s.controllerIDs) || s.servers.Has(g.ID, infra.NetworkAccess, infra.SoleDNS)
+		connectsPxrun := s.servers.Has(g.ID, infra.NetworkAccess, infra.SoleDNS)
+		neededByRun := neededVote || isControllerGuest(g, s.controllerIDs) || connectsPxrun
 		if neededByRun || slices.Contains(s.args.Last, g.ID) {
 			last = append(last, g.ID)
 			servers = append(servers, s.servers.NeededBy(g)...)
@@ -103,19 +105,20 @@ func (s *clusterStop) lastGuests() (last, servers []int) {
 }
 
 // serverVerdicts reports the servers that cluster_start could not start, because their dependencies are circular.
-// It also reports the guests whose disks need a manual login, or whose servers are unknown.
+// It also reports the guests whose disks need a manual login (as to an iSCSI target), or whose servers are unknown.
 func (s *clusterStop) serverVerdicts() (all []gates.Verdict) {
 	for _, g := range s.servers.Guests() {
 		if s.runs(g) && s.servers.Circular(g) {
 			all = append(all, gates.HarmVerdict(s.servers.Cycle(g)))
 		}
 	}
+	var empty infra.Outage // each With method returns a copy, to which it has added the harms that it finds
 	for _, node := range s.up {
-		for _, harm := range s.servers.WithLostLogins(infra.Outage{}, node, s.servers.RunsOn).Harms {
+		for _, harm := range s.servers.WithLostLogins(empty, node, s.servers.RunsOn).Harms {
 			all = append(all, gates.HarmVerdict(harm))
 		}
 	}
-	for _, harm := range s.servers.WithPossibleGuestClients(infra.Outage{}, s.runs).Harms {
+	for _, harm := range s.servers.WithPossibleGuestClients(empty, s.runs).Harms {
 		all = append(all, gates.HarmVerdict(harm))
 	}
 	return all

@@ -29,7 +29,8 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err != nil {
 		return module.Untouched(err)
 	}
-	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() && !s.hasSettingsAwaitingReboot() {
+	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() &&
+		!s.hasSettingsAwaitingReboot() {
 		return cameBack(t, host, s.sent.Kernel, s.sent.Expect, s.Running) // between the plan and now
 	}
 	var breaker *powercycle.Switch

@@ -17,9 +17,8 @@ import (
 // have arrived by then. A boot.Ahead holds that prediction.
 
 // planNextBoot refuses the plan if the node would not boot correctly. While a rolling block runs, this check is
-// postponed until just before the node goes down. decided holds the warnings that the user has accepted, and repin
-// means that the task repairs the boot loader's default.
-func planNextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, repin bool) module.Refusals {
+// postponed until just before the node goes down. repin means that the task repairs the boot loader's default.
+func planNextBoot(ctx context.Context, t module.Target, host string, acceptedWarnings map[string]string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
 	checkedLater := module.Performing(t) && t.Block() != nil
 	if earlier.Will(forecast.RepairsBoot) || checkedLater {
@@ -27,11 +26,12 @@ func planNextBoot(ctx context.Context, t module.Target, host string, decided map
 	}
 	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
-	if ahead.Packages && rollbacks.Tolerates(t).NoVersionTest { // a rollback returns to a kernel that has already run
-		ahead.Drivers = true
-		ahead.Unsure = false
+	if ahead.Packages && rollbacks.Tolerates(t).NoVersionTest {
+		// This is a rollback, which returns to a kernel that has already run with its drivers.
+		ahead.Drivers = true // skips the check for missing DKMS modules
+		ahead.Unsure = false // no unknown kernel can arrive
 	}
-	return gates.NextBoot(ctx, t, host, decided, ahead)
+	return gates.NextBoot(ctx, t, host, acceptedWarnings, ahead)
 }
 
 // plannedBootChanges returns which boot-related packages the earlier changes will install on a host.
@@ -41,8 +41,7 @@ func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 		if !c.Does(forecast.Upgrades) {
 			continue
 		}
-		isInstallation := c.ID == c.Host+"/"+Job
-		if isInstallation && !hasKnownVersions(c) {
+		if isInstallation(c) && !hasKnownVersions(c) {
 			ahead.Unsure = true
 		}
 		for name := range versions {
@@ -50,11 +49,11 @@ func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 			ahead.Kernel = ahead.Kernel || kernelPackage.MatchString(name)
 			ahead.Drivers = ahead.Drivers || driverPackage.MatchString(name)
 			if m := imagePackage.FindStringSubmatch(name); m != nil {
-				ahead.Image = newest(ahead.Image, m[1])
+				ahead.Image = newest(ahead.Image, m[1]) // the exact version, which a kernel's metapackage does not give
 			}
 		}
 		if _, arrive := versions["proxmox-headers-"+ahead.Image]; arrive {
-			ahead.Headers = true
+			ahead.Headers = true // DKMS can build the drivers for that kernel
 		}
 	}
 	return ahead

@@ -13,9 +13,9 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// A plan is made before the update is installed, so it can only predict a reboot: as certain, possible or unexpected.
+// A plan is made before the update is installed, so it can only predict a reboot: as certain, possible or not expected.
 // This file makes that prediction for the module reboot, and keeps a run from making a reboot that its plan has ruled
-// out. In a decision, the field predicted is not empty if the reboot depends on earlier tasks.
+// out. A decision is what the module has decided for one node, and its field expected holds the prediction.
 
 // predictRebootNeed says whether a node will need a reboot once the earlier changes are made.
 func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
@@ -63,23 +63,27 @@ func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 		reboots := func(c module.Change) bool { return c.Action == module.Reboot }
 		return !slices.ContainsFunc(module.SituationOf(t).Approved, reboots)
 	}
-	// The plan omits a reboot that it does not expect, unless the pins of a fallback kernel must be removed.
-	unexpected := d.predicted != "" && d.expected.Likelihood == expect.NotExpected
+	// The plan omits a reboot that it does not expect. But omitting it would also omit a pending removal of fallback
+	// kernel pins (unpin).
+	unexpected := d.dependsOnEarlierTasks() && d.expected.Likelihood == expect.NotExpected
 	return unexpected && !d.unpin
 }
 
+func (d decision) dependsOnEarlierTasks() bool { return d.predicted != "" }
+
+// warnOfSkippedReboot warns only if the reboot is known to be needed, and not while it is a mere prediction.
 func (d decision) warnOfSkippedReboot(t module.Target) {
-	if d.predicted == "" {
+	if !d.dependsOnEarlierTasks() {
 		t.Warn(t.Host().Name, "a reboot is needed, but was skipped because the plan did not show it: "+
 			strings.Join(d.reasons, "; ")+". To reboot: pxrun apply rolling_reboot")
 	}
 }
 
-// displayText describes a predicted reboot according to its likelihood. The change's summary must stay the same,
-// because old saved plans compare it.
+// displayText returns the text that a plan shows instead of the reboot's Change.Summary, or "" to show the summary. The
+// summary itself cannot say this, because old saved plans compare it.
 func (d decision) displayText(host string) string {
 	switch {
-	case d.predicted == "" || d.expected.Likelihood == expect.Possible:
+	case !d.dependsOnEarlierTasks() || d.expected.Likelihood == expect.Possible:
 		return ""
 	case d.expected.Likelihood == expect.Certain:
 		return "reboot " + host + ": " + d.expected.Why

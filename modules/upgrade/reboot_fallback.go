@@ -39,12 +39,14 @@ func pinFallbackChange(host string, s start, next string, args rebootArgs) modul
 }
 
 // unpinFallbackChange returns the change that checks which kernel has booted, and removes the fallback pins.
+// planned is the boot state at the time of the plan, and d what the module has decided from it.
 func unpinFallbackChange(host string, planned start, args rebootArgs, d decision) module.Change {
 	c := module.Change{
 		ID: host + "/unpin", Host: host, Action: module.Update, Predicted: d.predicted,
 		Summary: "check the kernel, and remove the kernel pins on " + host,
 		Undoes:  []string{host + "/pin"},
-		// Fallback pins from an earlier run hide the reasons for this run's reboot.
+		// If no reboot was planned, the pins are from an earlier run, and may have hidden a newer kernel. The task must
+		// then be planned again without them.
 		Invalidates: func() bool { return !d.restart },
 	}
 	p := planned.pinned
@@ -70,9 +72,11 @@ func unpinFallbackChange(host string, planned start, args rebootArgs, d decision
 	return c
 }
 
-// networkTimeout is how long a new kernel may take to bring up the network. return_within must also cover two power-on
-// self-tests.
+// networkTimeout is how long a new kernel may take to bring up the network. It is only a part of return_within, which
+// must also cover two boots: that of the new kernel, and that of the old one after a failure.
 func (a *rebootArgs) networkTimeout() time.Duration { return max(a.Return/4, 2*time.Minute) }
+
+func (s start) hasFallbackPins() bool { return s.pinned != nil }
 
 // fellBack reports whether the node has tried the new kernel and runs another.
 func (s start) fellBack() bool {
@@ -156,7 +160,8 @@ func awaitKernelCheck(ctx context.Context, t module.Target, host string, args re
 func removeFallbackPins(ctx context.Context, t module.Target, host string, s start) error {
 	const what = "remove the kernel pins"
 	if !s.fellBack() {
-		return runOn(ctx, t, host, what, fallback.RemoveCommand(""))
+		const blockNothing = ""
+		return runOn(ctx, t, host, what, fallback.RemoveCommand(blockNothing))
 	}
 	// Block the kernel on the other nodes first. After an interruption, the remaining record of the pins makes pxrun
 	// repeat this step.
@@ -164,7 +169,7 @@ func removeFallbackPins(ctx context.Context, t module.Target, host string, s sta
 	if err := rejected.BlockKernels(ctx, t, host, good, bad); err != nil {
 		return err
 	}
-	s, err := readStart(ctx, t, host)
+	s, err := readStart(ctx, t, host) // now with the newly blocked kernel
 	if err != nil {
 		return err
 	}

@@ -40,12 +40,13 @@ func refuseMissedSettings(s start) error {
 	}, missedProblem(s.node))
 }
 
+// missedProblem returns the problem that the user can accept. All boot checks borrow the type major.Finding.
 func missedProblem(host string) checks.Problem {
 	return boot.Problem(host, major.Finding{Name: missedSettings, Kind: major.Decision})
 }
 
 // withoutAcceptedSettings removes the missed kernel settings from s if the policy accepts them. It then also returns a
-// reading that records the acceptance.
+// module.Reading, the entry of the run's report that says what was found and why it was accepted.
 func (s start) withoutAcceptedSettings(policy checks.Policy) (start, *module.Reading) {
 	missed := lists.Filter(s.Settings, isMissedSetting)
 	why, excused := policy.Excuses(missedProblem(s.node))

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -58,14 +57,12 @@ func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs)
 	}
 	var stopping []guest.Guest
 	var entries []ledgerGuest
-	var running []string
 	for _, g := range w.Guests {
 		entry, _ := record.Find(g.SID())
 		if runs, _ := w.Runs(g); runs && g.Node == node && entry.AtReboot == rolling.Shutdown {
 			entry.Fate = rolling.StopsIt // so that the return to service starts the guest
 			stopping = append(stopping, g)
 			entries = append(entries, entry)
-			running = append(running, entry.SID)
 		}
 	}
 	updatedRecord := record.With(entries)
@@ -74,7 +71,8 @@ func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs)
 		return nil
 	}
 	for i := range shutdowns { // after a failure before the reboot, the engine starts the guests again
-		shutdowns[i].Prepares, shutdowns[i].Interim = true, true
+		shutdowns[i].Prepares = true // revert the shutdown unless the reboot has begun
+		shutdowns[i].Interim = true  // even if the installed update keeps the node out of service
 	}
 	checkGates := module.Change{
 		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true, Prepares: true,
@@ -83,7 +81,7 @@ func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs)
 			if err := checkGuestTools(ctx, t, node, stopping); err != nil {
 				return module.Untouched(err)
 			}
-			if err := drain.checkRebootGates(ctx, t, args, running); err != nil {
+			if err := drain.checkRebootGates(ctx, t, args, lists.Map(stopping, guest.Guest.SID)); err != nil {
 				return module.Untouched(err)
 			}
 			return writeLedger(ctx, t, updatedRecord)
@@ -112,15 +110,19 @@ func checkGuestTools(ctx context.Context, t module.Target, node string, stopping
 	for _, tool := range tools {
 		list := transport.Command{Argv: []string{tool, "list"}, Timeout: askTimeout}
 		if runOn(ctx, t, node, "list guests", list) != nil {
-			_, err := incidents.CheckNode(ctx, t, node, time.Time{}, func() {}) // it tolerates an older or accepted failure
+			// The full test of the node's tools decides. It tolerates a failure that is accepted or older than the update.
+			noGuestsAway, beforeWait := time.Time{}, func() {}
+			_, err := incidents.CheckNode(ctx, t, node, noGuestsAway, beforeWait)
 			return err
 		}
 	}
 	return nil
 }
 
-// ensureGuestsStopped reads the node again, which records that the guests have stopped. Otherwise they would count as
-// having gone down with the node. A guest that was restarting and has come up again is shut down once more.
+// ensureGuestsStopped shuts down once more any guest that was restarting and has come up again.
+//
+// Every read of the cluster also updates the run's history of each guest (census.go). So a read must follow the last
+// shutdown, or the guests would count as having gone down with the node.
 func (e emptying) ensureGuestsStopped(ctx context.Context, t module.Target, stopped []guest.Guest) error {
 	w, err := readClusterAfterStarts(ctx, t, e.node, t.Block().Out())
 	if err != nil {
@@ -143,14 +145,14 @@ func (e emptying) ensureGuestsStopped(ctx context.Context, t module.Target, stop
 
 // predictStops announces what deferredStops may do, so that the approved plan covers it.
 func predictStops(ctx context.Context, t module.Target, node string) []module.Change {
-	w, err := look(ctx, t, "", nil)
+	w, err := readWholeCluster(ctx, t)
 	if err != nil || !w.isSmallCluster() { // drain reports a cluster that cannot be read
 		return nil
 	}
 	return []module.Change{{
 		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true,
 		Summary: "shut down the guests that remain on " + node + ", in their startup order", Predicted: "only if the node reboots",
-		Apply: func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
+		Apply: rejectForecast,
 	}}
 }
 
@@ -158,14 +160,14 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
 	o := gateOptionsOf(ctx, t, e.node, args)
 	o.Stay = append(o.Stay, running...) // the guests that may still run
-	const performing = true
-	o.Settle = e.gateWait(performing) // how long to wait for a closed gate
+	const performing = true             // the run, unlike its plan, may wait longer for locked guests
+	o.Settle = e.gateWait(performing)   // how long to wait for a closed gate
 	refusals, _, err := mayGoDown(ctx, t, e.node, o)
 	if err != nil {
 		return err
 	}
 	if len(refusals) > 0 {
-		return whileDrained(refusals)
+		return whileDrained(refusals) // makes the engine check that the node is still drained
 	}
 	return asError(gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{}))
 }

@@ -45,9 +45,12 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	test := f.functions
 	if isFirst := !test.begun.Swap(true); isFirst {
 		defer close(test.done)
+		// Stopped guests must not wait for a failing test. CheckNode calls startGuests before it spends minutes on
+		// confirming a failure. It also searches the node's log for incidents since the drain moved the guests away.
 		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
-		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, f.l.GuestsAwaySince(), startGuests)
-		if test.err != nil && ctx.Err() == nil { // also if the test itself has failed
+		drainRecord := f.l
+		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, drainRecord.GuestsAwaySince(), startGuests)
+		if test.err != nil && ctx.Err() == nil { // CheckNode may have failed before it called startGuests
 			startGuests()
 		}
 		return test.err
@@ -85,15 +88,17 @@ func (f filling) refuseHAContainers() error {
 }
 
 // startStoppedGuests starts the guests that went down with the node, although its test has failed. They can run
-// nowhere else, and a broken web interface is no reason to keep them off. HA continues to ignore them.
+// nowhere else, and a broken web interface is no reason to keep them off. If the drain has suspended HA for a guest, HA
+// stays suspended.
 func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
 	queue := &moves.StartQueue{Servers: f.w.servers}
 	for _, entry := range f.inStartOrder() {
-		g, down := f.down(entry)
-		wanted := entry.DownWithNode() && !f.stopped[entry.SID]
-		if !down || !wanted || g.Node != f.node {
+		g, stillStopped := f.down(entry)
+		stoppedByUser := f.stopped[entry.SID]
+		if !stillStopped || !entry.DownWithNode() || stoppedByUser || g.Node != f.node {
 			continue
 		}
+		// onLocked tells the queue that this start is waiting for the guest's lock.
 		queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 			stoppedAt := f.stoppedAt(ctx, t, entry.SID)
 			err := f.runStartScript(ctx, t, g, entry, onLocked)

@@ -22,13 +22,14 @@ type serverLocator struct {
 	mu sync.Mutex
 
 	locations   []infra.Location
-	coverage    infra.Coverage
-	anyAnswered bool           // at least one node has answered
-	lastErr     error          // of the latest answer
+	coverage    infra.Coverage // how completely each node has answered
+	anyAnswered bool
+	lastErr     error
 	unread      unparsedByNode // output that was not understood
 }
 
-// connect returns a connection that asks for the servers in the round trip of another read.
+// connect returns a connection for reading a node's state. To save a round trip, the connection adds the query for the
+// locations to that read, and passes the answer to l.add.
 func (l *serverLocator) connect(ctx context.Context, node string) (transport.Conn, error) {
 	conn, err := l.t.Conn(ctx, node)
 	return gates.LocatingConn{Conn: conn, Node: node, Found: l.add}, err
@@ -46,8 +47,9 @@ func (l *serverLocator) add(node string, found []infra.Location, err error) {
 
 // findServers finds the running guests that the cluster depends on.
 func (w *world) findServers(l *serverLocator) {
-	w.unreadQueries = l.unread
-	if noNodeAnswered := !l.anyAnswered && l.lastErr != nil; noNodeAnswered {
+	w.unreadQueries = l.unread // read, but not understood
+	if !l.anyAnswered && l.lastErr != nil {
+		// Unread lists what could not be read at all. The locations come from the nodes' neighbour (ARP) tables.
 		w.Unread["the neighbour tables"] = l.lastErr.Error()
 	}
 	w.servers.Coverage = l.coverage
@@ -59,7 +61,7 @@ func (w *world) findServers(l *serverLocator) {
 
 // addRecordedServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
 func (w *world) addRecordedServers(records ...*ledger) {
-	before := w.servers
+	before := w.servers // OrderServers returns a new value that knows only the guests' roles
 	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
 	w.servers.Coverage = before.Coverage
 	w.servers.Exports = before.Exports

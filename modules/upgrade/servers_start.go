@@ -18,7 +18,7 @@ var basicChecks = []string{checkKernel, gates.WellAnswers, gates.WellPmxcfs, gat
 
 // startServers starts the servers that went down with the node, according to its drain record.
 func (w *waiting) startServers(ctx context.Context) error {
-	record, _ := readLedger(ctx, w.t, w.host) // the checks report a node that does not answer
+	record, _ := readLedger(ctx, w.t, w.host) // nil has no servers; the checks report a node that does not answer
 	if !slices.ContainsFunc(record.Servers(), ledgerGuest.DownWithNode) {
 		return nil
 	}
@@ -26,19 +26,22 @@ func (w *waiting) startServers(ctx context.Context) error {
 	if record.Run != w.t.Run() && !w.args.OnlyDrained {
 		return nil
 	}
-	// Wait until the node can start guests. Then start the servers as the return to service would.
+	// Wait until the basic checks pass. Then start the servers as the return to service would.
 	isBasic := func(v gates.Verdict) bool { return slices.Contains(basicChecks, v.Gate) }
 	if err := w.within(ctx, w.args.Within, isBasic); err != nil {
 		return err
 	}
-	now, err := readClusterWithRecords(ctx, w.t, w.host, w.t.Block().Out())
+	outOfService := w.t.Block().Out()
+	cluster, err := readClusterWithRecords(ctx, w.t, w.host, outOfService)
 	if err != nil {
 		return err
 	}
-	f := filling{node: w.host, w: now, l: *record, args: releaseArgs{Start: startLimit, Move: w.args.Within}}
-	f.l.Ignored = nil // hide the guests whose HA the drain has suspended, so that HA stays suspended for now
-	for _, d := range f.inStartOrder() {
-		if err := f.startServer(ctx, w.t, d); err != nil {
+	drainRecord := *record
+	drainRecord.Ignored = nil // hide the guests whose HA the drain has suspended, so that HA stays suspended for now
+	timeouts := releaseArgs{Start: startLimit, Move: w.args.Within}
+	returnToService := filling{node: w.host, w: cluster, l: drainRecord, args: timeouts}
+	for _, entry := range returnToService.inStartOrder() {
+		if err := returnToService.startServer(ctx, w.t, entry); err != nil {
 			return err
 		}
 	}
@@ -47,17 +50,19 @@ func (w *waiting) startServers(ctx context.Context) error {
 
 // startServer starts a guest of the drain record if it is a server that went down with the node and is still stopped.
 func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerGuest) error {
-	g, down := f.down(entry)
+	g, stillStopped := f.down(entry)
 	isServer := len(entry.Serves) > 0
-	if !down || !isServer || !entry.DownWithNode() || g.Node != f.node {
+	if !stillStopped || !isServer || !entry.DownWithNode() || g.Node != f.node {
 		return nil
 	}
 	// The drain left such a guest running, so a user may have stopped it on purpose.
 	if entry.StaysOnDrainedNode() {
-		if byHand, err := stoppedOnPurpose(ctx, t, g, f.l.Since); byHand || err != nil {
+		drainedAt := f.l.Since
+		if onPurpose, err := stoppedOnPurpose(ctx, t, g, drainedAt); onPurpose || err != nil {
 			return err
 		}
 	}
 	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
-	return f.start(ctx, t, g, entry, nil)
+	var onLocked func() // no queue of starts needs to know that the guest is locked
+	return f.start(ctx, t, g, entry, onLocked)
 }

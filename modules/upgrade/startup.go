@@ -14,13 +14,19 @@ import (
 // A guest's option "startup" sets its place in the start order, and a delay after its start. Proxmox VE follows it when
 // a node boots or shuts down (the tasks startall and stopall). This file keeps the same order when a drain (type
 // emptying) shuts guests down, and when the return to service (type filling) starts them. Startup.Lead is pxrun's
-// addition, which puts an infrastructure guest ("server") before the guests that need it.
+// addition, which puts an infrastructure guest ("server") before the guests that need it. A server takes the Rank of
+// its first client, and starts Lead places ahead of it. For other guests, Rank is the configured Order, or last.
 
 // isSmallCluster reports whether the site is a single node, two without a QDevice, or two of which one is a spare (a node
-// that the run skips because it is off). There, pxrun keeps the order of startall even for guests without the option.
+// that the run skips because it is off). There, most guests stop instead of migrating, as in a plain reboot. So pxrun
+// keeps the order of startall even for guests without the option.
 func (w *world) isSmallCluster() bool {
 	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
-	return len(w.Names()) == 1 || w.ballot().Pair() || hasSpare
+	if len(w.Names()) == 1 || hasSpare {
+		return true
+	}
+	twoWithoutQDevice := w.ballot().Pair()
+	return twoWithoutQDevice
 }
 
 // startupGroup returns a Change.Group that only guests with the same startup order share, so that only these are
@@ -37,7 +43,7 @@ func startupGroup(group string, g guest.Guest) string {
 
 // planShutdowns returns changes that shut guests down as stopall does, but never by force. They also turn off onboot
 // for the guests that the node's boot must not start.
-func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change {
+func (e emptying) planShutdowns(record *ledger, guests []guest.Guest) []module.Change {
 	hasOrder := func(g guest.Guest) bool { return g.Startup.Ordered || g.Startup.Lead > 0 }
 	if e.w.isSmallCluster() || slices.ContainsFunc(guests, hasOrder) {
 		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) }) // in reverse
@@ -52,7 +58,7 @@ func (e emptying) planShutdowns(l *ledger, guests []guest.Guest) []module.Change
 	if rebootTaskHandlesOnboot || neverReboots {
 		return out
 	}
-	return append(out, e.suspendOnboot(l)...)
+	return append(out, e.suspendOnboot(record)...)
 }
 
 // stopAfterUnlocks returns the change that shuts g down. It first waits for all locked guests, so that no guest is down
@@ -73,13 +79,14 @@ func (e emptying) stopAfterUnlocks(g guest.Guest, locked []guest.Guest) module.C
 
 // withStartOrder extends a guest's start command. As far as each part is needed, the resulting script waits for the
 // boot's own starts, waits for the guest's storages, starts the guest, and sleeps for its startup delay.
+// Each wait is prepended, so the code adds them in reverse.
 func (w *world) withStartOrder(g guest.Guest, c transport.Command) transport.Command {
 	if tests := storageReadyTests(w.servers, g); len(tests) > 0 {
 		c.Script = awaitScript(tests) + c.Script
 		c.Timeout += serverWaitLimit
 	}
 	isServer := len(w.servers.Roles[g.ID]) > 0
-	involvesServer := isServer || len(w.servers.NeededBy(g)) > 0 // Behind lists the servers that g needs
+	involvesServer := isServer || len(w.servers.NeededBy(g)) > 0
 	if w.isSmallCluster() || g.Startup.Ordered || involvesServer {
 		c.Script, c.Timeout = awaitBootScript+c.Script, c.Timeout+awaitBootLimit
 	}
@@ -103,10 +110,11 @@ func (f filling) inStartOrder() []ledgerGuest {
 // maxParallelStarts returns how many guests with the startup order of g may start at once. If any has a startup delay,
 // they start one by one.
 func (f filling) maxParallelStarts(g guest.Guest) int {
-	if slices.ContainsFunc(f.w.Guests, func(o guest.Guest) bool {
-		return o.Node == f.node && o.Startup.Up > 0 && o.Startup.Compare(g.Startup) == 0
-	}) {
+	delaysSameOrder := func(other guest.Guest) bool {
+		return other.Node == f.node && other.Startup.Up > 0 && other.Startup.Compare(g.Startup) == 0
+	}
+	if slices.ContainsFunc(f.w.Guests, delaysSameOrder) {
 		return 1
 	}
-	return max(f.args.Parallel, 2)
+	return max(f.args.Parallel, 2) // Parallel limits migrations, so it may only raise the number of starts
 }

@@ -236,7 +236,8 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
 		c.Summary += fmt.Sprintf(", pve-manager %s to %s", m.From, m.To)
 	}
-	if tested := s.Terms.Tested; tested != nil && !s.Terms.Pinned && (s.EstimatedFromStaging() || s.ListAge > args.MaxAge || refreshPlanned(t, host)) {
+	if tested := s.Terms.Tested; tested != nil && !s.Terms.Pinned &&
+		(s.EstimatedFromStaging() || s.ListAge > args.MaxAge || refreshPlanned(t, host)) {
 		if c.Predicted = testedFirst(s); s.Upgrade.Nothing() {
 			c.Summary, c.Facts = "upgrade packages to the versions of "+tested.By, []any{tested.By}
 		}

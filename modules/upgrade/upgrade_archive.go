@@ -18,7 +18,7 @@ import (
 
 // A repository may no longer offer the old package versions when a rollback needs them. Before an upgrade, pxrun
 // therefore archives them on the host, and repacks installed files into packages where necessary. In package pkgarchive,
-// Host.Secure plans this: what is archived, what cannot be (Lost), and which older archives must make space (Evicted).
+// PlanArchive plans this: what is archived, what cannot be (Lost), and which older archives must make space (Evicted).
 
 const repackLimit = 30 * time.Minute
 
@@ -37,7 +37,11 @@ func prepareRollback(ctx context.Context, t module.Target, host string, s packag
 		return nil
 	}
 	err := keepOldVersions(ctx, t, host, s, l)
-	if err == nil || ctx.Err() != nil || s.LacksSpace(l) {
+	if err == nil {
+		return nil
+	}
+	cancelled, needsArchiveSpace := ctx.Err() != nil, s.LacksSpace(l)
+	if cancelled || needsArchiveSpace {
 		return err
 	}
 	t.Warn(host, "a rollback of this upgrade may not be possible: "+err.Error())
@@ -60,7 +64,8 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	if !needed {
 		return nil
 	}
-	r, err := t.Detach(detach.Unhurried(ctx), host, module.Job{Name: "way-back", Command: repack, Timeout: repackLimit})
+	pollRarely := detach.Unhurried(ctx)
+	r, err := t.Detach(pollRarely, host, module.Job{Name: "way-back", Command: repack, Timeout: repackLimit})
 	if err != nil {
 		return err
 	}
@@ -70,10 +75,11 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	return r.Err(repack)
 }
 
-// describeRollback adds to an upgrade's plan which packages can be rolled back. It refuses the upgrade if the
-// rollback records are not understood, unless that problem is accepted.
+// describeRollback adds to an upgrade's plan what cannot be rolled back (impact.Permanent), and how to roll back the
+// rest (impact.WayBack). It refuses the upgrade if the archive, or one of its records (Damage), is not understood,
+// unless that problem is accepted.
 func describeRollback(ctx context.Context, t module.Target, s packages.State, limits packages.Limits, impact *module.Impact) module.Refusals {
-	if module.Performing(t) {
+	if module.Performing(t) { // the plan is already approved, so nobody would read the description
 		return nil
 	}
 	archive, err := readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.Probe())
@@ -89,8 +95,9 @@ func describeRollback(ctx context.Context, t module.Target, s packages.State, li
 	if len(lost) > 0 {
 		impact.Permanent = "the upgrade of " + strings.Join(lost, ", ")
 	}
-	if s.Upgrade.Nothing() { // the packages are not known yet
-		impact.Permanent = plan.Caveat
+	// An upgrade is planned, so an empty simulation means that its packages are not known yet.
+	if s.Upgrade.Nothing() {
+		impact.Permanent = plan.Caveat // what is expected to be lost, in general terms
 	}
 	if !plan.AllowsRollback() {
 		return nil

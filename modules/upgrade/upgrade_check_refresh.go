@@ -65,7 +65,8 @@ func (a upgradeCheckArgs) forecastRefreshes(t module.Target, nodes, fetching []p
 	return changes
 }
 
-// upgradedAlready marks a refresh that is not expected: the others only catch up with the node. No upgrade is planned for it.
+// upgradedAlready describes the refresh of a node that an earlier run has upgraded. The other nodes will probably only
+// catch up with that node, so the plan expects neither new lists nor an upgrade there.
 const upgradedAlready = "the node is already upgraded; if other nodes find even newer packages, you must create a new plan"
 
 // planOutdatedRefreshes refreshes the outdated nodes, except those that may catch up through new apt pins alone.
@@ -103,7 +104,8 @@ func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 // refreshAndDownload fetches a node's package lists and updates, so that nothing is downloaded while the node is out
 // of service.
 func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
-	versionsAreFixed := minorUpgrade.LimitToRunVersions(t, host, packages.State{}).Terms.Pinned
+	runVersions := minorUpgrade.LimitToRunVersions(t, host, packages.State{}).Terms // these do not depend on the state
+	versionsAreFixed := runVersions.Pinned
 	if versionsAreFixed { // newer lists would not change what this run installs
 		return nil
 	}
@@ -133,7 +135,7 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 	if err := a.checkUpgrades(t, nodes); err != nil {
 		return err
 	}
-	minorUpgrade.Pin(t, nodes...)
+	minorUpgrade.Pin(t, nodes...) // fixes the compared versions for the rest of the run
 	return nil
 }
 
@@ -144,7 +146,7 @@ func refreshPlanned(t module.Target, host string) bool {
 
 // refreshes reports whether a planned change is expected to fetch package lists.
 func refreshes(c forecast.Change) bool {
-	// A download is only a forecast if it waits for new lists or for new apt pins.
+	// A download is Predicted for one of two reasons: it first fetches new lists, or it waits for new apt pins.
 	downloadAwaitsLists := c.Does(forecast.Downloads) && c.Predicted != "" && c.Code != reasons.OutdatedPins
 	madeByPlanRefresh := c.Does(forecast.Compares) && c.ID == c.Host+"/lists"
 	return downloadAwaitsLists || (madeByPlanRefresh && c.Code != reasons.AlreadyUpgraded)

@@ -20,11 +20,9 @@ import (
 //  1. gates.Others, always: no other node is out of service.
 //  2. gates.Quorum, if the upgrade may restart corosync: the cluster keeps its quorum meanwhile.
 //  3. gates.Guests, if this run has drained the node: it is still empty.
-//
-// The string parameter gate is only the heading of a refusal.
 
 // checkClusterGates selects the gates that apply to the upgrade which s describes, and evaluates them.
-func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gate string, s packages.State) error {
+func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, heading string, s packages.State) error {
 	host := t.Host().Name
 	if !s.IsNode() {
 		return nil
@@ -33,22 +31,22 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 	if upgradeMayRestartCorosync(s) {
 		selected = append(selected, gates.Quorum)
 	}
-	o := gateOptions{Gate: gate, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
+	o := gateOptions{Gate: heading, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
 	if t.Block() != nil { // in a rolling block
-		// Two reads run in parallel: inBlock adds the nodes that this run has itself taken out of service to o.
+		// Two reads run in parallel: inBlock reads which other nodes this run has taken out of service, and adds them to o.
 		var others conc.WaitGroup
 		others.Go(func() { o = inBlock(ctx, t, host, o) })
 		drainRecord, err := readLedger(ctx, t, host)
 		others.Wait()
 		if err != nil {
-			return refuseInstallWithoutRecord(host, gate, err)
+			return refuseInstallWithoutRecord(host, heading, err)
 		}
 		ofThisRun := drainRecord != nil && drainRecord.Run == t.Run()
 		o.StaysUp = ofThisRun && drainRecord.InPlace // the node is upgraded with its guests running, and keeps its vote
 		if drained := ofThisRun && !drainRecord.InPlace; drained {
 			selected = append(selected, gates.Guests)
 			o.Empty = true
-			// The gates accept what the drain has accepted: remaining guests, a loss of quorum and a stopped arbiter.
+			// The gates accept what the drain has accepted: remaining guests, a loss of quorum and a stopped QDevice (Arbiter).
 			o.Stay = drainRecord.Staying()
 			o.QuorumLoss = drainRecord.QuorumLoss
 			o.Outage.Arbiter = drainRecord.StoppedArbiter()
@@ -56,7 +54,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, gat
 	}
 	o.Only = selected
 	_, o.StopsQDevice = s.Upgrade.Find(qdevice) // an upgrade of that package interrupts the QDevice's vote
-	return evaluateInstallGates(ctx, t, gate, o)
+	return evaluateInstallGates(ctx, t, heading, o)
 }
 
 func upgradeMayRestartCorosync(s packages.State) bool {
@@ -69,18 +67,18 @@ func upgradeMayRestartCorosync(s packages.State) bool {
 }
 
 // refuseInstallWithoutRecord turns the error from reading a drain record into a refusal, unless it is one already.
-func refuseInstallWithoutRecord(host, gate string, err error) module.Refusals {
+func refuseInstallWithoutRecord(host, heading string, err error) module.Refusals {
 	if refusal, found := errors.AsType[*module.Refusal](err); found {
 		return module.Refusals{refusal}
 	}
 	return module.Refusals{{
-		Host: host, Gate: gate, Saw: "cannot read the drain record: " + err.Error(),
+		Host: host, Gate: heading, Saw: "cannot read the drain record: " + err.Error(),
 		Want: "a readable drain record, which lists the guests that may run on the node", Look: "cat " + ledgerFile,
 	}}
 }
 
 // evaluateInstallGates evaluates the gates that o selects, records their results, and fails if one is closed.
-func evaluateInstallGates(ctx context.Context, t module.Target, gate string, o gateOptions) error {
+func evaluateInstallGates(ctx context.Context, t module.Target, heading string, o gateOptions) error {
 	host := t.Host().Name
 	result := gates.Look(ctx, t, host, o)
 	var verdicts []gates.Verdict
@@ -95,11 +93,12 @@ func evaluateInstallGates(ctx context.Context, t module.Target, gate string, o g
 		t.Record(host, *result.Votes)
 	}
 	result.Verdicts = verdicts
-	refusals := result.Refusals(gate)
+	refusals := result.Refusals(heading)
 	if len(refusals) == 0 {
 		return nil
 	}
-	// The engine checks the drain after a NeedsDrainError. If the node becomes empty by itself (EmptyAgain), the task restarts.
+	// Any closed gate may mean that the drain no longer holds, so the error makes the engine check it. If guests
+	// were found but have since gone, the engine starts the task again.
 	occupied := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
 	return &blockwatch.NeedsDrainError{Cause: refusals, EmptyAgain: occupied && becomesEmpty(ctx, t, host, o)}
 }
@@ -117,8 +116,9 @@ func reconsiderInstallQuorum(host string, o gateOptions, v gates.Verdict) gates.
 // guestTaskTimeout is how long to wait for a Proxmox VE task on a guest of a drained node.
 const guestTaskTimeout = 5 * time.Minute
 
-// becomesEmpty waits for the tasks on the node's guests, and reports whether the node is then empty. A backup of a
-// stopped VM leaves the node empty. An incoming guest can be drained only after it has arrived.
+// becomesEmpty waits for the tasks on the node's guests, and reports whether the node is then empty. For example, it is
+// true after the backup of a stopped VM, whose process ends with the backup. It is false after an incoming migration,
+// but the wait still helps: only a guest that has arrived can be drained again.
 func becomesEmpty(ctx context.Context, t module.Target, host string, o gateOptions) bool {
 	o.Only, o.Settle = []string{gates.Guests}, guestTaskTimeout
 	refusals, _, err := gates.Check(ctx, t, host, o)

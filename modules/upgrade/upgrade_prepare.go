@@ -18,67 +18,68 @@ import (
 //  4. Check the gates of the cluster (upgrade_install_gates.go).
 //
 // In a packages.State, Upgrade is apt's simulation, and objections are reasons not to upgrade, such as a full disk.
-// The parameter gate is the heading of any refusal.
+// heading is the title of any refusal.
 
 // prepare downloads the host's planned package versions, and checks the gates right before the upgrade.
-func (a upgradeArgs) prepare(ctx context.Context, t module.Target, gate string, s packages.State) (packages.State, error) {
+func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading string, s packages.State) (packages.State, error) {
 	host := t.Host().Name
-	if rs := together(t, host); len(rs) > 0 { // several nodes must not install at once
-		return s, rs
+	if parallelInstalls := together(t, host); len(parallelInstalls) > 0 { // refused, because packages restart corosync
+		return s, parallelInstalls
 	}
-	downloaded := s.IsDownloaded()
+	wasAlreadyDownloaded := s.IsDownloaded()
 	s, err := a.downloadPackages(ctx, t, host, s)
 	if err != nil || s.Upgrade.Nothing() {
 		return s, err
 	}
-	if !downloaded {
+	if !wasAlreadyDownloaded {
 		if err := a.downloadForLaterHosts(ctx, t); err != nil {
 			return s, err
 		}
 	}
 	if expect.KeptInPlace(t, host) { // not drained
-		if rs := refuseUndrained(host, gate, s.Demand(s.Upgrade)); len(rs) > 0 {
+		if rs := refuseUndrained(host, heading, s.Demand(s.Upgrade)); len(rs) > 0 {
 			return s, rs
 		}
 	}
-	return s, a.checkClusterGates(ctx, t, gate, s)
+	return s, a.checkClusterGates(ctx, t, heading, s)
 }
 
 // downloadPackages fetches the host's planned package versions. It first refreshes old package lists, unless the
 // versions are already fixed.
 func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
-	gate := "upgrade " + host
+	heading := "upgrade " + host
 	objections := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
-	if s.ListAge > a.MaxAge {
+	if s.ListAge > a.MaxAge { // ListAge is zero once the versions are fixed
 		var err error
-		if s, err = a.refreshBeforeDownload(ctx, t, host, gate, s); err != nil {
+		if s, err = a.refreshBeforeDownload(ctx, t, host, heading, s); err != nil {
 			return s, err
 		}
 	}
 	fixedByThisRun, fixedByStagingCluster := s.Terms.Pinned, s.Terms.Tested != nil
 	if !fixedByThisRun && !fixedByStagingCluster {
-		s = minorUpgrade.LimitToClusterVersions(t, host, s) // take no newer versions than the other nodes
+		s = minorUpgrade.LimitToClusterVersions(t, host, s)
 	}
 	simulated := s.Unknown == ""
 	if s.Upgrade.Nothing() && simulated { // record that this run installs nothing here
 		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		return s, nil
 	}
-	if rs := refused(host, gate, objections(s)); len(rs) > 0 {
+	if rs := refused(host, heading, objections(s)); len(rs) > 0 {
 		return s, rs
 	}
-	downloader := minorStock(t, host, gate, a.Hold, a.Other, a.limits(), objections)
+	mayGetOtherVersions := a.Other
+	downloader := minorStock(t, host, heading, a.Hold, mayGetOtherVersions, a.limits(), objections)
 	return downloader.Download(ctx, t, host, s)
 }
 
 // refreshBeforeDownload fetches new package lists and reads the host again. It refuses if the host's repositories are wrong.
 func (a upgradeArgs) refreshBeforeDownload(
-	ctx context.Context, t module.Target, host, gate string, s packages.State,
+	ctx context.Context, t module.Target, host, heading string, s packages.State,
 ) (packages.State, error) {
-	if rs := refused(host, gate, s.Objections(a.limits()).Only("sources")); len(rs) > 0 {
+	if rs := refused(host, heading, s.Objections(a.limits()).Only("sources")); len(rs) > 0 {
 		return s, rs
 	}
-	if err := refreshLists(ctx, t, host, gate); err != nil {
+	if err := refreshLists(ctx, t, host, heading); err != nil {
 		return s, err
 	}
 	return readRefreshed(ctx, t, host)
@@ -109,12 +110,11 @@ func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target)
 
 // canDownloadEarly reports whether a host's packages are known before its own upgrade begins.
 func (a upgradeArgs) canDownloadEarly(s packages.State) bool {
-	if _, running := s.Running(Job); running || s.Interrupted || len(s.Unfinished) > 0 {
+	if _, running := s.Running(packages.UpgradeJob); running || s.Interrupted || len(s.Unfinished) > 0 {
 		return false // an earlier installation must finish first
 	}
 	if len(a.Rejected) > 0 || (a.OldKernels && len(s.OldKernels()) > 0) {
 		return false // blocked versions or old kernels are handled first, which changes what apt installs
 	}
-	aptPinsAreOutdated := s.AptPinsOutdated()
-	return !aptPinsAreOutdated
+	return !s.AptPinsOutdated()
 }
