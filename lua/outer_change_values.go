@@ -3,35 +3,45 @@ package lua
 import (
 	"cmp"
 	"maps"
-	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// A resume may skip a completed step(name, fn) only if fn modifies nothing outside itself. findOuterChange checks that in
-// fn's source. This file is its model of values and tables: after `local t = {list = outer}`, the slot "list" of t holds
-// outer, so `t.list[1] = 0` is reported as a change.
+// A resume may skip a completed step(name, fn) only if fn modifies nothing outside itself. findOuterChange checks that by
+// reading fn's source, without running it. It must see that this step modifies the outer table hosts:
+//
+//	step("a", function()
+//	  local t = {list = hosts}
+//	  t.list[1] = "pve1"
+//	end)
+//
+// So the search notes what each variable and field (a slot) may refer to. Here the slot t holds the new table, and that table's
+// slot "list" holds hosts. This file has the types for these notes.
 
-// referents is the set of tables and functions that an expression may refer to, as findOuterChange sees it without running
-// the step. A lua.LValue or unknownOuter is from outside the step. The step's own values are represented by the code that
-// creates them: *ast.TableExpr, sourceFunction, goResult and tableIterator.
+// referents is the set of tables and functions that a slot or an expression may refer to. Numbers and strings are left out,
+// because they cannot be modified. Each key has one of these types:
+//
+//	lua.LValue       a value that existed before the step, such as hosts
+//	unknownOuter     a value from outside the step that cannot be inspected, such as a field that a metamethod computes
+//	*ast.TableExpr   the table that this constructor in the step creates, such as {list = hosts}
+//	sourceFunction   a function whose source is known
+//	goResult         the result of a call of one of pxrun's functions, including the tables nested in it
+//	tableIterator    any of the results of pairs(table)
 type referents map[any]bool
 
 type (
-	// unknownOuter is a value from outside that cannot be inspected, such as a field that a metamethod computes.
-	unknownOuter struct{}
-	// goResult is the result of one of pxrun's functions, including the tables nested in it.
-	goResult struct{ call ast.Expr }
-	// tableIterator is the result of pairs(table).
+	unknownOuter  struct{}
+	goResult      struct{ call ast.Expr }
 	tableIterator struct{ table any }
-	// sourceFunction is a function's source. within is the live closure that supplies its outer variables: the function itself
-	// if it exists already, or else the one whose code contains it.
-	sourceFunction struct {
-		definition *ast.FunctionExpr
-		within     *lua.LFunction
-	}
 )
+
+type sourceFunction struct {
+	definition *ast.FunctionExpr
+	// within is the existing closure in which the function's outer variables are looked up. It is the function itself, or, if
+	// the step has yet to create the function, the closure whose code contains the definition.
+	within *lua.LFunction
+}
 
 func unionOf(sets ...referents) referents {
 	all := referents{}
@@ -41,7 +51,8 @@ func unionOf(sets ...referents) referents {
 	return all
 }
 
-// referentList is a list of arguments or assigned values. rest stands for any further values from a final call or "...".
+// referentList is a list of arguments or assigned values. For `a, b, f()`, first has the sets of a and b. The number of f's
+// results is not known, so the one set rest stands for every later position.
 type referentList struct {
 	first []referents
 	rest  referents
@@ -66,17 +77,18 @@ type valueSlot struct {
 	name  string
 }
 
-// The slots that have no name in Lua.
+// Values also pass through places that have no name in Lua. These are the names of their slots.
 const (
-	computedSlot  = "(computed)" // the fields whose key is not a literal string
-	fieldsSlot    = "(fields)"   // all fields together
-	keysSlot      = "(keys)"
-	metatableSlot = "(metatable)"
-	returnedSlot  = "(returned)"
-	varargsSlot   = "(varargs)"
-	raisedSlot    = "(raised)" // the arguments of error()
+	computedSlot  = "(computed)"  // t[k], where k is not a literal string
+	fieldsSlot    = "(fields)"    // everything that is assigned to any field of a table
+	keysSlot      = "(keys)"      // the keys of a table, which can be tables too
+	metatableSlot = "(metatable)" // the metatable of a table
+	returnedSlot  = "(returned)"  // the results of a function
+	varargsSlot   = "(varargs)"   // the "..." of a function
+	raisedSlot    = "(raised)"    // the arguments of error()
 )
 
+// fieldSlot returns the name of the slot for t[key].
 func fieldSlot(key ast.Expr) string {
 	if text, ok := key.(*ast.StringExpr); ok {
 		return cmp.Or(text.Value, computedSlot)
@@ -89,131 +101,5 @@ func (c *changeSearch) hold(slot valueSlot, values referents) {
 	if all := unionOf(c.held[slot], values); len(all) > len(c.held[slot]) {
 		c.held[slot] = all
 		c.grown = true // the search is repeated until no slot grows
-	}
-}
-
-// setField records an assignment to a field, and reports it if the table may be from outside.
-func (c *changeSearch) setField(tables referents, name string, values referents) {
-	for table := range tables {
-		switch table.(type) {
-		case lua.LValue, unknownOuter, tableIterator: // The second result of pairs(t) is t.
-			c.reportChange()
-		}
-		c.hold(valueSlot{table, name}, values)
-		if name != keysSlot && name != metatableSlot {
-			c.hold(valueSlot{table, fieldsSlot}, values)
-		}
-	}
-}
-
-// field returns what table[name] may be, including what the tables inherit through __index.
-func (c *changeSearch) field(tables referents, name string) referents {
-	tables = unionOf(tables) // a copy, to which the loop adds the __index tables until there are no more
-	values := c.addedStringFields(name)
-	for known := 0; known < len(tables); {
-		known = len(tables)
-		for table := range maps.Clone(tables) {
-			one := referents{table: true}
-			maps.Copy(values, c.rawField(one, name))
-			if t, isOuter := table.(*lua.LTable); isOuter && t.RawGetString(name) != lua.LNil {
-				continue // Lua uses __index only for missing fields.
-			}
-			maps.Copy(tables, c.rawField(c.rawField(one, metatableSlot), "__index"))
-		}
-	}
-	return values
-}
-
-// addedStringFields returns what the script has stored under a name in the table string. Every string inherits those
-// fields, and any value may be a string.
-func (c *changeSearch) addedStringFields(name string) referents {
-	library := c.session.state.GetMetaField(lua.LString(""), "__index")
-	fields := c.rawField(referents{library: true}, name)
-	maps.DeleteFunc(fields, func(field any, _ bool) bool {
-		f, _ := field.(*lua.LFunction)
-		return strings.HasPrefix(c.session.builtinNames[f], "string.")
-	})
-	return fields
-}
-
-// rawField returns what table[name] may be without __index: what it was before the step, and what the step may assign.
-func (c *changeSearch) rawField(tables referents, name string) referents {
-	values := referents{}
-	for table := range tables {
-		switch t := table.(type) {
-		case *lua.LTable:
-			maps.Copy(values, c.outerField(t, name))
-		case lua.LValue, unknownOuter, sourceFunction: // userdata, or a function that serves as __index
-			values[unknownOuter{}] = true
-		case tableIterator: // The second result of pairs(t) is t.
-			c.reportChange()
-		case goResult:
-			values[t] = true
-		}
-		switch name {
-		case keysSlot, metatableSlot:
-			maps.Copy(values, c.held[valueSlot{table, name}])
-		case computedSlot:
-			// t[k] may read any field.
-			maps.Copy(values, c.held[valueSlot{table, fieldsSlot}])
-		default:
-			// t.name may also have been assigned as t[k].
-			maps.Copy(values, unionOf(c.held[valueSlot{table, name}], c.held[valueSlot{table, computedSlot}]))
-		}
-	}
-	return values
-}
-
-// outerField reads a slot from a live table, which existed before the step.
-func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
-	values := referents{}
-	switch name {
-	case metatableSlot:
-		c.outerValue(t) // This checks the metamethods, also those of _G.
-		return c.outerValue(t.Metatable)
-	case keysSlot:
-		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
-	case computedSlot:
-		t.ForEach(func(_, item lua.LValue) { maps.Copy(values, c.outerValue(item)) })
-	default:
-		return c.outerValue(t.RawGetString(name))
-	}
-	return values
-}
-
-// entries returns the keys and values of tables.
-func (c *changeSearch) entries(tables referents) referents {
-	return unionOf(c.rawField(tables, keysSlot), c.rawField(tables, computedSlot))
-}
-
-// outerValue converts a live value to referents, of which an immutable value has none. Merely using a table may call its
-// metamethods, so they are checked here.
-func (c *changeSearch) outerValue(value lua.LValue) referents {
-	switch v := value.(type) {
-	case *lua.LTable:
-		if metatable, ok := v.Metatable.(*lua.LTable); ok {
-			c.rejectMetamethods(metatable)
-		}
-		return referents{v: true}
-	case *lua.LFunction, *lua.LUserData:
-		return referents{v: true}
-	}
-	return nil
-}
-
-// rejectMetamethods reports a change if the script has put a function into a metatable. The search cannot tell when Lua
-// calls a metamethod, nor with which arguments.
-func (c *changeSearch) rejectMetamethods(metatable any) {
-	if c.visited[metatable] {
-		return
-	}
-	c.visited[metatable] = true
-	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
-		for method := range c.rawField(referents{metatable: true}, "__"+name) {
-			f, _ := method.(*lua.LFunction)
-			if hasLuaSource(method) || c.session.builtinNames[f] != "" { // pxrun's own metamethods have no name.
-				c.reportChange()
-			}
-		}
 	}
 }

@@ -6,12 +6,78 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count memory and to avoid
-// bugs of that compiler. This file tracks local variables and handles their declarations. The parameter f is the
-// enclosing block, which sums up the memory cost of its statements. Generated variables have names in parentheses,
-// which no script can use.
+// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it. This file tracks which local variables
+// are visible, and corrects one kind of declaration that gopher-lua gets wrong:
+//
+//	local g = function() g() end
+//
+// In standard Lua, the new g is visible only after this statement, so the function calls an outer g. In gopher-lua, it calls
+// itself, and existing sites rely on that. The rewritten function calls an outer g if there is one, and otherwise itself:
+//
+//	local SELF = function() (g or SELF)() end
+//	local g = SELF
 
-// scope tracks the visible local variables while the rewriter (rewrite.go) walks a script's syntax tree.
+// selfName returns the real name of SELF. Because of the parentheses, it cannot clash with a name in the script.
+func selfName(name string) string { return "(function " + name + ")" }
+
+// local rewrites a `local` statement of a block, and makes its variables visible.
+func (r *rewriter) local(s *ast.LocalAssignStmt, block *frame) []ast.Stmt {
+	rewritten := []ast.Stmt{s}
+	isLocalFunction := s.LastLine() != 0 // the parser leaves no other trace of `local function g`
+	switch {
+	case isLocalFunction: // in this form, standard Lua too lets the function see its own name
+		r.declare(s.Names...)
+		r.exprs(s.Exprs, block)
+	case len(s.Names) == 1 && len(s.Exprs) == 1:
+		rewritten = r.singleLocal(s, block)
+		r.declare(s.Names...)
+	default:
+		r.exprs(s.Exprs, block)
+		r.declare(s.Names...)
+	}
+	return rewritten
+}
+
+// singleLocal rewrites `local g = value`, so that the value cannot see the new g.
+func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, block *frame) []ast.Stmt {
+	self := selfName(s.Names[0])
+	value := r.rewriteWithSelf(s.Exprs[0], self, block)
+	s.Exprs[0] = value
+	if !is[*ast.FunctionExpr](value) {
+		return []ast.Stmt{s}
+	}
+	if usesSelf := block.names[self]; usesSelf { // names has every identifier that occurs in the block
+		return []ast.Stmt{
+			declaration(s, []string{self}, value),      // local SELF = function … end
+			declaration(s, s.Names, variable(self, s)), // local g = SELF
+		}
+	}
+	// gopher-lua makes its mistake only if the function is the sole value, so `local g = function … end, nil` avoids it.
+	s.Exprs = append(s.Exprs, at(&ast.NilExpr{}, s))
+	return []ast.Stmt{s}
+}
+
+// rewriteWithSelf rewrites a value. If the value is a function, SELF is visible inside it, where callee looks for it.
+func (r *rewriter) rewriteWithSelf(value ast.Expr, self string, block *frame) ast.Expr {
+	withoutSelf := r.scope
+	if is[*ast.FunctionExpr](value) {
+		r.declare(self)
+	}
+	value = r.expr(value, block)
+	r.scope = withoutSelf
+	return value
+}
+
+// callee rewrites the g of a call g() to `(g or SELF)`, if SELF is visible and no local g is.
+func (r *rewriter) callee(e ast.Expr) ast.Expr {
+	name, ok := e.(*ast.IdentExpr)
+	if !ok || slices.Contains(r.locals, name.Value) || !slices.Contains(r.locals, selfName(name.Value)) {
+		return e
+	}
+	return at(&ast.LogicalOpExpr{Operator: "or", Lhs: e, Rhs: variable(selfName(name.Value), e)}, e)
+}
+
+// scope lists the local variables that are visible at the rewriter's current place. The rewriter embeds it.
 type scope struct {
 	locals []string // the outermost first
 	own    int      // the index in locals of the innermost function's first variable
@@ -20,9 +86,11 @@ type scope struct {
 // maxLocals is more than the compiler accepts in a function.
 const maxLocals = 256
 
+// declare makes variables visible. It ignores those beyond maxLocals, which would only slow down the searches in a script
+// that the compiler refuses anyway.
 func (s *scope) declare(names ...string) {
-	room := maxLocals - len(s.locals[s.own:]) // keeps searches short in a script that will be refused
-	s.locals = append(s.locals, names[:min(room, len(names))]...)
+	free := maxLocals - len(s.locals[s.own:])
+	s.locals = append(s.locals, names[:min(free, len(names))]...)
 }
 
 // inRegister reports whether an expression is a local of the innermost function, which lives in a VM register. Lua
@@ -30,57 +98,4 @@ func (s *scope) declare(names ...string) {
 func (s *scope) inRegister(e ast.Expr) bool {
 	name, ok := e.(*ast.IdentExpr)
 	return ok && slices.Contains(s.locals[s.own:], name.Value)
-}
-
-// local rewrites a declaration.
-func (r *rewriter) local(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
-	isLocalFunction := s.LastLine() != 0 // the parser leaves no other trace of `local function f`
-	if isLocalFunction {
-		r.declare(s.Names...)
-		r.exprs(s.Exprs, f)
-		return []ast.Stmt{s}
-	}
-	defer r.declare(s.Names...)
-	if len(s.Names) == 1 && len(s.Exprs) == 1 {
-		return r.singleLocal(s, f)
-	}
-	r.exprs(s.Exprs, f)
-	return []ast.Stmt{s}
-}
-
-// singleLocal rewrites `local g = value`. In Lua, a g inside the value means an outer g, but gopher-lua takes the new one if
-// the value is a function. The rewrite hides the new g, yet lets the function call itself if no outer g exists:
-//
-//	local g = function() … end, nil                            -- if it does not call g
-//	local SELF = function() (g or SELF)() end; local g = SELF  -- if it does; SELF is selfName("g")
-func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, f *frame) []ast.Stmt {
-	itself := selfName(s.Names[0])
-	outer := r.scope
-	if is[*ast.FunctionExpr](s.Exprs[0]) {
-		r.declare(itself)
-	}
-	r.exprs(s.Exprs, f)
-	r.scope = outer
-	if !is[*ast.FunctionExpr](s.Exprs[0]) { // r.exprs may have replaced the value
-		return []ast.Stmt{s}
-	}
-	if callsItself := f.names[itself]; callsItself { // f.names has the identifiers that the block uses
-		return []ast.Stmt{declaration(s, []string{itself}, s.Exprs...), declaration(s, s.Names, variable(itself, s))}
-	}
-	// With a second value, the compiler no longer treats the statement as `local function`.
-	s.Exprs = append(s.Exprs, at(&ast.NilExpr{}, s))
-	return []ast.Stmt{s}
-}
-
-// selfName is the generated variable through which the function in `local name = function…` can call itself.
-func selfName(name string) string { return "(function " + name + ")" }
-
-// callee rewrites the g in `local g = function() g() end` to `(g or SELF)`. Without an outer g, standard Lua would fail, but
-// existing sites rely on the recursion.
-func (r *rewriter) callee(e ast.Expr) ast.Expr {
-	name, ok := e.(*ast.IdentExpr)
-	if !ok || slices.Contains(r.locals, name.Value) || !slices.Contains(r.locals, selfName(name.Value)) {
-		return e
-	}
-	return at(&ast.LogicalOpExpr{Operator: "or", Lhs: e, Rhs: variable(selfName(name.Value), e)}, e)
 }

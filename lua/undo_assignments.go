@@ -6,42 +6,37 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// This file decides which assignments an undo function sees, if the script makes them after registering the undo:
+// A script registers an undo function before it makes a change, and may assign to the function's variables afterwards. This
+// file decides which of those assignments the undo sees:
 //
 //	limit, stopped = 5, {}
 //	undo.call("restore")   -- the function uses both variables
-//	stopped[100] = true    -- progress: the undo sees it
+//	…                      -- the script changes a host
+//	stopped[100] = true    -- this is progress, so the undo sees it
 //	limit = 9              -- the undo still gets 5, the value to restore
 //
-// A slot is a variable or a table field. slot.value is what the undo gets, and slot.read() what the script has now.
-// A slot is either tracked, so that assignments are copied to it (it is then "updated"), or frozen.
+// The undo has a slot for each variable and table field: slot.value is what the undo gets, and slot.read() is what the script
+// has now. A slot that is new or was empty at the registration is tracked, which means that assignments are copied to it.
+// Any other slot is frozen. The functions below explain the exceptions to this rule.
 //
-//  1. A slot that is new, or was empty at the registration, is tracked. All others are frozen.
-//  2. A script that overwrites a frozen slot seems to reuse its variables, as in `id, old = 101, 7` for the next guest.
-//     The tracked slot old then also keeps its value, if the undo may need it.
-//  3. `stopped = {}` is not copied before a call that only reads a host: it may prepare the next registration.
-//  4. A local that was set between undo.define and undo.call is frozen at the first change to a host, even if it is
-//     empty. An example is was_enabled = false.
-//  5. If the function is registered again, the older ("superseded") undo tracks only slots that still await a value.
+// c.changeMade says that the script has changed a host since the registration.
 
-// applyAssignments applies rules 1 to 3 to each slot that the script has changed, and updates the record. It returns the
-// changed slots that keep their old value.
-// It runs before each call that leaves the script, and at the script's end.
+// applyAssignments copies the script's assignments to the slots, and updates the undo's record. It returns the slots whose
+// assignments it has ignored. It runs before each call that reads (beforeRead) or changes a host, and at the script's end.
 func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
 	c.thread = l
 	c.addNewFields()
-	frozenSlotChanged := slices.ContainsFunc(c.usedSlots, func(entry *slot) bool { return !entry.tracked && c.differs(entry) })
+	reusesVariables := c.seemsToReuseVariables()
 	for _, entry := range c.usedSlots {
 		if !c.differs(entry) {
 			continue
 		}
 		isEmptied := !isEmpty(entry.value) && isEmpty(entry.read())
 		switch {
-		case !entry.tracked: // rule 1
+		case !entry.tracked, reusesVariables && c.mayNeedOldValue(entry):
 			ignored = append(ignored, entry)
-		case frozenSlotChanged && c.mayNeedOldValue(entry): // rule 2
-			ignored = append(ignored, entry)
-		case beforeRead && isEmptied: // rule 3
+		case beforeRead && isEmptied:
+			// `stopped = {}` may prepare the next undo.call, so it is not copied until the script changes a host or ends.
 		default:
 			c.copyAssignment(entry)
 		}
@@ -55,24 +50,58 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 	return ignored, nil
 }
 
-// mayNeedOldValue reports whether overwriting a slot could lose something that the undo needs.
+// addNewFields makes an empty slot for each field that a table has gained.
+func (c *undoCapture) addNewFields() {
+	for _, t := range c.usedTables {
+		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
+			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
+				entry := c.slotAt(key)
+				entry.value = lua.LNil
+				t.fields = append(t.fields, entry)
+				c.usedSlots = append(c.usedSlots, entry)
+			}
+		}
+	}
+}
+
+// seemsToReuseVariables reports whether the script has overwritten a frozen slot:
+//
+//	id, old = 100, 0       -- id is frozen, but old is tracked, because 0 counts as empty
+//	undo.call("restore")
+//	…
+//	id, old = 101, 7       -- the script has moved on to the next guest
+//
+// The undo keeps the id 100, so it must not get the 7, which belongs to guest 101.
+func (c *undoCapture) seemsToReuseVariables() bool {
+	return slices.ContainsFunc(c.usedSlots, func(entry *slot) bool { return !entry.tracked && c.differs(entry) })
+}
+
+// mayNeedOldValue reports whether overwriting a tracked slot could lose something that the undo needs.
 func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
-	isNewField := !entry.isVariable && isEmpty(entry.value) // such as stopped[id] = true, which overwrites nothing
-	// Before any change or update, the slot still has its empty initial value, and there is nothing to restore.
-	return !isNewField && (c.changeMade || entry.updated)
+	if isNewField := !entry.isVariable && isEmpty(entry.value); isNewField {
+		return false // stopped[id] = true overwrites nothing
+	}
+	hasInitialValue := !entry.updated
+	return c.changeMade || !hasInitialValue // the empty initial value matters only once there is a change to revert
 }
 
 // copyAssignment gives the undo the current value of a slot.
 func (c *undoCapture) copyAssignment(entry *slot) {
 	entry.value = entry.read()
 	entry.updated = true
-	laterValuesAreForNewerUndo := c.superseded && c.changeMade
+	laterValuesAreForNewerUndo := c.superseded && c.changeMade // superseded: the script has registered the function again
 	entry.tracked = !laterValuesAreForNewerUndo
-	c.outdated = true
+	c.outdated = true // for refreshRecord
 	c.session.undos.updatedIDs[c.id] = true
 }
 
-// markFirstChange applies rule 4, before the script's first change after the registration.
+// markFirstChange is called before the script's first change after the registration. It freezes each local variable that
+// looks empty, but already has the value to restore. The sign is an assignment between undo.define and undo.call:
+//
+//	local was_enabled
+//	undo.define("restore", function() … end)
+//	was_enabled = false
+//	undo.call("restore")
 func (c *undoCapture) markFirstChange() {
 	c.changeMade = true
 	for _, entry := range c.usedSlots {
@@ -85,27 +114,14 @@ func (c *undoCapture) markFirstChange() {
 	}
 }
 
-// freezeSupersededSlots applies rule 5, when the function of c is registered again.
+// freezeSupersededSlots is called when the script registers the function of c again, as in the next iteration of a loop.
+// From then on, assignments are meant for the new undo, so c tracks only the slots that still await a value.
 func (c *undoCapture) freezeSupersededSlots() {
 	for _, entry := range c.usedSlots {
 		hasItsValue := !isEmpty(entry.value)
 		assignedForNewUndo := entry.isVariable && c.differs(entry)
 		if hasItsValue || assignedForNewUndo {
 			entry.tracked = false
-		}
-	}
-}
-
-// addNewFields makes an empty slot for each field that a table has gained.
-func (c *undoCapture) addNewFields() {
-	for _, t := range c.usedTables {
-		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
-			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
-				entry := c.slotAt(key)
-				entry.value = lua.LNil
-				t.fields = append(t.fields, entry)
-				c.usedSlots = append(c.usedSlots, entry)
-			}
 		}
 	}
 }

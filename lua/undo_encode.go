@@ -7,40 +7,76 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, so its variables are recorded. This file walks all that the function can reach, in this order, and
-// writes it to undoCapture.record:
+// A script can register a function that reverts a change, such as `function() guest:start() end`. This undo function may run
+// later in another process, which needs the value of guest. This file writes all such values to c.record, in four steps:
 //
-//  1. its upvalues, which are the outer local variables that it uses;
+//  1. the function's upvalues, which are the outer local variables that it uses;
 //  2. the globals that it reads;
 //  3. the loaded modules, if it uses require;
-//  4. the values that were assigned after the registration.
+//  4. the values that the script has assigned after the registration (see encodeSlot).
 //
-// Step 4 is last because of assignments such as `current = config`. A table is stored under the first name that reaches it.
-// Secrets are not stored: the other process reruns the script's first lines, which set config.token but not current.token.
-// So the table must be stored under config.
-//
-// A slot is one variable or table field, with the value that the undo gets. A path names it, such as "config.token".
-// Each value goes to c.encoder, whose hook encodeSpecial calls encodeTable and encodeFunction for nested values.
+// The values are taken from slots. A slot is the undo's own copy of one variable or table field, and a path such as
+// "config.token" names it. The walk is recursive: c.encoder calls encodeFunction and encodeTable for nested values.
 
-// encodeVariables writes the values of the slots to the record. It adds a slot for each variable and field that has none.
-// It is called again after assignments, so it first resets the record and reachedValues (c.functions, c.globals, c.postponed).
-func (c *undoCapture) encodeVariables() (err error) {
-	c.reachedValues = reachedValues{functions: map[*lua.LFunction]bool{}}
+// encodeVariables fills the record. It starts afresh each time, because it is called again after assignments.
+func (c *undoCapture) encodeVariables() error {
+	c.reachedValues = reachedValues{functions: map[*lua.LFunction]bool{}} // also empties the queues c.globals and c.postponed
 	c.encoder = &encoder{s: c.session, encodeHook: c.encodeSpecial}
 	c.record.Globals, c.record.Modules = nil, nil
-	c.record.Private = map[int]string{}                 // the files of strings that may be secret
+	c.record.Private = map[int]string{}
+
+	var err error
 	if f := c.session.undos.defined[c.name].f; !f.IsG { // IsG marks a function written in Go, which has no variables to record
 		c.record.Function, err = c.encodeFunction("", f)
 	}
-	// Encoding a value can discover more globals and modules. The record has two entries for each: name and value.
+	if err == nil {
+		err = c.encodeQueued()
+	}
+	if err != nil {
+		return fmt.Errorf("the undo function %q uses a value that cannot be recorded: %w", c.name, err)
+	}
+	return nil
+}
+
+// encodeFunction encodes the upvalues of a function, and queues its globals. Its code is not recorded.
+func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error) {
+	c.functions[f] = true
+	c.queueGlobalsOf(f)
+	stored := &storedFunction{Upvalues: []any{}}
+	for i, name := range f.Proto.DbgUpvalues {
+		if slices.Contains(hiddenNames, name) { // a helper that pxrun has inserted into the script
+			continue
+		}
+		c.usesRequire = c.usesRequire || name == "require"
+		upvalue := c.slotAt(slotKey{upvalue: f.Upvalues[i]})
+		value, err := c.encodeSlot(fieldPath(path, lua.LString(name)), upvalue)
+		if err != nil {
+			return nil, err
+		}
+		stored.Upvalues = append(stored.Upvalues, name, value)
+	}
+	return stored, nil
+}
+
+func (c *undoCapture) queueGlobalsOf(f *lua.LFunction) {
+	for _, name := range globalsOf(f.Proto) {
+		c.usesRequire = c.usesRequire || name == "require"
+		if !slices.Contains(c.globals, name) && !c.session.isLibrary(c.session.state.G.Global.RawGetString(name)) {
+			c.globals = append(c.globals, name)
+		}
+	}
+}
+
+// encodeQueued performs steps 2 to 4. They share one loop, because any value may contain a function that queues more work.
+func (c *undoCapture) encodeQueued() (err error) {
+	const entriesEach = 2 // the record has a name and a value for each global and module
 	for err == nil {
-		globalsDone, modulesDone := len(c.record.Globals)/2, len(c.record.Modules)/2
+		nextGlobal, nextModule := len(c.record.Globals)/entriesEach, len(c.record.Modules)/entriesEach
 		switch {
-		case globalsDone < len(c.globals):
-			err = c.encodeGlobal(c.globals[globalsDone])
+		case nextGlobal < len(c.globals):
+			err = c.encodeGlobal(c.globals[nextGlobal])
 		case c.hasUnrecordedModule():
-			err = c.encodeModule(c.session.undos.modules[modulesDone])
+			err = c.encodeModule(c.session.undos.modules[nextModule])
 		case len(c.postponed) > 0:
 			err = c.postponed[0]()
 			c.postponed = c.postponed[1:]
@@ -48,7 +84,7 @@ func (c *undoCapture) encodeVariables() (err error) {
 			return nil
 		}
 	}
-	return fmt.Errorf("the undo function %q uses a value that cannot be recorded: %w", c.name, err)
+	return err
 }
 
 func (c *undoCapture) encodeGlobal(name string) error {
@@ -57,8 +93,12 @@ func (c *undoCapture) encodeGlobal(name string) error {
 	return err
 }
 
-// encodeSlot returns a pointer to the encoded value. For a slot that was updated after the registration, the pointer's
-// target is only filled in step 4.
+// encodeSlot returns a pointer to the encoded value of a slot. If the script has updated the slot after the registration, the
+// value behind the pointer is only filled in at step 4.
+//
+// The reason is that secrets are not stored. The other process reruns the script's first lines, and takes each secret from
+// its path, such as config.token. After a later `current = config`, the same secret is also at current.token, but the first
+// lines do not put it there. A table is stored under the first path that reaches it, so config must come before current.
 func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 	entry.path = path
 	c.usedSlots = append(c.usedSlots, entry)
@@ -74,36 +114,13 @@ func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 	return stored, encode()
 }
 
-// encodeFunction encodes the upvalues of a function, and queues its globals for step 2. Its code is not recorded.
-func (c *undoCapture) encodeFunction(path string, f *lua.LFunction) (any, error) {
-	c.functions[f] = true
-	stored := &storedFunction{Upvalues: []any{}}
-	for _, name := range globalsOf(f.Proto) {
-		c.usesRequire = c.usesRequire || name == "require"
-		if !slices.Contains(c.globals, name) && !c.session.isLibrary(c.session.state.G.Global.RawGetString(name)) {
-			c.globals = append(c.globals, name)
-		}
-	}
-	for i, name := range f.Proto.DbgUpvalues {
-		if slices.Contains(hiddenNames, name) { // a helper that pxrun has inserted into the script
-			continue
-		}
-		c.usesRequire = c.usesRequire || name == "require"
-		value, err := c.encodeSlot(fieldPath(path, lua.LString(name)), c.slotAt(slotKey{upvalue: f.Upvalues[i]}))
-		if err != nil {
-			return nil, err
-		}
-		stored.Upvalues = append(stored.Upvalues, name, value)
-	}
-	return stored, nil
-}
-
+// encodeTable encodes a table from its slots, because the script may have changed the real table since the registration.
 func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
-	// The shell is an empty stand-in, for which the encoder assigns an ID, or returns a reference if it has seen it
-	// before. The fields come from the slots, because the script may have changed the real table since.
+	// The encoder gets an empty stand-in for the table. The first time, it returns a storedTable, which is filled below.
+	// After that, it returns a reference to that storedTable.
 	encoded, err := c.encoder.encodeTable(path, t.shell)
-	stored, isFirst := encoded.(*storedTable)
-	if err != nil || !isFirst {
+	stored, isFirstTime := encoded.(*storedTable)
+	if err != nil || !isFirstTime {
 		return encoded, err
 	}
 	c.usedTables = append(c.usedTables, t)
@@ -119,6 +136,7 @@ func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
 	return stored, nil
 }
 
+// encodeField adds the fields with the keys 1, 2, 3 and so on to stored.Items, and all others to stored.Pairs.
 func (c *undoCapture) encodeField(path string, stored *storedTable, field *slot) error {
 	value, err := c.encodeSlot(path, field)
 	if err != nil || field.value == lua.LNil {

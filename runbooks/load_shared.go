@@ -7,18 +7,12 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/zclconf/go-cty/cty/function"
 )
 
-// A command that works on many clusters loads the same site once for each cluster. This file avoids repeating the work,
-// with two levels of caching. siteCache keeps a sharedSite, the evaluated files and inventory, for each set of options.
-// Each sharedSite keeps a cachedBuild for each runbook and cluster, and assembles documents from them.
-//
-// A document's digest covers what its loader has read: files (around.seen), and arguments and environment variables
-// (around.inputs). So each build tracks its own reads, and a document merges them.
+// A command that works on fifty clusters loads the same site fifty times, each time with another Options.Cluster. Most of that
+// work is the same. This file therefore loads everything except the runbooks once, and keeps it as a sharedSite. Each load
+// then copies the shared site's loader, and adds the runbooks for its cluster. load_shared_builds.go caches those too.
 
 // Shared returns a caching version of Load, for loading one site once per cluster. The function reads the files and the
 // inventory once, and builds each runbook once per cluster, so it misses later edits. Its documents have the same
@@ -41,19 +35,22 @@ func Shared(ctx context.Context) func(paths []string, o Options) (*Document, dia
 
 type siteCache struct {
 	mu    sync.Mutex
-	sites map[string][]*sharedSite // by the options that shape them
+	sites map[string][]*sharedSite // by siteCacheKey; the sites with one key differ in the secrets that they have read
+}
+
+// siteCacheKey is equal for the loads that can share a site.
+func siteCacheKey(paths []string, o Options) string {
+	return fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
+		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
 }
 
 // load returns nil if a limit is exceeded, because only a separate Load can tell whether this cluster alone exceeds it.
 func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Document, diag.List) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
-		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
+	key := siteCacheKey(paths, o)
 	for _, site := range s.sites[key] {
-		// A load reads only the secrets that its runbook needs, so the cached site may lack some that o needs. Those that its own
-		// load needed and did not get are no obstacle: a new load would lack them too.
-		if slices.Equal(site.missingSecrets(o), site.missingSecrets(site.base.opts)) {
+		if hasSecretsFor(site, o) {
 			return site.document(o)
 		}
 	}
@@ -67,18 +64,9 @@ func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Docum
 // sharedSite is a site that has been loaded except for its runbooks, which are built on demand.
 type sharedSite struct {
 	base *loader
-	// unread are the secrets that were not read, by the runbooks that use them.
+	// unread lists, for each runbook, the secrets that the runbook uses and that base has not read.
 	unread map[string][]string
 	builds map[buildKey]*cachedBuild
-}
-
-type buildKey struct{ runbook, cluster string }
-
-// cachedBuild is a cached runbook. Its loader has only the results of building that runbook.
-type cachedBuild struct {
-	*loader
-	// files and inputs are copies of the files and inputs that the build used. Later plans add to the loader's own lists.
-	files, inputs filesSeen
 }
 
 func newSharedSite(l *loader) *sharedSite {
@@ -99,6 +87,13 @@ func newSharedSite(l *loader) *sharedSite {
 	return s
 }
 
+// hasSecretsFor reports whether a site has the secrets for a load with the options o. A site that was first loaded for the
+// runbook "backup" has read only that runbook's secrets, and may lack those of "upgrade". It may lack only the secrets that
+// its first load has tried to read in vain, because a new load would not get them either.
+func hasSecretsFor(site *sharedSite, o Options) bool {
+	return slices.Equal(site.missingSecrets(o), site.missingSecrets(site.base.opts))
+}
+
 // missingSecrets are the secrets that a load needs and that were not read.
 func (s *sharedSite) missingSecrets(o Options) (names []string) {
 	for runbook, unread := range s.unread {
@@ -110,7 +105,7 @@ func (s *sharedSite) missingSecrets(o Options) (names []string) {
 	return slices.Compact(names)
 }
 
-// document joins the site and the builds that the options ask for.
+// document completes a copy of the site with the runbooks that o asks for. It returns nil if a limit is exceeded.
 func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	s.base.afterLoad.Lock()
 	defer s.base.afterLoad.Unlock()
@@ -130,64 +125,4 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 		return nil, nil
 	}
 	return l.document(), l.shown() // the diagnostics to display
-}
-
-// build returns the cached build of a runbook other than Options.Runbook, and creates it on first use.
-func (s *sharedSite) build(name string, o Options) *cachedBuild {
-	key := buildKey{runbook: name} // a runbook without a list of clusters has one build for all
-	if clusters := s.base.clustersToBuildFor(s.base.decls.runbooks.byName[name]); clusters != nil {
-		key.cluster = o.Cluster
-		clusterExists := s.base.skeleton.clusterBy[o.Cluster] != nil
-		if clusterExists && !slices.Contains(clusters, o.Cluster) {
-			key.cluster = clusters[0] // the runbook cannot run here, and is only validated, for its first cluster
-		}
-	}
-	if s.builds[key] == nil {
-		b := &cachedBuild{loader: s.base.copyForBuild(o)}
-		b.buildRunbook(name)
-		b.files.addAll(b.around.seen)
-		b.inputs.addAll(b.around.inputs)
-		s.builds[key] = b
-	}
-	return s.builds[key]
-}
-
-// copyForBuild copies a loader that has built no runbooks yet. The lock afterLoad guards the caches that the copies share.
-func (l *loader) copyForBuild(o Options) *loader {
-	b := *l
-	b.opts, b.diags, b.errors = o, nil, 0
-	b.src = new(*l.src)
-	b.src.files, b.stock = maps.Clone(l.src.files), maps.Clone(l.stock)
-	b.around.seen, b.around.inputs = &filesSeen{}, &filesSeen{}
-	b.functionsIn = map[string]map[string]function.Function{}
-	b.further = map[string][]*engine.Runbook{}
-	b.usedOnce = map[*hcl.Block]int{}
-	b.argumentsOf = map[*engine.Task]*arguments{}
-	return &b
-}
-
-// mergeBuild adds a cached build to l, as if l had built the runbook itself.
-func (l *loader) mergeBuild(b *cachedBuild) {
-	l.mergeDiagnosticsAndInputs(b.diags, &b.files, &b.inputs)
-	l.runbooks, l.infos = append(l.runbooks, b.runbooks...), append(l.infos, b.infos...)
-	maps.Copy(l.further, b.further) // the builds for the runbook's other clusters
-	for _, block := range b.stock { // the built-in runbooks that the build has parsed
-		l.src.files[block.DefRange.Filename] = b.src.files[block.DefRange.Filename]
-	}
-	// The limit maxExpandedTasks exempts the first call of each runbook, whose tasks are in usedOnce instead of taskCount. If
-	// both l and b have exempted a call of the same runbook, one of the two must now count.
-	l.taskCount += b.taskCount
-	for used, tasks := range b.usedOnce {
-		l.taskCount += l.usedOnce[used]
-		l.usedOnce[used] = tasks
-	}
-}
-
-func (l *loader) mergeDiagnosticsAndInputs(problems diag.List, files, inputs *filesSeen) {
-	for _, d := range problems {
-		l.diags = append(l.diags, new(*d))
-	}
-	l.errors += countErrors(problems)
-	l.around.seen.addAll(files)
-	l.around.inputs.addAll(inputs)
 }

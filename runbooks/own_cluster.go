@@ -8,12 +8,71 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// A run holds the lease of one cluster, and modules that change cluster settings act on that cluster. So a runbook with
-// `cluster = cluster.test` must not be called from a runbook for "prod". This file detects such calls, and
-// own_cluster_tasks.go checks single tasks.
-//
-// builder.cluster is the run's cluster, which a called runbook always inherits. builder.own is the cluster that the
-// runbook itself names, or else its nearest caller.
+// A runbook can call another runbook (the callee), which then runs on the caller's cluster and under that cluster's lease.
+// So if a runbook for "prod" called one with `cluster = cluster.test`, settings that were meant for "test" would be applied
+// to "prod". This file refuses such calls. own_cluster_tasks.go checks single tasks in the same way.
+
+// checkCallCluster refuses a call that passes on a cluster for which the callee was not written. bu builds the caller, called
+// is the callee's block, and task is the block that makes the call. It also sets callee.own, for the checks of single tasks.
+func (bu *builder) checkCallCluster(callee *builder, called, task *hcl.Block, pos position) diag.List {
+	content, _, _ := called.Body.PartialContent(runbookSchema)
+	declared := bu.l.ownClusterOf(called)
+	namesCluster := declared.name != ""
+	passed := bu.clustersPassedToCallee(callee, pos, namesCluster)
+	intended := bu.clustersIntendedBy(callee, declared)
+	if namesCluster {
+		callee.own = declared
+	}
+	if len(intended) == 0 {
+		return nil // the callee can run anywhere
+	}
+	wrong := slices.IndexFunc(passed, func(c string) bool { return !slices.Contains(intended, c) })
+	if wrong < 0 || !usesDefaultTargets(called, content) {
+		return nil
+	}
+	cited := declared
+	if !namesCluster { // the message points to the hosts attribute instead
+		cited = ownCluster{runbook: called.Labels[0], name: intended[0], at: content.Attributes["hosts"].Range}
+	}
+	return cited.requireSameCluster(passed[wrong], "the task at "+place(task.DefRange), task.DefRange)
+}
+
+// clustersIntendedBy returns the clusters for which the callee was written: those of its hosts, and the one that it declares.
+func (bu *builder) clustersIntendedBy(callee *builder, declared ownCluster) (clusters []string) {
+	if callee.hasOwnHosts() {
+		clusters = bu.l.clustersOf(callee.knownHosts())
+	}
+	if declared.name != "" {
+		clusters = append(clusters, declared.name)
+	}
+	return clusters
+}
+
+// clustersPassedToCallee returns the clusters on which the call would make the callee work.
+func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeNamesCluster bool) []string {
+	runCluster := bu.cluster // nil if the run has no cluster
+
+	// The callee inherits the caller's hosts, and with them their clusters. A callee with its own hosts does not, so of those
+	// clusters only the run's cluster reaches it.
+	clusters := bu.l.clustersOf(bu.hostsAt(pos))
+	if callee.hasOwnHosts() {
+		clusters = slices.DeleteFunc(clusters, func(c string) bool { return runCluster == nil || c != runCluster.name })
+	}
+
+	// The run's cluster also overrides the callee's `cluster`, and supplies the hosts of a caller that names none.
+	callerNamesNoHosts := bu.hosts == nil
+	if runCluster != nil && (calleeNamesCluster || callerNamesNoHosts) {
+		clusters = append(clusters, runCluster.name)
+	}
+	return clusters
+}
+
+// usesDefaultTargets reports whether the runbook's hosts or cluster matter to any of its steps. If not, a wrong cluster is harmless.
+func usesDefaultTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
+	return tasksWithoutHosts(content.Blocks) ||
+		usesOwnCluster(runbook.Body) || // it reads cluster.nodes, cluster.name or cluster.vars
+		len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
+}
 
 // ownCluster is the value and source range of a runbook's `cluster` attribute. The zero value allows every cluster.
 type ownCluster struct {
@@ -21,7 +80,7 @@ type ownCluster struct {
 	at            hcl.Range
 }
 
-// ownClusterOf reads the attribute cluster of a runbook. What is wrong with it is reported where the runbook is loaded.
+// ownClusterOf reads a runbook's `cluster` attribute. It ignores errors, which are reported when that runbook is loaded.
 func (l *loader) ownClusterOf(runbook *hcl.Block) (own ownCluster) {
 	content, _, _ := runbook.Body.PartialContent(runbookSchema)
 	if attr := content.Attributes["cluster"]; attr != nil {
@@ -46,58 +105,9 @@ func (o ownCluster) requireSameCluster(cluster, who string, at hcl.Range) diag.L
 		o.runbook, o.name, place(o.at), who, cluster), at)
 }
 
-// checkCallCluster refuses a call that would run a runbook on a cluster for which it was not written. Each cluster that the
-// call passes on (targets) must be among those that the called runbook names in `cluster` or `hosts` (intended). A runbook
-// that names none, or ignores what it is passed, can be called anywhere. inner builds the called runbook.
-func (bu *builder) checkCallCluster(inner *builder, called, task *hcl.Block, pos position) diag.List {
-	content, _, _ := called.Body.PartialContent(runbookSchema)
-	own := bu.l.ownClusterOf(called)
-	namesCluster := own.name != ""
-	targets := bu.clustersPassedToCallee(inner, pos, namesCluster)
-	var intended []string
-	if inner.hasOwnHosts() {
-		intended = bu.l.clustersOf(inner.knownHosts())
-	}
-	if namesCluster {
-		inner.own = own // for the checks of the called runbook's tasks
-		intended = append(intended, own.name)
-	} else if len(intended) > 0 { // its hosts imply a cluster, so the message points to them
-		own = ownCluster{called.Labels[0], intended[0], content.Attributes["hosts"].Range}
-	}
-	if len(intended) == 0 {
-		return nil
-	}
-	i := slices.IndexFunc(targets, func(c string) bool { return !slices.Contains(intended, c) })
-	if i < 0 || !usesDefaultTargets(called, content) {
-		return nil
-	}
-	return own.requireSameCluster(targets[i], "the task at "+place(task.DefRange), task.DefRange)
-}
-
-// clustersPassedToCallee returns the clusters that a called runbook gets from its caller: through the caller's hosts, and
-// as the run's cluster. calleeNamesCluster says that the called runbook has a `cluster` attribute.
-func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeNamesCluster bool) []string {
-	clusters := bu.l.clustersOf(bu.hostsAt(pos))
-	if callee.hasOwnHosts() { // it does not inherit the caller's hosts, so only the run's cluster still matters
-		clusters = slices.DeleteFunc(clusters, func(c string) bool { return bu.cluster == nil || c != bu.cluster.name })
-	}
-	// The run's cluster counts if it would replace the callee's `cluster`, or if its nodes are the caller's hosts.
-	callerUsesAllNodes := bu.hosts == nil
-	if bu.cluster != nil && (calleeNamesCluster || callerUsesAllNodes) {
-		clusters = append(clusters, bu.cluster.name)
-	}
-	return clusters
-}
-
-// usesDefaultTargets reports whether a runbook's steps depend on its hosts or cluster, be they its own or inherited.
-func usesDefaultTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
-	return tasksWithoutHosts(content.Blocks) ||
-		usesOwnCluster(runbook.Body) || // it reads cluster.nodes, cluster.name or cluster.vars
-		len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
-}
-
-// clusterOfCalledRunbook finds a cluster for a runbook that names none: the cluster of a called runbook with its own
-// hosts. Those hosts may be cluster.nodes, and the run needs that cluster's lease. It returns nil if there is none.
+// clusterOfCalledRunbook chooses the cluster for a caller that names none. If a callee has `hosts = cluster.nodes`, for
+// example, the run needs the lease of that cluster. So it returns the cluster of the first direct or indirect callee that has
+// and uses a hosts attribute, or nil. content is the caller's body.
 func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*hcl.Block]bool) (found *clusterDecl) {
 	for _, task := range taskBlocksIn(content.Blocks...) {
 		called, ok := l.decls.runbooks.get(task.Labels[0])

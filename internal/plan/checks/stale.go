@@ -5,32 +5,45 @@ import (
 	"strings"
 )
 
-// An acceptance lets runs continue despite a named problem, such as "zfs:pve1:rpool". Once the problem is gone, the
-// acceptance is stale, and pxrun advises removing it. These functions help to decide that: the absence of a problem
-// counts only if pxrun status has really looked for it. The series of a name is the name without its level and time:
-// that of "disk:pve1:/+critical" is "disk:pve1:/".
+// A user can accept a problem by its name, such as "zfs:pve1:rpool", so that runs continue despite it. Once the pool is repaired,
+// pxrun status advises removing the acceptance. Before that, it asks the three questions in this file:
+//
+//  1. SeenByStatus: does status look for this kind of problem at all?
+//  2. Concerns: is the acceptance about one of the problems that status has found?
+//  3. MayName: could the acceptance be about a check or a node that status could not read?
+//
+// parsePattern splits a name into SERIES+LEVEL@TIME. The series of "disk:pve1:/+critical" is "disk:pve1:/".
+
+// SeenByStatus reports whether pxrun status looks for every problem that the acceptance can name.
+func (a Acceptance) SeenByStatus() bool {
+	name := parsePattern(a.Name)
+	check := CheckOf(a.Name)
+	if isPastEvent := name.at != ""; isPastEvent {
+		return false
+	}
+	statusMakesCheck := hasCheck(healthChecks, check) || IsMaintenanceCheck(check)
+	return statusMakesCheck && !isFoundOnlyByRunbooks(check, name.series)
+}
+
+// isFoundOnlyByRunbooks recognises the few problems that status never reports, although it makes their check.
+func isFoundOnlyByRunbooks(check, series string) bool {
+	switch {
+	case strings.HasSuffix(series, ":unread"): // a task could not read the check's data
+		return true
+	case check == "release":
+		// Status finds "release" and "release:majors", which Forms lists literally. Only preflight finds "release:pve1".
+		return !slices.Contains(entryOf(check).Forms, series)
+	case check == "guest_policy": // only a plan shows that a policy stops a guest needlessly
+		return strings.HasSuffix(series, ":downtime")
+	}
+	return false
+}
 
 // IsMaintenanceCheck reports whether a check belongs to the routine maintenance of pxrun status.
 func IsMaintenanceCheck(check string) bool { return hasCheck(maintenanceChecks, check) }
 
 func hasCheck(table []Entry, check string) bool {
 	return slices.ContainsFunc(table, func(e Entry) bool { return e.Name == check })
-}
-
-// SeenByStatus reports whether pxrun status looks for every problem that the acceptance can name. It does not look for
-// past events.
-func (a Acceptance) SeenByStatus() bool {
-	given := parsePattern(a.Name)
-	check := CheckOf(a.Name)
-	isPastEvent := given.at != "" // the name ends in @TIME
-	// Status finds only "release" and "release:majors", which the catalogue lists literally, and not "release:pve1".
-	isReleaseOfNode := check == "release" && !slices.Contains(entryOf(check).Forms, given.series)
-	onlyPreflightFinds := isReleaseOfNode || strings.HasSuffix(given.series, ":unread")      // preflight is a task of a runbook
-	onlyPlanFinds := check == "guest_policy" && strings.HasSuffix(given.series, ":downtime") // a policy stops a guest needlessly
-	if isPastEvent || onlyPreflightFinds || onlyPlanFinds {
-		return false
-	}
-	return hasCheck(healthChecks, check) || IsMaintenanceCheck(check)
 }
 
 // Concerns reports whether the acceptance names the problem, a cause or a part of it, at whatever level.
@@ -42,7 +55,14 @@ func (a Acceptance) Concerns(p Problem) bool {
 func (a Acceptance) MayName(check, node string) bool {
 	checkPattern, rest, _ := strings.Cut(parsePattern(a.Name).series, ":")
 	nodePattern, _, _ := strings.Cut(rest, ":")
-	prefix, _, hasWildcard := strings.Cut(nodePattern, "*") // what follows a wildcard may match a later part of the name
-	onNode := node == "" || nodePattern == node || (hasWildcard && strings.HasPrefix(node, prefix))
-	return onNode && (check == "" || glob(checkPattern, check))
+	return (node == "" || mayMatchNode(nodePattern, node)) && (check == "" || glob(checkPattern, check))
+}
+
+// mayMatchNode compares only the text before a wildcard, because a wildcard can extend beyond the node's name:
+// "bonds:pve*bond0" matches "bonds:pve1:bond0".
+func mayMatchNode(nodePattern, node string) bool {
+	if prefix, _, hasWildcard := strings.Cut(nodePattern, "*"); hasWildcard {
+		return strings.HasPrefix(node, prefix)
+	}
+	return nodePattern == node
 }

@@ -7,32 +7,35 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// Before a saved plan is applied, pxrun plans again and compares digests of the two plans. There are three generations:
-//  1. The oldest digest covers the sentences that describe a change, so rewording one would make the plan stale.
-//  2. facts_digest covers Change.Facts, the values behind the sentences, for the changes that had Facts at that time. It
-//     omits Change.Prose, the keys of Before and After that only explain.
-//  3. Today, more changes have facts and prose. Modules declare these additions with AddedFacts and AddProse.
+// Before a saved plan is applied, pxrun plans again and compares digests of the two plans. If an earlier release has saved the
+// plan, each change must be hashed as that release did it. This file does so for the plan's field facts_digest.
 //
-// This file presents a change of today as generation 2 would have hashed it, which means without the additions.
+// The digest should not depend on wording. A change with the summary "migrate VM 100 to pve2" can therefore list "VM 100" and
+// "pve2" in Change.Facts, which are hashed instead of the sentence. It can also list in Change.Prose the keys of Before and
+// After whose values are only explanations, which are then left out.
+//
+// Since facts_digest was introduced, more changes have gained facts and prose. Modules declare these additions through
+// AddedFacts and AddProse, which put them into Change.Facts with special types, so that Facts can leave them out.
 
-// addedFacts and addedProse mark the elements of Change.Facts that earlier releases did not have.
+// addedFacts is the element of Change.Facts that AddedFacts makes.
 type addedFacts []any
 
-// AddedFacts returns the Facts of a change that had none in earlier releases, whose plans compare its texts instead.
+// AddedFacts returns the Change.Facts for a change that had none in earlier releases.
 func AddedFacts(facts ...any) []any { return []any{append(addedFacts{}, facts...)} }
 
+// addedProse is the element of Change.Facts that AddProse makes.
 type addedProse struct {
 	keys   []string
 	Values []any `json:"values"`
 }
 
-// AddProse declares that the given keys of Before and After are explanations of values, which new plans compare instead.
-// For example, a migration's "takes" explains its size and speed. Unlike with Change.Prose, generation 2 still sees the text.
+// AddProse declares keys of Before and After as explanations, although earlier releases hashed their texts. New plans hash the
+// given values instead. For example, a migration's key "takes" has an estimate, and the values are its size and speed.
 func AddProse(c *module.Change, keys []string, values ...any) {
 	c.Facts = append(c.Facts, addedProse{keys: keys, Values: values})
 }
 
-// ProseKeys returns Change.Prose and the keys of AddProse.
+// ProseKeys returns all keys that are explanations today: Change.Prose and the keys of AddProse.
 func ProseKeys(c module.Change) []string {
 	keys := c.Prose
 	for _, fact := range c.Facts {
@@ -43,41 +46,45 @@ func ProseKeys(c module.Change) []string {
 	return keys
 }
 
-// hadFacts reports whether generation 2 declared the facts of a change.
+// Facts returns what earlier releases hashed of a change for facts_digest.
+func Facts(c module.Change) map[string]any {
+	facts := factsWithoutAdditions(c)
+	hashed := map[string]any{
+		"id": c.ID, "host": c.Host, "action": c.Action, "risk": c.Risk, "before": c.Before, "after": c.After,
+		"predicted": c.Predicted != "", "repair": c.Repair, "final": c.Final != "", "imperative": c.Imperative,
+		"group": c.Group, "hook": c.Hook, "facts": facts,
+	}
+	sentences := []string{c.Summary, c.Final}
+	if c.Undo != nil {
+		hashed["undo"] = c.Undo.Host
+		sentences = append(sentences, c.Undo.Summary)
+	}
+	if facts == nil { // without facts, all the wording was hashed
+		hashed["texts"] = sentences
+		return hashed
+	}
+	blank := func(string, string) string { return "" }
+	hashed["before"], hashed["after"] = mapProse(c.Before, c.Prose, blank), mapProse(c.After, c.Prose, blank)
+	return hashed
+}
+
+// factsWithoutAdditions returns Change.Facts as earlier releases had it.
+func factsWithoutAdditions(c module.Change) []any {
+	if !hadFacts(c) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Facts), func(fact any) bool {
+		_, added := fact.(addedProse)
+		return added
+	})
+}
+
+// hadFacts reports whether a change already had facts in earlier releases.
 func hadFacts(c module.Change) bool {
 	return c.Facts != nil && !slices.ContainsFunc(c.Facts, func(fact any) bool {
 		_, added := fact.(addedFacts)
 		return added
 	})
-}
-
-// Facts returns what the facts_digest of a saved plan covers of a change.
-func Facts(c module.Change) map[string]any {
-	if !hadFacts(c) {
-		c.Facts = nil
-	}
-	c.Facts = slices.DeleteFunc(slices.Clone(c.Facts), func(fact any) bool {
-		_, added := fact.(addedProse)
-		return added
-	})
-	facts := map[string]any{
-		"id": c.ID, "host": c.Host, "action": c.Action, "risk": c.Risk, "before": c.Before, "after": c.After,
-		"predicted": c.Predicted != "", "repair": c.Repair, "final": c.Final != "", "imperative": c.Imperative,
-		"group": c.Group, "hook": c.Hook, "facts": c.Facts,
-	}
-	texts := []string{c.Summary, c.Final}
-	if c.Undo != nil {
-		facts["undo"] = c.Undo.Host
-		texts = append(texts, c.Undo.Summary)
-	}
-	// Generation 2 compared the sentences of a change without facts. With facts, it ignored the keys in Prose.
-	if c.Facts == nil {
-		facts["texts"] = texts
-	} else {
-		blank := func(string, string) string { return "" }
-		facts["before"], facts["after"] = mapProse(c.Before, c.Prose, blank), mapProse(c.After, c.Prose, blank)
-	}
-	return facts
 }
 
 // mapProse copies Before or After, with other texts for the given keys.

@@ -2,22 +2,20 @@ package replay
 
 import "slices"
 
-// When a Lua runbook is resumed, the hosts may no longer be as the run left them. This file compares the result that each
-// call first gave the script (its first "answer") with the present answer, and passes the call to the right review:
-//  1. The first answer is lost: can the present one stand in for it?
-//  2. The call declares a state, such as a file's content. Its answer is only a verdict: is that state still in effect?
-//  3. The call lists guests, and its answer is adjusted to omit the run's own changes. Any difference is somebody else's.
-//  4. The answers are equal: has somebody reverted the run's work, as when a directory that it created is missing again?
-//  5. The answers differ: is there a harmless explanation? If not, reviewNewAnswers may ask the user.
+// Suppose that a Lua runbook has read the version "1.0" from a host, and has then failed. Its resume would give the script
+// the recorded "1.0" again. But the host may have "1.1" by now, so pxrun first checks each finished call once more.
 //
-// r.predictedResume shows which calls the resume would reach and replay. If r.untouchedSinceCrash is set,
-// every difference is the run's own work.
+// This file compares the recorded result of a call (its first answer) with the result of that check (its present answer).
+// It looks for differences that other people have caused, because the user may have to decide about those.
+//
+// r.predictedResume is an execution of the script that changes nothing, and shows which calls the resume would make.
+// r.untouchedSinceCrash says that the run has crashed and nobody has intervened since, so every difference is its own work.
 
 // answerStatus is the outcome of comparing the answers of one call.
 type answerStatus int
 
 const (
-	answerHandled     answerStatus = iota // any necessary decision is made
+	answerHandled     answerStatus = iota // the call needs no further review
 	answerUnexplained                     // somebody else seems to have changed the data
 )
 
@@ -36,45 +34,52 @@ func (r *reviewer) reviewAnswers() {
 }
 
 func (r *reviewer) isWorthComparing(c *pastCall) bool {
-	wasRechecked := r.presentAnswer(c).Value != ""
+	hasPresentAnswer := r.presentAnswer(c).Value != ""
 	userAcceptedDifference := c.keepsFile
-	isObsolete := c.invalidated && !r.predictedResume.reaches(c)
-	return wasRechecked && r.factsOf(c).Finished && !userAcceptedDifference && !isObsolete
+	isNoLongerMade := c.invalidated && !r.predictedResume.reaches(c)
+	return hasPresentAnswer && r.factsOf(c).Finished && !userAcceptedDifference && !isNoLongerMade
 }
 
-// reviewAnswer tells the five cases apart.
+// reviewAnswer passes a call to the review that suits its answers.
 func (r *reviewer) reviewAnswer(c *pastCall) answerStatus {
+	// The first answer was secret, or is stored on another controller. The present answer may have to stand in for it.
 	if r.isFirstAnswerLost(c) {
 		r.reviewLostAnswer(c)
 		return answerHandled
 	}
+	// The resume makes the call again anyway, so the script will not see the first answer.
 	if predicted := r.predictedResume.reached[c.address()]; predicted != nil && !predicted.replayed {
-		return answerHandled // the call runs again anyway, so its first answer is not used
+		return answerHandled
 	}
 	first, present := r.firstAnswer(c), r.presentAnswer(c).Value
-	switch {
-	case isStateVerdict(present):
+	// The call declares a state, such as a file's content. Its present answer is only InEffect or NotInEffect.
+	if isStateVerdict(present) {
 		r.reviewDeclaredState(c)
-	case r.hasAdjustedAnswer(c):
-		// Such a call is never retried, because only its replay checks that the guests are still the same ones.
+		return answerHandled
+	}
+	// The call lists guests. Its present answer already leaves out the run's own changes, so any difference is somebody
+	// else's. The call must not be made again, because only its replay checks that the guests are still the same ones.
+	if r.hasAdjustedAnswer(c) {
 		if present != first && !r.untouchedSinceCrash {
 			return answerUnexplained
 		}
-	case present == first:
-		r.reviewUnchangedAnswer(c)
-	default:
-		return r.reviewDifferentAnswer(c)
+		return answerHandled
 	}
-	return answerHandled
+	// Even equal answers can reveal a change: a directory was missing, the run created it, and now it is missing again.
+	if present == first {
+		r.reviewUnchangedAnswer(c)
+		return answerHandled
+	}
+	return r.reviewDifferentAnswer(c)
 }
 
-// reviewDifferentAnswer tries the explanations for case 5, and acts on the first that fits.
+// reviewDifferentAnswer tries the harmless explanations for a difference, and acts on the first that fits.
 func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerStatus {
-	// Only the changes of the read's own step needed the answer, and these are finished.
+	// The answer was needed for the changes of its own step, and that step is complete.
 	if r.isInCompletedStep(c) && r.stepMadeChanges(c) {
 		return answerHandled
 	}
-	// The read is the test in "if the user is missing, add it", and that work runs again. So must the test.
+	// The read is the test in "if the user is missing, add it". The resume repeats that work, so it must repeat the test too.
 	if r.isConditionOfRepeatedWork(c) {
 		r.decideRetry(c)
 		r.updatePrediction()
@@ -84,7 +89,7 @@ func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerStatus {
 	if r.untouchedSinceCrash || r.isOwnChange(c) || r.isOnlyVolatile(c) {
 		return answerHandled
 	}
-	// The answers differ only in details that the script ignores, so this is really case 4.
+	// The answers differ only in details that the script ignores, so they count as equal.
 	if !c.isMarkedForRepeat() && r.actsLikeFirstAnswer(c) {
 		r.reviewUnchangedAnswer(c)
 		return answerHandled
@@ -101,15 +106,24 @@ func (r *reviewer) stepMadeChanges(read *pastCall) bool {
 	})
 }
 
-// isOwnChange reports whether the run's own changes explain a new answer. Either the read already gave that answer when
-// the run stopped, or a later call has declared a state of the same file or guest, and that state is still in effect.
-func (r *reviewer) isOwnChange(c *pastCall) bool {
-	if r.presentAnswer(c).Value == r.answerAtStop(c) {
-		return true
+// isOwnChange reports whether the run's own changes explain the present answer of a read. A run that stops in an orderly way
+// checks its reads a last time. If it got the present answer then, nothing has happened since.
+func (r *reviewer) isOwnChange(read *pastCall) bool {
+	return r.presentAnswer(read).Value == r.answerAtStop(read) || r.showsLaterWrite(read)
+}
+
+// showsLaterWrite reports whether the run has written the same file or guest after a read, and that write is still in effect.
+func (r *reviewer) showsLaterWrite(read *pastCall) bool {
+	if read.Subject == Anything { // it is not known which file or guest was read
+		return false
 	}
-	subject := c.Subject
-	return subject != Anything && slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
-		seenAtStop := r.hasAnswerAtStop(c) && later.position <= c.stopPosition // it cannot explain a difference since then
-		return !seenAtStop && later.Subject == subject && r.presentAnswer(later).Value == InEffect
-	})
+	for _, write := range r.laterChangesAffecting(read) {
+		if r.hasAnswerAtStop(read) && write.position <= read.stopPosition {
+			continue // the answer has changed again since the run stopped, which a write before the stop cannot explain
+		}
+		if write.Subject == read.Subject && r.presentAnswer(write).Value == InEffect {
+			return true
+		}
+	}
+	return false
 }

@@ -6,44 +6,61 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// A resumed Lua script normally gets the recorded result of a read, because it may need the original value. That is wrong
-// if the read is only a condition of work that the resume repeats. This file recognises two such conditions:
-//   - a guard before the work: "if the user is missing, add it";
-//   - a check after the work: "start the service, assert that it runs".
+// Suppose that a Lua script says "if the user is missing, add it", and that a resume is about to repeat this work. A resumed
+// script normally gets the recorded result of each read. Here that is "missing", so it would add a user who exists by now.
+// A read that is only the condition of repeated work must therefore be repeated too.
 //
-// It executes the script without changes (a dry run) on the read's present result, and compares that with r.predictedResume,
-// the dry run on the recorded result. A guard finds its work done, and leaves it out. A check raises a new error,
-// because the dry run has not really started the service.
+// This file recognises such a read by comparing two dry runs, which execute the script without making its changes.
+// In r.predictedResume, the read returns its recorded result. In the other dry run, it returns what the host says now.
 
-// isConditionOfRepeatedWork reports whether a read is such a guard or check, and must therefore run again.
+// isConditionOfRepeatedWork reports whether c is a read that decides whether repeated work is needed, or that checks
+// afterwards whether the work has succeeded.
 func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
 	repeatsWork := slices.ContainsFunc(r.predictedResume.plannedChanges(), r.wasMadeBefore)
 	if c.Kind != Read || !repeatsWork {
 		return false
 	}
-	dry := r.dryRunWithPresentAnswers(c)
-	hasNewError := dry.failed() && (!r.predictedResume.failed() || dry.err.Error() != r.predictedResume.err.Error())
-	if hasNewError {
-		return r.checksRepeatedChange(c, dry)
+	withPresentResult := r.dryRunWithPresentAnswers(c)
+	if r.failsUnlikePrediction(withPresentResult) {
+		return r.checksRepeatedChange(c, withPresentResult)
 	}
-	return r.skipsOnlyRepeatedWork(dry)
+	return !r.leavesWorkHalfDone(withPresentResult) && r.skipsOnlyRepeatedWork(withPresentResult)
 }
 
+// wasMadeBefore reports whether the journal has a record of the call that at identifies.
 func (r *reviewer) wasMadeBefore(at address) bool { return r.past.calls[at] != nil }
 
-// checksRepeatedChange reports whether a dry run has failed because the read checks a change that is yet to be repeated.
-func (r *reviewer) checksRepeatedChange(read *pastCall, dry *dryRun) bool {
-	changes := dry.plannedChanges()      // those before the error
-	failedOnPurpose := !dry.hitScriptBug // as by assert
-	belongsToRepeatedWork := read.isMarkedForRepeat()
-	if !belongsToRepeatedWork || !failedOnPurpose || len(changes) == 0 {
+// failsUnlikePrediction reports whether dry has ended with an error that r.predictedResume does not have.
+func (r *reviewer) failsUnlikePrediction(dry *dryRun) bool {
+	if !dry.failed() {
 		return false
 	}
-	lastChange := r.past.calls[changes[len(changes)-1]] // nil if it is new, and not repeated
-	return lastChange != nil && lastChange.position < read.position
+	return !r.predictedResume.failed() || dry.err.Error() != r.predictedResume.err.Error()
 }
 
-// skipsOnlyRepeatedWork reports whether a dry run omits some of the predicted changes, and only ones that were made before.
+// checksRepeatedChange recognises the read in "start the service, then assert that it runs". If the service is stopped now,
+// the assertion fails in a dry run, because a dry run does not really start the service.
+func (r *reviewer) checksRepeatedChange(read *pastCall, failed *dryRun) bool {
+	changesBeforeError := failed.plannedChanges()
+	failedOnPurpose := !failed.hitScriptBug // as by assert
+	belongsToRepeatedWork := read.isMarkedForRepeat()
+	if !belongsToRepeatedWork || !failedOnPurpose || len(changesBeforeError) == 0 {
+		return false
+	}
+	// The last change is the one that the read checks. The journal must show that the run has made it before the read.
+	recorded := r.past.calls[changesBeforeError[len(changesBeforeError)-1]]
+	return recorded != nil && recorded.position < read.position
+}
+
+// leavesWorkHalfDone reports whether dry skips several changes, of which one is unfinished. Take "if the user is missing, add
+// it and set its password", where only the password has failed. If the read were repeated, the password would never be set.
+func (r *reviewer) leavesWorkHalfDone(dry *dryRun) bool {
+	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
+	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }
+	return len(skipped) > 1 && slices.ContainsFunc(skipped, isUnfinished)
+}
+
+// skipsOnlyRepeatedWork reports whether dry has fewer changes than r.predictedResume, but exactly the same new ones.
 func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
 	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
 	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }

@@ -1,0 +1,153 @@
+package lua
+
+import (
+	"maps"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+)
+
+// findOuterChange reads the source of a Lua step to find out whether the step may modify anything outside itself. This file
+// handles the fields of tables. For `t.list[1] = 0`, field finds the tables that t.list may be, and setField reports a change
+// if one of them existed before the step. Where the search cannot follow a value, it reports a change too, to be safe.
+//
+// referents is a set of possible values. Those of type lua.LValue or unknownOuter are from outside the step.
+// c.held has what the step may assign to each field, and c.hold adds to it. Besides a real name, a field's name can be
+// computedSlot for t[k], keysSlot for the table's keys, or metatableSlot for its metatable.
+
+// setField notes the assignment table[name] = value, and reports it if the table may be from outside.
+func (c *changeSearch) setField(tables referents, name string, values referents) {
+	for table := range tables {
+		switch table.(type) {
+		case lua.LValue, unknownOuter:
+			c.reportChange()
+		case tableIterator: // after `local _, u = pairs(t)`, u is t, which the search does not follow
+			c.reportChange()
+		}
+		c.hold(valueSlot{table, name}, values)
+		if name != keysSlot && name != metatableSlot {
+			c.hold(valueSlot{table, fieldsSlot}, values) // fieldsSlot collects the values of all fields
+		}
+	}
+}
+
+// field returns what table[name] may be, including what the tables inherit through __index.
+func (c *changeSearch) field(tables referents, name string) referents {
+	tables = unionOf(tables) // a copy, to which the loop adds the __index tables until there are no more
+	values := c.addedStringFields(name)
+	for known := 0; known < len(tables); {
+		known = len(tables)
+		for table := range maps.Clone(tables) {
+			one := referents{table: true}
+			maps.Copy(values, c.rawField(one, name))
+			if t, isOuter := table.(*lua.LTable); isOuter && t.RawGetString(name) != lua.LNil {
+				continue // Lua uses __index only for missing fields.
+			}
+			maps.Copy(tables, c.rawField(c.rawField(one, metatableSlot), "__index"))
+		}
+	}
+	return values
+}
+
+// addedStringFields finds a function that the script has added to the string library, as with `function string.trim(s)`.
+// Any x in x:trim() may be a string, and would then have that field. The library's own functions are left out.
+func (c *changeSearch) addedStringFields(name string) referents {
+	library := c.session.state.GetMetaField(lua.LString(""), "__index")
+	fields := c.rawField(referents{library: true}, name)
+	maps.DeleteFunc(fields, func(field any, _ bool) bool {
+		f, _ := field.(*lua.LFunction)
+		return strings.HasPrefix(c.session.builtinNames[f], "string.")
+	})
+	return fields
+}
+
+// entries returns the keys and values of tables.
+func (c *changeSearch) entries(tables referents) referents {
+	return unionOf(c.rawField(tables, keysSlot), c.rawField(tables, computedSlot))
+}
+
+// rawField returns what table[name] may be without __index.
+func (c *changeSearch) rawField(tables referents, name string) referents {
+	values := referents{}
+	for table := range tables {
+		maps.Copy(values, c.initialField(table, name))
+		maps.Copy(values, c.assignedField(table, name))
+	}
+	return values
+}
+
+// initialField returns what table[name] may be before the step assigns to it.
+func (c *changeSearch) initialField(table any, name string) referents {
+	switch t := table.(type) {
+	case *lua.LTable:
+		return c.outerField(t, name)
+	case lua.LValue, unknownOuter, sourceFunction: // userdata, or a function that serves as __index, can yield anything
+		return referents{unknownOuter{}: true}
+	case goResult: // the result of one of pxrun's functions also stands for the tables nested in it
+		return referents{t: true}
+	case tableIterator: // not followed, as in setField
+		c.reportChange()
+	}
+	return nil
+}
+
+// assignedField returns what the step may assign to table[name].
+func (c *changeSearch) assignedField(table any, name string) referents {
+	switch name {
+	case keysSlot, metatableSlot:
+		return c.held[valueSlot{table, name}]
+	case computedSlot: // t[k] may read any field
+		return c.held[valueSlot{table, fieldsSlot}]
+	default: // t.name may also have been assigned as t[k]
+		return unionOf(c.held[valueSlot{table, name}], c.held[valueSlot{table, computedSlot}])
+	}
+}
+
+// outerField reads a field of a table that existed before the step.
+func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
+	values := referents{}
+	switch name {
+	case metatableSlot:
+		c.outerValue(t) // This checks the metamethods, also those of _G.
+		return c.outerValue(t.Metatable)
+	case keysSlot:
+		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
+	case computedSlot:
+		t.ForEach(func(_, item lua.LValue) { maps.Copy(values, c.outerValue(item)) })
+	default:
+		return c.outerValue(t.RawGetString(name))
+	}
+	return values
+}
+
+// outerValue returns a set with an existing value, or an empty set if the value cannot be modified. Merely using a table may
+// call its metamethods, so they are checked here.
+func (c *changeSearch) outerValue(value lua.LValue) referents {
+	switch v := value.(type) {
+	case *lua.LTable:
+		if metatable, ok := v.Metatable.(*lua.LTable); ok {
+			c.rejectMetamethods(metatable)
+		}
+		return referents{v: true}
+	case *lua.LFunction, *lua.LUserData:
+		return referents{v: true}
+	}
+	return nil
+}
+
+// rejectMetamethods reports a change if the script has put a function into a metatable. The search cannot tell when Lua
+// calls a metamethod, nor with which arguments.
+func (c *changeSearch) rejectMetamethods(metatable any) {
+	if c.visited[metatable] {
+		return
+	}
+	c.visited[metatable] = true
+	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
+		for method := range c.rawField(referents{metatable: true}, "__"+name) {
+			f, _ := method.(*lua.LFunction)
+			if hasLuaSource(method) || c.session.builtinNames[f] != "" { // pxrun's own metamethods have no name.
+				c.reportChange()
+			}
+		}
+	}
+}
