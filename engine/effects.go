@@ -7,17 +7,21 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// An effect (traits.Effect) is a kind of consequence that a module declares for its changes, such as "installs packages". Later
-// tasks are planned with the effects of earlier ones. For a deferred task, whose changes only the run knows, they must allow
-// for every effect of its module.
+// A task's plan may depend on what earlier tasks will do. For example, a service that is missing now may exist once an earlier
+// task has installed packages. Each module therefore declares the effects that it can have, such as "installs packages". Later
+// tasks learn of them in one of two ways:
+//
+//   - If the earlier task's changes are known, they see each change with its effects (asPlanned).
+//   - If only the run will know the changes, the task is called deferred. They then see every effect of its module.
 
-// asPlanned combines a change with the effects that its module declares. Later tasks see planned changes in this form.
 func asPlanned(m module.Module, c module.Change) module.Planned {
 	return traits.Planned(m.Spec().Name, traits.Of(m).Effects, c)
 }
 
-// deferredModules lists the modules of earlier tasks whose changes are not known yet, and their combined possible
-// effects.
+// DeferredEffects tells a module what the deferred tasks before its own task may do. It implements traits.Deferrer.
+func (t *target) DeferredEffects() traits.Effect { return t.deferred.effects }
+
+// deferredModules lists the modules of the deferred tasks so far, and their combined effects.
 type deferredModules struct {
 	names   []string
 	effects traits.Effect
@@ -27,29 +31,36 @@ func (d deferredModules) with(m module.Module) deferredModules {
 	return deferredModules{append(slices.Clip(d.names), m.Spec().Name), d.effects | traits.Of(m).Effects}
 }
 
-// recordDeferredEffects tells the later tasks of a plan that the changes of a task, or of its hooks, are not known yet.
+// recordDeferredEffects is called when task n is planned, and updates the planner's two lists of deferred modules.
+//
+// p.deferred is complete. p.deferredBesidesFiles omits the tasks that write only the paths which they name. It is shown to file
+// tasks, because a task that writes /etc/a need not hear of one that writes /etc/b.
 func (p *planner) recordDeferredEffects(n *node, tp TaskPlan) {
-	if n.isInBlockOrIgnored() { // A tolerated failure is listed as deferred too, but will change nothing.
-		tp.Hosts = slices.DeleteFunc(slices.Clone(tp.Hosts), HostPlan.failsForCertain)
+	plans := tp.Hosts
+	if n.isInBlockOrIgnored() { // A task that is expected to fail is left to the run too, but will change nothing.
+		plans = slices.DeleteFunc(slices.Clone(plans), HostPlan.failsForCertain)
 	}
-	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.isUnpredictable) {
+	deferredOnAllHosts := tp.Deferred != ""
+	if deferredOnAllHosts || slices.ContainsFunc(plans, HostPlan.isUnpredictable) {
 		p.deferred = p.deferred.with(n.task.Module)
-		p.unsure = p.unsure || n.isClusterWide() // Such a task may create guests, so later tasks are unsure which exist.
+		if n.isClusterWide() {
+			p.unsure = true // The task may create guests, so later tasks cannot be sure which guests exist.
+		}
 	}
-	// File tasks get this shorter list (see planCall), because file tasks for other paths cannot affect them.
-	if tp.Deferred != "" || slices.ContainsFunc(tp.Hosts, HostPlan.mayWriteUnlistedPaths) {
+	if deferredOnAllHosts || slices.ContainsFunc(plans, HostPlan.mayWriteUnlistedPaths) {
 		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.Module)
 	}
-	if slices.ContainsFunc(tp.Hosts, func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isFromHook) }) {
+	// A hook runs before or after the task's changes. The plan does not know what it changes, so it counts as deferred.
+	if slices.ContainsFunc(plans, HostPlan.includesHook) {
 		p.deferred = p.deferred.with(n.task.hookModule())
 		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.hookModule())
 	}
 }
 
 func (h HostPlan) mayWriteUnlistedPaths() bool {
+	writesOnlyNamedPaths := h.footprint.Writes == traits.Listed
 	createsParentDirectories := h.footprint.Parents
-	return h.isUnpredictable() && (h.footprint.Writes != traits.Listed || createsParentDirectories)
+	return h.isUnpredictable() && (!writesOnlyNamedPaths || createsParentDirectories)
 }
 
-// DeferredEffects implements traits.Deferrer.
-func (t *target) DeferredEffects() traits.Effect { return t.deferred.effects }
+func (h HostPlan) includesHook() bool { return slices.ContainsFunc(h.Changes, isFromHook) }

@@ -6,55 +6,65 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// A follow-up task that an earlier run has left pending may need follow-ups that are already complete. In a block of "stop,
-// convert, start", a pending conversion needs the stop again. This file walks from each pending follow-up through the tasks
-// (nodes) that it needs, and marks them as repeated. book.needsFollowUp says which task needs which. The walk adds two rules:
+// A follow-up is a task that runs after another task's change. Suppose that a block has the follow-ups "stop the service",
+// "convert its data" and "start the service", and that the conversion has failed. The next run finds the conversion pending. It
+// must also repeat the stop, although the stop is complete.
 //
-//  1. A needed task is repeated on the same host. It is repeated on all of its hosts if the two tasks have no host in common,
-//     or if its outputs from other hosts are used.
-//  2. A repeated task brings the rest of its block (or called runbook) along, unless it is a read-only task that is needed
-//     only within that block. Take "read the version, restart", where the restart uses the versions of all hosts and is
-//     pending on one. The read is repeated everywhere, but the restart must not be.
+// This file finds the follow-ups to repeat. It begins at each pending one, and visits the tasks (nodes) that it needs, then the
+// tasks that those need, and so on. A task needs, above all, the rest of its block and the tasks whose outputs it uses.
 
-// repeatExtent says how much is repeated along with a task. A higher value includes the lower ones.
-type repeatExtent int
-
-const (
-	repeatWithoutBlock repeatExtent = iota + 1 // Of its own block, only the tasks whose outputs it uses.
-	repeatWithBlock
-)
+// repeatVisit is one step of that search: a follow-up that will run on a host.
+type repeatVisit struct {
+	followUpOn
+	withBlock bool // The rest of the task's block, or called runbook, must run too.
+}
 
 // markRepeated fills d.repeated from d.pending.
 func (d *dueFollowUps) markRepeated() {
-	visited := map[followUpOn]repeatExtent{}
+	visited := map[repeatVisit]bool{}
 	for f := range d.pending {
-		d.markDependenciesRepeated(f, repeatWithBlock, visited)
+		d.markDependenciesRepeated(repeatVisit{followUpOn: f, withBlock: true}, visited)
 	}
 }
 
-func (d *dueFollowUps) markDependenciesRepeated(f followUpOn, extent repeatExtent, visited map[followUpOn]repeatExtent) {
-	if visited[f] >= extent {
+func (d *dueFollowUps) markDependenciesRepeated(v repeatVisit, visited map[repeatVisit]bool) {
+	fullVisit := repeatVisit{followUpOn: v.followUpOn, withBlock: true}
+	if visited[v] || visited[fullVisit] {
 		return
 	}
-	visited[f] = extent
+	visited[v] = true
 	for other := range d.hostsByTask {
-		onlySharesBlock := f.node.sharesGroupWith(other) && !d.book.usesOutputOf(f.node, other)
-		if extent == repeatWithoutBlock && onlySharesBlock {
+		if !d.visitNeeds(v, other) {
 			continue
 		}
-		if !d.book.needsFollowUp(f.node, other) {
-			continue
-		}
-		otherExtent := d.extentOfRepeat(f.node, other)
-		for _, host := range d.hostsOfRepeat(f, other) {
+		withBlock := !d.isRepeatedWithoutBlock(v.node, other)
+		for _, host := range d.hostsOfRepeat(v.followUpOn, other) {
 			needed := followUpOn{other, host}
 			d.repeated[needed] = true
-			d.markDependenciesRepeated(needed, otherExtent, visited)
+			d.markDependenciesRepeated(repeatVisit{needed, withBlock}, visited)
 		}
 	}
 }
 
-// hostsOfRepeat applies rule 1 to a task that f needs.
+func (d *dueFollowUps) visitNeeds(v repeatVisit, other *node) bool {
+	onlySharesBlock := v.node.sharesGroupWith(other) && !d.book.usesOutputOf(v.node, other)
+	if onlySharesBlock && !v.withBlock {
+		return false
+	}
+	return d.book.needsFollowUp(v.node, other)
+}
+
+// isRepeatedWithoutBlock reports whether a task that n needs may run without the rest of its block. Only a read may.
+//
+// Take the block "read the version, restart". The restart uses the versions of all hosts, and is pending on one host. The read
+// is repeated everywhere. If it brought its block along, every host would restart.
+func (d *dueFollowUps) isRepeatedWithoutBlock(n, needed *node) bool {
+	usedOutsideBlock := d.book.usesOutputOf(n, needed) && !n.sharesGroupWith(needed)
+	return d.book.onlyReads(needed) && !usedOutsideBlock
+}
+
+// hostsOfRepeat says where a task that f needs is repeated. Normally that is f's own host. The task is repeated on all of its
+// hosts if the two tasks have no host in common, or if f uses its outputs from other hosts.
 func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string) {
 	sharesHost := slices.ContainsFunc(d.hostsByTask[needed], func(host string) bool { return slices.Contains(d.hostsByTask[f.node], host) })
 	everywhere := !sharesHost || (d.book.usesOutputOf(f.node, needed) && d.usesOtherHosts(f, needed))
@@ -66,28 +76,21 @@ func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string
 	return hosts
 }
 
-// extentOfRepeat applies rule 2 to a task that n needs.
-func (d *dueFollowUps) extentOfRepeat(n, needed *node) repeatExtent {
-	usedOutsideBlock := d.book.usesOutputOf(n, needed) && !n.sharesGroupWith(needed)
-	if d.book.onlyReads(needed) && !usedOutsideBlock {
-		return repeatWithoutBlock
-	}
-	return repeatWithBlock
-}
-
-// usesOtherHosts finds out by experiment whether f uses an earlier task's outputs from other hosts. If so, its expressions are
-// valid with a made-up result for all hosts, and invalid once the other hosts are skipped.
+// usesOtherHosts reports whether f uses an earlier task's outputs from other hosts. The engine cannot look into expressions, so
+// it evaluates them twice with a made-up result.
 func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
-	result, known := d.book.unchangedResult(earlier)
-	if !known || !d.isValidWithResult(f, earlier, result) {
+	// First, the earlier task has succeeded everywhere. If the expressions fail even then, the experiment shows nothing.
+	madeUp, known := d.book.unchangedResult(earlier)
+	if !known || !d.isValidWithResult(f, earlier, madeUp) {
 		return false
 	}
-	for host := range result.Hosts {
+	// Second, the other hosts have no outputs. If the expressions fail now, they use those outputs.
+	for host := range madeUp.Hosts {
 		if host != f.host {
-			result.Hosts[host] = HostResult{Status: event.Skipped}
+			madeUp.Hosts[host] = HostResult{Status: event.Skipped}
 		}
 	}
-	return !d.isValidWithResult(f, earlier, result)
+	return !d.isValidWithResult(f, earlier, madeUp)
 }
 
 func (d *dueFollowUps) isValidWithResult(f followUpOn, earlier *node, result TaskResult) bool {

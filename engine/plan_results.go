@@ -7,12 +7,46 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file predicts the results of tasks, so that later tasks can be planned. planner.results holds what is certain,
-// and planner.likely assumes that every planned change is made. The run never uses a predicted result.
+// A task may use the result of an earlier one, as in `when = task.conf.changed`. To plan it, the planner must predict that
+// result. After planning a task (node), it therefore stores two predictions for each host:
 //
-// The plans of a task's items are joined into one result for each host. A result with Forecast set is incomplete: at most some
-// of its outputs are known. A task that is missing from planner.results is entirely unknown to later tasks.
+//   - The known result, in planner.results, has only what is certain. If it has gaps, it is marked as a Forecast.
+//   - The likely result, in planner.likely, assumes that every planned change is made.
+//
+// The run uses neither of them.
 
+// putResults stores both predictions. A task has one plan for each host and for_each item; plans must be grouped by host.
+func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
+	if n.task.Unreferenced && !p.b.scripted { // No task uses the result. A Lua script always gets it.
+		return
+	}
+	known := make(map[string]HostResult, len(hosts))
+	likely := make(map[string]HostResult, len(hosts))
+	unknownHosts := 0
+	for len(plans) > 0 {
+		host := plans[0].Host
+		var ofHost []HostPlan
+		ofHost, plans = cutPlansOfHost(plans, host)
+		known[host], likely[host] = n.joinPredictions(ofHost)
+		if p.lacksResult(n, ofHost) {
+			unknownHosts++
+		}
+	}
+	if n.hasOneResultForAllHosts() {
+		spreadResult(known, hosts)
+		spreadResult(likely, hosts)
+	}
+	p.likely.put(n.task, likely)
+
+	// If too little is known, the task gets no entry, which makes it entirely unknown to later tasks. But a planner that starts
+	// during a run may already have an older entry, and must replace it.
+	_, hasOlderEntry := p.results.view()[n.task.Name]
+	if hasOlderEntry || p.isKnownOnEnoughHosts(n, unknownHosts, len(hosts)) {
+		p.results.put(n.task, known)
+	}
+}
+
+// putSkipped takes the place of putResults for a task that is skipped on all hosts.
 func (p *planner) putSkipped(n *node, hosts []string) {
 	skipped := make(map[string]HostResult, len(hosts))
 	for _, host := range hosts {
@@ -24,36 +58,21 @@ func (p *planner) putSkipped(n *node, hosts []string) {
 	}
 }
 
-// putResults publishes a task's predicted results to later tasks. plans must be grouped by host.
-func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
-	if n.task.Unreferenced && !p.b.scripted { // No task uses the result. A Lua script always gets it.
-		return
-	}
-	known := make(map[string]HostResult, len(hosts))
-	likely := make(map[string]HostResult, len(hosts))
-	unknownHosts := 0
-	for len(plans) > 0 {
-		host := plans[0].Host
-		count := slices.IndexFunc(plans, func(h HostPlan) bool { return h.Host != host })
-		if count < 0 {
-			count = len(plans)
+func cutPlansOfHost(plans []HostPlan, host string) (leading, rest []HostPlan) {
+	for i := range plans {
+		if plans[i].Host != host {
+			return plans[:i], plans[i:]
 		}
-		known[host], likely[host] = n.joinPredictions(plans[:count])
-		if p.lacksResult(n, plans[:count]) {
-			unknownHosts++
-		}
-		plans = plans[count:]
 	}
-	if n.hasOneResultForAllHosts() {
-		spreadResult(known, hosts)
-		spreadResult(likely, hosts)
+	return plans, nil
+}
+
+// lacksResult reports whether a task's result on one host counts as unknown. A partial result needs only the keys of the items.
+func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
+	if n.task.Items != nil && p.usesPartialResults() {
+		return plans[0].itemsUnknown
 	}
-	p.likely.put(n.task, likely)
-	// A planner that starts during a run has the results so far. An older result of this task must not stay in place.
-	_, alreadyPublished := p.results.view()[n.task.Name]
-	if alreadyPublished || p.isKnownOnEnoughHosts(n, unknownHosts, len(hosts)) {
-		p.results.put(n.task, known)
-	}
+	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
 }
 
 // isKnownOnEnoughHosts reports whether later tasks can use a result that is unknown on some of the task's hosts.
@@ -73,22 +92,16 @@ func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
 // drift does not, and neither does a plan that must match the saved plan of an older version.
 func (p *planner) usesPartialResults() bool { return p.considersEarlierTasks() }
 
-// lacksResult reports whether nothing at all is known of a task's result on a host, not even the keys of its items.
-func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
-	if n.task.Items != nil && p.usesPartialResults() {
-		return plans[0].itemsUnknown
-	}
-	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
-}
-
 // spreadResult gives all hosts the one result of a cluster-wide or run_once task. A run_once task is planned for one host after
-// another until one is sure to run it, so the last result counts. But if an earlier host has a forecast, that host may run the
-// task instead, and the shared result is only that forecast.
+// another until one is sure to run it, so the last result normally counts.
 func spreadResult(results map[string]HostResult, hosts []string) {
 	var shared HostResult
 	for _, host := range hosts {
-		if r, planned := results[host]; planned && !shared.Forecast {
+		if r, planned := results[host]; planned {
 			shared = r
+		}
+		if shared.Forecast { // This host may or may not run the task, so the results of later hosts are not certain.
+			break
 		}
 	}
 	for _, host := range hosts {
@@ -96,7 +109,7 @@ func spreadResult(results map[string]HostResult, hosts []string) {
 	}
 }
 
-// joinPredictions gives the result of a task on one host: as far as it is certain, and if its planned changes are made.
+// joinPredictions combines the plans of a task's items on one host into the two predictions for that host.
 func (n *node) joinPredictions(plans []HostPlan) (known, likely HostResult) {
 	if len(plans) == 0 || plans[0].itemsUnknown {
 		return n.unknownResult(), n.unknownResult()

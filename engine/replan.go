@@ -10,66 +10,89 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
+// A task applies its changes, and is then planned again to prove that nothing is left to do. That is one pass, and normally the
+// only one. But suppose that a guest starts on a node during its drain: the new plan then has one more migration. A task gets
+// another pass in two cases:
+//
+//  1. Its module expects such new work (Spec.Replans).
+//  2. A change has turned out differently than the later changes assumed, so those were not made (errInvalidated).
+
 // maxPasses bounds how often one attempt of a task plans and makes changes.
 const maxPasses = 5
 
 // errInvalidated ends a pass whose remaining changes must be planned again: see module.Change.Invalidates.
 var errInvalidated = errors.New("the remaining changes are out of date")
 
-// converge applies a task's changes, and plans the task again to verify them. One such pass is normally enough. Another follows
-// if the new plan has changes for one of two reasons:
-//
-//  1. A change has turned out differently than the later ones assumed (errInvalidated), so those were not made.
-//  2. The module expects new work to turn up (Spec.Replans), such as a guest that starts on a node during its drain.
-//
-// o collects the changes that are done, and those that remain.
+// converge makes the passes of a task, beginning with the given changes. It plans on the target readOnly, and applies on
+// writable. It records in o which changes are done and which remain. withoutTimeout is for the cleanup after a failure.
 func (r *run) converge(
 	ctx, withoutTimeout context.Context, c *call, readOnly, writable *target, approvedPlan *HostPlan, changes []module.Change, o *outcome,
 ) error {
 	n := readOnly.n
 	var applied []module.Change
 	for pass := 1; ; pass++ {
-		doneEarlier := len(o.done)
-		err := r.changes(ctx, n, c, writable, changes, o) // This applies them.
-		invalidated := errors.Is(err, errInvalidated)
-		ofThisPass := changes
-		if invalidated {
-			ofThisPass = changes[:len(o.done)-doneEarlier]
-		}
-		applied = append(applied, ofThisPass...)
-		if err != nil && !invalidated {
+		// Apply the changes.
+		attempted, invalidated, err := r.applyUntilInvalidated(ctx, n, c, writable, changes, o)
+		applied = append(applied, attempted...)
+		if err != nil {
 			r.crossOffSome(withoutTimeout, n, readOnly, c, applied, o) // Drop the pending undos that the task has already carried out.
 			return err
 		}
 		if !invalidated && !slices.ContainsFunc(changes, isVerifiable) { // A new plan could not show the effect of a bare command.
 			return r.prove(ctx, n, readOnly, applied, nil, o)
 		}
+
+		// Plan again.
 		r.prefetchReads(ctx, n, c, readOnly.hosts)
-		changes, err = n.plan(ctx, readOnly, c)
+		remaining, err := n.plan(ctx, readOnly, c)
 		switch {
 		case err != nil && invalidated:
 			return err
 		case err != nil:
 			return fmt.Errorf("the change was made but could not be verified: %w", err)
 		}
-		allowsAnotherPass := invalidated || (n.spec.Replans && !repeatsAppliedChange(applied, changes))
-		if len(changes) == 0 || !allowsAnotherPass { // prove judges the changes that remain.
+
+		// Finish, or continue with the remaining changes.
+		allowsAnotherPass := invalidated || (n.spec.Replans && !repeatsAppliedChange(applied, remaining))
+		if len(remaining) == 0 || !allowsAnotherPass {
 			o.notDone = nil
-			return r.prove(ctx, n, readOnly, applied, changes, o)
+			return r.prove(ctx, n, readOnly, applied, remaining, o) // Remaining changes normally fail the task.
 		}
-		o.notDone = promises(changes) // The summary lists them if the task ends here.
+		o.notDone = promises(remaining) // The summary lists them if the task ends here.
 		if pass == maxPasses {
-			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, changes[len(changes)-1].Summary)
+			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, remaining[len(remaining)-1].Summary)
 		}
-		needApproval := slices.DeleteFunc(slices.Clone(changes), isImplied)
-		if err := n.rejectUnapproved(approvedPlan, needApproval); err != nil {
+		if err := r.admitReplannedChanges(ctx, c, readOnly, approvedPlan, remaining); err != nil {
 			return err
 		}
-		if err := n.runCheckBlocks(ctx, readOnly, c, changes); err != nil {
-			return err
-		}
-		r.e.tell(ctx, n.task.Path, changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
+		changes = remaining
 	}
+}
+
+// applyUntilInvalidated applies changes in order. If one invalidates the rest, attempted omits that rest.
+func (r *run) applyUntilInvalidated(
+	ctx context.Context, n *node, c *call, writable *target, changes []module.Change, o *outcome,
+) (attempted []module.Change, invalidated bool, err error) {
+	doneBefore := len(o.done)
+	err = r.changes(ctx, n, c, writable, changes, o) // It appends to o.done.
+	if errors.Is(err, errInvalidated) {
+		return changes[:len(o.done)-doneBefore], true, nil
+	}
+	return changes, false, err
+}
+
+// admitReplannedChanges tests the changes of another pass against the approval and the task's checks, and announces the pass.
+func (r *run) admitReplannedChanges(ctx context.Context, c *call, readOnly *target, approvedPlan *HostPlan, changes []module.Change) error {
+	n := readOnly.n
+	needApproval := slices.DeleteFunc(slices.Clone(changes), isImplied)
+	if err := n.rejectUnapproved(approvedPlan, needApproval); err != nil {
+		return err
+	}
+	if err := n.runCheckBlocks(ctx, readOnly, c, changes); err != nil {
+		return err
+	}
+	r.e.tell(ctx, n.task.Path, changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
+	return nil
 }
 
 // rejectUnapproved refuses changes that are not in the approved plan. Supporting tasks of a rolling block, such as the

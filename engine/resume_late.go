@@ -8,42 +8,54 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// The plan of a resume cannot review a call that depends on the result of work which runs again. The run checks such a
-// call just before it acts. A run cannot ask, so it refuses the call and records a late doubt, which the next resume asks.
+// Before a resume overwrites a file that somebody has edited, its plan asks the user whether to continue or to start over. But
+// suppose that the file's path comes from a command that has to run again. The plan cannot check that file, so the run checks it
+// just before the task acts. A run cannot ask this question. It refuses the task instead, and records a "late doubt" in the
+// journal. The next resume asks about that doubt.
 //
-// A call is a task evaluated for one host and item. A doubt is a case in which the user must choose between continuing and
-// starting over, for example because the call would overwrite a file that somebody has edited. A read is a read-only
-// command, and its answer is its output.
+// A call is a task (node) evaluated for one host and item.
 
 // checkResumedCall returns the refusal of a call that must not run without a person's choice, or nil.
 func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, resumed resumption) error {
 	w := r.b.past
-	if w == nil {
+	if w == nil { // This is not a resume.
 		return nil
 	}
 	pc := w.pastCallOf(n, c, s)
 	if resumed.decision.Action == resume.Ask { // This doubt follows from the journal, so it needs no record of its own.
 		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
 	}
-	_, reviewed := w.reviewed.LoadOrStore(pc.work(), true) // by the plan, or by an earlier attempt of this call
-	if reviewed || !n.isUserTask() || !c.runs() {
-		return w.refuseIfOverwritten(n, c) // That review may have found the second case below.
+	// Each call is reviewed once: by the plan, or else here at its first attempt.
+	_, reviewed := w.reviewed.LoadOrStore(pc.work(), true)
+	if !reviewed && n.isUserTask() && c.runs() {
+		if err := r.reviewCallLate(ctx, pc, resumed); err != nil {
+			return err
+		}
 	}
+	return w.refuseIfOverwritten(n, c) // Either review may have listed the call in w.overwritten.
+}
+
+// reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.
+func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumption) error {
+	w := r.b.past
 	switch {
+	// The call writes a file that has changed since the call ran.
 	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
 		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.fileQuestionLabel(pc))
 		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
+
+	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
+	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
 	case w.hasOverwrittenSecret(ctx, pc, resumed.decision):
-		// The call has read a secret, which was not stored, and which the run has since replaced. No choice is safe, so there is
-		// nothing to ask. The entry makes refuseIfOverwritten refuse this attempt and any later one.
 		w.overwritten.Store(pc.work(), true)
+
+	// The call reads another value than it did at first, and this controller does not have the first value.
 	case w.recoverLostAnswer(ctx, pc, resumed).AnswerChanged:
-		// The call has read a value that this controller does not have, and now reads another. Either choice will repeat the read.
-		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix)
+		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix) // With this label, either choice repeats the read.
 		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, "+
 			"and this controller does not have that value")
 	}
-	return w.refuseIfOverwritten(n, c)
+	return nil
 }
 
 // recordLateDoubt keeps the next resume from retrying the refused call like any other failure. The label identifies the
@@ -62,16 +74,19 @@ func lateDoubtError(pc pastCall, saw string) error {
 	}}
 }
 
-// applyChoiceToLateDoubts applies the user's choice, if there is one, to the doubts that earlier resumes have left open.
+// The next resume finds the recorded doubts in w.LateDoubts, and calls the two functions below.
+
+// applyChoiceToLateDoubts settles all recorded doubts, if the user has made a choice.
 func (w *pastWork) applyChoiceToLateDoubts() {
 	for _, doubt := range w.LateDoubts {
-		if doubt.Action = w.engine.cfg.OnDoubt.Action(); doubt.Action != resume.Ask {
+		doubt.Action = w.engine.cfg.OnDoubt.Action()
+		if userHasChosen := doubt.Action != resume.Ask; userHasChosen {
 			w.addChoice(doubt)
 		}
 	}
 }
 
-// addLateDoubts lists those doubts in the plan, even if this plan cannot evaluate their calls either.
+// addLateDoubts lists the recorded doubts in the plan, even if this plan cannot evaluate their calls either.
 func (w *pastWork) addLateDoubts() {
 	for _, doubt := range w.LateDoubts {
 		n := w.book.byPath(doubt.Step)

@@ -1,9 +1,6 @@
 package engine
 
 import (
-	"slices"
-	"strconv"
-
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -11,16 +8,10 @@ import (
 
 // Suppose that a resume restores a config file, or runs a newly added task. A finished command after it must run again if it
 // restarts the service, and must not if it takes a backup. Unless the command uses that task's result, pxrun cannot
-// distinguish the two cases, and asks the user. The question has the reason resume.MayFollow, and takes three steps:
+// distinguish the two cases, and has to ask the user.
 //
-//  1. For each call that it plans, the planner notes why the call makes changes (recordCauseOfWork).
-//  2. At a finished command, it looks at the causes before it (isRepeatInDoubt), and asks (askWhetherToRepeat).
-//  3. The run and later resumes follow the recorded choice (preventUnwantedRepeat, userDeclinedRepeat).
-//
-// A command whose task was renamed looks new, and could also run twice by mistake. Step 3 asks about it too.
-//
-// Each choice is stored with a label, and the question is not asked again while its label stays the same.
-// A node is a task, and a call is a task evaluated for one host and item.
+// This file finds those commands. As the planner goes through the tasks (nodes), it notes why each one makes changes. At a
+// finished command, it then looks at the causes so far. A call is a task evaluated for one host and item.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int
@@ -33,26 +24,36 @@ const (
 	laterWorkInDoubt
 )
 
-// recordCauseOfWork classifies the planned changes of a call, and stores the result in w.causes.
+// recordCauseOfWork notes why a call makes changes. decision is what the resume does with the call, and hp is its new plan.
 func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
 	if !n.affectsLaterTasks() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
 		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
-	_, recorded := w.hostAndProgressOf(n, hp.Host)
-	key := progress.Key{Step: n.task.Path, Host: hp.Host}
+	isAdded := w.wasAddedByEdit(n, decision, hp.Host)
 	hasChanges := len(acts(hp.Changes)) > 0
 	mayChange := hasChanges || hp.Deferred != "" // A deferred call is planned only during the run.
-	// A task without a record is new, unless its block has cleaned up and thereby dropped the record.
-	isAdded := w.runbookEdited && !recorded.HasRecord() && decision.Reason != resume.CleanedUp
+
+	// All items of a task share one entry, in which laterWorkFollows takes precedence.
+	key := progress.Key{Step: n.task.Path, Host: hp.Host}
 	switch {
-	case isAdded && mayChange, hasChanges && w.wasLeftInEffect(n, decision, hp):
-		w.causes.LoadOrStore(key, laterWorkInDoubt) // laterWorkFollows from another item takes precedence
+	case isAdded && mayChange:
+		w.causes.LoadOrStore(key, laterWorkInDoubt)
+	case hasChanges && w.wasLeftInEffect(n, decision, hp):
+		w.causes.LoadOrStore(key, laterWorkInDoubt)
 	case hasChanges:
 		w.causes.Store(key, laterWorkFollows)
 	}
 }
 
-// wasLeftInEffect reports whether the run has left a call's work in place, so that a planned change restores that work.
+// wasAddedByEdit takes a task of an edited runbook as new if the journal has no record of it.
+func (w *pastWork) wasAddedByEdit(n *node, decision resume.Decision, host string) bool {
+	_, recorded := w.hostAndProgressOf(n, host)
+	recordWasDropped := decision.Reason == resume.CleanedUp // The task's block has failed, and starts over.
+	return w.runbookEdited && !recorded.HasRecord() && !recordWasDropped
+}
+
+// wasLeftInEffect reports whether a call's work was in place when the run stopped. If the call has changes now, something has
+// altered that work since, and the call restores it.
 func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPlan) bool {
 	host, recorded := w.hostAndProgressOf(n, hp.Host) // A run_once task may have run on another host.
 	switch decision.Reason {
@@ -89,50 +90,4 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 		inDoubt = inDoubt || cause == laterWorkInDoubt
 	}
 	return inDoubt
-}
-
-// askWhetherToRepeat applies the user's choice on whether to repeat a finished command, or marks the call as needing
-// that choice. Only the planner calls it. The run follows the recorded choice.
-func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
-	return w.decideWithChoice(pc, resume.History{Finished: true, MayFollow: true}, questionLabels{resume.MayFollow: w.labelOfThisResume()})
-}
-
-// labelOfThisResume labels a choice with the number of stops so far. After another stop, the user is asked again.
-func (w *pastWork) labelOfThisResume() string {
-	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
-}
-
-// preventUnwantedRepeat keeps a command from being repeated against the user's choice, or merely because its task was renamed.
-// h has the facts about the call. If applies is false, the ordinary rules decide.
-func (w *pastWork) preventUnwantedRepeat(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
-	if isRepeatedAnyway := h.CleanedUp || w.callStartsOver(pc); isRepeatedAnyway {
-		return resume.Decision{}, false
-	}
-	if w.mayBeRenamed(pc) {
-		return w.decideOnRenamedCommand(pc, h), true
-	}
-	hasRunUnedited := !h.Edited && pc.recorded.HasMade(pc.call.item)
-	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, positionOfThisProcess) {
-		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
-	}
-	return resume.Decision{}, false
-}
-
-// decideOnRenamedCommand asks about a command that has run under another task name, as it would about a possible edit. The
-// choice holds until the arguments change. If the command follows a new change, it holds only for this resume.
-func (w *pastWork) decideOnRenamedCommand(pc pastCall, h resume.History) resume.Decision {
-	label := w.labelOfThisResume()
-	if !h.FollowsChange {
-		label = w.argumentsDigest(pc)
-	}
-	return w.decideWithChoice(pc, resume.History{Finished: true, EditUnknown: true}, questionLabels{resume.EditUnknown: label})
-}
-
-// userDeclinedRepeat reports whether the user has chosen not to repeat a command after the change at this journal position.
-func (w *pastWork) userDeclinedRepeat(n *node, host string, position int) bool {
-	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow
-		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)
-		return isAboutTask && c.Action == resume.Skip && inSameResume
-	})
 }

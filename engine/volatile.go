@@ -4,27 +4,19 @@ import (
 	"path"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// A volatile read is a read-only task that sets volatile = true, because its output differs every time, as the current time
-// does. A task that uses such an output gets other arguments in the run than in the plan, which must not make the plan stale.
-// So the planner marks that task (markVolatile), and a saved plan does not compare its values (keepComparedValues).
+// Suppose that one task reads the current time, and another writes it to a file. The run will write other content than the plan
+// has shown, which would normally make the plan stale. The user prevents that by setting volatile = true on the read.
 //
-// A node is a task, and a HostPlan is its plan for one host. A deferred task is planned only in the run. Its hiddenChanges
-// are those that it would make now: they are not shown, but a saved plan compares them.
+// This file finds the tasks (nodes) that use such a volatile read. It makes their plans conditional, so that the approval covers
+// other values too.
 
-// markVolatile is called for each planned task in order. It remembers the reads, and marks the tasks that use them.
+// markVolatile is called for each task in order, with the task's plan for one host.
 func (p *planner) markVolatile(n *node, hp *HostPlan) {
-	if isRead(hp.footprint) {
-		p.reads.Store(n.task.Path, true)
-		p.hasReads.Store(true)
-	}
-	if hp.footprint.Volatile {
-		p.volatile.Store(n.task.Path, true)
-	}
-	if !p.hasReads.Load() {
+	p.rememberIfRead(n, hp)
+	if !p.hasReads.Load() { // There is no read that the task could use.
 		return
 	}
 	for _, used := range n.referencedResults() {
@@ -32,31 +24,44 @@ func (p *planner) markVolatile(n *node, hp *HostPlan) {
 		_, usesVolatileRead := p.volatile.Load(used.Path)
 		if usesVolatileRead {
 			p.markUseOfVolatileRead(n, hp, used)
-		} else if usesRead && hp.hasValuesThatMayVary() {
+		} else if usesRead && hp.mayAcceptOtherValues() {
 			// If the plan turns out stale, the error suggests declaring this read as volatile.
 			hp.possiblyVolatileReads = lists.AppendNew(hp.possiblyVolatileReads, path.Base(used.Path))
 		}
 	}
 }
 
+func (p *planner) rememberIfRead(n *node, hp *HostPlan) {
+	if isRead(hp.footprint) {
+		p.reads.Store(n.task.Path, true)
+		p.hasReads.Store(true)
+	}
+	if hp.footprint.Volatile {
+		p.volatile.Store(n.task.Path, true)
+	}
+}
+
 func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
 	switch {
-	case isRead(hp.footprint): // A read with volatile arguments is volatile itself.
+	case isRead(hp.footprint):
+		// A read with volatile arguments is volatile itself.
 		p.volatile.Store(n.task.Path, true)
-	case hp.isDeferred(): // Its hidden changes would differ every time. Nobody has seen them, so they can be dropped.
+	case hp.isDeferred():
+		// The task is planned only in the run. The changes that it would make now are hidden from the user, but a saved plan
+		// compares them. They would differ every time, so drop them.
 		hp.hiddenChanges = nil
-	case hp.hasValuesThatMayVary():
+	case hp.mayAcceptOtherValues():
 		hp.usesVolatileRead = true
 		hp.showAsReadInRun(read)
 	}
 }
 
-func (h *HostPlan) hasValuesThatMayVary() bool {
+// mayAcceptOtherValues reports whether the plan has changes that are harmless or hidden. A dangerous change, such as a deletion,
+// must be exactly the one that the user has seen.
+func (h *HostPlan) mayAcceptOtherValues() bool {
 	return h.listsOnlyHarmlessChanges() || len(h.hiddenChanges) > 0
 }
 
-// listsOnlyHarmlessChanges reports whether there are changes, and all may get other values. A dangerous change must be the one
-// shown.
 func (h *HostPlan) listsOnlyHarmlessChanges() bool {
 	return len(h.Changes) > 0 && !slices.ContainsFunc(h.Changes, isDangerous)
 }
@@ -68,8 +73,8 @@ func (h *HostPlan) showAsReadInRun(read Ref) {
 	}
 }
 
-// markUnreviewed makes the plan of a task that uses any result conditional, if the plan is approved in advance. Nobody has read
-// the planned value then, so an unattended run may continue with the current one.
+// markUnreviewed does the same for a task that uses any result, volatile or not, if the plan is approved in advance. Nobody has
+// read the planned value then, so the run may continue with the current one.
 func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
 	if !p.e.cfg.Unreviewed || !hp.hasCertainValues() || !hp.listsOnlyHarmlessChanges() {
 		return
@@ -77,33 +82,4 @@ func (p *planner) markUnreviewed(n *node, hp *HostPlan) {
 	if used := n.referencedResults(); len(used) > 0 {
 		hp.showAsReadInRun(used[0])
 	}
-}
-
-// keepComparedValues reduces h to the changes that the digest of a saved plan covers. Normally these are all changes, listed
-// or not. If the task uses a volatile read, its own changes keep only the fields that the read cannot alter.
-func (h *HostPlan) keepComparedValues() {
-	if !h.usesVolatileRead {
-		h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
-		return
-	}
-	h.Changes = lists.Map(withoutQuestions(h.Changes), func(c module.Change) module.Change {
-		if isFromHook(c) {
-			return c
-		}
-		return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}
-	})
-}
-
-// withHosts copies a plan, and applies an edit such as keepComparedValues to each copied HostPlan.
-func (p *Plan) withHosts(edit func(*HostPlan)) *Plan {
-	edited := *p
-	edited.Tasks = slices.Clone(p.Tasks)
-	for i := range edited.Tasks {
-		hosts := slices.Clone(edited.Tasks[i].Hosts)
-		for j := range hosts {
-			edit(&hosts[j])
-		}
-		edited.Tasks[i].Hosts = hosts
-	}
-	return &edited
 }

@@ -12,98 +12,52 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// A schedule that is deleted or disabled by mistake would stop silently. Each tick therefore compares the site with
-// the schedules that this machine remembers (a schedule.Memory for each, which is Active if the schedule had an
-// upcoming run at the last tick).
-//
-// A schedule that has disappeared may only have been renamed. Two things then pass to new schedules:
-//
-//   - The count of unsuccessful runs goes to its successor: the first new schedule with the same runbook and cluster.
-//   - A pause goes to all of its heirs: every new schedule that might be the renamed one. Heirs record the former name.
+// If somebody deletes or disables the schedule "nightly" by mistake, its runs would stop silently. Each tick therefore compares
+// the site with the schedules that this machine remembers, and notifies those that are gone. A schedule's Memory is Active if
+// the schedule had an upcoming run at the last tick.
 
-// reportGone sends one message for each schedule that was removed or disabled, unless it has a successor. Call it
-// before keepLastGood replaces the copy of the previous files, which sendGone may need.
+// reportGone handles each schedule that was active and no longer is. Call it before keepLastGood replaces the copy of the
+// site's previous files, which sendGone may need.
 func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 	for _, name := range s.controller.RememberedSchedules(s.siteRequest) {
 		memory := s.controller.ScheduleMemory(s.siteRequest, name)
 		present := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool {
 			return d.Name == name && d.Continues(memory, s.controller.Now()) // still enabled, on the same cluster
 		})
-		if present || !memory.Active {
-			continue
+		if !present && memory.Active {
+			err = errors.Join(err, s.retireSchedule(ctx, name, memory))
 		}
-		heirs := s.heirsOf(name, memory)
-		var failed error
-		if next, hasSuccessor := s.successorOf(memory); !hasSuccessor {
-			failed = s.sendGone(ctx, name, memory, heirs)
-		} else { // the count continues under the new name
-			// Runs count only from the time Enabled, so that an old entry of the new name on the board adds no lost runs.
-			memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC()
-			failed = s.controller.SaveScheduleMemory(s.siteRequest, next.Name, memory)
-		}
-		for _, heir := range heirs {
-			err = errors.Join(err, s.saveFormerName(heir, name, memory))
-		}
-		// After a failure the memory stays active for a while, so that the next ticks try again.
-		memory.Missing = cmp.Or(memory.Missing, s.controller.Now()) // the time when it was first found missing
-		memory.Active = failed != nil && s.controller.Now().Sub(memory.Missing) < brokenRetry
-		err = errors.Join(err, failed, s.controller.SaveScheduleMemory(s.siteRequest, name, memory))
 	}
 	return err
 }
 
-func (s *Scheduler) successorOf(old schedule.Memory) (runbooks.Schedule, bool) {
-	return lists.Find(s.doc.Schedules, func(d runbooks.Schedule) bool {
-		return d.Replaces(old) && s.isNewSchedule(d.Name) // Replaces compares the work, and ignores the names
-	})
-}
+// retireSchedule deals with one such schedule, and marks it as inactive.
+func (s *Scheduler) retireSchedule(ctx context.Context, name string, memory schedule.Memory) error {
+	heirs := s.heirsOf(name, memory) // the new schedules that might be this one under another name
 
-// isNewSchedule reports whether the last tick knew no active schedule with this name.
-func (s *Scheduler) isNewSchedule(name string) bool {
-	return !s.controller.ScheduleMemory(s.siteRequest, name).Active
-}
-
-// heirsOf returns the heirs of a schedule that has just left the site. If no new schedule has the same
-// runbook, the runbook may have been renamed too, so all new schedules of the cluster count.
-func (s *Scheduler) heirsOf(name string, old schedule.Memory) (heirs []string) {
-	if s.hasSchedule(name, old.Cluster) {
-		return nil
+	// A schedule that was clearly renamed needs no message. Its memory moves to the new name.
+	var err error
+	if successor, renamed := s.successorOf(memory); renamed {
+		// Runs count only from the time Enabled, so that an old entry of the new name on the board adds no lost runs.
+		memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC()
+		err = s.controller.SaveScheduleMemory(s.siteRequest, successor.Name, memory)
+	} else {
+		err = s.sendGone(ctx, name, memory, heirs)
 	}
-	_, hasSuccessor := s.successorOf(old)
-	for _, d := range s.doc.Schedules {
-		similar := d.Enabled && d.Cluster == old.Cluster && d.Drift == old.Drift
-		if !similar || !s.isNewSchedule(d.Name) {
-			continue
-		}
-		if d.Replaces(old) || (!hasSuccessor && !s.replacesAnother(d)) {
-			heirs = append(heirs, d.Name)
-		}
-	}
-	return heirs
-}
 
-// replacesAnother reports whether a schedule with the same runbook has just left the site.
-func (s *Scheduler) replacesAnother(d runbooks.Schedule) bool {
-	return slices.ContainsFunc(s.controller.RememberedSchedules(s.siteRequest), func(name string) bool {
-		old := s.controller.ScheduleMemory(s.siteRequest, name)
-		return old.Active && d.Replaces(old) && !s.hasSchedule(name, old.Cluster)
-	})
-}
-
-// saveFormerName adds name, and that schedule's own former names, to the memory of heir.
-func (s *Scheduler) saveFormerName(heir, name string, old schedule.Memory) error {
-	m := s.controller.ScheduleMemory(s.siteRequest, heir)
-	if m.Cluster != old.Cluster {
-		m = schedule.Memory{Cluster: old.Cluster}
+	// The heirs learn the former name, so that a pause under that name applies to them.
+	var heirsErr error
+	for _, heir := range heirs {
+		heirsErr = errors.Join(heirsErr, s.saveFormerName(heir, name, memory))
 	}
-	names := strings.Fields(m.Formerly + " " + old.Formerly + " " + name)
-	slices.Sort(names)
-	m.Formerly = strings.Join(slices.Compact(names), " ")
-	return s.controller.SaveScheduleMemory(s.siteRequest, heir, m)
+
+	// If the move or the message has failed, the memory stays active for a while, so that the next ticks try again.
+	memory.Missing = cmp.Or(memory.Missing, s.controller.Now()) // the time when it was first found missing
+	memory.Active = err != nil && s.controller.Now().Sub(memory.Missing) < brokenRetry
+	return errors.Join(heirsErr, err, s.controller.SaveScheduleMemory(s.siteRequest, name, memory))
 }
 
 // sendGone notifies that a schedule no longer runs. If the site has no notify blocks left, it uses those of the

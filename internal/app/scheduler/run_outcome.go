@@ -8,25 +8,27 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 )
 
-// This file writes the end of a claimed run to the board. Three kinds of run need more than their outcome:
-//
-//   - A successful upgrade starts its soak.
-//   - A run that was skipped to wait for other clusters (worker.skippedByWave) notifies a hold, which is a wait that only
-//     a person can end, for example after an incident.
-//   - A drift check, which only plans, stores the differences that it has found (worker.driftReport).
+// While a scheduled run works, the cluster's board has a claim for it. When the run ends, this file replaces that claim with
+// the outcome, such as "failed" or "skipped". A message about the outcome is stored in the same write, and sent later.
 
-// recordOutcome replaces the claim on the board with the outcome of its run (Entry.Settle). notifyEvent is the event to
-// notify, or "" for none. A run that a person has started is not notified, because that person sees the result.
+// recordOutcome ends a claim. notifyEvent is the event to notify, or "" for none.
 func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcome schedule.Outcome, notifyEvent string) error {
+	// A successful run begins the soak of its packages. A drift check only plans, so it has installed none.
 	if outcome.Succeeded() && !w.sch.Drift {
-		installedFingerprint := w.beginSoak(ctx, outcome.Run) // of the packages that the soak tests
+		installedFingerprint := w.beginSoak(ctx, outcome.Run)
 		outcome.Versions = installedFingerprint
 		defer w.wakeMonitor() // the job that watches the soak needs the outcome on the board
 	}
 	outcome.Reason = w.controller.Secrets.Redact(outcome.Reason)
-	shouldNotify := notifyEvent != "" && startedByTimer(claim)
+	err := w.writeOutcomeToBoard(ctx, claim, outcome, notifyEvent)
+	w.sendHoldAfterSoakWait(ctx)
+	return err
+}
+
+func (w *worker) writeOutcomeToBoard(ctx context.Context, claim schedule.Claim, outcome schedule.Outcome, notifyEvent string) error {
+	shouldNotify := notifyEvent != "" && startedByTimer(claim) // a person who starts a run sees its result
 	err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-		e, err := w.claimedEntry(b)
+		entry, err := w.claimedEntry(b)
 		if err != nil {
 			return err
 		}
@@ -34,12 +36,12 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 		if w.skippedByWave != nil {
 			w.recordWaveSkip(b, claim, outcome, post)
 		} else {
-			e.Settle(outcome)
+			entry.Settle(outcome) // replaces the claim
 			if shouldNotify {
 				post(w.outcomeMessage(outcome, notifyEvent))
 			}
 		}
-		if w.driftReport != nil {
+		if w.driftReport != nil { // the differences that a drift check has found
 			w.storeDrift(b, outcome.Due, now, post)
 		}
 		return nil
@@ -47,16 +49,13 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 	if shouldNotify && err != nil && !errors.Is(err, errClaimLost) { // the board has not stored the message
 		w.postLocally(w.outcomeMessage(outcome, notifyEvent))
 	}
-	// A manual command that waits for a soak is probably unattended, so recordWaveSkip has posted its hold. Send that message
-	// now, because the site may have no timer.
-	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
-		w.outbox.Flush(ctx)
-	}
 	return err
 }
 
-// recordWaveSkip records that the run was skipped because it had to wait for other clusters. A hold may block many
-// clusters, but only the one with reportsHold notifies it, once for each reason.
+// recordWaveSkip ends the claim of a run that did not start, because its cluster has to wait for others in an upgrade in waves.
+//
+// Ordinary waiting is not notified. A hold is: that is a wait which only a person can end, for example after an incident. One
+// hold may block many clusters for many nights, so only one cluster reports it, and only when the reason is new.
 func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome schedule.Outcome, post postFunc) {
 	skip := w.skippedByWave
 	isNewReason := b.Entry(w.sch.Name).SettleSkip(outcome)
@@ -66,5 +65,13 @@ func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome
 	unattended := startedByTimer(claim) || skip.heldDuringSoakWait // nobody watches a command that waits for a soak
 	if skip.reportsHold && unattended {
 		post(w.heldMessage(outcome, skip.rollout, skip.Hold))
+	}
+}
+
+// sendHoldAfterSoakWait sends the message about a hold at once, if the hold came while this process was waiting for a soak. The
+// process may be a manual command, in a site that has no timer to send the message later.
+func (w *worker) sendHoldAfterSoakWait(ctx context.Context) {
+	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
+		w.outbox.Flush(ctx)
 	}
 }
