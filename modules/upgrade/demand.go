@@ -15,35 +15,39 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// The "demand" of a package installation (packages.Demand) lists the reasons why it needs a drain or a reboot, such as
-// a new kernel. The modules upgrade and downgrade attach a demand to their planned changes. The modules drain and
-// reboot add these up with sumOfDemands, to predict their own work.
+// A plan must say whether a node will be drained and rebooted, before any package is installed. For example, an update
+// with a new kernel needs a reboot. The modules upgrade and downgrade therefore attach a packages.Demand to each planned
+// installation, and the modules drain and reboot add these demands up. A demand has these fields:
+//
+//	Reboot, MayReboot  why the node will need a reboot afterwards, or may need one
+//	Ends, MayEnd       the node's present reasons for a reboot that the installation removes, or may remove
+//	Drain              why the guests must leave even without a reboot
+//	Foreign            the packages that are not known to come from Debian or Proxmox, which also require a drain
+//	Ceph               whether Ceph's daemons need a restart
+//	Unsure             whether the installation may include packages that are not known yet
 
-// demandOf returns the demand of the installation that apt has simulated. A package of unknown origin (Foreign)
-// requires a drain. Origins cost another command, so they are read only while the decision to drain is still open.
-func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
-	d, host := s.Demand(sim), t.Host().Name
-	block := t.Block() // nil outside a rolling block
-	drainIsUndecided := block != nil && block.Planning && !expect.KeptInPlace(t, host)
-	if !drainIsUndecided {
-		return d
+// demand returns the demand of an upgrade. allPackagesKnown is the result of installsOnlyShownPackages.
+func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, allPackagesKnown bool) packages.Demand {
+	withoutHeld := s.Upgrade
+	withoutHeld.Installs = lists.Filter(s.Upgrade.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })
+	d := demandOf(ctx, t, s, withoutHeld)
+	d.Unsure = !allPackagesKnown
+
+	// A reboot is certain only if the package that needs it cannot drop out of the upgrade.
+	sourcesWillChange := planned(t, forecast.Sources)
+	holdsPackages := len(withoutHeld.Installs) < len(s.Upgrade.Installs)
+	packagesMayDropOut := holdsPackages || s.EstimatedFromStaging() || sourcesWillChange
+	if packagesMayDropOut {
+		d.MayReboot = slices.Concat(d.Reboot, d.MayReboot)
+		d.Reboot = nil
 	}
-	uncertain := s.PossiblyThirdParty(sim)
-	if len(uncertain) == 0 {
-		return d
-	}
-	names := lists.Map(uncertain, func(c packages.Change) string { return c.Name })
-	policy := transport.Command{Argv: append([]string{"apt-cache", "policy"}, names...), Timeout: time.Minute}
-	r, _ := members.Try(ctx, t, host, policy) // without an answer, no origin is known
-	d.Foreign = s.Foreign(uncertain, r.Out())
 	return d
 }
 
-// installsOnlyShownPackages reports whether an upgrade installs nothing but what its change shows. Only then is its
-// demand certain: the result is the parameter known of upgradeArgs.demand.
+// installsOnlyShownPackages reports whether a planned upgrade lists every package that it may install. If the change is
+// only a forecast, its Code says what must happen first.
 func installsOnlyShownPackages(c module.Change, s packages.State) bool {
-	// apt made this plan before its list of blocked versions was updated. Unblocking a version may add packages.
-	if c.Code == reasons.OutdatedPins {
+	if c.Code == reasons.OutdatedPins { // apt's list of blocked versions is updated first, which may unblock a package
 		return !s.NewPinsMayAddPackages()
 	}
 	isForecast := c.Predicted != ""
@@ -51,42 +55,47 @@ func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	return !isForecast || onlyAwaitsDownload
 }
 
-// demand returns why the upgrade requires a drain or a reboot. known means that no more packages will be added to
-// the upgrade.
-func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, known bool) packages.Demand {
-	sim := s.Upgrade
-	sim.Installs = lists.Filter(sim.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })
-	d := demandOf(ctx, t, s, sim)
-	d.Unsure = !known
-	// Newer package lists only add packages to an upgrade. A hold, the versions of a staging cluster or changed apt
-	// sources may also remove some, and then the reboot is no longer certain.
-	sourcesWillChange := planned(t, forecast.Sources)
-	holdsPackages := len(sim.Installs) < len(s.Upgrade.Installs)
-	if holdsPackages || s.EstimatedFromStaging() || sourcesWillChange {
-		d.Reboot, d.MayReboot = nil, slices.Concat(d.Reboot, d.MayReboot)
-	}
-	return d
-}
-
-// demand returns why the rollback requires a drain or a reboot. Removals are ignored: those packages came with the
-// upgrade, so no older guest depends on them.
+// demand returns the demand of a rollback. The packages that it removes require no drain: they came with the upgrade, so
+// no older guest depends on them.
 func (plan rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	d := demandOf(ctx, t, plan.state, packages.Simulation{Installs: plan.Packages.Installs})
-	// Ends and MayEnd list the present reasons for a reboot that the rollback removes.
-	pinsOldKernel := plan.Kernel != ""
-	if pinsOldKernel {
-		d.Ends = append(d.Ends, "kernel") // with the old kernel pinned, a newer one is no longer a reason to reboot
+	const newerKernelInstalled = "kernel" // the code of that reason for a reboot
+	if kernelToPin := plan.Kernel; kernelToPin != "" {
+		d.Ends = append(d.Ends, newerKernelInstalled)
+		if kernelToPin != plan.state.Boot.Running {
+			d.Reboot = lists.AppendNew([]string{"kernel " + kernelToPin}, d.Reboot...)
+		}
 	}
-	if slices.ContainsFunc(plan.Packages.Removes, func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }) {
-		d.MayEnd = append(d.MayEnd, "kernel")
-	}
-	if pinsOldKernel && plan.Kernel != plan.state.Boot.Running {
-		d.Reboot = lists.AppendNew([]string{"kernel " + plan.Kernel}, d.Reboot...)
+	isKernel := func(c packages.Change) bool { return kernelPackage.MatchString(c.Name) }
+	if slices.ContainsFunc(plan.Packages.Removes, isKernel) {
+		d.MayEnd = append(d.MayEnd, newerKernelInstalled)
 	}
 	if len(plan.RemoveAfterReboot) > 0 {
 		d.MayReboot = append(d.MayReboot, "the running kernel is removed")
 	}
 	return d
+}
+
+// demandOf returns the demand of an installation that apt has simulated. Finding the foreign packages costs a command, so
+// it is done only while a rolling block is planned, and only if the node is not already exempt from a drain.
+func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
+	d, host := s.Demand(sim), t.Host().Name
+	if block := t.Block(); block != nil && block.Planning && !expect.KeptInPlace(t, host) {
+		d.Foreign = readForeignPackages(ctx, t, host, s, sim)
+	}
+	return d
+}
+
+// readForeignPackages asks apt where the packages of an installation come from, and returns the foreign ones.
+func readForeignPackages(ctx context.Context, t module.Target, host string, s packages.State, sim packages.Simulation) []string {
+	candidates := s.PossiblyThirdParty(sim)
+	if len(candidates) == 0 {
+		return nil
+	}
+	names := lists.Map(candidates, func(c packages.Change) string { return c.Name })
+	policy := transport.Command{Argv: append([]string{"apt-cache", "policy"}, names...), Timeout: time.Minute}
+	r, _ := members.Try(ctx, t, host, policy) // without an answer, every candidate counts as foreign
+	return s.Foreign(candidates, r.Out())
 }
 
 // sumOfDemands combines the reasons for a drain or a reboot from several changes. The result is Unsure if an

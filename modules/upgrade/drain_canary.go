@@ -15,37 +15,44 @@ import (
 )
 
 // The canary is the node that is upgraded first. Guests must run on it for some time, the soak, before a second node is
-// upgraded, so that a bad update harms only one node. A guest that counts for the soak is a rolling.Witness.
+// upgraded, so that a bad update harms only one node. For example, if the soak is ten minutes and a VM has run on the
+// canary for four, the second node waits for six more.
 //
 //  1. readSoak finds the canary and its guests, as input for the simulation of the drains in package rolling.
 //  2. The simulation returns each required soak as a rolling.CanaryTest, which canarySoaksOf hands to the engine.
-//  3. The engine calls awaitCanarySoak before it upgrades the second node.
+//  3. The engine calls awaitCanarySoak after it has drained the second node, and before it upgrades that node.
+//
+// In the types of these packages, First is the canary, Second is the node that waits for it, and a Witness is a guest on
+// the canary with its uptime.
 
-// readSoak returns the duration of the soak, the canary (First), and the guests that already run there (Ran).
+// readSoak returns the duration of the soak. If a canary is already upgraded, it adds that node and its guests.
 func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll, remaining []rolling.Node) (*rolling.Soak, error) {
-	canary, noNodeFinished := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
-	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), NoNodeFinished: noNodeFinished}
-	if noNodeFinished && block.Soak == 0 {
-		return soak, nil // a block without a soak, such as a maintenance, ignores the canary of an earlier run
+	canary, noneFinishedByThisRun := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
+	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), NoNodeFinished: noneFinishedByThisRun}
+	if noneFinishedByThisRun && block.Soak == 0 {
+		return soak, nil // any canary is then from an earlier run, which a block without a soak ignores
 	}
 	soak.First = canary
 	secondNodeHasBegun := len(block.Away) > 0 // then it is too late for a soak
-	if canary == "" || secondNodeHasBegun {
-		return soak, nil
-	}
-	state, drainRecord := w.Nodes[canary], w.latest[canary] // latest has each node's last drain record
-	guestsKnown := state != nil && state.Err == nil
-	if guestsKnown && (block.Soak == 0 || len(state.Running) == 0) {
-		// The guests' uptimes do not matter here, which saves a round trip.
-		soak.Ran = canaryGuestsOf(guest.Uptimes{Running: state.Running}, w.Site, drainRecord)
-		return soak, nil
-	}
 	var err error
-	soak.Ran, err = w.readCanaryGuests(ctx, t, canary)
+	if canary != "" && !secondNodeHasBegun {
+		soak.Ran, err = w.findCanaryGuests(ctx, t, canary, block.Soak)
+	}
 	return soak, err
 }
 
-// readCanaryGuests reads the running guests that show that an upgraded node works.
+// findCanaryGuests avoids the round trip of readCanaryGuests if no uptimes are needed. The cluster state w already says
+// which guests run, but not for how long.
+func (w *world) findCanaryGuests(ctx context.Context, t module.Target, canary string, soak time.Duration) ([]rolling.Witness, error) {
+	state, lastDrainRecord := w.Nodes[canary], w.latest[canary]
+	guestsKnown := state != nil && state.Err == nil
+	if guestsKnown && (soak == 0 || len(state.Running) == 0) {
+		return canaryGuestsOf(guest.Uptimes{Running: state.Running}, w.Site, lastDrainRecord), nil
+	}
+	return w.readCanaryGuests(ctx, t, canary)
+}
+
+// readCanaryGuests asks the canary for its guests and their uptimes.
 func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node string) ([]rolling.Witness, error) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
@@ -77,27 +84,31 @@ func canaryGuestsOf(u guest.Uptimes, site *guest.Site, drainRecord *ledger) (all
 	return all
 }
 
-// canarySoaksOf converts the canary soaks of the simulation to the engine's type, module.Trial. First is the canary,
-// and Second the node that waits for it.
+// canarySoaksOf converts the soaks of the simulation to the engine's type, module.Trial.
 func (w *world) canarySoaksOf(simulation rolling.Proof) (all []module.Trial) {
 	for _, test := range simulation.Trials {
-		out := module.Trial{
+		soak := module.Trial{
 			First: test.First, Second: test.Second, Wait: rolling.Duration(test.Wait), Loads: test.NeedsGuestOfSecond,
 		}
-		// If the canary gets no VM or no container in the simulation, the HA manager may still move one there.
-		lacksGuestType := len(test.Gaps) > 0
-		if test.NeedsGuestOfSecond || test.Wait > 0 || lacksGuestType {
-			out.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
+		if soakMayNeedWait(test) {
+			soak.Await = func(ctx context.Context, t module.Target, sleep func(string, time.Duration) error) error {
 				return w.awaitCanarySoak(ctx, t, test, sleep)
 			}
 		}
-		all = append(all, out)
+		all = append(all, soak)
 	}
 	return all
 }
 
-// awaitCanarySoak waits until the canary's guests have run for the soak time. If a guest is gone afterwards, the check
-// for incidents decides whether it crashed or was stopped.
+// soakMayNeedWait reports whether the soak may be unfinished after the drain of the second node. That includes a canary
+// that gets no VM or no container in the simulation, because the HA manager may still move one there.
+func soakMayNeedWait(test rolling.CanaryTest) bool {
+	lacksGuestKind := len(test.Gaps) > 0
+	return test.NeedsGuestOfSecond || test.Wait > 0 || lacksGuestKind
+}
+
+// awaitCanarySoak waits until the canary's guests have run for the soak time. It only warns if no guest of an expected
+// kind runs there afterwards: the check for incidents decides whether a guest has crashed or was stopped.
 func (w *world) awaitCanarySoak(
 	ctx context.Context, t module.Target, test rolling.CanaryTest, sleep func(string, time.Duration) error,
 ) error {

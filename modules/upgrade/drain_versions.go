@@ -3,7 +3,6 @@ package upgrade
 import (
 	"cmp"
 	"context"
-	_ "embed"
 
 	"github.com/pxrun/pxrun/engine/module"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
@@ -12,97 +11,76 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// A running VM can migrate to a node with newer versions of QEMU and Proxmox VE, but not safely to one with older
-// versions. During an upgrade the nodes differ, so the simulation of the drains (package rolling) needs the versions
-// that each node will have afterwards. This file completes them in rolling.Node.Work, and handles the guests that the
-// same rule keeps from returning to their node. The versions QEMU, Server and Manager are those of the packages
-// pve-qemu-kvm, qemu-server and pve-manager.
+// A running VM can migrate to a node with newer versions of QEMU and Proxmox VE, but not always to one with older
+// versions. For example, a VM that was started on the upgraded node pve1 may be unable to move to pve2 until pve2 is
+// upgraded too. The simulation of the drains (package rolling) must therefore know each node's future versions.
+//
+// This file completes that input. w.Nodes has the present versions, and the Work of a rolling.Node has the future ones,
+// which are empty if they are unknown. QEMU, Server and Manager stand for pve-qemu-kvm, qemu-server and pve-manager.
 
-// addDowngrades sets the older versions that the nodes will have after a rollback.
+// addDowngrades sets the future versions of the nodes that are going to be rolled back.
 func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
-	roll := blockwatch.RollOf(t) // the planned changes of the rolling block, by host
+	blockPlan := blockwatch.RollOf(t)
 	for i, n := range nodes {
-		h, _ := roll.Find(n.Name)
-		later := w.versionsAfterBlock(n.Name, h)
-		if now := w.Nodes[n.Name]; now != nil && later.Behind(now.Versions()) {
+		hostPlan, _ := blockPlan.Find(n.Name)
+		future := w.versionsAfterBlock(n.Name, hostPlan)
+		if present := w.Nodes[n.Name]; present != nil && future.Behind(present.Versions()) {
 			work := &nodes[i].Work
-			work.QEMU, work.Server, work.Manager = later.QEMU, later.Server, later.Manager
+			work.QEMU, work.Server, work.Manager = future.QEMU, future.Server, future.Manager
 		}
 	}
 }
 
-// versionsAfterBlock returns a node's versions after its planned changes h.
-func (w *world) versionsAfterBlock(node string, h module.RollHost) guest.Versions {
-	nodes := []rolling.Node{{Name: node, Work: workOf(h)}}
-	w.keepVersions(nodes) // fills in the versions that do not change
+// versionsAfterBlock combines the versions that a rolling block installs on a node with those that it leaves unchanged.
+func (w *world) versionsAfterBlock(node string, hostPlan module.RollHost) guest.Versions {
+	nodes := []rolling.Node{{Name: node, Work: workOf(hostPlan)}}
+	w.keepVersions(nodes) // adds the unchanged versions to each element
 	return nodes[0].Work.Versions()
 }
 
-// expectCurrentVersions fills in the versions that old package lists have left empty for some nodes. It assumes that they will
-// get the same versions as a node that is known to be up to date, and no newer ones.
+// expectCurrentVersions estimates the future versions that are unknown because a node's package lists are old. If pve1 is
+// up to date with QEMU 9.2, it assumes that the upgrade of pve2 also ends at QEMU 9.2.
 func (w *world) expectCurrentVersions(nodes []rolling.Node) {
-	var current guest.Versions
-	for _, n := range nodes {
-		upToDate := n.Work.Packages == 0 && !n.Work.Unsure
-		if now := w.Nodes[n.Name]; now != nil && upToDate {
-			current.QEMU = newest(current.QEMU, now.QEMU)
-			current.Manager = newest(current.Manager, now.Manager)
-		}
-	}
+	estimate := w.versionsOfUpToDateNodes(nodes)
 	for i, n := range nodes {
-		now := w.Nodes[n.Name]
+		present := w.Nodes[n.Name]
 		installsNothing := n.Work.Packages == 0
-		if now == nil || installsNothing {
+		if present == nil || installsNothing {
 			continue
 		}
-		if current.Behind(now.Versions()) { // the assumption would downgrade this node
-			continue
+		if wouldDowngrade := estimate.Behind(present.Versions()); !wouldDowngrade {
+			nodes[i].Work.QEMU = cmp.Or(n.Work.QEMU, estimate.QEMU)
+			nodes[i].Work.Manager = cmp.Or(n.Work.Manager, estimate.Manager)
 		}
-		nodes[i].Work.QEMU = cmp.Or(n.Work.QEMU, current.QEMU)
-		nodes[i].Work.Manager = cmp.Or(n.Work.Manager, current.Manager)
 	}
 }
 
-// readMachines reads the machine types of the VMs on the nodes that are to be drained. Site.ReadMachines skips the
-// nodes whose VMs cannot meet an older version.
+// versionsOfUpToDateNodes returns the newest versions among the nodes that are known to have nothing to install.
+func (w *world) versionsOfUpToDateNodes(nodes []rolling.Node) (versions guest.Versions) {
+	for _, n := range nodes {
+		upToDate := n.Work.Packages == 0 && !n.Work.Unsure
+		if present := w.Nodes[n.Name]; present != nil && upToDate {
+			versions.QEMU = newest(versions.QEMU, present.QEMU)
+			versions.Manager = newest(versions.Manager, present.Manager)
+		}
+	}
+	return versions
+}
+
+// readMachines reads the machine types of the VMs on the nodes that are to be drained. A machine type, such as
+// pc-q35-9.2, shows whether an older QEMU can run the VM. With the future versions, ReadMachines can skip the nodes whose
+// VMs never have an older target.
 func (w *world) readMachines(ctx context.Context, t module.Target, nodes []rolling.Node) {
 	var names []string
 	var futureVersions []guest.Versions
 	for _, n := range nodes {
 		if hasWork := n.Idle == ""; hasWork {
-			names, futureVersions = append(names, n.Name), append(futureVersions, n.Work.Versions())
+			names = append(names, n.Name)
+			futureVersions = append(futureVersions, n.Work.Versions())
 		}
 	}
-	for node, err := range w.ReadMachines(ctx, t.Conn, names, futureVersions...) {
-		w.unreadQueries.add(node, forms.AcceptableUnreadIn(err)) // output that was not understood is refused later
+	parseErrors := w.ReadMachines(ctx, t.Conn, names, futureVersions...)
+	for node, err := range parseErrors {
+		w.unreadQueries.add(node, forms.AcceptableUnreadIn(err)) // refused later, in drain_unread.go
 	}
-}
-
-// remoteNodeFuncs defines two shell functions for undos:
-//
-//   - "older A B" prints the software in which node A is older than node B, or nothing. An undo leaves a VM where it
-//     is running rather than risk a migration to an older node.
-//   - "on NODE COMMAND" runs a command on a node. It connects as a migration does (pve-cluster 9, SSHInfo.pm,
-//     ssh_info_to_ssh_opts).
-//
-//go:embed drain_older.sh
-var remoteNodeFuncs string
-
-// strandedGuests returns the guests that could not return to the node when an earlier drain of this run was reverted.
-// They are added to the new drain record, so that they can migrate back once the node is upgraded.
-func (e emptying) strandedGuests(run string) []ledgerGuest {
-	stranded := []ledgerGuest{}
-	previousDrain := e.closed
-	if previousDrain == nil || previousDrain.Run != run {
-		return stranded
-	}
-	for _, g := range e.w.Guests {
-		entry, _ := previousDrain.Find(g.SID())
-		runs, known := e.w.Runs(g)
-		stillOnTarget := entry.MovesWithoutHA() && entry.To == g.Node
-		if stillOnTarget && known && runs {
-			stranded = append(stranded, entry)
-		}
-	}
-	return stranded
 }

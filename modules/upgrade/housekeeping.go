@@ -13,9 +13,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// Two kinds of housekeeping precede an upgrade. Versions that were rolled back are blocked with apt pins (package
-// rejected), and these pins must be brought up to date. Old kernels are removed on request, to free space. Both affect
-// what apt can install, so the upgrade is planned for the package state after them.
+// Two kinds of housekeeping precede an upgrade:
+//
+//  1. The apt pins that block rolled-back versions are brought up to date (package rejected).
+//  2. Old kernels are removed on request, to free space.
+//
+// Both affect the upgrade. For example, a new kernel may fit into /boot only after an old one is gone. So each step
+// returns its changes together with the package state that they will leave, and the upgrade is planned for that state.
 
 // housekeeping updates a host's blocked versions and removes its old kernels. The task packages_download or upgrade
 // does this before its own work, whichever runs first.
@@ -24,33 +28,20 @@ type housekeeping struct {
 	removeKernels bool
 }
 
-// planBefore plans the housekeeping. It then calls planTask to plan the task's own changes for the resulting package
-// state.
+// planBefore returns the changes of the housekeeping, followed by the task's own changes, which planTask plans.
 func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, planTask func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
-	state, err := readUnbound(ctx, t, host) // everything that apt offers
+	state, err := readUnbound(ctx, t, host) // not yet limited to the versions that the run has fixed
 	if err != nil {
 		return nil, err
 	}
-	if _, running := state.Running(packages.UpgradeJob); running { // an installation is in progress, so it is too late for housekeeping
+	if _, installing := state.Running(packages.UpgradeJob); installing { // it is too late for housekeeping
 		return planTask(minorUpgrade.LimitToRunVersions(t, host, state))
 	}
-	_, pinUpdatePlanned := rejected.PlannedPinUpdate(t, host)
-	pinsOutdated := state.AptPinsOutdated() && !pinUpdatePlanned
-	changes := rejected.Plan(host, state.Boot, pinsOutdated, h.allow) // Boot.Rejected has all blocked versions
-	state = state.Allowing(h.allow)
-	dpkgUnfinished := state.Interrupted || len(state.Unfinished) > 0
-	installedByThisRun := summaryOfRun(t, state).Packages
-	upgradeBegun := dpkgUnfinished || len(installedByThisRun) > 0
-	if h.removeKernels && !upgradeBegun {
-		candidates := approvedKernels(t, findOldKernels(ctx, t, host, state))
-		if old := apt.Removable(ctx, t, host, candidates); len(old) > 0 {
-			changes = append(changes, removeKernels(host, state, old))
-			state = state.Without(old)
-		}
-	}
+	pinChanges, state := h.planPinUpdate(t, host, state)
+	kernelChanges, state := h.planKernelRemoval(ctx, t, host, state)
 	state = minorUpgrade.LimitToRunVersions(t, host, state)
 	if err := rejected.Report(ctx, t, host, state, h.allow); err != nil {
 		return nil, err
@@ -59,51 +50,33 @@ func (h housekeeping) planBefore(
 	if err != nil {
 		return nil, err
 	}
-	return append(changes, taskChanges...), nil
+	return slices.Concat(pinChanges, kernelChanges, taskChanges), nil
 }
 
-// afterHousekeeping is the state of a host after the housekeeping of the plan's earlier tasks.
-func afterHousekeeping(t module.Target, host string, s packages.State) packages.State {
-	if allowed, pinUpdatePlanned := rejected.PlannedPinUpdate(t, host); pinUpdatePlanned {
-		s = s.Allowing(allowed)
+// planPinUpdate plans step 1.
+func (h housekeeping) planPinUpdate(t module.Target, host string, s packages.State) ([]module.Change, packages.State) {
+	_, updatedByEarlierTask := rejected.PlannedPinUpdate(t, host)
+	pinsOutdated := s.AptPinsOutdated() && !updatedByEarlierTask
+	changes := rejected.Plan(host, s.Boot, pinsOutdated, h.allow) // Boot.Rejected has all blocked versions
+	return changes, s.Allowing(h.allow)
+}
+
+// planKernelRemoval plans step 2, unless the host's upgrade has already begun.
+func (h housekeeping) planKernelRemoval(
+	ctx context.Context, t module.Target, host string, s packages.State,
+) ([]module.Change, packages.State) {
+	dpkgUnfinished := s.Interrupted || len(s.Unfinished) > 0
+	installedByThisRun := summaryOfRun(t, s).Packages
+	upgradeBegun := dpkgUnfinished || len(installedByThisRun) > 0
+	if !h.removeKernels || upgradeBegun {
+		return nil, s
 	}
-	for _, old := range forecast.Each[packages.OldKernels](forecast.Of(t).On(host)) {
-		s = s.Without(old)
+	candidates := approvedKernels(t, findOldKernels(ctx, t, host, s))
+	old := apt.Removable(ctx, t, host, candidates)
+	if len(old) == 0 {
+		return nil, s
 	}
-	return s
-}
-
-// downloadPlanned reports whether an earlier task fetches something for the task's host. Every change of the module
-// packages_download has the effect Downloads, so its housekeeping must be excluded.
-func downloadPlanned(t module.Target) bool {
-	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
-		_, updatesAptPins := forecast.Value[rejected.PinUpdate](c)
-		_, removesKernels := forecast.Value[packages.OldKernels](c)
-		return c.Does(forecast.Downloads) && !updatesAptPins && !removesKernels
-	})
-}
-
-// blockedVersionsFirst is the reason why an upgrade is a forecast if apt simulated it with outdated pins.
-const blockedVersionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
-
-// awaitsBlockedVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
-func awaitsBlockedVersions(s packages.State) bool {
-	versionsFixed := s.Terms.Pinned
-	return s.NewPinsMayChangeUpgrade() && !versionsFixed
-}
-
-// readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that
-// must be blocked, so it also updates apt's pins.
-func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {
-	const rounds = 20 // apt shows only one such version at a time
-	s, err := readPackagesOf(ctx, t, host)
-	for round := 0; err == nil && s.AptPinsOutdated() && round < rounds; round++ {
-		if err := rejected.MergeAndUpdatePins(ctx, t, host, s.Boot.Rejected); err != nil {
-			return s, err
-		}
-		s, err = readPackagesOf(ctx, t, host)
-	}
-	return s, err
+	return []module.Change{removeKernels(host, s, old)}, s.Without(old)
 }
 
 // approvedKernels keeps only the kernels whose removal the approved plan shows. A kernel that has become old during
@@ -122,6 +95,7 @@ func approvedKernels(t module.Target, old packages.OldKernels) packages.OldKerne
 	return old
 }
 
+// removeKernels returns the change that purges the old kernels. Its Intent lets approvedKernels and later tasks see them.
 func removeKernels(host string, s packages.State, old packages.OldKernels) module.Change {
 	before := map[string]any{}
 	for _, name := range old.Packages() {
@@ -139,13 +113,23 @@ func removeKernels(host string, s packages.State, old packages.OldKernels) modul
 	}
 }
 
-// reconcilePins removes the apt pins and the kernel pin that a package change has made unnecessary, and restores a
-// kernel pin that an update of the boot loader has dropped. before is the state before the package change.
-func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
-	hasBlockedVersions := len(before.Boot.Rejected) > 0
-	hasKernelPin := before.Boot.PinBlocksNewKernels()
-	if !hasBlockedVersions && !hasKernelPin {
-		return nil
+// afterHousekeeping returns s as it will be after the housekeeping that earlier tasks have planned.
+func afterHousekeeping(t module.Target, host string, s packages.State) packages.State {
+	if allowed, pinUpdatePlanned := rejected.PlannedPinUpdate(t, host); pinUpdatePlanned {
+		s = s.Allowing(allowed)
 	}
-	return rejected.UpdatePins(ctx, t, t.Host().Name)
+	for _, old := range forecast.Each[packages.OldKernels](forecast.Of(t).On(host)) {
+		s = s.Without(old)
+	}
+	return s
+}
+
+// downloadPlanned reports whether an earlier task fetches something for the task's host. Every change of the module
+// packages_download has the effect Downloads, so its housekeeping must be excluded.
+func downloadPlanned(t module.Target) bool {
+	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
+		_, updatesAptPins := forecast.Value[rejected.PinUpdate](c)
+		_, removesKernels := forecast.Value[packages.OldKernels](c)
+		return c.Does(forecast.Downloads) && !updatesAptPins && !removesKernels
+	})
 }

@@ -9,41 +9,51 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Normally the undos that start a drain's guests come from the run's journal. This file rebuilds them from the drain
-// record on the node alone, so that a controller without that journal can return the node to service.
+// Suppose that a drain has shut a guest down, and the controller is then lost with its journal. The undo that starts the
+// guest is lost too. This file rebuilds such undos from the drain record on the node, so that another controller can
+// return the node to service.
 
-// startInPlaceScript starts the guest $3 (vm:100) on the node $7. pxrun leaves a file, stoppedNotes plus $3, for each
-// guest that it shuts down. Without that file, the script defines and calls revive, which starts the guest unless a
-// person has stopped it. With the file, it runs startScript, whose arguments are $1 to $6.
-var startInPlaceScript = `(
+// StartUndos returns an undo for each guest that went down with the node and is still stopped there, except for HA
+// guests, which the HA manager starts. Undos run from last to first, so the list is in reverse start order.
+func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
+	// The record says which guests others depend on, such as a storage VM. This moves them forward in the site's start order.
+	cluster := &world{Site: site}
+	cluster.addRecordedServers(f.Record)
+	inStartOrder := slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)
+
+	var undos []module.Undo
+	for _, g := range slices.Backward(inStartOrder) {
+		entry, _ := f.Record.Find(g.SID())
+		stoppedOnNode := g.Node == f.Node && !slices.Contains(f.Running, g.SID())
+		if stoppedOnNode && entry.DownWithNode() && !g.ByHA() {
+			undos = append(undos, rebuildStartUndo(cluster, f.Node, g))
+		}
+	}
+	return undos
+}
+
+// rebuildStartUndo returns the undo that starts one guest. It uses the same helpers as the original drain.
+func rebuildStartUndo(cluster *world, node string, g guest.Guest) module.Undo {
+	drain := emptying{node: node}
+	command := transport.Command{Script: startOrReviveScript, Argv: append(drain.startArgs(g), node), Mutates: true, Timeout: 2 * startLimit}
+	return module.Undo{
+		Host: node, About: node, Summary: "start " + g.String(), State: g.String() + " is shut down",
+		Apart:   true,                               // runs even if another undo has failed
+		Guest:   drain.startedHere(g),               // for the report
+		Command: cluster.withStartOrder(g, command), // adds the waits for the boot and for the guest's storages
+	}
+}
+
+// startOrReviveScript starts a guest. Its arguments are the six from startArgs, of which $3 names the guest (vm:100),
+// followed by the node as $7. pxrun leaves a file for each guest that it shuts down, which tells two cases apart:
+//
+//   - Without the file, a person may have stopped the guest on purpose. The shell function revive, which reviveFunc
+//     defines, checks that before it starts the guest.
+//   - With the file, pxrun has stopped the guest. startScript, the normal undo of a shutdown, starts it.
+var startOrReviveScript = `(
 if [ ! -e "` + stoppedNotes + `$3" ]; then
 ` + reviveFunc + `revive "$3" "$7"
 exit
 fi
 ` + startScript + `
 ) || exit`
-
-// StartUndos derives undos from a drain record, for the guests that went down with the node and are still stopped there.
-// Undos run from last to first, so the guests that others depend on are last. HA starts its own guests.
-func StartUndos(f drainrecord.Facts, site *guest.Site) []module.Undo {
-	cluster := &world{Site: site}
-	cluster.addRecordedServers(f.Record) // changes Startup in site.Guests, so that infrastructure guests sort first
-	inStartOrder := slices.SortedStableFunc(slices.Values(site.Guests), guest.StartOrder)
-	var starts []module.Undo
-	for _, g := range slices.Backward(inStartOrder) {
-		entry, _ := f.Record.Find(g.SID())
-		stopped := g.Node == f.Node && !slices.Contains(f.Running, g.SID())
-		if !stopped || !entry.DownWithNode() || g.ByHA() {
-			continue
-		}
-		drain := emptying{node: f.Node}
-		command := transport.Command{Script: startInPlaceScript, Argv: append(drain.startArgs(g), f.Node), Mutates: true, Timeout: 2 * startLimit}
-		starts = append(starts, module.Undo{
-			Host: f.Node, About: f.Node, Summary: "start " + g.String(), State: g.String() + " is shut down",
-			Apart:   true,                               // runs even if another undo has failed
-			Guest:   drain.startedHere(g),               // for the report
-			Command: cluster.withStartOrder(g, command), // adds the waits for the boot and for the guest's storages
-		})
-	}
-	return starts
-}

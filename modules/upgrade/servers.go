@@ -12,11 +12,15 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// A "server" is an infrastructure guest: one that the cluster itself needs, such as a VM that exports an NFS storage or
-// runs the QDevice. This file finds the servers while the cluster state (type world) is read. Each node reports where
-// the services that it uses are located, and findServers matches these locations with the guests.
+// A "server" is a guest that the cluster itself needs, such as a VM that exports an NFS storage. It must start before the
+// guests that use it. This file finds the servers while the cluster state (type world) is read:
+//
+//  1. Each node reports a "location" for each service that it uses: the IP address, and the MAC address from the node's
+//     neighbour (ARP) table. A serverLocator collects these answers.
+//  2. findServers matches the locations with the running guests.
+//  3. A stopped server cannot be found in that way, so addRecordedServers adds those that drains have recorded.
 
-// serverLocator collects from all nodes where the services that they use are located.
+// serverLocator collects the locations from all nodes, which answer in parallel.
 type serverLocator struct {
 	t  module.Target
 	mu sync.Mutex
@@ -45,25 +49,33 @@ func (l *serverLocator) add(node string, found []infra.Location, err error) {
 	l.unread.add(node, forms.EssentialUnreadIn(err))
 }
 
-// findServers finds the running guests that the cluster depends on.
+// findServers sets w.servers from the collected locations.
 func (w *world) findServers(l *serverLocator) {
-	w.unreadQueries = l.unread // read, but not understood
-	if !l.anyAnswered && l.lastErr != nil {
-		// Unread lists what could not be read at all. The locations come from the nodes' neighbour (ARP) tables.
-		w.Unread["the neighbour tables"] = l.lastErr.Error()
-	}
+	w.noteLocatorFailures(l)
 	w.servers.Coverage = l.coverage
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)        // what each guest provides
 	w.servers.Exports = infra.FindExports(w.Site, l.locations)           // what the nodes themselves provide
 	w.servers.ManualLogins = infra.FindManualLogins(w.Site, l.locations) // remote disks that a boot does not reconnect
-	w.addRecordedServers()                                               // without records, this only sets the start order
+	var noRecords []*ledger
+	w.addRecordedServers(noRecords...) // only sets the start order
 }
 
-// addRecordedServers adds the servers of drain records, which cannot be found while they are stopped, and sets the start order.
+// noteLocatorFailures saves two kinds of failure in the cluster state. The answers that could not be parsed go to
+// unreadQueries. If the query has failed on every node, it is also added to Unread, the list of missing information.
+func (w *world) noteLocatorFailures(l *serverLocator) {
+	w.unreadQueries = l.unread
+	if failedEverywhere := !l.anyAnswered && l.lastErr != nil; failedEverywhere {
+		w.Unread["the neighbour tables"] = l.lastErr.Error()
+	}
+}
+
+// addRecordedServers adds the servers that the drain records list. It then changes the start order of the guests in
+// w.Site, so that every server precedes its clients.
 func (w *world) addRecordedServers(records ...*ledger) {
-	before := w.servers // OrderServers returns a new value that knows only the guests' roles
-	w.servers = drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
-	w.servers.Coverage = before.Coverage
-	w.servers.Exports = before.Exports
-	w.servers.ManualLogins = before.ManualLogins
+	updated := drainrecord.OrderServers(w.Site, w.servers.Roles, records...)
+	// OrderServers was only given the roles, so the other findings are copied.
+	updated.Coverage = w.servers.Coverage
+	updated.Exports = w.servers.Exports
+	updated.ManualLogins = w.servers.ManualLogins
+	w.servers = updated
 }
