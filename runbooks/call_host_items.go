@@ -13,87 +13,89 @@ import (
 )
 
 // A task that calls a runbook can have a for_each that differs between hosts, such as self.vars.disks. But all hosts of
-// a run share one list of steps. So the builder makes one call for each key that any host has, and adds a condition by
-// which the other hosts skip that call. If pve1 has the keys a and b, and pve2 has only b, there are two calls, and
-// pve2 skips the first.
+// a run share one list of steps. If pve1 has the disks a and b, and pve2 has only b, the builder therefore makes two
+// calls, and lets pve2 skip the first. It does so with the three parts of this file:
 //
-// buildCallPerItem collects the keys with itemsByHost, and then uses bindEachByHost and onlyHostsWith for each key.
+//  1. itemsByHost evaluates for_each on every host, which gives the keys a and b.
+//  2. bindEachByHost makes `each`, in the call for one key, mean the current host's item with that key.
+//  3. onlyHostsWith makes the hosts without that key skip the call.
 
-// hostItems are the items of such a task.
+// hostItems holds the results of such a for_each on all hosts.
 type hostItems struct {
 	forEach *hclsyntax.Attribute
 	// each has the values of the HCL variable `each`, by key and then by host.
 	each map[string]map[string]cty.Value
-	// invalid has the errors of for_each by host, if only the run selects the hosts. The condition of onlyHostsWith raises them
-	// on the hosts that are selected.
-	invalid map[string]diag.List
+	// deferredErrors has the errors of for_each on hosts that the run may never select. The run raises them if it does.
+	deferredErrors map[string]diag.List
 }
 
-// itemsByHost evaluates for_each for each host of a task that uses a runbook. It returns nil unless for_each depends on
-// the host, and on nothing that only a run knows.
+// itemsByHost returns the items of call, a task that calls runbook and has the given body. It returns nil if for_each is
+// the same on all hosts, or cannot be evaluated before the run.
 func (bu *builder) itemsByHost(runbook, call *hcl.Block, body *hclsyntax.Body, pos position) *hostItems {
-	attr := body.Attributes["for_each"]
-	if u := bu.env.usesOf(attr.Expr.Variables()); !u.self || u.facts || len(u.tasks) > 0 {
+	forEach := body.Attributes["for_each"]
+	if !bu.dependsOnlyOnHost(forEach.Expr) {
 		return nil
 	}
-	collected := &hostItems{forEach: attr, each: map[string]map[string]cty.Value{}, invalid: map[string]diag.List{}}
-	errorsBefore := bu.l.errors
-	sc := bu.scope(pos, "")
-	sc.self = true
-	evaluate := bu.itemsFunc(attr.AsHCLAttribute(), nil, sc, pos)
+	errorsBefore := bu.l.errors // evaluation stops at the first error that is reported from here on
+	evaluate := bu.hostItemsFunc(forEach, pos)
 	steps := bu.stepsOfAnyItem(runbook, call, body, pos)
-	hosts, hostsAreKnown := bu.l.possibleHosts(steps)
+	hosts, hostsAreCertain := bu.l.possibleHosts(steps)
+
+	all := &hostItems{forEach: forEach, each: map[string]map[string]cty.Value{}, deferredErrors: map[string]diag.List{}}
 	for _, name := range hosts {
 		host, _ := bu.l.site.Host(name)
 		onHost := engine.Scope{Host: &host}
-		mayRun := func(t *engine.Task) bool { return !switchedOff(t, onHost) }
-		// One error is enough. And for_each need not be valid on a host that skips all tasks of the call.
-		if bu.l.errors > errorsBefore || !slices.ContainsFunc(tasksIn(steps...), mayRun) {
+		if bu.l.errors > errorsBefore || skipsAllSteps(onHost, steps) {
 			continue
 		}
 		items, _, diags := evaluate(onHost)
-		diags = annotateErrors(diags, name)
-		if hostsAreKnown {
-			bu.l.report(diags)
+		if hostsAreCertain {
+			bu.l.report(annotateErrors(diags, name))
 		} else {
-			collected.invalid[name] = diags
+			all.deferredErrors[name] = annotateErrors(diags, name)
 		}
-		collected.add(name, items)
+		all.add(name, items)
 	}
-	if len(collected.each) > 0 {
-		return collected
-	}
-	// Without items, no step could report an invalid for_each during the run. So report the first error now.
-	for _, name := range hosts {
-		if bu.l.errors == errorsBefore {
-			bu.l.report(collected.invalid[name])
+	if len(all.each) == 0 { // no call will be built, so the run could not raise the deferred errors
+		for _, name := range hosts {
+			if bu.l.errors == errorsBefore {
+				bu.l.report(all.deferredErrors[name])
+			}
 		}
 	}
-	return collected
+	return all
 }
 
-func (h *hostItems) add(host string, items []engine.Item) {
-	for _, item := range items {
-		if h.each[item.Key] == nil {
-			h.each[item.Key] = map[string]cty.Value{}
-		}
-		h.each[item.Key][host] = eachOf(&item)
-	}
+// dependsOnlyOnHost reports whether an expression uses `self`, but neither facts nor task results, which need a run.
+func (bu *builder) dependsOnlyOnHost(expr hcl.Expression) bool {
+	used := bu.env.usesOf(expr.Variables())
+	return used.self && !used.facts && len(used.tasks) == 0
 }
 
-// stepsOfAnyItem builds the called runbook for a placeholder item, only to find out which hosts it runs on. It uses a
-// copy of the builder, so that the steps are not added to the caller.
+// hostItemsFunc checks a for_each in which `self` is allowed, and returns the function that evaluates it.
+func (bu *builder) hostItemsFunc(
+	forEach *hclsyntax.Attribute, pos position,
+) func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
+	allowed := bu.scope(pos, "")
+	allowed.self = true
+	return bu.itemsFunc(forEach.AsHCLAttribute(), nil, allowed, pos)
+}
+
+// stepsOfAnyItem builds the called runbook for an unknown item, only to find out which hosts it runs on. It uses a
+// copy of the builder, so that nothing is added to the calling runbook.
 func (bu *builder) stepsOfAnyItem(runbook, call *hcl.Block, body *hclsyntax.Body, pos position) []engine.Step {
-	caller := *bu
-	caller.info = &RunbookInfo{}
-	caller.blockNames = map[string]bool{}
-	caller.checks = nil
-	steps, _ := caller.expand(runbook, callForItem(call, rewriteAttributes(body, bindEach(cty.DynamicVal)), "0"), pos)
-	delete(bu.env.tasks, call.Labels[1]+"[0]") // the copy shares env, in which expand has registered the call
+	const placeholderKey = "0"
+	scratch := *bu
+	scratch.info = &RunbookInfo{}
+	scratch.blockNames = map[string]bool{}
+	scratch.checks = nil
+	withUnknownEach := rewriteAttributes(body, bindEach(cty.DynamicVal))
+	steps, _ := scratch.expand(runbook, callForItem(call, withUnknownEach, placeholderKey), pos)
+	delete(bu.env.tasks, call.Labels[1]+"["+placeholderKey+"]") // the copy shares env, in which expand has registered the call
 	return steps
 }
 
-// callForItem is the task that uses a runbook for one item. It removes for_each from body.
+// callForItem turns `task "RUNBOOK" "NAME"` into `task "RUNBOOK" "NAME[KEY]"` with the given body, from which it removes for_each.
 func callForItem(call *hcl.Block, body *hclsyntax.Body, key string) *hcl.Block {
 	delete(body.Attributes, "for_each")
 	one := *call
@@ -119,7 +121,26 @@ func (l *loader) possibleHosts(steps []engine.Step) (hosts []string, certain boo
 	return slices.Compact(slices.Sorted(slices.Values(hosts))), true
 }
 
-// keys are the items of all hosts in their order, without values.
+// skipsAllSteps reports whether the condition of every task is false on a host. for_each need not be valid there.
+func skipsAllSteps(onHost engine.Scope, steps []engine.Step) bool {
+	for _, t := range tasksIn(steps...) {
+		if !switchedOff(t, onHost) {
+			return false
+		}
+	}
+	return true
+}
+
+func (h *hostItems) add(host string, items []engine.Item) {
+	for _, item := range items {
+		if h.each[item.Key] == nil {
+			h.each[item.Key] = map[string]cty.Value{}
+		}
+		h.each[item.Key][host] = eachOf(&item)
+	}
+}
+
+// keys returns an item with an unknown value for each key that any host has.
 func (h *hostItems) keys() []engine.Item {
 	return inListOrder(valuesOf(slices.Sorted(maps.Keys(h.each)), func(key string) engine.Item {
 		return engine.Item{Key: key, Value: cty.DynamicVal}
@@ -142,22 +163,24 @@ func (h *hostItems) bindEachByHost(key string) func(*hclsyntax.Attribute) hclsyn
 	}
 }
 
-// onlyHostsWith returns pos with the added condition that the host has the key. Steps built at pos inherit the condition.
+// onlyHostsWith returns pos with an added `when`: the host must have the key. Steps built at pos inherit that condition.
+// Evaluating it also raises the host's deferred errors.
 func (bu *builder) onlyHostsWith(h *hostItems, key string, pos position) position {
 	when := h.forEach.AsHCLAttribute()
 	when.Expr = dependingOnHost(h.forEach.Expr, func(host string, _ *hcl.EvalContext) (cty.Value, diag.List) {
-		_, has := h.each[key][host]
+		_, hasKey := h.each[key][host]
 		// The diagnostics are copied, because callers annotate them in place.
-		diags := valuesOf(h.invalid[host], func(d *hcl.Diagnostic) *hcl.Diagnostic { return new(*d) })
+		diags := valuesOf(h.deferredErrors[host], func(d *hcl.Diagnostic) *hcl.Diagnostic { return new(*d) })
 		hostIsUnknown := host == ""
-		return knownUnless(hostIsUnknown, cty.BoolVal(has)), diags
+		return knownUnless(hostIsUnknown, cty.BoolVal(hasKey)), diags
 	})
 	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
-	pos.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key) // the plan's text, which so far quotes for_each
+	pos.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key) // as in: self.vars.disks has the key "a"
 	return pos
 }
 
-// dependingOnHost evaluates an expression with the name of the current host, which is "" if there is none.
+// dependingOnHost returns a replacement for expr, which is evaluated by calling value with the name of the current host.
+// That name is "" if the host is unknown.
 func dependingOnHost(expr hclsyntax.Expression, value func(string, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
 	name := hcl.Traversal{hcl.TraverseRoot{Name: "self", SrcRange: expr.Range()}, hcl.TraverseAttr{Name: "name", SrcRange: expr.Range()}}
 	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {

@@ -11,15 +11,15 @@ import (
 
 // A task with `when = task.conf.changed` is a follow-up of the task conf, like a handler in Ansible. The engine must
 // know that, so that the follow-up still runs if an earlier run stopped between the two tasks. Likewise, a task that
-// tests task.conf.failed handles that failure. This file finds both relations in the syntax of a task's expressions,
-// for engine.Task.Follows and engine.Task.Handles.
+// tests task.conf.failed handles that failure. This file finds the tasks that a task tests for one of these two outcomes.
 //
-// The test may be far from the reference, as in `[for r in task.conf.results : r.changed]`. So an expression counts as
-// testing a task for an outcome if it does both of the following, anywhere:
+// It works on the syntax alone, where the reference to the task may be far from the test:
 //
-//  1. It refers to a part of the task's result that contains the outcome: directly, through a local value or argument,
-//     or through an iterator such as `each`, whose for_each refers to it.
-//  2. It reads an attribute that reveals the outcome, such as `changed`, from any value.
+//	for_each = task.conf.items
+//	when     = each.value.changed
+//
+// So an iterator such as `each` counts as the references in its for_each. An expression then tests conf if it refers to
+// conf's result anywhere, and reads `changed` from any value.
 
 // statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. The main attribute
 // comes first: it alone also counts as a string, as in lookup(task.conf, "changed").
@@ -30,53 +30,89 @@ var (
 	failureAttributes = statusAttributes{"failed", "any_failed", "status"}
 )
 
+// iteratorReferences maps each iterator in scope to the references in its for_each: above, "each" to task.conf.items.
+type iteratorReferences map[string][]hcl.Traversal
+
 // tasksTestedByBody returns the sorted paths of the earlier tasks that a task's body tests for the outcome.
-func (bu *builder) tasksTestedByBody(body hcl.Body, outcome statusAttributes) (paths []string) {
+func (bu *builder) tasksTestedByBody(body hcl.Body, outcome statusAttributes) []string {
 	syntax, ok := body.(*hclsyntax.Body)
 	if !ok {
 		return nil
 	}
-	paths = bu.tasksTestedInBlocks(syntax, outcome, "each", map[string][]hcl.Traversal{})
+	paths := bu.tasksTestedInBlock(syntax, outcome, "each", iteratorReferences{})
 	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
 
-// tasksTestedInBlocks applies tasksTestedByExpr to a body and its nested blocks. iterator names the variable of the
-// body's for_each. sources maps each enclosing iterator to the references in its for_each.
-func (bu *builder) tasksTestedInBlocks(body *hclsyntax.Body, outcome statusAttributes, iterator string, sources map[string][]hcl.Traversal) (paths []string) {
-	inside := sources
+// tasksTestedInBlock searches a block and its nested blocks. If the block has a for_each, that defines iteratorName.
+func (bu *builder) tasksTestedInBlock(
+	body *hclsyntax.Body, outcome statusAttributes, iteratorName string, outer iteratorReferences,
+) []string {
+	var paths []string
+	iterators := outer
 	if forEach := body.Attributes["for_each"]; forEach != nil {
-		inside = maps.Clone(sources)
-		inside[iterator] = resultsIn(forEach.Expr, sources)
+		iterators = maps.Clone(outer)
+		iterators[iteratorName] = outer.referencesIn(forEach.Expr)
+		paths = bu.tasksTestedByExpr(forEach.Expr, outcome, outer) // for_each cannot use its own iterator
 	}
 	for name, attr := range body.Attributes {
-		if name == "for_each" {
-			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, outcome, sources)...)
-		} else {
-			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, outcome, inside)...)
+		if name != "for_each" {
+			paths = append(paths, bu.tasksTestedByExpr(attr.Expr, outcome, iterators)...)
 		}
 	}
-	for _, b := range body.Blocks {
-		paths = append(paths, bu.tasksTestedInBlocks(b.Body, outcome, iteratorOf(b), inside)...)
+	for _, nested := range body.Blocks {
+		paths = append(paths, bu.tasksTestedInBlock(nested.Body, outcome, iteratorOf(nested), iterators)...)
 	}
 	return paths
 }
 
-// resultsIn returns the references in an expression that may lead to task results. An iterator is replaced by its entry
-// in sources.
-func resultsIn(expr hcl.Expression, sources map[string][]hcl.Traversal) (used []hcl.Traversal) {
-	expandedIterators := map[string]bool{}
-	for _, t := range expr.Variables() {
-		root := t.RootName()
-		// An iterator may shadow `local` or `arg`. itemKind is the item of a runbook call in a loop over results.
-		isLocalOrArgument := sources[root] == nil && (root == "local" || root == "arg")
-		if root == "task" || root == itemKind || isLocalOrArgument {
-			used = append(used, t)
-		} else if !expandedIterators[root] {
-			expandedIterators[root] = true
-			used = append(used, sources[root]...)
+// tasksTestedByExpr returns the paths of the tasks that one expression tests for the outcome.
+func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, iterators iteratorReferences) (paths []string) {
+	isReadHere := outcome.isReadBy(expr)
+	for _, use := range bu.env.usesOf(iterators.referencesIn(expr)).tasks { // usesOf follows local values and arguments
+		refersToOutcome := outcome.isContainedIn(use) // true for task.conf.items, but not for task.conf.path
+		readsAttribute := isReadHere || outcome.isReadInBinding(use)
+		if refersToOutcome && readsAttribute {
+			paths = append(paths, enginePathsOf(use)...)
 		}
 	}
-	return used
+	return paths
+}
+
+// enginePathsOf returns the paths of all engine tasks that a reference may mean.
+func enginePathsOf(use taskUse) (paths []string) {
+	for _, block := range use.shapes() {
+		for _, built := range block.engineTasks() {
+			paths = append(paths, built.task.Path)
+		}
+	}
+	return paths
+}
+
+// referencesIn returns the references in expr that may lead to a task's result. It replaces each iterator, once, by the
+// references in its for_each.
+func (iterators iteratorReferences) referencesIn(expr hcl.Expression) (references []hcl.Traversal) {
+	replaced := map[string]bool{}
+	for _, reference := range expr.Variables() {
+		root := reference.RootName()
+		if iterators.mayHoldResults(root) {
+			references = append(references, reference)
+		} else if !replaced[root] {
+			replaced[root] = true
+			references = append(references, iterators[root]...) // adds nothing for other names, such as `var`
+		}
+	}
+	return references
+}
+
+// mayHoldResults reports whether root is one of the language's own names under which task results can be found.
+func (iterators iteratorReferences) mayHoldResults(root string) bool {
+	switch root {
+	case "task", itemKind: // itemKind is the internal name for the item of a runbook call that loops over results
+		return true
+	case "local", "arg":
+		return iterators[root] == nil // unless an iterator shadows the name
+	}
+	return false
 }
 
 // linkRollingFollowUps handles a rolling block whose `over` tests task.conf.changed: all its tasks become follow-ups of conf.
@@ -88,21 +124,4 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 			bu.addTaskReferences(t, syntax, pos)
 		}
 	}
-}
-
-// tasksTestedByExpr returns the paths of the tasks that an expression tests for the outcome, directly or through
-// iterators.
-func (bu *builder) tasksTestedByExpr(expr hclsyntax.Expression, outcome statusAttributes, sources map[string][]hcl.Traversal) (paths []string) {
-	readsDirectly := outcome.isReadBy(expr)
-	for _, t := range bu.env.usesOf(resultsIn(expr, sources)).tasks {
-		refersToOutcome := outcome.isContainedIn(t)                   // point 1
-		readsAttribute := readsDirectly || outcome.isReadInBinding(t) // point 2
-		if !refersToOutcome || !readsAttribute {
-			continue
-		}
-		for _, shape := range t.shapes() { // the task blocks that the reference may mean; each has one or more engine tasks
-			paths = append(paths, valuesOf(shape.engineTasks(), func(s *taskShape) string { return s.task.Path })...)
-		}
-	}
-	return paths
 }

@@ -11,53 +11,65 @@ import (
 )
 
 // The recovery of a lost cluster runs the site's runbook in three parts: before the guests are restored, before they start,
-// and after they have started. This file finds what recovery_parts.go needs to sort the steps: the part that each step
-// asks for, and the steps that it depends on.
+// and after they have started. This file gives each step its initial part. For example:
 //
-// A task inside a guest requires AfterStart, and a task that names guests requires BeforeStart. Otherwise its module
-// declares the part. Two declarations fix none: ByPlace follows the task's place in the runbook, and Late, for objects that
-// guests do not need, starts out the same but may be postponed by recovery_parts.go.
+//	a command on a node    BeforeRestore  by default
+//	a VM                   BeforeStart    required, because the VM must have been restored
+//	a command on a node    AfterStart     by default, because it follows a guest and may need it running
+//	a task inside the VM   AfterStart     required
+//
+// The file also lists the dependencies between the steps, by which recovery_parts.go then moves steps to other parts.
 
-// initialParts returns, for each step, the latest part of its tasks, and whether all of them require their part.
+// initialParts returns the part of each step, which is the latest part of its tasks. A step is fixed if none of its tasks
+// has got its part by default.
 func (l *loader) initialParts(steps []engine.Step) (parts []traits.Part, fixed []bool) {
 	parts = slices.Repeat([]traits.Part{traits.BeforeRestore}, len(steps))
 	fixed = slices.Repeat([]bool{true}, len(steps))
 	defaultPart := traits.BeforeRestore
 	for i, step := range steps {
 		for _, t := range tasksIn(step) {
-			part, isFixed := l.partOf(t)
-			if !isFixed {
-				part = defaultPart
+			required, ok := l.requiredPart(t)
+			if !ok {
+				parts[i] = max(parts[i], defaultPart)
 				fixed[i] = false
-			} else if part == traits.BeforeStart {
-				defaultPart = traits.AfterStart // this task declares a guest, which later commands may need running
+				continue
 			}
-			parts[i] = max(parts[i], part)
+			parts[i] = max(parts[i], required)
+			if concernsGuest := required == traits.BeforeStart; concernsGuest {
+				defaultPart = traits.AfterStart
+			}
 		}
 	}
 	return parts, fixed
 }
 
-// partOf returns the part of a task, and whether the task must stay in that part.
-func (l *loader) partOf(t *engine.Task) (part traits.Part, fixed bool) {
-	hosts := possibleDelegates(t, nil) // those of any host, unless the task names its hosts
-	if t.Hosts != nil {
-		own, _, _ := t.Hosts(engine.Scope{}) // hosts that are unknown before the run are assumed to be nodes
-		hosts = slices.Concat(own, possibleDelegates(t, own))
-	}
-	isGuest := func(name string) bool {
-		h, _ := l.site.Host(name)
-		return h.Guest != nil
-	}
-	if slices.ContainsFunc(hosts, isGuest) {
+// requiredPart returns the part in which a task must run, if there is one.
+func (l *loader) requiredPart(t *engine.Task) (traits.Part, bool) {
+	if l.mayRunInsideGuest(t) {
 		return traits.AfterStart, true
 	}
-	declared := traits.Of(t.Module)
-	if declared.GuestArgument != "" && l.argumentsOf[t].has(declared.GuestArgument) {
-		return traits.BeforeStart, true // the task names guests, which must have been restored
+	ofModule := traits.Of(t.Module)
+	if namesGuests := ofModule.GuestArgument != "" && l.argumentsOf[t].has(ofModule.GuestArgument); namesGuests {
+		return traits.BeforeStart, true
 	}
-	dependsOnOtherSteps := declared.Part == traits.ByPlace || declared.Part == traits.Late
-	return declared.Part, !dependsOnOtherSteps
+	if ofModule.Part == traits.ByPlace || ofModule.Part == traits.Late {
+		return 0, false // these two values are not parts: they let the surrounding steps decide
+	}
+	return ofModule.Part, true
+}
+
+// mayRunInsideGuest reports whether a task's hosts or its delegate_to include a guest. Hosts that are unknown before the
+// run are assumed to be nodes.
+func (l *loader) mayRunInsideGuest(t *engine.Task) bool {
+	var hosts []string
+	if t.Hosts != nil {
+		hosts, _, _ = t.Hosts(engine.Scope{})
+	}
+	delegates := possibleDelegates(t, hosts) // those of all hosts, if hosts is nil
+	return slices.ContainsFunc(slices.Concat(hosts, delegates), func(name string) bool {
+		host, _ := l.site.Host(name)
+		return host.Guest != nil
+	})
 }
 
 // has reports whether one of the attributes is written in the task.
@@ -68,7 +80,8 @@ func (a *arguments) has(names ...string) bool {
 	})
 }
 
-// stepDependencies returns, for each step, the indexes of the steps whose results or resource pools it needs.
+// stepDependencies returns, for each step, the indexes of the steps that it needs. A step needs those whose results it
+// uses. A step that declares the resource pool "prod/web" also needs the earlier step that declares "prod".
 func stepDependencies(steps []engine.Step) [][]int {
 	dependencies := make([][]int, len(steps))
 	stepOfTask, stepOfPool := map[string]int{}, map[string]int{}
@@ -77,20 +90,23 @@ func stepDependencies(steps []engine.Step) [][]int {
 			stepOfTask[t.Path] = i
 			if pool := poolOf(t); pool != "" {
 				stepOfPool[pool] = i
-				if parent, nested := stepOfPool[path.Dir(pool)]; nested { // the parent pool may have to wait for its guests
-					dependencies[i] = append(dependencies[i], parent)
+				if stepOfParent, ok := stepOfPool[path.Dir(pool)]; ok {
+					dependencies[i] = append(dependencies[i], stepOfParent)
 				}
 			}
-			if t.Refers == nil {
-				continue
-			}
-			var anyItem *engine.Item
-			for _, ref := range t.Refers(anyItem) {
-				dependencies[i] = append(dependencies[i], stepOfTask[ref.Path])
+			for _, used := range resultsUsedByAnyItem(t) {
+				dependencies[i] = append(dependencies[i], stepOfTask[used.Path])
 			}
 		}
 	}
 	return dependencies
+}
+
+func resultsUsedByAnyItem(t *engine.Task) []engine.Ref {
+	if t.Refers == nil {
+		return nil
+	}
+	return t.Refers(nil)
 }
 
 // poolDeclaration is implemented by the arguments of the pool module.

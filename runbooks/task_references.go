@@ -10,15 +10,17 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// The engine never sees HCL, but must know which earlier tasks a task depends on. This file finds references such as
-// task.disks.items["a"] in a task's expressions, and converts them to engine.Ref values: the path of a task and, if
-// only one for_each item is read, its key.
+// The engine never sees HCL, but must know whose results a task uses. This file finds that out from the task's syntax:
 //
-// A direct reference is written in the task itself. An indirect one is in a binding that the task uses: a local value, an
-// argument or a runbook's output. A taskShape describes an earlier task block, which may have become several engine tasks.
+//	task.disks.changed          uses the whole task disks
+//	task.disks.items["a"]       uses only the item "a" of its for_each
+//	task.disks.items[each.key]  uses another item for each of the task's own items
+//	local.size                  uses whatever that local value refers to
+//
+// Each use becomes an engine.Ref: the path of an engine task, and an item's key or else anyItemKey.
 
-// addTaskReferences extends t.Refers, which tells the engine the earlier tasks and for_each items whose results t uses.
-// node is the task's body, or the `over` expression of its rolling block.
+// addTaskReferences adds the references in node to those that t.Refers returns. node is the task's body, or the `over`
+// expression of its rolling block.
 func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, pos position) {
 	previous, env := t.Refers, bu.env
 	indirect := env.refsInBindings(node)
@@ -31,27 +33,26 @@ func (bu *builder) addTaskReferences(t *engine.Task, node hclsyntax.Node, pos po
 	}
 }
 
-// directRefs returns the references that are written in node, for one item of t. item may be nil.
+// directRefs returns the references that are written in node itself. item is the value of `each`, and may be nil.
+//
+// HCL parses task.disks.items[each.key] into an index node, whose child is the traversal task.disks.items. A child cannot see
+// its parent, so the loop notes the key at the parent, and looks it up when it gets to the child.
 func (e *environment) directRefs(t *engine.Task, node hclsyntax.Node, item *engine.Item, earlier visibleTasks) (refs []engine.Ref) {
-	// In task.NAME.items[KEY], the loop meets the index first, and task.NAME.items afterwards. keys carries KEY from one to the
-	// other, by the source range of task.NAME.items.
-	keys := map[hcl.Range]hcl.Expression{}
+	keyAfter := map[hcl.Range]hcl.Expression{} // by the source range of the indexed expression
 	for _, n := range syntaxNodesIn(node) {
 		switch n := n.(type) {
-		case *hclsyntax.Attribute:
-			// `for_each = task.NAME.items`, for which t.ItemsOf is set, is treated like task.NAME.items[each.key].
-			isOwnForEach := n.Name == "for_each" && forEachOf(node) == n // and not that of a dynamic block
-			loopsOverTask := isOwnForEach && t.ItemsOf != ""
-			if loopsOverTask && item != nil {
-				keys[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
-			}
 		case *hclsyntax.IndexExpr:
-			keys[n.Collection.Range()] = n.Key
+			keyAfter[n.Collection.Range()] = n.Key
+		case *hclsyntax.Attribute: // with `for_each = task.disks.items`, each item uses only the item of disks with its own key
+			loopsOverTask := isForEachOf(node, n) && t.ItemsOf != ""
+			if loopsOverTask && item != nil {
+				keyAfter[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
+			}
 		case *hclsyntax.ScopeTraversalExpr:
 			if n.Traversal.RootName() != "task" {
 				continue
 			}
-			if key, used := e.itemKey(n.Traversal, keys[n.Range()], item); used {
+			if key, notNull := e.itemKey(n.Traversal, keyAfter[n.Range()], item); notNull { // a null key selects no item
 				refs = append(refs, e.resolveTaskReference(n.Traversal, key, earlier)...)
 			}
 		}
@@ -66,6 +67,12 @@ func syntaxNodesIn(root hclsyntax.Node) (nodes []hclsyntax.Node) {
 		return nil
 	})
 	return nodes
+}
+
+// isForEachOf reports whether attr is the for_each of node itself, and not that of a dynamic block inside it.
+func isForEachOf(node hclsyntax.Node, attr *hclsyntax.Attribute) bool {
+	body, isBody := node.(*hclsyntax.Body)
+	return attr.Name == "for_each" && isBody && body.Attributes["for_each"] == attr
 }
 
 // resolveTaskReference converts task.NAME. If the name is computed, the reference may mean any earlier task.
@@ -83,57 +90,62 @@ func (e *environment) resolveTaskReference(reference hcl.Traversal, key string, 
 	return refs
 }
 
-// refsInBindings are the tasks that a body or an expression refers to through local values, arguments and outputs.
+// refsInBindings returns the references that node makes indirectly: through local values, arguments and runbook outputs.
 func (e *environment) refsInBindings(node hclsyntax.Node) (refs []engine.Ref) {
-	var traversals []hcl.Traversal
-	switch node := node.(type) {
-	case *hclsyntax.Body:
-		traversals = bodyVariables(node)
-	case hclsyntax.Expression:
-		traversals = node.Variables()
-	}
-	slices.SortFunc(traversals, func(a, b hcl.Traversal) int { return a.SourceRange().Start.Byte - b.SourceRange().Start.Byte })
-	for _, t := range e.usesOf(traversals).tasks {
-		if !t.indirect {
+	for _, use := range e.usesOf(variablesInSourceOrder(node)).tasks {
+		if !use.indirect {
 			continue
 		}
-		for _, shape := range t.shapes() {
-			refs = append(refs, shape.refs(t.item)...)
+		for _, shape := range use.shapes() {
+			refs = append(refs, shape.refs(use.item)...)
 		}
 	}
 	return refs
 }
 
-// refs returns references to the engine tasks that produce the item with this key, which may be anyItemKey.
-// The task block is one of these:
-//   - a call of a runbook for each item: all tasks of that item's call count, or of all calls if it cannot be identified;
-//   - one engine task that runs all items: the reference has the key;
-//   - one engine task for each item, or a block without for_each: whole tasks count.
-func (s *taskShape) refs(key string) (refs []engine.Ref) {
+func variablesInSourceOrder(node hclsyntax.Node) (variables []hcl.Traversal) {
+	switch node := node.(type) {
+	case *hclsyntax.Body:
+		variables = bodyVariables(node)
+	case hclsyntax.Expression:
+		variables = node.Variables()
+	}
+	slices.SortFunc(variables, func(a, b hcl.Traversal) int { return a.SourceRange().Start.Byte - b.SourceRange().Start.Byte })
+	return variables
+}
+
+// refs returns the engine tasks that produce an item of the task block that s describes. The builder may have turned
+// that block into one engine task or into many.
+func (s *taskShape) refs(key string) []engine.Ref {
 	if s.loop != nil && s.loop.numbered {
-		key = anyItemKey // in a loop over results, only the run decides which call gets an item (call_loops.go)
+		key = anyItemKey // the block loops over results, and only the run decides which of its tasks get the item
 	}
 	if s.usesRunbook && key != anyItemKey {
-		if callForItem := s.byItem[key]; callForItem != nil {
-			return callForItem.refs(anyItemKey)
-		}
-		return s.refs(anyItemKey)
+		return s.refsToRunbookCall(key)
 	}
 	if oneTaskRunsAllItems := s.items; oneTaskRunsAllItems {
 		return []engine.Ref{{Path: s.task.Path, Key: key}}
 	}
-	for _, part := range s.engineTasks() { // a plain task, the tasks of a called runbook, or one task NAME[KEY] per item
-		forOtherItem := key != anyItemKey && part.items && !strings.HasSuffix(part.name, "["+key+"]")
+	return s.refsToWholeTasks(key)
+}
+
+// refsToRunbookCall handles a block that calls a runbook for each item. It returns all tasks of the call with the key,
+// or those of all calls if none has that key.
+func (s *taskShape) refsToRunbookCall(key string) []engine.Ref {
+	if call := s.byItem[key]; call != nil {
+		return call.refs(anyItemKey)
+	}
+	return s.refs(anyItemKey)
+}
+
+// refsToWholeTasks returns the block's engine tasks. If there is one for each item, such as disks[a] and disks[b], the key
+// selects among them.
+func (s *taskShape) refsToWholeTasks(key string) (refs []engine.Ref) {
+	for _, built := range s.engineTasks() {
+		forOtherItem := key != anyItemKey && built.items && !strings.HasSuffix(built.name, "["+key+"]")
 		if !forOtherItem {
-			refs = append(refs, engine.Ref{Path: part.task.Path})
+			refs = append(refs, engine.Ref{Path: built.task.Path})
 		}
 	}
 	return refs
-}
-
-func forEachOf(node hclsyntax.Node) *hclsyntax.Attribute {
-	if body, ok := node.(*hclsyntax.Body); ok {
-		return body.Attributes["for_each"]
-	}
-	return nil
 }

@@ -1,36 +1,38 @@
 package runbooks
 
-import "slices"
-
 // An expression may read task.NAME only if that task has ended: it must come earlier, and not be in another branch of
-// the same parallel block. The builder tracks both sets of tasks for each step, to check references.
+// the same parallel block. To check this, the builder gives each step the two sets that this file defines.
 
-// visibleTasks is an immutable set of the tasks that have ended before a step. Consecutive steps share one log and differ only in how
-// much of it they see, so a runbook of n tasks costs n entries, not n sets.
+// visibleTasks is the immutable set of the tasks that have ended before a step.
+//
+// A copy for each step would take quadratic space, so the sets are prefixes of one shared list. In a runbook with the
+// tasks a, b and c, the list is [a b c]. The set of b has count 1, and that of c has count 2.
 type visibleTasks struct {
-	log   *taskLog
-	count int // the set contains the first count entries of the log
-	// outer is the set from which a branch began; nil outside of branches.
+	list  *sharedTaskList // may be nil if count is 0
+	count int
+	// outer is set in a branch, which has a list of its own. It holds the tasks that ended before the branch began.
 	outer *visibleTasks
 }
 
-type taskLog struct {
-	names    []string
-	infos    []taskInfo
-	position map[string]int
+// sharedTaskList only grows, so its prefixes never change.
+type sharedTaskList struct {
+	names   []string
+	infos   []taskInfo // one for each name
+	indexOf map[string]int
 }
 
-func (l *taskLog) add(name string, info taskInfo) {
-	if _, twice := l.position[name]; !twice {
-		l.position[name] = len(l.names)
-		l.names, l.infos = append(l.names, name), append(l.infos, info)
+func (l *sharedTaskList) addIfNew(name string, info taskInfo) {
+	if _, listed := l.indexOf[name]; !listed {
+		l.indexOf[name] = len(l.names)
+		l.names = append(l.names, name)
+		l.infos = append(l.infos, info)
 	}
 }
 
 func (v visibleTasks) get(name string) (taskInfo, bool) {
-	if v.log != nil {
-		if i, ok := v.log.position[name]; ok && i < v.count {
-			return v.log.infos[i], true
+	if v.list != nil {
+		if i, ok := v.list.indexOf[name]; ok && i < v.count {
+			return v.list.infos[i], true
 		}
 	}
 	if v.outer != nil {
@@ -43,32 +45,44 @@ func (v visibleTasks) names() (all []string) {
 	if v.outer != nil {
 		all = v.outer.names()
 	}
-	if v.log != nil {
-		all = append(all, v.log.names[:v.count]...)
+	if v.list != nil {
+		all = append(all, v.list.names[:v.count]...)
 	}
 	return all
 }
 
-// branch returns the same set, but tasks that are added to it go to a new log. That spares the other branches the copy that
-// `with` makes of a log with foreign entries.
+// branch returns the set for the first step of a branch. Tasks that are added to it do not go into v's list.
 func (v visibleTasks) branch() visibleTasks { return visibleTasks{outer: &v} }
 
-// with returns the set that also holds some more tasks.
-// Appending to the shared log changes no other set, since each sees only its first count entries. Entries beyond v.count
-// become visible too, so the log is reused only if all of them are in done.
+// with returns the union of v and done.
 func (v visibleTasks) with(done map[string]taskInfo) visibleTasks {
-	log := v.log
-	foreign := func(name string) bool { _, ours := done[name]; return !ours }
-	if log == nil || slices.ContainsFunc(log.names[v.count:], foreign) { // another branch has continued the log
-		log = &taskLog{position: map[string]int{}}
-		for i := range v.count {
-			log.add(v.log.names[i], v.log.infos[i])
-		}
+	list := v.list
+	if list == nil || !v.canShareList(done) {
+		list = v.copyPrefix()
 	}
 	for name, info := range done {
-		log.add(name, info)
+		list.addIfNew(name, info)
 	}
-	return visibleTasks{log, len(log.names), v.outer}
+	return visibleTasks{list: list, count: len(list.names), outer: v.outer}
+}
+
+// canShareList reports whether all tasks that were appended after v's prefix are in done, so that the union may see the
+// whole list. For example, the steps of a block append their tasks, and the finished block then adds the same tasks to v.
+func (v visibleTasks) canShareList(done map[string]taskInfo) bool {
+	for _, name := range v.list.names[v.count:] {
+		if _, isDone := done[name]; !isDone {
+			return false
+		}
+	}
+	return true
+}
+
+func (v visibleTasks) copyPrefix() *sharedTaskList {
+	list := &sharedTaskList{indexOf: map[string]int{}}
+	for i := range v.count {
+		list.addIfNew(v.list.names[i], v.list.infos[i])
+	}
+	return list
 }
 
 // otherBranches are the tasks that run at the same time as one branch of a parallel block. It is nil outside of such blocks.

@@ -7,42 +7,16 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
-// A refusal may say how to override it, as in "set this attribute, or else pass --accept NAME". Each of these
-// alternatives is a list of permit.Setting values: a task attribute or the flag --accept, with its value.
-// After the refusal, pxrun prints a remedy: a command that gets past it. This file selects the alternative for that command.
+// A refusal may name several ways to override it, as in "set this task attribute, or else pass --accept NAME". Each of
+// these alternatives is a list of permit.Setting values. The remedy, a command that gets past the refusal, uses one of them:
 //
-// Package runbooks calls FirstOfferable, and marks the runbook arguments for that alternative as Choice.Preferred.
+//  1. FirstOfferable picks the alternative. Package runbooks calls it, and translates task attributes into the runbook
+//     arguments that set them. It stores those in Refusal.Choices, and marks the picked ones as Preferred.
+//  2. Preferred returns these arguments, for the command's --arg flags.
+//  3. NamesToAccept returns the values for its --accept flags.
 
-// Preferred returns the runbook arguments that get past a refusal. If its problem risks an outage, only policies for
-// guests are offered.
-func Preferred(r *module.Refusal) []module.Choice {
-	if r.Choices == nil {
-		return nil
-	}
-	risky := checks.RisksOutage(r.Problem)
-	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || setsGuestPolicy(c)) })
-}
-
-// NamesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
-func NamesToAccept(r *module.Refusal) (names []string) {
-	if canBeOverridden := r.Override != ""; !canBeOverridden {
-		return nil
-	}
-	// Permission is the structured form of Override. Its settings hold even if that text has been reworded since.
-	permission, _ := r.Permission.(permit.Advice)
-	// An alternative that also sets task attributes is only usable if the refusal offers runbook arguments for them.
-	hasArguments := len(Preferred(r)) > 0
-	allOrNoneSettable := func(string) bool { return hasArguments }
-	for _, s := range FirstOfferable(permission.Settings(), allOrNoneSettable) {
-		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.PlainValue) {
-			names = append(names, s.PlainValue)
-		}
-	}
-	return names
-}
-
-// FirstOfferable returns the first alternative whose settings a remedy can all offer, or nil. settable says whether a runbook
-// argument can set a task attribute.
+// FirstOfferable returns the first alternative that a command line can express and a remedy may suggest, or nil. settable
+// says whether a runbook argument can set a task attribute.
 func FirstOfferable(settings []permit.Setting, settable func(attribute string) bool) []permit.Setting {
 	for _, alternative := range permit.Alternatives(settings) {
 		if canOfferAll(alternative, settable) {
@@ -62,4 +36,35 @@ func canOfferAll(settings []permit.Setting, settable func(attribute string) bool
 		}
 	}
 	return true
+}
+
+// Preferred returns the runbook arguments that get past a refusal. If ignoring its problem risks an outage, it returns only
+// those that say what to do with a guest, such as shutting it down.
+func Preferred(r *module.Refusal) []module.Choice {
+	if r.Choices == nil {
+		return nil
+	}
+	risky := checks.RisksOutage(r.Problem)
+	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || setsGuestPolicy(c)) })
+}
+
+// NamesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
+func NamesToAccept(r *module.Refusal) (names []string) {
+	for _, s := range offeredAlternative(r) {
+		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.PlainValue) {
+			names = append(names, s.PlainValue)
+		}
+	}
+	return names
+}
+
+// offeredAlternative repeats the pick of step 1, but from the refusal alone. Without the runbook, it assumes that task
+// attributes can be set if, and only if, the refusal has preferred arguments.
+func offeredAlternative(r *module.Refusal) []permit.Setting {
+	if r.Override == "" {
+		return nil
+	}
+	override, _ := r.Permission.(permit.Advice) // the settings behind the text r.Override, even if that was reworded since
+	canSetAttributes := len(Preferred(r)) > 0
+	return FirstOfferable(override.Settings(), func(string) bool { return canSetAttributes })
 }

@@ -17,12 +17,13 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file builds the options of a remedy: the ways to continue after a refusal without fixing its cause. An option
-// accepts problems by their names, or sets runbook arguments ("choices"). It is written in two forms: as a command line
-// for this run, and as HCL for the site, which also applies to later runs.
-
-// suggestedDays is how long a suggested accept block lasts.
-const suggestedDays = 30
+// Suppose that an upgrade is refused because vm 100 cannot migrate and a service has failed. The remedy then offers two
+// options for continuing without a fix:
+//  1. KindPolicy sets a policy for the guest, such as shutdown.
+//  2. KindAccept does that too, and also overrides everything else: here it accepts the failed service.
+//
+// This file writes each option in two forms: as a command line for this run, and as HCL for the site, which also applies to
+// later runs. Throughout, names are the problems to pass to --accept, and choices are the runbook arguments to pass to --arg.
 
 // Invocation describes the command or schedule that started a plan or run. A remedy uses it to build a command line
 // and HCL that the user can copy.
@@ -50,65 +51,83 @@ type Invocation struct {
 	Risk func(problem string) string
 }
 
-// Flags repeats a flag for each value. Each begins with a space.
-func Flags(flag string, values []string) string {
-	return strings.Join(lists.Map(values, func(value string) string { return " " + flag + " " + shellescape.Quote(value) }), "")
-}
-
-// addOptions completes a remedy with up to two options:
-//  1. KindPolicy only sets policies for guests that cannot migrate, such as "shut down vm 100".
-//  2. KindAccept also accepts the named problems and makes the other choices. Its command includes the policies.
-//
-// The remedy's own fields get everything combined.
+// addOptions gives a remedy those of the two options that it needs. The remedy's own fields get everything combined.
 func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choice) {
 	combined := in.buildOption(KindAccept, names, choices)
 	r.Accept, r.Arguments = combined.Accept, combined.Arguments
 	r.Flags, r.Command = combined.Flags, combined.Command
 	r.Site = combined.Site
+
+	policies := lists.Filter(choices, setsGuestPolicy)
 	otherChoices := slices.DeleteFunc(slices.Clone(choices), setsGuestPolicy)
-	if policies := lists.Filter(choices, setsGuestPolicy); len(policies) > 0 {
+	second := combined
+	if len(policies) > 0 {
 		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, policies))
-		// The second option shows only the HCL and the risks that it adds to the first. The first already has the
-		// command's own overrides, and creates the defaults block. in is a copy, so the caller sees no change.
-		in.Accept, in.Arguments = nil, nil
-		in.HasDefaults = true
-		added := in.buildOption(KindAccept, names, otherChoices)
-		combined.Site, combined.Risks = added.Site, added.Risks
+		// The second option keeps the complete command, but does not repeat the HCL and the risks of the first.
+		rest := in.afterPolicyOption().buildOption(KindAccept, names, otherChoices)
+		second.Site, second.Risks = rest.Site, rest.Risks
 	}
 	if len(names)+len(otherChoices) > 0 {
-		r.Options = append(r.Options, combined)
+		r.Options = append(r.Options, second)
 	}
 }
 
-// buildOption adds names and choices to the overrides that the command had.
+// afterPolicyOption returns the invocation as if the user had copied the first option's HCL into the site. That HCL has a
+// defaults block, and replaces the overrides of the original command.
+func (in Invocation) afterPolicyOption() Invocation {
+	in.Accept, in.Arguments = nil, nil
+	in.HasDefaults = true
+	return in
+}
+
+// buildOption adds names and choices to the overrides that the original command had.
 func (in Invocation) buildOption(kind string, names []string, choices []module.Choice) Option {
 	option := Option{Kind: kind, Risks: in.risks(names, choices), Accept: lists.AppendNew(slices.Clone(in.Accept), names...)}
-	needed := mergeChoices(choices)
-	overrides := arguments{}       // the arguments that get past refusals; stock.Remedy lists those of built-in runbooks
-	var ordinaryArguments []string // repeated in the command, but not suggested for the site
-	for _, assignment := range in.Arguments {
-		name, value := parseArgument(assignment)
-		if _, replaced := needed[name]; replaced || stock.Remedy.Includes(name) {
-			overrides[name] = value
-		} else {
-			ordinaryArguments = append(ordinaryArguments, assignment)
-		}
-	}
-	maps.Copy(overrides, needed)
+	overrides, ordinary := in.argumentsWith(mergeChoices(choices))
 	option.Arguments = overrides.assignments()
 	option.Flags = strings.TrimSpace(Flags(permit.AcceptFlag, option.Accept) + Flags("--arg", option.Arguments))
 	if in.CommandLine != "" {
-		option.Command = in.CommandLine + Flags("--arg", ordinaryArguments) + " " + option.Flags
+		option.Command = in.CommandLine + Flags("--arg", ordinary) + " " + option.Flags
 	} else if in.Resume != "" {
 		option.Command = in.Resume + " " + option.Flags
 	}
-	mayPersist := func(name string) bool { return !slices.Contains(in.Unmatched, name) && !checks.RisksOutage(name) }
-	blocks := lists.Map(lists.Filter(option.Accept, mayPersist), in.acceptBlock)
+	option.Site = in.siteHCL(option.Accept, overrides)
+	return option
+}
+
+// argumentsWith adds the needed arguments to those of the original command. It separates the overrides, which get past
+// refusals and are also suggested for the site, from the ordinary arguments, which the command only repeats.
+func (in Invocation) argumentsWith(needed arguments) (overrides arguments, ordinary []string) {
+	overrides = arguments{}
+	for _, assignment := range in.Arguments {
+		name, value := parseArgument(assignment)
+		if _, isNeeded := needed[name]; isNeeded || stock.Remedy.Includes(name) { // stock lists the built-in runbooks' overrides
+			overrides[name] = value
+		} else {
+			ordinary = append(ordinary, assignment)
+		}
+	}
+	maps.Copy(overrides, needed)
+	return overrides, ordinary
+}
+
+// Flags repeats a flag for each value. Each begins with a space.
+func Flags(flag string, values []string) string {
+	return strings.Join(lists.Map(values, func(value string) string { return " " + flag + " " + shellescape.Quote(value) }), "")
+}
+
+// siteHCL returns an option as HCL. It leaves out the names that have matched no problem, or that risk an outage.
+func (in Invocation) siteHCL(names []string, overrides arguments) string {
+	var blocks []string
+	for _, name := range names {
+		if !slices.Contains(in.Unmatched, name) && !checks.RisksOutage(name) {
+			blocks = append(blocks, in.acceptBlock(name))
+		}
+	}
 	if len(overrides) > 0 {
 		blocks = append(blocks, in.argumentsText(overrides))
 	}
-	option.Site = string(hclwrite.Format([]byte(strings.Join(blocks, ""))))
-	return option
+	return string(hclwrite.Format([]byte(strings.Join(blocks, ""))))
 }
 
 // AcceptBlocks is the text for the site that accepts some problems.
@@ -116,6 +135,9 @@ func (in Invocation) AcceptBlocks(names []string) string {
 	text := strings.Join(lists.Map(names, in.acceptBlock), "")
 	return strings.TrimSpace(string(hclwrite.Format([]byte(text))))
 }
+
+// suggestedDays is how long a suggested accept block lasts.
+const suggestedDays = 30
 
 func (in Invocation) acceptBlock(name string) string {
 	until := in.Today.Local().AddDate(0, 0, suggestedDays).Format(time.DateOnly)
@@ -126,7 +148,12 @@ func (in Invocation) acceptBlock(name string) string {
 	return text + "}\n"
 }
 
-// argumentsText returns HCL that sets the arguments in a place where they take effect and affect no other cluster.
+// argumentsText returns HCL that sets the arguments in a place where they take effect and affect no other cluster. It
+// prefers these places:
+//  1. the defaults block of a built-in runbook, unless the schedule sets the same arguments;
+//  2. the schedule, if it covers only this cluster;
+//  3. a place that the user must first separate from the other clusters, if the schedule or the runbook is shared;
+//  4. the declarations of the arguments in the site's own runbook.
 func (in Invocation) argumentsText(a arguments) string {
 	setBySchedule := lists.Filter(a.names(), func(name string) bool { return slices.Contains(in.ScheduleSets, name) })
 	ownSchedule := in.Schedule != "" && !in.SharedSchedule

@@ -2,86 +2,82 @@ package replay
 
 import "strconv"
 
-// A Lua script may use the time in an argument, such as the name of a snapshot. Each execution ("pass") of the script
-// must then see the same time: the plan, the run and any resume. A reading of the clock therefore returns the first of:
-//  1. the reading that the journal has for this place in the script;
-//  2. if an edit may have changed the line, the reading that the journal has at the same index in this scope;
-//  3. the reading that the approved plan got at this place;
-//  4. a new reading.
+// A Lua script may put the time into the name of a snapshot. Its plan, its run and any resume must then see the same time,
+// or they would mean different snapshots. So each reading of the clock is recorded, and later passes reuse it.
 //
-// A new reading continues from the last reused one, until a step begins or ends, so that timeouts keep their length.
-// If 10:00 is reused at 10:30, the clock lags by 30 minutes, and a new reading at 10:31 returns 10:01.
-//
-// A scope is a step, a parallel item, or the code outside both. A plan has no journal: it hands its entries to the run,
-// where they are s.approvedTimes.
+// A reused reading sets the script's clock back until a step begins or ends, so that timeouts keep their length. If 10:00
+// is reused at 10:30, the clock lags by 30 minutes, and a new reading at 10:31 returns 10:01. Each Scope, such as a step
+// or a parallel item, has its own lag.
 
-// ReadClock returns the time in seconds for a place in the script, and records it for later passes. actual is the real
-// time. incompletePlan means that this pass is a plan that has used a value that it cannot know.
+// ReadClock returns the time in seconds for a place in the script. actual is the real time. incompletePlan means that this
+// pass is a plan that has used a value that it cannot know.
 //
-// ok is false if the function of a completed step is being replayed, and the journal has no reading for it.
+// ok is false if a resume replays a completed step, and the journal lacks the reading.
 func (s *Scope) ReadClock(place string, actual float64, incompletePlan bool) (seconds float64, ok bool) {
-	digest := s.digest([]string{"clock", place})
-	s.mu.Lock()
-	key, _ := s.nextKey(s.name, digest) // "DIGEST#N" for the Nth reading at this place
-	index := s.clockReads               // counts all places of the scope, and so survives an edit that moves lines
-	s.clockReads++
-	s.mu.Unlock()
-	earlier := s.findEarlierReading(address{s.name, key}, index)
-	if s.InCompletedStep() && !earlier.isFinal {
+	placeID := s.digest([]string{"clock", place})
+	key, index := s.identifyReading(placeID)
+	earlier, needsRecording := s.findEarlierReading(key, index)
+	if s.InCompletedStep() && needsRecording {
 		return 0, false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if earlier.found {
-		seconds = earlier.seconds
-		s.clockLag = actual - seconds
-	} else {
-		seconds = float64(int64((actual-s.clockLag)*1000+0.5)) / 1000 // rounded to milliseconds
+	seconds = s.reuseOrReadTime(earlier, actual)
+	if needsRecording {
+		s.recordReading(placeID, key, seconds, incompletePlan)
 	}
-	if earlier.isFinal {
-		return seconds, true
-	}
-	if isPlan := !s.IsRecording(); isPlan {
-		loop := s.countPlanReading(address{s.name, digest}) // without N, because it follows all readings at the place
-		if loop.awaitsDeadline(incompletePlan) {
-			return seconds, true // the run must not reuse this reading
-		}
-	}
-	s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
 	return seconds, true
 }
 
-// earlierReading is the time that an earlier pass has read.
-type earlierReading struct {
-	seconds float64
-	found   bool
-	isFinal bool // it comes from the journal, and is not recorded again
+// identifyReading counts a reading in two ways. key is "PLACE#N" for the Nth reading at the place. index counts the
+// readings at all places of the scope, and so survives an edit that moves lines.
+func (s *Scope) identifyReading(placeID string) (key string, index int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key, _ = s.nextKey(s.name, placeID)
+	index = s.clockReads
+	s.clockReads++
+	return key, index
 }
 
-// findEarlierReading tries the sources 1 to 3.
-func (s *Scope) findEarlierReading(at address, index int) (reading earlierReading) {
-	inCompletedStep := s.InCompletedStep()
-	lineMayHaveChanged := s.cfg.Edited || inCompletedStep // a completed step may have been edited before an earlier resume
-	atSamePlace, inOrder := s.past.calls[at], s.past.clocks[s.name]
-	var text string
-	switch {
-	case atSamePlace != nil:
-		text = atSamePlace.Value
-		reading.isFinal = true
-	case lineMayHaveChanged && index < len(inOrder):
-		text = inOrder[index]
-		reading.isFinal = inCompletedStep // any other code records the reading again, under its new place
-	default:
-		text = s.approvedTimes[at] // empty if the plan did not get here
+// findEarlierReading returns the time that an earlier pass has read, or "". It tries the journal by key, the journal by
+// index, and then the approved plan. needsRecording says that the journal should get the reading under this key.
+func (s *Scope) findEarlierReading(key string, index int) (seconds string, needsRecording bool) {
+	at := address{s.name, key}
+	if recorded := s.past.calls[at]; recorded != nil {
+		return recorded.Value, false
 	}
-	seconds, err := strconv.ParseFloat(text, 64)
-	reading.seconds = seconds
-	reading.found = err == nil
-	return reading
+	lineMayHaveMoved := s.cfg.Edited || s.InCompletedStep() // a completed step may have been edited before an earlier resume
+	if inOrder := s.past.clocks[s.name]; lineMayHaveMoved && index < len(inOrder) {
+		return inOrder[index], !s.InCompletedStep() // a completed step records no readings
+	}
+	return s.approvedTimes[at], true
 }
 
-// clockLoop follows one place at which a plan reads the clock, to detect a loop like "while time.now() < deadline".
-// A plan skips the work that takes time, so reusing its readings would make the run's deadline longer or shorter.
+// reuseOrReadTime sets the scope's clock to the earlier reading, if there is one, and returns its time. Call it with mu held.
+func (s *Scope) reuseOrReadTime(earlier string, actual float64) float64 {
+	if seconds, err := strconv.ParseFloat(earlier, 64); err == nil {
+		s.clockLag = actual - seconds
+		return seconds
+	}
+	return float64(int64((actual-s.clockLag)*1000+0.5)) / 1000 // rounded to milliseconds
+}
+
+// recordReading keeps a reading for later passes. Call it with mu held.
+//
+// A plan leaves out the readings of a loop like "while time.now() < deadline". It skips the work that takes time, so its
+// readings would make the run wait for too long or too short a time.
+func (s *Scope) recordReading(placeID, key string, seconds float64, incompletePlan bool) {
+	if isPlan := !s.IsRecording(); isPlan {
+		loop := s.countPlanReading(address{s.name, placeID})
+		if loop.awaitsDeadline(incompletePlan) {
+			return
+		}
+	}
+	s.addPending(pendingEntry{Entry: Entry{Kind: Clock, Scope: s.name, Key: key, Value: strconv.FormatFloat(seconds, 'f', -1, 64)}})
+}
+
+// clockLoop detects such a loop: the script reads the clock at one place again and again, and does nothing new in between.
 type clockLoop struct {
 	distinctCalls int // how many different calls the script had made at the last reading
 	idleReadings  int // the readings since that number last grew

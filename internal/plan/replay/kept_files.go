@@ -6,18 +6,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// If somebody has changed a file that a Lua runbook wrote, the user can choose to keep that file when resuming. This file
-// follows that choice through its life:
-//  1. SetFile gives every write a key that does not depend on the content, which may differ in the resume.
-//  2. keepFile records the choice, as a FileKept entry with that key.
-//  3. replayKeptFile skips the write in this and any later resume, and records the arguments that it had.
-//  4. releaseEditedFiles ends the choice when the user edits the write.
+// A Lua runbook writes /etc/app.conf and fails later. Somebody repairs that file by hand, and chooses to keep it when
+// resuming. This resume and all later ones must then skip the write, until the user edits the write in the script.
 //
-// A call's address contains a digest of its arguments, so new content means a new address. A dry run executes the script
-// without changes. It lists its calls as "visits", and adds each to r.descriptions under its address.
+// The journal normally finds a call by its address, which depends on all arguments. That is not enough here, because a
+// resume may compute other content for the file. So a write has a second identity, fileWrite, which ignores the content.
 
-// SetFile names the hosts and the path of the file that the call writes. The nth write of a file in a scope has the same
-// key in every pass, even if the content differs.
+// SetFile gives the call its fileWrite: "the nth write of this file in this scope". texts are the hosts and the path.
 func (c *Call) SetFile(texts []string) {
 	s := c.scope
 	digest := s.digest(append([]string{"file"}, texts...))
@@ -27,7 +22,7 @@ func (c *Call) SetFile(texts []string) {
 	c.fileWrite.key, _ = s.nextKey(s.name, digest)
 }
 
-// keepFile keeps all finished writes of a file from running again.
+// keepFile records the user's choice for all finished writes of a file.
 func (r *reviewer) keepFile(fileID string) {
 	for _, c := range r.recordedCalls {
 		if d := r.describe(c); d.fileID() == fileID && r.factsOf(c).Finished {
@@ -37,7 +32,8 @@ func (r *reviewer) keepFile(fileID string) {
 	}
 }
 
-// replayKeptFile returns the results of the earlier write instead of writing the file. Call it with mu held.
+// replayKeptFile skips the write c, and returns the result of the recorded write kept instead. The journal notes the
+// address that c had, so that the next resume can tell whether its arguments have changed since. Call it with mu held.
 func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	value := c.scope.valueOf(kept.Entry)
 	if value == "" {
@@ -52,7 +48,8 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	return value, nil
 }
 
-// releaseEditedFiles ends the choice to keep a file if the user has since edited the call that writes it.
+// releaseEditedFiles stops keeping the files whose writes the user has edited, in a source file such as a template or in
+// the script. dry is an execution of the present script that has changed nothing.
 func (r *reviewer) releaseEditedFiles(dry *dryRun) {
 	for _, c := range r.recordedCalls {
 		if !c.keepsFile {
@@ -60,7 +57,7 @@ func (r *reviewer) releaseEditedFiles(dry *dryRun) {
 		}
 		if r.hasEditedSources(c) {
 			r.releaseFile(c)
-		} else if r.cfg.Edited {
+		} else if lacksOriginalWrite := r.cfg.Edited && !r.isStillMade(c); lacksOriginalWrite {
 			r.reviewKeptWrite(c, dry)
 		}
 	}
@@ -73,42 +70,48 @@ func (r *reviewer) releaseFile(c *pastCall) {
 	r.updatePrediction()
 }
 
-// reviewKeptWrite releases a file if the edit of the script has changed the arguments of its write. If a newer result of
-// an earlier call could also explain the new arguments, the user chooses again.
+// reviewKeptWrite handles a write that the edited script no longer makes with its original arguments. It releases the file
+// if only the edit can explain that. r.descriptions has the calls that the script makes now, and dry.visits has their order.
 func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
-	if r.isStillMade(c) {
-		return // The write has its original arguments.
-	}
-	asLastSkipped := address{c.Scope, c.skippedKey} // the write with the arguments that it had in the previous resume
-	if description, unedited := r.descriptions[asLastSkipped]; unedited {
+	inLastResume := address{c.Scope, c.skippedKey}
+	if description, unchangedSince := r.descriptions[inLastResume]; unchangedSince {
 		r.descriptions[c.address()] = description // the rest of the review must not regard the write as removed
 		return
 	}
-	write := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
-	if write < 0 {
-		return // The real run may still reach the write, so the file stays kept.
+	i := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
+	if i < 0 {
+		return // the dry run has not reached the write, but the real run may, so the file stays kept
 	}
-	isNewInput := func(v *visit) bool { return dry.isNewInputOf(c, v) }
-	if !slices.ContainsFunc(dry.visits[:write], isNewInput) {
-		r.releaseFile(c) // Only the edit can explain the new arguments.
-		return
+	earlierCalls, write := dry.visits[:i], dry.visits[i]
+	if dry.hasNewInputFor(c, earlierCalls) {
+		r.askAgainAboutFile(c, write.address)
+	} else {
+		r.releaseFile(c)
 	}
-	// Either the edit or a new result, such as a version that was read again, has changed the content. The user is asked, and
-	// the question shows the new write as not in effect on the host.
-	r.descriptions[c.address()] = r.descriptions[dry.visits[write].address]
+}
+
+// hasNewInputFor reports whether the write's new content may come from a new result of an earlier call, such as a version
+// that was read again.
+func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*visit) bool {
+	lastMadeOrSkipped := max(write.position, write.skippedPosition) // positions are indexes into the journal
+	for _, call := range earlierCalls {
+		if call.record == nil {
+			return true // the result is not from the journal: the dry run has guessed it, or has read it anew
+		}
+		isInput := call.record.onlyReads() || dry.outputUsed[call.address]
+		if isInput && call.record.position > lastMadeOrSkipped {
+			return true
+		}
+	}
+	return false
+}
+
+// askAgainAboutFile lets the user choose between the kept file and the new write, which is shown as not in effect on the host.
+func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
+	r.descriptions[c.address()] = r.descriptions[newWrite]
 	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
 	r.putFileInDoubt(c)
 	if r.choice == resume.ChoiceStartOver {
 		r.releaseFile(c)
 	}
-}
-
-// isNewInputOf reports whether an earlier call may have given a kept write other arguments than it last had.
-func (dry *dryRun) isNewInputOf(kept *pastCall, earlier *visit) bool {
-	if earlier.record == nil {
-		return true // The dry run has guessed the result, or has read it anew.
-	}
-	isInput := earlier.record.onlyReads() || dry.outputUsed[earlier.address]
-	writeLastSeenAt := max(kept.position, kept.skippedPosition) // positions are indexes into the journal
-	return isInput && earlier.record.position > writeLastSeenAt
 }

@@ -6,54 +6,52 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file handles the resume of a Lua runbook in which a change that has already run was edited: either its arguments
-// in the script, or a source file such as a template. It notes facts, from which resume.Decide chooses:
-//  1. An edited call that declares a state, such as a file, runs again.
-//  2. An edited command runs again if it is clearly the repair: the only edit, on the machine where the run stopped.
-//  3. Any other edited command may have done its work already, so the user is asked.
+// A Lua runbook has failed, and before resuming it, the user edits a call that has already run. This file decides whether
+// that call runs again:
+//  1. A call that declares a state, such as a file's content, runs again.
+//  2. A command runs again if it is clearly the repair: the only edit, and on the machine where the run stopped.
+//  3. Any other command may have done its work already, so the user is asked.
 //
-// A dry run executes the edited script without changes, and puts the details of its calls into r.descriptions. A call is
-// identified by an address, which depends on the call's arguments. An edited call thus has an old and a new address.
+// The code only notes facts about the call, from which resume.Decide derives these actions.
+//
+// The journal finds a call by an address that depends on its arguments. If run("cp a b") becomes run("cp a c"), the call
+// gets a new address. If only a source file was edited, such as a template, the address stays the same.
 
-// reviewEdits finds the edited changes, and notes the facts about each.
+// reviewEdits applies the rules to all edited calls. dry is an execution of the edited script that has changed nothing.
 func (r *reviewer) reviewEdits(dry *dryRun) {
-	outdated := lists.Filter(r.recordedCalls, r.wasEditedOrRemoved)
-	replacements := r.findEdits(dry) // the new addresses of the edited ones
+	editedOrRemoved := lists.Filter(r.recordedCalls, r.wasEditedOrRemoved)
+	addressAfterEdit := r.findEdits(dry) // has no entry for a removed call
 	for _, c := range r.recordedCalls {
 		if r.isFinishedChange(c) && r.hasEditedSources(c) {
-			outdated = append(outdated, c)
-			replacements[c] = c.address()                                                     // the arguments are the same
-			r.addDecisions(c.amendment(SourcesAtStop, r.sourceDigests[c.address().digest()])) // the next resume compares with these
+			editedOrRemoved = append(editedOrRemoved, c)
+			addressAfterEdit[c] = c.address()
+			r.recordPresentSources(c)
 		}
 	}
-	if len(replacements) == 0 {
+	if len(addressAfterEdit) == 0 {
 		return
 	}
 	stoppedAt := r.callsAtStop()
-	for _, old := range outdated {
-		replacement, isEdited := replacements[old]
-		if !isEdited {
-			continue
+	for _, c := range editedOrRemoved {
+		if newAddress, isEdited := addressAfterEdit[c]; isEdited {
+			r.descriptions[c.address()] = r.descriptions[newAddress] // from now on, r.describe(c) gives the edited call
+			isRepair := len(editedOrRemoved) == 1 && r.sharesMachineWithAny(c, stoppedAt)
+			r.noteEdit(c, isRepair)
+			r.moveRecordIfSkipped(c, newAddress)
 		}
-		r.descriptions[old.address()] = r.descriptions[replacement] // the review looks the call up by its old address
-		isRepair := len(outdated) == 1 && r.sharesMachineWithAny(old, stoppedAt)
-		r.noteEdit(old, replacement, isRepair)
 	}
 	r.updatePrediction()
 }
 
-// noteEdit applies the three rules to one edited call.
-func (r *reviewer) noteEdit(old *pastCall, replacement address, isRepair bool) {
-	facts := r.factsOf(old)
-	facts.Edited = true
-	mayHaveDoneItsWork := r.descriptions[replacement].IsCommand && !isRepair
-	facts.HostFinished = mayHaveDoneItsWork // rule 3: Decide asks, as for a host that a rolling block has finished
-	if inDoubt := resume.Decide(*facts, noChoice).Action == resume.Ask; inDoubt {
-		r.markPreparations(old)
-	}
-	if staysFinished := r.actionFor(old) == resume.Skip; staysFinished && replacement != old.address() {
-		r.moveRecordTo(replacement, old) // without a record at its new address, the call would run
-	}
+// hasEditedSources compares the digests of a task's source files at the stop and now. An unknown digest is "".
+func (r *reviewer) hasEditedSources(c *pastCall) bool {
+	before, now := r.log.valueOf(c.sourcesAtStop), r.sourceDigests[c.address().digest()]
+	return before != "" && now != "" && !identity.Equal(before, now)
+}
+
+// recordPresentSources stores the digest of a task's source files, so that the next resume does not see the same edit again.
+func (r *reviewer) recordPresentSources(c *pastCall) {
+	r.addDecisions(c.amendment(SourcesAtStop, r.sourceDigests[c.address().digest()]))
 }
 
 // callsAtStop returns the calls at which the run has stopped: those left unfinished since the previous resume, or else the last call.
@@ -65,23 +63,36 @@ func (r *reviewer) callsAtStop() []*pastCall {
 	return unfinished
 }
 
-// hasEditedSources compares the digests of a task's source files at the stop and now. An unknown digest is "".
-func (r *reviewer) hasEditedSources(c *pastCall) bool {
-	before, now := r.log.valueOf(c.sourcesAtStop), r.sourceDigests[c.address().digest()]
-	return before != "" && now != "" && !identity.Equal(before, now)
+// noteEdit notes the facts about one edited call. Edited alone makes the call run again. HostFinished, which is named
+// after its use in HCL runbooks, turns that into the question of rule 3.
+func (r *reviewer) noteEdit(c *pastCall, isRepair bool) {
+	facts := r.factsOf(c)
+	facts.Edited = true
+	facts.HostFinished = r.describe(c).IsCommand && !isRepair
+	if userDecides := resume.Decide(*facts, noChoice).Action == resume.Ask; userDecides {
+		r.markPreparations(c)
+	}
 }
 
-// markPreparations marks the earlier commands on the same machine as possible preparations for the edited call, so
-// that the user is asked about them. It does so only if a later change may have ended their effect.
-// For example, in "mount, copy, unmount", an edited copy needs the mount again.
+// markPreparations extends the question to the commands that the edited call may need. In "mount, copy, unmount", an
+// edited copy needs the mount again. Any earlier command in the same step and on the same machine may be such a mount.
 func (r *reviewer) markPreparations(edited *pastCall) {
-	if !r.sharesMachineWithAny(edited, lists.Filter(r.callsAfter(edited), r.isFinishedChange)) {
-		return
+	laterChanges := lists.Filter(r.callsAfter(edited), r.isFinishedChange)
+	if !r.sharesMachineWithAny(edited, laterChanges) {
+		return // nothing like the unmount has run
 	}
 	for _, c := range r.recordedCalls {
 		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.describe(c).IsCommand
 		if isEarlierCommand && r.past.isInStepOf(edited.Scope, c.Scope) && r.shareMachine(c, edited) {
 			r.factsOf(c).MayHavePrepared = true
 		}
+	}
+}
+
+// moveRecordIfSkipped carries out the user's choice not to run an edited call. Without a record at its new address, the
+// call would look new, and would run.
+func (r *reviewer) moveRecordIfSkipped(c *pastCall, newAddress address) {
+	if r.actionFor(c) == resume.Skip && newAddress != c.address() {
+		r.moveRecordTo(newAddress, c)
 	}
 }

@@ -7,44 +7,54 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// This file turns the review of a Lua runbook's recorded calls into the list that the plan of a resume shows: which
-// calls are skipped, are retried or start over, and which need a choice by the user. The list omits:
-//   - reads that have succeeded and whose result ("answer") is not in doubt;
-//   - calls that the script no longer makes, unless they need a choice, may run again, or write a kept file.
+// Before a Lua runbook is resumed, its plan lists what will become of the calls that have already run. An item of that
+// list says, for example, that "deploy: host:run apt update" on pve1 is skipped because it has finished.
+//
+// This file builds the list. The review has already collected facts about each call, from which resume.Decide derives an
+// action and a reason. It has also made r.predictedResume, an execution of the resumed script that changes nothing.
 
-// items returns that list, in the order of the calls.
+// items returns the list, in the order of the calls.
 func (r *reviewer) items() (items []resume.Item) {
 	for _, c := range r.recordedCalls {
-		facts := *r.factsOf(c)
-		hostDiffers := facts.AnswerChanged || facts.WorkReverted
-		if c.onlyReads() && facts.Finished && !hostDiffers {
-			continue
+		if item, isListed := r.itemFor(c); isListed {
+			items = append(items, item)
 		}
-		decision := r.shownDecision(c, facts)
-		asks := decision.Action == resume.Ask
-		description, stillMade := r.descriptions[c.address()]
-		mayStillMatter := asks || c.mayRepeat || c.keepsFile
-		if !stillMade && !mayStillMatter {
-			continue
-		}
-		item := resume.Item{Decision: decision, Work: r.itemLabel(c), Host: description.Host}
-		if hostDiffers && asks { // host output may be secret, but a plan with a question is not stored
-			item.Old, item.New = r.differenceOf(c)
-			item.Work += r.omissionNotes[c]    // says what the script would omit with the new answer
-			item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
-			item.OldLost = facts.AnswerChanged && r.isFirstAnswerLost(c)
-		}
-		items = append(items, item)
 	}
 	return items
 }
 
-// itemLabel names a call and its step, as in "deploy: host:run apt update".
+func (r *reviewer) itemFor(c *pastCall) (item resume.Item, isListed bool) {
+	facts := *r.factsOf(c)
+	changedOnHost := facts.AnswerChanged || facts.WorkReverted // what the call has read or written is different now
+	if c.onlyReads() && facts.Finished && !changedOnHost {
+		return resume.Item{}, false // there is nothing to say about a read that still holds
+	}
+	decision := r.shownDecision(c, facts)
+	asks := decision.Action == resume.Ask
+	if !r.isStillMade(c) && !asks && !c.mattersIfReached() {
+		return resume.Item{}, false
+	}
+	item = resume.Item{Decision: decision, Work: r.itemLabel(c), Host: r.describe(c).Host}
+	if changedOnHost && asks { // host output may be secret, but a plan with a question is not stored
+		item.Old, item.New = r.differenceOf(c)
+		item.Work += r.omissionNotes[c]    // says what the script would omit with the new result
+		item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
+		item.OldLost = facts.AnswerChanged && r.isFirstAnswerLost(c)
+	}
+	return item, true
+}
+
+// mattersIfReached reports whether a call is listed even though the script seems not to make it any more. The prediction
+// guesses the output of commands, so the real run may take another branch and reach the call. That matters if the call would
+// then repeat a change, or if it writes a file that the user has chosen to keep.
+func (c *pastCall) mattersIfReached() bool { return c.mayRepeat || c.keepsFile }
+
+// itemLabel names a call and its step.
 func (r *reviewer) itemLabel(c *pastCall) string {
 	label := "a call that the script no longer makes"
-	if description, stillMade := r.descriptions[c.address()]; stillMade {
-		label = description.Label
-	} else if c.mayRepeat || c.keepsFile {
+	if r.isStillMade(c) {
+		label = r.describe(c).Label
+	} else if c.mattersIfReached() {
 		label = cmp.Or(strings.Join(c.Tasks, ", "), "an earlier change") + " (if the script reaches it)"
 	}
 	if step := r.past.stepAround(c.Scope); step != "" {
@@ -53,28 +63,35 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 	return label
 }
 
-// shownDecision returns the action and the reason that the plan shows for a call. The facts have only the findings of this
-// review. If r.predictedResume, a dry run of the resume, makes a change again for another reason, that reason is added here.
-// It goes into a copy of the facts, as the fact whose explanation fits best.
+// shownDecision returns the action and the reason that the plan shows for a call.
 func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
-	if c.fileInDoubt { // somebody has changed the file that the call wrote, so only the user's choice counts
+	switch {
+	case c.fileInDoubt: // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
-	}
-	if c.keepsFile { // the user has already chosen to keep such a file
+	case c.keepsFile: // the user has already chosen to keep such a file
 		return resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
 	}
-	// An undo or an earlier resume may have marked the change for repetition, which the facts do not show.
+	return resume.Decide(r.withOtherCausesOfRepeat(c, facts), r.choice)
+}
+
+// withOtherCausesOfRepeat keeps the plan from saying "skip" about a change that runs again. The review's facts miss three
+// causes of that. For each, the returned copy has the fact that explains it best to the user.
+func (r *reviewer) withOtherCausesOfRepeat(c *pastCall, facts resume.History) resume.History {
+	// An undo or an earlier resume has noted in the journal that the change must run again.
 	if c.Kind == ChangeDone && c.invalidated && !r.predictedResume.reusesResultOf(c) {
 		facts.Undone = c.undone
 		facts.FollowsChange = true
 	}
-	if v := r.predictedResume.reached[c.address()]; v != nil && v.wouldChange && r.actionFor(c) == resume.Skip {
-		facts.OutputLost = true // a lost result is the only remaining reason to make a change again
+	// The prediction repeats a change that the review would skip. That happens when a recorded result is lost.
+	predicted := r.predictedResume.reached[c.address()]
+	if predicted != nil && predicted.wouldChange && r.actionFor(c) == resume.Skip {
+		facts.OutputLost = true
 	}
+	// The prediction does not repeat the change, but the real run would do so in another branch.
 	if c.mayRepeat && resume.Decide(facts, r.choice).Action == resume.Skip {
-		facts.FollowsChange = true // the real run may take another branch than the prediction, and repeat the change there
+		facts.FollowsChange = true
 	}
-	return resume.Decide(facts, r.choice)
+	return facts
 }
 
 // differenceOf returns the first and the present result of a call, as a question to the user shows them.

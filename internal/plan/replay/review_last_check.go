@@ -6,13 +6,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// If a Lua script has raised an error itself, a resume must retry the calls whose results the script rejected. When the
-// experiments of findCorrectedResults cannot identify those calls, this file guesses. Among the calls of the scope (the step or
-// parallel item) that has raised the error, it takes the first of these:
-//  1. the reads that directly preceded the error;
-//  2. none, if something else explains the error;
-//  3. the last likely check: a bad exit status, output that the script has looked at, or a read after a change;
-//  4. the last possible check: an empty output, as in assert(result.stdout ~= ""), or a command with check = false.
+// A Lua script may fail although all its calls have succeeded:
+//
+//	local result = host:run("cat /run/app/state")
+//	assert(result.stdout == "ready")
+//
+// A resume that reused the recorded result would fail in the same way, so it must run this command, the check, again. But
+// the journal does not say which result the script has rejected. This file guesses that from the calls in the error's
+// scope, which is the step or parallel item that has raised it.
 
 // findLastCheck returns the calls that probably caused an error. position is the error's index in the journal's entries,
 // and knownFailures are the calls that are retried anyway.
@@ -20,31 +21,22 @@ func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pas
 	raised := r.past.entries[position]
 	inScope := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
 	calls := lists.Filter(r.recordedCalls, inScope)
-	// An error is written at once, but reads only with the next change. So "read, error" appears as "error, read".
-	lastReads := lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position })
-	if len(lastReads) > 0 {
-		return lastReads
+	if reads := readsJustBeforeError(position, calls); len(reads) > 0 {
+		return reads
 	}
 	if len(calls) == 0 || slices.ContainsFunc(knownFailures, inScope) || r.recordExplainsError(position, calls) {
-		return nil
+		return nil // there is nothing to guess
 	}
-	if isScriptBug := raised.Value == runtimeError; isScriptBug { // such as indexing nil, in contrast to assert
-		if fixedByEdit := r.cfg.Edited && !r.predictedResume.hitScriptBug; fixedByEdit {
-			return nil
-		}
-		calls = calls[len(calls)-1:] // a script may clean up before it gives up, but a bug ends it at once
+	if raised.Value == runtimeError {
+		return r.guessCauseOfScriptBug(calls)
 	}
-	for i, c := range slices.Backward(calls) {
-		if r.isLikelyCheck(c) {
-			return r.partsOfCheck(calls[:i], c)
-		}
-	}
-	for i, c := range slices.Backward(calls) {
-		if r.isPossibleCheck(c) {
-			return r.partsOfCheck(calls[:i], c)
-		}
-	}
-	return nil
+	return r.guessCheck(calls)
+}
+
+// readsJustBeforeError returns the reads that led up to the error. They stand after it in the journal, because an error is
+// written at once, while reads are buffered.
+func readsJustBeforeError(position int, calls []*pastCall) []*pastCall {
+	return lists.Filter(calls, func(c *pastCall) bool { return c.Kind == Read && c.position > position })
 }
 
 // recordExplainsError reports whether the error at a position needs no guess. calls are those of its scope.
@@ -56,6 +48,31 @@ func (r *reviewer) recordExplainsError(position int, calls []*pastCall) bool {
 	})
 	neverEnded := func(c *pastCall) bool { return c.Kind == ChangeBegun && r.past.isSinceLastReview(c) }
 	return followsReadOrFailure || followsInnerError || slices.ContainsFunc(calls, neverEnded)
+}
+
+// guessCauseOfScriptBug handles an error that the script did not intend, such as indexing nil. Such an error ends the script
+// at once, so only the last call is a candidate.
+func (r *reviewer) guessCauseOfScriptBug(calls []*pastCall) []*pastCall {
+	if fixedByEdit := r.cfg.Edited && !r.predictedResume.hitScriptBug; fixedByEdit {
+		return nil
+	}
+	return r.guessCheck(calls[len(calls)-1:])
+}
+
+// guessCheck picks the last likely check, or else the last possible one. That need not be the last call, because a script
+// may clean up before it raises its error.
+func (r *reviewer) guessCheck(calls []*pastCall) []*pastCall {
+	for i, c := range slices.Backward(calls) {
+		if r.isLikelyCheck(c) {
+			return r.callsToRetryFor(c, calls[:i])
+		}
+	}
+	for i, c := range slices.Backward(calls) {
+		if r.isPossibleCheck(c) {
+			return r.callsToRetryFor(c, calls[:i])
+		}
+	}
+	return nil
 }
 
 // isLikelyCheck reports whether a call has told the script something about the effect of its work.
@@ -76,25 +93,32 @@ func (r *reviewer) isPossibleCheck(c *pastCall) bool {
 	return c.Kind == ChangeDone && (r.outputUsed[c.address()] || r.describe(c).Unchecked)
 }
 
-// partsOfCheck returns last with the other calls of the same check. For a read, these are the reads directly before
-// it. For a command, they are its runs on other machines that had the same result.
-func (r *reviewer) partsOfCheck(earlier []*pastCall, last *pastCall) []*pastCall {
-	parts := []*pastCall{last}
-	if r.wasEditedOrRemoved(last) && slices.ContainsFunc(earlier, r.wasEditedOrRemoved) {
+// callsToRetryFor returns check, and the earlier calls whose results the script has probably judged together with it.
+func (r *reviewer) callsToRetryFor(check *pastCall, earlier []*pastCall) []*pastCall {
+	if r.wasEditedOrRemoved(check) && slices.ContainsFunc(earlier, r.wasEditedOrRemoved) {
 		return nil // several calls were edited, and any of them may be the cause, so reviewEdits asks the user
 	}
-	if last.Kind == ChangeDone {
-		result := r.describe(last).FirstAnswer.Value
-		same := func(c *pastCall) bool {
-			return slices.Contains(earlier, c) && r.describe(c).FirstAnswer.Value == result
-		}
-		return append(parts, lists.Filter(r.sameCommandElsewhere(last), same)...)
+	if check.Kind == ChangeDone {
+		return append([]*pastCall{check}, r.sameResultElsewhere(check, earlier)...)
 	}
-	for _, c := range slices.Backward(earlier) {
+	return append([]*pastCall{check}, trailingReads(earlier)...)
+}
+
+// sameResultElsewhere returns the earlier calls that ran the same command on other machines, with the same result.
+func (r *reviewer) sameResultElsewhere(command *pastCall, earlier []*pastCall) []*pastCall {
+	result := r.describe(command).FirstAnswer.Value
+	return lists.Filter(r.sameCommandElsewhere(command), func(c *pastCall) bool {
+		return slices.Contains(earlier, c) && r.describe(c).FirstAnswer.Value == result
+	})
+}
+
+// trailingReads returns the reads at the end of calls, the last one first.
+func trailingReads(calls []*pastCall) (reads []*pastCall) {
+	for _, c := range slices.Backward(calls) {
 		if c.Kind != Read {
 			break
 		}
-		parts = append(parts, c)
+		reads = append(reads, c)
 	}
-	return parts
+	return reads
 }

@@ -1,23 +1,21 @@
 package replay
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// This file decides whether a new result ("answer") of a read matters to the resume of a Lua script. A dry run executes
-// the script with the new answer, without making changes. It is compared with r.predictedResume, the dry run with the first
-// answer. The first rule that applies decides:
-//  1. The script now passes a check that would have stopped it before any change. The answer is a repair, and harmless.
-//  2. The remaining changes differ, or an error may hide that they do. The answer is a doubt.
-//  3. The remaining changes are exactly the same, and the run has not overwritten the data. The answer is harmless.
-//  4. Otherwise the read keeps its first answer.
+// A Lua script has read "1.0" from a file, and has failed later. When it is resumed, the file says "1.1". These are the
+// read's first answer and its present answer. This file finds out whether the difference matters.
 //
-// The new answer is the present one. A third answer, read when the run stopped, shows what the run itself has changed.
-// A saved value is one that the script reads, overwrites, and restores later.
+// It compares two dry runs, which execute the script without making changes: r.predictedResume with the first answer, and
+// dry with the present one. The first rule that applies decides:
+//  1. The script now passes a check that would have stopped it. Somebody has made a repair, so the answer is harmless.
+//  2. The script has other work left to do, or an error may hide that. The answer is a doubt, and the user must choose.
+//  3. The script makes exactly the same changes, and has not overwritten the value itself. The answer is harmless.
+//  4. Otherwise the read keeps its first answer.
 
 // newAnswers groups the reads whose answers have changed. A read in none of the lists keeps its first answer.
 type newAnswers struct {
@@ -26,24 +24,19 @@ type newAnswers struct {
 	savedValues []*pastCall // the doubts that keep their first answer if the user chooses to continue
 }
 
-// classifyNewAnswers tries each new answer in a dry run. For a doubt, it also notes the details of the question.
+// classifyNewAnswers applies the rules to each read whose answer has changed.
 func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) {
 	for _, c := range changed {
 		dry := r.dryRunWithPresentAnswers(c)
-		mayBeOverwritten := r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
-		// A dry run that fails halfway hides the rest of the script, which might restore the overwritten value.
+		overwritten := r.runMayHaveOverwritten(c)
 		failsHalfway := dry.failed() && len(dry.plannedChanges()) > 0
+		errorMayHideWork := overwritten && failsHalfway // the rest of the script might restore the value
 		switch {
-		case r.passesCheck(dry):
+		case r.passesCheck(dry): // rule 1
 			answers.harmless = append(answers.harmless, c)
-		case r.altersWork(dry) || (mayBeOverwritten && failsHalfway):
-			answers.doubts = append(answers.doubts, c)
-			r.omissionNotes[c] = r.describeOmitted(dry)
-			if r.mayBeSavedValue(c, dry) {
-				answers.savedValues = append(answers.savedValues, c)
-				c.keepsFirstAnswer = true
-			}
-		case !mayBeOverwritten && r.leavesSameWork(dry):
+		case r.altersWork(dry) || errorMayHideWork: // rule 2
+			r.addDoubtfulAnswer(&answers, c, dry)
+		case !overwritten && r.leavesSameWork(dry): // rule 3
 			answers.harmless = append(answers.harmless, c)
 		}
 	}
@@ -53,37 +46,36 @@ func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) 
 	return answers
 }
 
+// runMayHaveOverwritten reports whether the run itself may have changed the value after reading it. A run repeats its
+// reads when it stops. If it still got the first answer then, the change is somebody else's.
+func (r *reviewer) runMayHaveOverwritten(c *pastCall) bool {
+	return r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
+}
+
 // passesCheck reports whether a dry run gets past a check that would stop the resume before its first change.
 func (r *reviewer) passesCheck(dry *dryRun) bool {
 	return dry.getsFurther(r.predictedResume) && len(r.predictedResume.plannedChanges()) == 0
 }
 
-// altersWork reports whether a dry run ends differently than r.predictedResume, or has other changes left to make. Unlike
-// leavesSameWork, it ignores finished changes that merely get other arguments.
+// altersWork reports whether only one of the two dry runs fails, or their unfinished changes differ. A finished
+// "install 1.0" that would now be "install 1.1" does not count. It fails rule 3 too, and so falls under rule 4.
 func (r *reviewer) altersWork(dry *dryRun) bool {
 	if r.passesCheck(dry) {
 		return false
 	}
-	replaced := r.replacedIn(dry)
-	remaining := lists.Filter(dry.plannedChanges(), func(at address) bool { return replaced[at] == nil })
-	return dry.failed() != r.predictedResume.failed() || !slices.Equal(remaining, r.predictedResume.plannedChanges())
+	finishedWithOtherArguments := r.replacedIn(dry)
+	unfinished := lists.Filter(dry.plannedChanges(), func(at address) bool { return finishedWithOtherArguments[at] == nil })
+	return dry.failed() != r.predictedResume.failed() || !slices.Equal(unfinished, r.predictedResume.plannedChanges())
 }
 
-// mayBeSavedValue reports whether the run may still need a first answer that cannot be read again. The run may have
-// overwritten the value, or used it in a command, like a date in a name. dry is the dry run with the present answer.
-func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
-	if dry.failed() {
-		return false // the script rejects the present answer, which the first one must not hide
+// addDoubtfulAnswer adds a read to the doubts, and notes the details for the question to the user.
+func (r *reviewer) addDoubtfulAnswer(answers *newAnswers, c *pastCall, dry *dryRun) {
+	answers.doubts = append(answers.doubts, c)
+	r.omissionNotes[c] = r.describeOmitted(dry)
+	if r.mayBeSavedValue(c, dry) {
+		answers.savedValues = append(answers.savedValues, c)
+		c.keepsFirstAnswer = true
 	}
-	if r.hasAdjustedAnswer(c) {
-		return false // the answer already allows for the run's own changes
-	}
-	if !r.hasAnswerAtStop(c) { // nothing shows who has changed the value, so any later change may have
-		return r.sharesMachineWithAny(c, r.laterChangesAffecting(c))
-	}
-	// replacedIn has the finished changes that would get other arguments from the present answer.
-	isCommand := func(at address) bool { return r.descriptions[at].IsCommand }
-	return r.alsoShowsOwnChanges(c) && slices.ContainsFunc(slices.Collect(maps.Keys(r.replacedIn(dry))), isCommand)
 }
 
 // describeOmitted names the remaining work that a dry run with a new answer leaves out, or returns "".
@@ -94,4 +86,29 @@ func (r *reviewer) describeOmitted(dry *dryRun) string {
 	}
 	names := lists.Map(omitted, func(at address) string { return r.descriptions[at].Label })
 	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"
+}
+
+// mayBeSavedValue reports whether the script may still need the first answer. For example, a script that reads a setting,
+// overwrites it and restores it later must restore the first answer, and not the present one.
+func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
+	switch {
+	case dry.failed(): // the script rejects the present answer, and keeping the first one would hide that
+		return false
+	case r.hasAdjustedAnswer(c): // the run's own changes have already been taken out of the present answer
+		return false
+	case !r.hasAnswerAtStop(c): // nothing shows who has changed the value, so any later change on its machine may have
+		return r.sharesMachineWithAny(c, r.laterChangesAffecting(c))
+	}
+	return r.alsoShowsOwnChanges(c) && r.finishedCommandUsedAnswer(dry)
+}
+
+// finishedCommandUsedAnswer reports whether a finished command would get other arguments from the present answer. It has
+// then used the first answer, for example as a date in a name.
+func (r *reviewer) finishedCommandUsedAnswer(dry *dryRun) bool {
+	for at := range r.replacedIn(dry) {
+		if r.descriptions[at].IsCommand {
+			return true
+		}
+	}
+	return false
 }
