@@ -31,6 +31,11 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 			Look: "pxrun status", Fix: "plan again when the other nodes are reachable",
 		}, checks.Problem{Check: "unverified", Node: node, Subject: infra.Check})}
 	}
+	for _, s := range states { // An unreachable node is no witness, but it may still run guests.
+		if servers.Coverage[s.Host] == infra.NotAsked {
+			servers.Coverage[s.Host] = infra.Silent
+		}
+	}
 	outage := servers.Without(node, func(guest.Guest) infra.Fate { return infra.Dies })
 	outage = servers.WithNodeDown(outage, node, func(g guest.Guest) string {
 		if servers.RunsOn(g) == node && g.ByHA() { // HA would try to start it without its disks
