@@ -108,11 +108,11 @@ func (s Servers) hasUnlocatedVolume(g guest.Guest, server string) bool {
 	})
 }
 
-// hasNoServer reports whether a storage is on Ceph, which has its own checks, or on the installer's system disk.
+// hasNoServer reports whether a storage is on the nodes' Ceph, which has its own checks, or on the installer's system disk.
 func hasNoServer(c config.Section) bool {
 	switch c.Type {
 	case "rbd", "cephfs":
-		return true
+		return c.Values["monhost"] == ""
 	case "lvm", "lvmthin":
 		return c.Values["vgname"] == "pve"
 	case "zfspool":
@@ -125,7 +125,7 @@ func hasNoServer(c config.Section) bool {
 // isLocatedElsewhere reports whether a node with a complete answer uses the same shared storage. The answer of the node
 // that goes down counts only if storage.cfg names a server, because to that node its own export may be a local disk.
 func (s Servers) isLocatedElsewhere(c config.Section, server string) bool {
-	namesServer := c.Values["server"] != "" || c.Values["portal"] != ""
+	namesServer := c.Values["server"] != "" || c.Values["portal"] != "" || c.Values["monhost"] != ""
 	for node, answer := range s.Coverage {
 		isWitness := answer == Complete && (namesServer || node != server)
 		if isWitness && storage.Shared(c) && isEnabledOn(c, node) {

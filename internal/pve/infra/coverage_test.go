@@ -18,6 +18,8 @@ func TestAGuestOfAnUnknownNodeMayBeAClient(t *testing.T) {
 	}{
 		"the system disk":              {"lvmthin", values{"vgname": "pve"}, Complete, false},
 		"Ceph":                         {"rbd", nil, Partial, false},
+		"external Ceph of this node":   {"rbd", values{"monhost": "m", "nodes": "b"}, Complete, true},
+		"external Ceph of all nodes":   {"rbd", values{"monhost": "m"}, Partial, false},
 		"another pool":                 {"zfspool", values{"pool": "rpool2"}, Complete, true},
 		"a directory":                  {"dir", values{"path": "/mnt/data"}, Complete, true},
 		"a share that others locate":   {"nfs", values{"server": "nas"}, Partial, false},

@@ -16,7 +16,7 @@ import (
 )
 
 const storages = "nfs: tank\n\tserver nas.lan\n\niscsi: lun\n\tportal [2001:db8::6]:3260\n\nlvm: vg\n\tbase lun:0.0.0\n\n" +
-	"dir: sub\n\tpath /mnt/pve/tank/sub\n"
+	"dir: sub\n\tpath /mnt/pve/tank/sub\n\nrbd: pool\n\tmonhost 192.0.2.70 192.0.2.72 192.0.2.73 192.0.2.74;[2001:db8::6]:6789\n"
 
 // siteOf has running guests from 100 on.
 func siteOf(configs ...string) *guest.Site {
@@ -83,8 +83,17 @@ esac`,
 	out, err := exec.Command("sh", "-c", Probe.Script).Output()
 	require.NoError(t, err)
 	require.Equal(t, Roles{
-		100: {"mount:pve1:/a", "mount:pve1:/b", "storage:tank"}, 101: {"mount:pve1:/c", "storage:lun"}, 102: {NetworkAccess, DNS, Gateway, QDevice},
+		100: {"mount:pve1:/a", "mount:pve1:/b", "storage:tank"},
+		101: {"mount:pve1:/c", "storage:lun", "storage:pool"},
+		102: {NetworkAccess, DNS, Gateway, QDevice},
 	}, found(t, string(out)))
+}
+
+func TestACephMonitorDoesNotMakeItsNodeAServer(t *testing.T) {
+	locations, err := Parse("pve1", transport.Result{Stdout: []byte("own - 192.0.2.70\nmonitor 192.0.2.70 192.0.2.70\n")})
+	require.NoError(t, err)
+	require.False(t, MayExport("pve1", locations))
+	require.Empty(t, FindExports(siteOf(), locations))
 }
 
 func TestOrderFollowsAChainAndKeepsTheRest(t *testing.T) {

@@ -36,6 +36,10 @@ const (
 	targetKind = "target" // an iSCSI or NVMe target; the location's host is a path that depends on its disks
 	manualKind = "manual" // like targetKind, for the targets that the node's boot does not log in to
 	ownKind    = "own"    // an address of the node itself
+
+	// monitorKind is a monitor of an external Ceph cluster. It makes only a guest a server, because Ceph's own checks
+	// cover the monitors on nodes.
+	monitorKind = "monitor"
 )
 
 // Location is where a node finds a server, or the router on the way to it.
@@ -141,11 +145,20 @@ func (l Location) roles(site *guest.Site) (roles []Role) {
 		return []Role{m.role()}
 	}
 	for _, s := range site.Storages {
-		if s.Values["server"] == l.host || s.Values["portal"] == l.host {
+		if l.isNamedBy(s) {
 			roles = append(roles, storagePrefix+Role(s.ID))
 		}
 	}
 	return roles
+}
+
+// isNamedBy reports whether the settings of a storage have the location's host.
+func (l Location) isNamedBy(s config.Section) bool {
+	if l.kind == monitorKind {
+		isSeparator := func(r rune) bool { return strings.ContainsRune(",; \t", r) }
+		return slices.Contains(strings.FieldsFunc(s.Values["monhost"], isSeparator), l.host)
+	}
+	return s.Values["server"] == l.host || s.Values["portal"] == l.host
 }
 
 // Find returns the running guests at the locations. byName says that pxrun reaches the nodes by their host names.

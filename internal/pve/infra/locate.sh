@@ -44,7 +44,7 @@ $addresses
 EOF
 servers="$(ip -4 route show default)
 $(ip -6 route show default)
-$(grep -hsE '^[[:space:]]*(nameserver|host:|server|portal)[[:space:]]|^[^# ][^ ]* /[^ ]* (nfs4?|cifs|smb3|fuse.sshfs) ' \
+$(grep -hsE '^[[:space:]]*(nameserver|host:|server|portal|monhost)[[:space:]]|^[^# ][^ ]* /[^ ]* (nfs4?|cifs|smb3|fuse.sshfs) ' \
 	/etc/resolv.conf /etc/corosync/corosync.conf /etc/pve/storage.cfg /proc/mounts)"
 # locate_share SOURCE POINT OPTIONS takes the fields of a line in /proc/mounts.
 locate_share() {
@@ -54,8 +54,13 @@ locate_share() {
 	esac
 	locate mount "$2" "$host"
 }
+locate_monitors() {
+	for monitor in $(printf '%s\n' "$*" | tr ',;' '  '); do
+		locate monitor "$monitor" &
+	done
+}
 seen=
-while read -r key value hop options _; do
+while read -r key value hop options rest; do
 	case $seen in *"<$key $value $hop>"*) continue ;; esac
 	seen="$seen<$key $value $hop>"
 	case "$key $value" in
@@ -63,6 +68,7 @@ while read -r key value hop options _; do
 	"nameserver "*) near dns - "$value" ;;
 	"host: "*) locate qdevice "$value" & ;;
 	"server "* | "portal "*) locate server "$value" & ;;
+	"monhost "*) locate_monitors "$value" "$hop" "$options" "$rest" ;;
 	*" /"*) locate_share "$key" "$value" "$options" & ;;
 	esac
 done <<EOF
