@@ -173,7 +173,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if r := refuseFile(t.Host().Name, fileArgs{Path: have.path, State: a.State}); r != nil {
 		return nil, r
 	}
-	noteAbsence(t, a.Path, have)
+	noteAbsence(ctx, t, a.Path, have)
 	if a.copiesTree() {
 		return a.planCopy(ctx, t, logins, have)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -68,24 +69,67 @@ func (f overwrittenFile) addResumeCopy(t module.Target, change *module.Change) {
 func (f overwrittenFile) addRemovalCopy(t module.Target, change *module.Change) {
 	resumed, ok := t.(ability.Resumed)
 	isRepeated := ok && resumed.RepeatsWork(t.Host().Name+"/"+f.path)
-	if isRepeated && timesSeenAbsent(t, f.path).Load() == 0 {
-		f.saveBefore(change)
+	if !isRepeated {
+		return
+	}
+	remove := change.Apply
+	f.saveBefore(change)
+	saveAndRemove := change.Apply
+	change.Apply = func(ctx context.Context, t module.Target) error {
+		if f.wasCreatedDuringResume(ctx, t) { // it may be a temporary secret, which must leave no copy
+			return remove(ctx, t)
+		}
+		return saveAndRemove(ctx, t)
 	}
 }
 
-// noteAbsence records that this process has seen nothing at a path. Whatever appears there later is the run's own work,
-// perhaps a temporary secret, so its removal must leave no copy.
-func noteAbsence(t module.Target, file string, have state) {
-	if have.kind == "absent" && have.unmounted == "" {
-		timesSeenAbsent(t, file).Add(1)
-	}
+// wasCreatedDuringResume reports whether the resume has seen the path absent, and the path is newer than the resume.
+// The absence alone is no proof, because a mount or a link can reveal old data.
+func (f overwrittenFile) wasCreatedDuringResume(ctx context.Context, t module.Target) bool {
+	since := absentSince(t, f.path).Load()
+	return since > 0 && readUnixTime(ctx, t, "stat", "-c", "%Z", "--", f.path) >= since
 }
 
-func timesSeenAbsent(t module.Target, file string) *atomic.Int64 {
+// noteAbsence records that a resume has seen nothing at a path. To save round trips, it reads each host's clock only once.
+func noteAbsence(ctx context.Context, t module.Target, file string, have state) {
+	isAbsent := have.kind == "absent" && have.unmounted == ""
+	if !isAbsent || !followsEarlierWork(t, file) {
+		return
+	}
+	firstAbsence := counterOf(t, "first absence on "+t.Host().Name)
+	if firstAbsence.Load() == 0 {
+		firstAbsence.CompareAndSwap(0, readUnixTime(ctx, t, "date", "+%s"))
+	}
+	absentSince(t, file).Store(firstAbsence.Load())
+}
+
+// followsEarlierWork reports whether an earlier attempt of the run has done this task, or has changed anything.
+func followsEarlierWork(t module.Target, file string) bool {
+	resumed, ok := t.(ability.Resumed)
+	anyChange := func(string) bool { return true }
+	return ok && (resumed.HasEarlierChange(anyChange) || resumed.RepeatsWork(t.Host().Name+"/"+file))
+}
+
+// absentSince holds the time that noteAbsence has recorded for a path, or 0.
+func absentSince(t module.Target, file string) *atomic.Int64 {
+	return counterOf(t, "absence of "+t.Host().Name+"/"+path.Clean(file))
+}
+
+func counterOf(t module.Target, name string) *atomic.Int64 {
 	if keeper, counts := t.(ability.CounterKeeper); counts {
-		return keeper.Counter("absences of " + t.Host().Name + "/" + path.Clean(file))
+		return keeper.Counter(name)
 	}
 	return new(atomic.Int64)
+}
+
+// readUnixTime runs a command that prints a time in seconds. After a failure it returns 0, which causes a copy.
+func readUnixTime(ctx context.Context, t module.Target, argv ...string) int64 {
+	r, err := run(ctx, t, transport.Command{Argv: argv})
+	if err != nil {
+		return 0
+	}
+	seconds, _ := strconv.ParseInt(r.Out(), 10, 64) // other output also yields 0
+	return seconds
 }
 
 // saveBefore makes a change begin with the copy. If the copy fails, the change is not made.

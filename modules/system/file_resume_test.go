@@ -3,7 +3,9 @@ package system_test
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -102,5 +104,39 @@ func TestAResumeDoesNotRemoveAgainWhatItCannotSave(t *testing.T) {
 		require.Error(t, s.resumeTask(remove("x"), "pve1//srv/x"))
 		require.Error(t, s.resumeTask(remove("tree")+" | recursive = true", "pve1//srv/tree"))
 		require.Equal(t, "tree/x\nx", s.sh("ls tree/x x"))
+	}
+}
+
+// countingResume keeps its counters between tasks, as a run does.
+type countingResume struct {
+	resumedTarget
+	counters map[string]*atomic.Int64
+}
+
+func (r countingResume) Counter(name string) *atomic.Int64 {
+	if r.counters[name] == nil {
+		r.counters[name] = new(atomic.Int64)
+	}
+	return r.counters[name]
+}
+
+func TestAResumeSavesOldDataThatAppearsAtAnAbsentPath(t *testing.T) {
+	for appearance, saved := range map[string]string{"ln -s nas current": "repaired", "mkdir current; echo secret >current/x": ""} {
+		synctest.Test(t, func(t *testing.T) {
+			s := withRepairedFiles(t)
+			s.sh("sleep 5")
+			target := countingResume{resumedTarget{s.Target, []string{"pve1//srv/current/x"}}, map[string]*atomic.Int64{}}
+			m := get(t, "file")
+			args := testkit.Args(t, m, s.args(strings.TrimPrefix(remove("current/x"), "file ")))
+			changes, err := m.Plan(t.Context(), target, args)
+			require.NoError(t, err)
+			require.Empty(t, changes)
+
+			s.sh(appearance)
+			changes, err = m.Plan(t.Context(), target, args)
+			require.NoError(t, err)
+			require.NoError(t, changes[0].Apply(t.Context(), target))
+			require.Equal(t, saved, s.sh("test ! -e current/x && { cat /var/backups/pxrun/resume.*/x 2>/dev/null || true; }"))
+		})
 	}
 }
