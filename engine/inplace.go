@@ -8,60 +8,65 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
-// A rolling upgrade need not drain a host whose updates do not disturb its guests. It then upgrades the host "in place". The
-// drain module makes that decision, and the run must keep to it, even after a resume: the host still runs its guests, so it must
-// not be rebooted. This file supplies the input of the decision, and stores the result:
+// Suppose that the only update for a host is a new text editor. That does not disturb its guests, so a rolling upgrade may
+// leave them running, and upgrade the host "in place". The run must then keep to that decision, even after a resume: a host
+// that was not drained must not be rebooted.
 //
-//  1. publishBlockWork shows the drain module what is planned for each host.
-//  2. The module calls KeepInPlace for a host that needs no drain.
-//  3. Once the plan is approved, recordInPlace writes the decision to the journal.
-//  4. Other modules, such as the reboot, ask KeptInPlace.
-//
-// The decisions are approved and stored together with the planned package versions (packages.go), and share their lock.
+// The drain module makes the decision. This file shows it the planned changes, and remembers what it has decided.
+// The decisions are approved together with the planned package versions, so both are in Engine.packages, under one lock.
 
-// publishBlockWork makes the planned changes of each host of a rolling block available to the block's modules.
+// publishBlockWork tells the modules of a rolling block what the block is going to do on each host.
 func (b *book) publishBlockWork(block *Rolling, hosts []string, works map[string]*hostWork) {
-	roll := module.Roll{Block: block.Name, Planning: true}
+	overview := module.Roll{Block: block.Name, Planning: true}
 	for _, host := range hosts {
-		w := works[host]
-		roll.Hosts = append(roll.Hosts, module.RollHost{Name: host, Work: w.changes, Unknown: w.unknown, Idle: w.idle})
+		work := works[host]
+		overview.Hosts = append(overview.Hosts, module.RollHost{
+			Name:    host,
+			Work:    work.changes,
+			Unknown: work.unknown, // why some changes cannot be planned yet, or ""
+			Idle:    work.idle,    // why the host has nothing to do, or ""
+		})
 	}
-	b.rolls.Store(block, roll)
+	b.rolls.Store(block, overview)
 }
 
-// KeepInPlace implements expect.Keeper. It decides that the current rolling block does not drain a host.
+// KeepInPlace is called by the drain module when it decides not to drain a host. Until the plan is approved, that is only a
+// proposal, which approvePackages records later. A decision during the run is recorded at once.
 func (t *target) KeepInPlace(host string) {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
-	record := t.inPlaceRecord(host)
-	if plan := &t.b.proposed; !plan.approved {
-		plan.inPlace = append(plan.inPlace, record) // The approval passes these to recordInPlace.
-		return
+	decision := t.inPlaceRecord(host)
+	proposal := &t.b.proposed
+	if proposal.approved {
+		t.e.recordInPlace(context.Background(), decision)
+	} else {
+		proposal.inPlace = append(proposal.inPlace, decision)
 	}
-	t.e.recordInPlace(context.Background(), record)
 }
 
-// recordInPlace stores new records and writes them to the journal. The caller must hold e.packages.mu.
-func (e *Engine) recordInPlace(ctx context.Context, records ...expect.InPlace) {
-	for _, record := range records {
-		if !slices.Contains(e.packages.inPlace, record) {
-			e.packages.inPlace = append(e.packages.inPlace, record)
-			e.tell(ctx, noStep, noHost, record)
+// recordInPlace makes decisions binding, and writes the new ones to the journal. The caller must hold e.packages.mu.
+func (e *Engine) recordInPlace(ctx context.Context, decisions ...expect.InPlace) {
+	for _, decision := range decisions {
+		if !slices.Contains(e.packages.inPlace, decision) {
+			e.packages.inPlace = append(e.packages.inPlace, decision)
+			e.tell(ctx, noStep, noHost, decision)
 		}
 	}
 }
 
-// KeptInPlace implements expect.Keeper. It reports whether there is an approved decision not to drain a host.
+// KeptInPlace tells a module, such as the reboot, whether there is a binding decision not to drain a host.
 func (t *target) KeptInPlace(host string) bool {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
 	return slices.Contains(t.e.packages.inPlace, t.inPlaceRecord(host))
 }
 
-// inPlaceRecord returns the record for a host in the current rolling block. The path of its drain task identifies the block.
+// inPlaceRecord returns the value that says "the drain task of the current rolling block does not drain this host".
+// It is the zero value if there is no such task.
 func (t *target) inPlaceRecord(host string) expect.InPlace {
-	if drainTask := t.b.drainTaskOf(t.n.block); drainTask != nil {
-		return expect.InPlace{Task: drainTask.task.Path, Node: host}
+	drain := t.b.drainTaskOf(t.n.block)
+	if drain == nil {
+		return expect.InPlace{}
 	}
-	return expect.InPlace{}
+	return expect.InPlace{Task: drain.task.Path, Node: host}
 }

@@ -16,46 +16,51 @@ import (
 // This file chooses between them. In the example, the command still prints the old version, so the guess would mislead, and the
 // task is deferred. A likely result that earlier changes will probably alter, like this one, is called doubtful.
 
-// chooseGuessOrDeferral returns the plan to show for the task n. certain and likely hold the results of the earlier tasks.
+// chooseGuessOrDeferral returns the plan to show for the task n. The scope certain has only those results of earlier tasks that
+// are sure, and likely also has the predicted ones. The first of the numbered rules that applies decides.
+//
 // A deferral passes through withDeletion, so that the user still learns if the task deletes something.
 func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Scope, guess, deferred HostPlan) HostPlan {
-	trustsResults := true
-	if p.usesDoubtfulResult(n) {
-		p.doubtful.Store(n.task.Path, true) // The task's own result is then doubtful too.
-		trustsResults = p.savedPlanTrustedResults(n, &guess)
+	isDoubtful := p.usesDoubtfulResult(n)
+	if isDoubtful {
+		p.doubtful.Store(n.task.Path, true) // The doubt passes on to the tasks that use this task's result.
 	}
+	trustsGuess := !isDoubtful || p.savedPlanTrustedResults(n, &guess)
 	likelyCall := n.evaluate(likely, n.task.When)
-	isLikelySkipped := likelyCall.skip != ""
+	skipReason := likelyCall.skip
+	isLikelySkipped := skipReason != ""
 
-	// A guess that could not be planned is shown only if the run would fail in the same way.
-	if guess.hasError() && trustsResults && likelyCall.runs() && p.errorWillStopRun(n, s, &guess) {
-		guess.Condition = "" // The error is shown as certain.
+	// 1. If the guess has an error that would also stop the run, show that error, without the caveat that marks a guess.
+	if guess.hasError() && trustsGuess && likelyCall.runs() && p.errorWillStopRun(n, s, &guess) {
+		guess.Condition = ""
 		return guess
 	}
+
+	// 2. If the guess could not be planned for any other reason, defer the task.
 	if guess.hasError() || guess.isDeferred() {
 		return p.withDeletion(n, certain, deferred)
 	}
 	guess.result = nil // Later tasks must not take a guessed result as certain.
 
-	// A dangerous change is shown, however unlikely it is.
+	// 3. Show a dangerous change, however unlikely it is.
 	if slices.ContainsFunc(guess.Changes, isDangerous) {
 		return guess
 	}
 
-	// Guessed arguments are worth showing only if they lead to changes that will probably happen.
-	expectsChanges := trustsResults && len(guess.Changes) > 0 && !isLikelySkipped
+	// 4. If the task's arguments are guessed, and not only its condition, defer it unless it will probably make these changes.
+	expectsChanges := trustsGuess && len(guess.Changes) > 0 && !isLikelySkipped
 	if guess.argumentsUnknown && !expectsChanges {
-		if !isLikelySkipped {
+		if !isLikelySkipped && !p.usesSeriouslyDoubtfulResult(n) {
 			p.keepGuessForComparison(n, guess.Changes, &deferred)
 		}
 		return p.withDeletion(n, certain, deferred)
 	}
 
-	// Otherwise the guess is shown, as skipped if that is likely. A task that runs after another task's failure keeps its
-	// changes, because a plan cannot predict that failure.
+	// 5. Show the guess, as skipped if that is likely. A task that runs after another task's failure keeps its changes, because
+	// a plan cannot predict that failure.
 	handlesFailure := len(n.task.Handles) > 0
-	if trustsResults && isLikelySkipped && !handlesFailure {
-		guess.Changes, guess.Skipped, guess.Code = nil, likelyCall.skip, ""
+	if trustsGuess && isLikelySkipped && !handlesFailure {
+		guess.Changes, guess.Skipped, guess.Code = nil, skipReason, ""
 	}
 	return guess
 }
@@ -64,6 +69,15 @@ func (p *planner) usesDoubtfulResult(n *node) bool {
 	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
 		_, doubtful := p.doubtful.Load(r.Path)
 		return doubtful
+	})
+}
+
+// usesSeriouslyDoubtfulResult ignores the slightest doubt: that about a read-only task before which the run only writes files.
+func (p *planner) usesSeriouslyDoubtfulResult(n *node) bool {
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
+		_, doubtful := p.doubtful.Load(r.Path)
+		_, onlyFollowsFileWrites := p.afterFiles.Load(r.Path)
+		return doubtful && !onlyFollowsFileWrites
 	})
 }
 
@@ -98,18 +112,10 @@ func (p *planner) errorWillStopRun(n *node, s *subject, guess *HostPlan) bool {
 	return possibleFix == nil
 }
 
-// keepGuessForComparison stores the guessed changes in a deferral, without showing them. A saved plan then becomes stale if
-// somebody else alters a command's output from which they were computed.
-//
-// It does so only if the doubt is slight: each doubtful result is from a read-only task, before which the run only writes files.
+// keepGuessForComparison stores the guessed changes in a deferral, where the user does not see them. If the plan is saved, and
+// somebody else then alters the output from which they were computed, the saved plan is refused as stale.
 func (p *planner) keepGuessForComparison(n *node, changes []module.Change, deferred *HostPlan) {
-	for _, result := range n.referencedResults() {
-		_, isDoubtful := p.doubtful.Load(result.Path)
-		_, doubtIsSlight := p.afterFiles.Load(result.Path)
-		if isDoubtful && !doubtIsSlight {
-			return
-		}
-	}
-	deferred.keepHiddenValues(n, changes)                      // the values of a sensitive task
-	deferred.hiddenChanges = n.shown(changes, p.e.cfg.Secrets) // the changes without those values, and without secrets
+	deferred.keepHiddenValues(n, changes) // The values of a sensitive task are stored separately.
+	redacted := n.shown(changes, p.e.cfg.Secrets)
+	deferred.hiddenChanges = redacted
 }

@@ -8,53 +8,56 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Suppose that a run has taken a backup with a command, and has failed later. A resume asks the user before it runs that command
-// again in two cases:
+// Suppose that a run has taken a backup with a command, and has failed later. Before the resume, the user adds a task above that
+// command, or renames the command's task. Either edit could take the backup a second time, so the resume asks first.
 //
-//   - A task before the command was added, or restores something. The reason for this question is resume.MayFollow.
-//   - The command's task was renamed, so the command looks new. The reason is resume.EditUnknown, as for a possible edit.
+// Both questions go through decideWithChoice. It takes the facts that cause the doubt, and returns the user's choice, or the
+// action resume.Ask if there is none yet. It also takes a label: a stored choice is reused only while the label stays the same.
 //
-// This file raises those questions, and applies the user's choice. A choice is stored with a label that limits how long it
-// holds: when the question comes up with another label, the user is asked again.
+// A pastCall is the command for one host and item, together with its entry in the journal.
 
-// askWhetherToRepeat raises the first question for the planner. It returns the user's choice, or else the decision to ask.
+// askWhetherToRepeat asks about a finished command that may have to follow added or restored work (resume.MayFollow).
 func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
-	return w.decideWithChoice(pc, resume.History{Finished: true, MayFollow: true}, questionLabels{resume.MayFollow: w.labelOfThisResume()})
+	doubt := resume.History{Finished: true, MayFollow: true}
+	return w.decideWithChoice(pc, doubt, questionLabels{resume.MayFollow: w.labelOfThisResume()})
 }
 
-// labelOfThisResume is the label of a choice that holds until the run stops again. It is the number of stops so far.
+// decideOnRenamedCommand asks about a command that has run under another task name. It uses the question for a command that
+// may have been edited (resume.EditUnknown). The choice holds until the command's arguments change. If an earlier task's change
+// is a further reason to repeat the command, the choice holds only for this resume.
+func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
+	label := w.labelOfThisResume()
+	if !facts.FollowsChange {
+		label = w.argumentsDigest(pc)
+	}
+	doubt := resume.History{Finished: true, EditUnknown: true}
+	return w.decideWithChoice(pc, doubt, questionLabels{resume.EditUnknown: label})
+}
+
+// labelOfThisResume returns a label that changes when the run stops again.
 func (w *pastWork) labelOfThisResume() string {
-	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
+	stopsSoFar := w.StopsBefore(positionOfThisProcess) // That position is after the end of the journal.
+	return strconv.Itoa(stopsSoFar)
 }
 
-// preventUnwantedRepeat raises the second question, and skips a command if the user has said no to the first one. h has the
-// facts about the command. If applies is false, the ordinary rules of a resume decide.
-func (w *pastWork) preventUnwantedRepeat(pc pastCall, h resume.History) (_ resume.Decision, applies bool) {
-	if isRepeatedAnyway := h.CleanedUp || w.callStartsOver(pc); isRepeatedAnyway {
+// preventUnwantedRepeat overrides the ordinary rules of a resume for a renamed command, and for one that the user has declined
+// to repeat. For any other command, applies is false.
+func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ resume.Decision, applies bool) {
+	if isRepeatedAnyway := facts.CleanedUp || w.callStartsOver(pc); isRepeatedAnyway {
 		return resume.Decision{}, false
 	}
 	if w.mayBeRenamed(pc) {
-		return w.decideOnRenamedCommand(pc, h), true
+		return w.decideOnRenamedCommand(pc, facts), true
 	}
-	hasRunUnedited := !h.Edited && pc.recorded.HasMade(pc.call.item)
+	hasRunUnedited := !facts.Edited && pc.recorded.HasMade(pc.call.item)
 	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, positionOfThisProcess) {
 		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
 	}
 	return resume.Decision{}, false
 }
 
-// decideOnRenamedCommand asks about a command that has run under another task name, as it would about a possible edit. The
-// choice holds until the arguments change. If the command follows a new change, it holds only for this resume.
-func (w *pastWork) decideOnRenamedCommand(pc pastCall, h resume.History) resume.Decision {
-	label := w.labelOfThisResume()
-	if !h.FollowsChange {
-		label = w.argumentsDigest(pc)
-	}
-	return w.decideWithChoice(pc, resume.History{Finished: true, EditUnknown: true}, questionLabels{resume.EditUnknown: label})
-}
-
-// userDeclinedRepeat reports whether the user has said no to the first question for task n, during one particular resume: the
-// one that includes the given position in the journal.
+// userDeclinedRepeat reports whether the user has answered askWhetherToRepeat with no for task n. It looks only at one resume:
+// the one to which the given position in the journal belongs.
 func (w *pastWork) userDeclinedRepeat(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow

@@ -7,35 +7,40 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// A rolling block's max_unavailable may allow three hosts to be out of service at once, while the cluster tolerates only two.
-// BlockPlan.AtOnce is the number that applies. BlockPlan.Limit is the same number if it was lowered like that, and otherwise 0.
-// Only Limit is saved, and it binds the run.
+// Suppose that a rolling block has max_unavailable = 3, but the planner finds that the cluster tolerates only two hosts out of
+// service at once. The user approves a plan that says two. The run must then keep to two, even if the cluster tolerates three
+// by the time it starts. This file carries that lower limit from the plan to the run.
+//
+// A BlockPlan has two fields for it. AtOnce is the number that the user sees, and starts as max_unavailable. Limit is the number
+// that is saved and enforced. It stays noLowerLimit as long as max_unavailable itself applies.
 
-// limitTo lowers the number of hosts that a rolling block may take out of service at once; 0 changes nothing. The
-// block's module.Roller recomputes that number before each host, and could otherwise exceed what was approved.
+const noLowerLimit = 0
+
+// limitTo is called by the planner to lower the limit. It never raises it.
 func (b *BlockPlan) limitTo(hosts int) {
-	if hosts > 0 && hosts < b.AtOnce {
+	if hosts > noLowerLimit && hosts < b.AtOnce {
 		b.AtOnce = hosts
 		b.Limit = hosts
 	}
 }
 
-// limitOf is the Limit of a block; 0 if it has none.
+// limitOf returns the planned limit of the named block, or noLowerLimit.
 func limitOf(blocks []BlockPlan, name string) int {
 	return lists.First(blocks, func(b BlockPlan) bool { return b.Name == name }).Limit
 }
 
-// earlierLimit returns the limit that an earlier process of the run has recorded, or 0. A takeover must keep that
-// limit, because nobody approves its plan.
-func earlierLimit(terms event.Terms, block string) int {
-	first, _ := terms.Find(func(h event.HostTerms) bool { return h.Block == block && h.Attempt.Limit > 0 })
-	return first.Attempt.Limit
+// earlierLimit returns the limit that a block had before the run was resumed, or noLowerLimit. The run records its limit each
+// time it starts the work on a host. The new plan must keep that limit, because nobody approves the plan of an automatic resume.
+func earlierLimit(savedSettings event.Terms, block string) int {
+	startedWithLimit := func(h event.HostTerms) bool { return h.Block == block && h.Attempt.Limit > noLowerLimit }
+	host, _ := savedSettings.Find(startedWithLimit)
+	return host.Attempt.Limit
 }
 
-// rejectHigherLimits refuses the new plan, now, if it takes more hosts out at once than the saved plan p.
-func (p *Plan) rejectHigherLimits(now *Plan) error {
-	for _, b := range now.Blocks {
-		if saved := limitOf(p.Blocks, b.Name); saved > 0 && b.AtOnce > saved {
+// rejectHigherLimits refuses the saved plan p as stale if the current plan exceeds one of its limits.
+func (p *Plan) rejectHigherLimits(current *Plan) error {
+	for _, b := range current.Blocks {
+		if saved := limitOf(p.Blocks, b.Name); saved > noLowerLimit && b.AtOnce > saved {
 			difference := fmt.Sprintf("%d hosts would be out of service at the same time, but the saved plan showed %d", b.AtOnce, saved)
 			return &StaleError{Differences: []string{difference}}
 		}

@@ -7,10 +7,13 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Before a saved plan is applied, it is compared with a new plan. A task that uses a volatile read, such as the current time,
-// has other values in every plan. The comparison therefore works on a copy of the plan without those values.
+// Before a saved plan is applied, it is compared with a new plan, and refused if they differ. But suppose that one task reads
+// the current time, and another writes that time to a file. The file's new content differs in every plan. If the user declares
+// the read as volatile, the comparison ignores that content. To do so, it works on an edited copy of the plan:
+//
+//	plan.withHosts((*HostPlan).keepComparedValues)
 
-// withHosts copies a plan, and applies an edit such as keepComparedValues to each copied HostPlan.
+// withHosts returns a copy of the plan, in which edit has been applied to the plan of each task on each host.
 func (p *Plan) withHosts(edit func(*HostPlan)) *Plan {
 	edited := *p
 	edited.Tasks = slices.Clone(p.Tasks)
@@ -24,17 +27,22 @@ func (p *Plan) withHosts(edit func(*HostPlan)) *Plan {
 	return &edited
 }
 
-// keepComparedValues sets h.Changes to what is compared. Normally that is every change, including those that the plan does not
-// show. If the task uses a volatile read, its own changes keep only the fields that the read cannot alter.
+// keepComparedValues replaces h.Changes with what must be equal in both plans.
 func (h *HostPlan) keepComparedValues() {
-	if !h.usesVolatileRead {
-		h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
+	if h.usesVolatileRead {
+		realChanges := withoutQuestions(h.Changes) // A plan also lists a question to the user as a change.
+		h.Changes = lists.Map(realChanges, withoutVolatileFields)
 		return
 	}
-	h.Changes = lists.Map(withoutQuestions(h.Changes), func(c module.Change) module.Change {
-		if isFromHook(c) {
-			return c
-		}
-		return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}
-	})
+	// A task that is planned only during the run shows no changes. Its hiddenChanges are those that it would make now.
+	h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
+}
+
+// withoutVolatileFields keeps the place and kind of a change, and the old value. The entry for a task's before or after hook
+// is compared in full.
+func withoutVolatileFields(c module.Change) module.Change {
+	if isFromHook(c) {
+		return c
+	}
+	return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}
 }

@@ -8,49 +8,64 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
-// A module that refuses a task suggests a fix, which removes the cause, or an override, which accepts the risk. This file
-// turns both into options that the user can select. If the task has `force = arg.hurry`, the advice "set force = true" gives:
+// Suppose that a task has `force = arg.hurry`, and its module refuses with the advice "set force = true". Code that offers this
+// advice to the user needs it as data. This file therefore turns it into a list of choices:
 //
-//	{Text: "set hurry = true"}                                the whole advice, for reading
-//	{Text: "hurry", Kind: "force", Arguments: "hurry=true"}   one option for each setting in it
+//	{Text: "set hurry = true"}                                first the whole advice, for reading
+//	{Text: "hurry", Kind: "force", Arguments: "hurry=true"}   then each setting in it, as an argument of the runbook
 //
-// If one runbook calls another, the user can only set the arguments of the outermost one, so the options name those.
+// A refusal can have two pieces of advice: a fix, which removes the cause, and an override, which accepts the risk.
 
-// choices returns the options for the fix of a refusal, followed by those for its override.
+// choices returns the choices for the fix of a refusal, followed by those for its override.
 func (a advice) choices(r *module.Refusal) []module.Choice {
-	a.flags = false                     // options are selected, not pasted into a shell
-	override, _ := permit.OverrideOf(r) // an override that is only text yields no preferred settings
-	settable := func(attribute string) bool { return outermostArgument(a.passed, a.arguments[attribute]) != "" }
-	preferred := remedy.FirstOfferable(override.Settings(), settable)
-	fixes := a.choicesIn(r.Fix, a.fixSettings(r))
-	overrides := a.choicesIn(r.Override, a.overrideSettings(r), preferred...)
+	a.flags = false // The texts say "hurry = true", and not "--arg hurry=true".
+	preferred := a.preferredSettings(r)
+	fixes := a.choicesIn(r.Fix, a.fixSettings(r), nil)
+	overrides := a.choicesIn(r.Override, a.overrideSettings(r), preferred)
 	for i := range overrides {
 		overrides[i].Override = true
 	}
 	return append(fixes, overrides...)
 }
 
-// choicesIn returns one choice with the whole translated text, and then one for each setting that an argument of the
-// outermost runbook can make.
-func (a advice) choicesIn(advised string, settings []permit.Setting, preferred ...permit.Setting) []module.Choice {
-	if advised == "" {
+// preferredSettings selects the settings for the command that pxrun suggests after a refusal. An override may list
+// alternatives, as in "set A, or else set B and C". The first one that such a command can offer is preferred.
+func (a advice) preferredSettings(r *module.Refusal) []permit.Setting {
+	override, _ := permit.OverrideOf(r) // It is empty if the module has given its override as plain text.
+	return remedy.FirstOfferable(override.Settings(), a.userCanSet)
+}
+
+// choicesIn returns the choices for one piece of advice. settings are those that its text mentions.
+func (a advice) choicesIn(text string, settings, preferred []permit.Setting) []module.Choice {
+	if text == "" {
 		return nil
 	}
-	all := []module.Choice{{Text: a.translate(advised, settings)}}
+	choices := []module.Choice{{Text: a.translate(text, settings)}}
 	for _, s := range a.knownSettings(settings) {
-		argument := a.arguments[s.Attribute]
-		userArgument := outermostArgument(a.passed, argument)
-		if userArgument == "" {
-			continue // the user cannot make this setting with an argument
+		if a.userCanSet(s.Attribute) {
+			choice := a.choiceFor(s)
+			choice.Preferred = slices.Contains(preferred, s)
+			choices = append(choices, choice)
 		}
-		c := module.Choice{
-			Text: userArgument, Kind: s.Attribute, Preferred: slices.Contains(preferred, s),
-			Arguments: userArgument + "=" + argumentValue(a.withCurrentElements(argument, s.Value)),
-		}
-		if remedy.IsGuestPolicy(s.PlainValue) { // such as "shutdown", which says more than the attribute's name
-			c.Kind = s.PlainValue
-		}
-		all = append(all, c)
 	}
-	return all
+	return choices
+}
+
+// choiceFor converts one setting. Its Kind is the guest policy that it selects, such as "shutdown", or else its attribute.
+func (a advice) choiceFor(s permit.Setting) module.Choice {
+	name := a.userArgumentFor(s.Attribute)
+	value := a.withCurrentElements(a.arguments[s.Attribute], s.Value) // A suggested list extends the argument's current list.
+	choice := module.Choice{Text: name, Kind: s.Attribute, Arguments: name + "=" + argumentValue(value)}
+	if remedy.IsGuestPolicy(s.PlainValue) {
+		choice.Kind = s.PlainValue
+	}
+	return choice
+}
+
+func (a advice) userCanSet(attribute string) bool { return a.userArgumentFor(attribute) != "" }
+
+// userArgumentFor returns the argument with which the user sets an attribute, or "". For "force", that is "hurry". But if the
+// user has started another runbook, which calls this one with `hurry = arg.urgent`, it is "urgent".
+func (a advice) userArgumentFor(attribute string) string {
+	return outermostArgument(a.passed, a.arguments[attribute])
 }

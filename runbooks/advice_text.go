@@ -11,51 +11,55 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
-// A module that refuses a task suggests a fix, which removes the cause, or an override, which accepts the risk. Both are
-// texts that may contain settings, such as "force = true". A permit.Setting has the position of one setting in the text.
+// Suppose that a module refuses a task with the advice "set force = true". If the task is in a built-in runbook, the user cannot
+// edit it, and can only pass arguments. This file rewrites the setting "force = true" according to advice.arguments["force"]:
 //
-// The user cannot edit the tasks of a built-in runbook. So if the task has `force = arg.hurry`, this file rewrites the setting
-// to "--arg hurry=true" for the command line, and to "hurry = true" elsewhere. advice.arguments maps "force" to "hurry".
+//	"hurry"    The task has `force = arg.hurry`. The setting becomes "hurry = true", or "--arg hurry=true".
+//	""         No argument sets the attribute. A note tells the user to copy the runbook.
+//	no entry   The task has no such attribute. The setting stays as it is.
+//
+// A refusal can have two pieces of advice: a fix, which removes the cause, and an override, which accepts the risk.
 
 func (a advice) rewriteFix(r *module.Refusal) string {
-	return a.translate(r.Fix, permit.FixOf(r).Settings())
+	return a.translate(r.Fix, permit.FixOf(r).Settings()) // The fix of a built-in task always comes with its settings.
 }
 
 func (a advice) rewriteOverride(r *module.Refusal) string {
 	return a.translate(r.Override, a.overrideSettings(r))
 }
 
-// translate replaces each setting in the text advised with the argument that sets its attribute. If an attribute has no
-// argument, a note tells the user to copy the runbook.
-func (a advice) translate(advised string, settings []permit.Setting) string {
-	var missing []string
+// translate rewrites the settings in a piece of advice. Each setting s is the substring original[s.From:s.To].
+func (a advice) translate(original string, settings []permit.Setting) string {
+	var withoutArgument []string
 	text, copiedUpTo := "", 0
 	for _, s := range a.knownSettings(settings) {
-		argument := a.arguments[s.Attribute]
-		equalsValue := advised[s.From+len(s.Attribute) : s.To] // " = value"
-		replacement := argument + equalsValue
-		switch {
-		case argument == "":
-			replacement = advised[s.From:s.To]
-			if !slices.Contains(missing, s.Attribute) {
-				missing = append(missing, s.Attribute)
-			}
-		case a.flags:
-			// A flag replaces the whole argument, so a suggested list must repeat the current elements.
-			replacement = "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
+		setting := original[s.From:s.To]
+		if argument := a.arguments[s.Attribute]; argument != "" {
+			setting = a.rewriteSetting(setting, s, argument)
+		} else if !slices.Contains(withoutArgument, s.Attribute) {
+			withoutArgument = append(withoutArgument, s.Attribute)
 		}
-		text += advised[copiedUpTo:s.From] + replacement
+		text += original[copiedUpTo:s.From] + setting
 		copiedUpTo = s.To
 	}
-	text = makeFlagsPasteable(text + advised[copiedUpTo:])
-	if len(missing) > 0 {
+	text = makeFlagsPasteable(text + original[copiedUpTo:])
+	if len(withoutArgument) > 0 {
 		text += fmt.Sprintf(" (%s can be set only in your own copy of the runbook: pxrun runbooks show %s)",
-			strings.Join(missing, ", "), a.runbook)
+			strings.Join(withoutArgument, ", "), a.runbook)
 	}
 	return text
 }
 
-// knownSettings keeps the settings whose attribute is in a.arguments.
+// rewriteSetting turns the text of s into an assignment to the argument.
+func (a advice) rewriteSetting(text string, s permit.Setting, argument string) string {
+	if forCommandLine := a.flags; forCommandLine {
+		// A flag replaces the whole argument, so a suggested list must repeat the current elements.
+		return "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
+	}
+	return argument + text[len(s.Attribute):]
+}
+
+// knownSettings drops the settings that have no entry in a.arguments.
 func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	return lists.Filter(settings, func(s permit.Setting) bool {
 		_, known := a.arguments[s.Attribute]
@@ -63,21 +67,21 @@ func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	})
 }
 
-// overrideSettings returns the settings that a refusal's override suggests. Built-in modules give them as values. Only a
-// task of the site can use a third-party module, whose override is text.
-func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
-	override, isValue := permit.OverrideOf(r)
-	if !isValue && a.isForSiteTask() {
-		override = prose.ParseForeignAdvice(r.Override)
-	}
-	return override.Settings()
-}
+// The next two functions find the settings in a piece of advice. pxrun's own modules attach them to the refusal. A third-party
+// module gives only text, which has to be parsed. Such a module can occur only in the site's own tasks (see advice.choices).
 
-// fixSettings is overrideSettings for the fix.
 func (a advice) fixSettings(r *module.Refusal) []permit.Setting {
 	settings := permit.FixOf(r).Settings()
 	if len(settings) == 0 && a.isForSiteTask() {
 		return prose.ParseForeignAdvice(r.Fix).Settings()
 	}
 	return settings
+}
+
+func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
+	override, isAttached := permit.OverrideOf(r)
+	if !isAttached && a.isForSiteTask() {
+		return prose.ParseForeignAdvice(r.Override).Settings()
+	}
+	return override.Settings()
 }

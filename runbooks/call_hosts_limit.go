@@ -10,53 +10,64 @@ import (
 )
 
 // If a runbook with `hosts = ["a", "b"]` calls one with `hosts = ["b", "c"]`, the called runbook (the callee) runs only on b.
-// This file limits the callee to its caller's hosts, and warns that a is left out. Throughout, bu is the caller's builder,
-// and task is the block that makes the call. A nil list of hosts means that the hosts are not known before the run.
+// This file limits the callee to its caller's hosts, and warns that a is left out.
+//
+// Each of the two runbooks has a builder, whose field hosts is that HCL attribute, or nil. bu is the caller's builder, and task
+// is the block that makes the call. A nil list of host names means that the hosts are not known before the run.
 
 // limitOwnHosts sets callee.callerHosts, to which the callee's hosts are limited whenever they are evaluated.
 func (bu *builder) limitOwnHosts(callee *builder, calleeBody *hcl.BodyContent, task *hcl.Block, pos position) {
-	usesOwnAttribute := callee.hasOwnHosts() && tasksWithoutHosts(calleeBody.Blocks) // a task's own hosts override it
-	if !usesOwnAttribute || bu.hasChosenHostsOf(callee) {
+	// The callee's attribute matters only to those of its tasks that do not name their hosts themselves.
+	attributeIsUsed := callee.hasOwnHosts() && tasksWithoutHosts(calleeBody.Blocks)
+	if !attributeIsUsed || bu.hasChosenHostsOf(callee) {
 		return
 	}
-	calleeHosts, callerHosts := callee.knownHosts(), bu.hostsAt(pos)
-	if bu.hosts == nil && bu.cluster != nil && pos.rolling == nil { // the caller defaults to its cluster's nodes
-		callerHosts = bu.cluster.nodeNames()
-	}
-	callee.callerHosts = callerHosts
+	calleeHosts := callee.knownHosts()
+	callee.callerHosts = bu.hostsOfCallAt(pos)
 	bu.reportHostsDroppedByCallee(callee, calleeHosts, task)
 }
 
-// hasChosenHostsOf reports whether the callee's hosts are the caller's own choice, and so need no limit. Either the caller
-// passes them, as for `hosts = arg.targets`, or it has adopted the callee's attribute, as with a task "apply_runbook".
+// hasChosenHostsOf reports whether the callee's hosts are the caller's own choice, and so need no limit.
 func (bu *builder) hasChosenHostsOf(callee *builder) bool {
-	usesArgument := callee.env.usesOf(callee.hosts.Expr.Variables()).arguments
+	// The callee has something like `hosts = arg.targets`.
+	passedAsArgument := callee.env.usesOf(callee.hosts.Expr.Variables()).arguments
+	// To run a callee on all of its hosts, expandOnOwnHosts gives the caller the callee's attribute.
 	sameAttribute := bu.hosts != nil && bu.hosts.Range == callee.hosts.Range
-	return usesArgument || sameAttribute
+	return passedAsArgument || sameAttribute
+}
+
+// hostsOfCallAt returns the caller's hosts. If neither its attribute nor a rolling block selects any, these are its cluster's nodes.
+func (bu *builder) hostsOfCallAt(pos position) []string {
+	if bu.hosts == nil && bu.cluster != nil && pos.rolling == nil {
+		return bu.cluster.nodeNames()
+	}
+	return bu.hostsAt(pos)
 }
 
 // reportHostsDroppedByCallee warns if the callee omits some of the caller's hosts, because earlier releases ran it on all
 // of them. It is an error if the two have no host in common. A task with for_each gets only one message.
 func (bu *builder) reportHostsDroppedByCallee(callee *builder, calleeHosts []string, task *hcl.Block) {
-	callerHosts := callee.callerHosts
 	shared := callee.withinCaller(calleeHosts)
-	bothKnown := calleeHosts != nil && callerHosts != nil
-	dropsHosts := bothKnown && len(shared) != len(callerHosts)
+	bothKnown := calleeHosts != nil && callee.callerHosts != nil
+	dropsHosts := bothKnown && len(shared) != len(callee.callerHosts)
 	if !dropsHosts || slices.Contains(bu.warnedOfHosts, task.DefRange) {
 		return
 	}
 	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
-	calleeName := callee.hooksOf
+	bu.l.report(describeDroppedHosts(callee, calleeHosts, shared, task.DefRange))
+}
+
+func describeDroppedHosts(callee *builder, calleeHosts, shared []string, at hcl.Range) diag.List {
+	name := callee.hooksOf // This is the runbook's declared name, whereas callee.name is the path of the call.
 	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",
-		calleeName, summarizeHosts(calleeHosts), place(callee.hosts.Range), summarizeHosts(callerHosts))
-	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", calleeName)
+		name, summarizeHosts(calleeHosts), place(callee.hosts.Range), summarizeHosts(callee.callerHosts))
+	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", name)
 	if len(shared) == 0 && len(calleeHosts) > 0 {
-		bu.l.report(diag.Error("Called runbook is for other hosts",
+		return diag.Error("Called runbook is for other hosts",
 			text+" "+remedy+" To keep the hosts of the called runbook, add these hosts to the calling runbook. "+
-				"Alternatively, set \"hosts\" in each task of the called runbook.", task.DefRange))
-		return
+				"Alternatively, set \"hosts\" in each task of the called runbook.", at)
 	}
-	bu.l.report(diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, task.DefRange))
+	return diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, at)
 }
 
 func summarizeHosts(names []string) string {

@@ -70,21 +70,29 @@ type sharedSite struct {
 }
 
 func newSharedSite(l *loader) *sharedSite {
-	s := &sharedSite{base: l, unread: map[string][]string{}, builds: map[buildKey]*cachedBuild{}}
-	l.load(func() { // runs in place of the stage that builds the runbooks
+	// In place of building the runbooks, only find out which clusters each one is for. The loader caches the results.
+	findClusters := func() {
 		for _, name := range l.decls.runbooks.order {
-			l.clustersToBuildFor(l.decls.runbooks.byName[name]) // fills a cache that all builds share
+			l.clustersToBuildFor(l.decls.runbooks.byName[name])
 		}
-	})
-	for name, b := range l.decls.runbooks.byName {
-		for used := range l.secretsIn(b.Body) {
-			if _, read := l.secretText[used]; !read {
-				s.unread[name] = append(s.unread[name], used)
+	}
+	l.load(findClusters)
+	site := &sharedSite{base: l, unread: l.unreadSecretsByRunbook(), builds: map[buildKey]*cachedBuild{}}
+	// A built-in runbook is parsed when it is first looked up. Look up the requested one now, so that the copies need not parse it.
+	l.callable(l.opts.Runbook)
+	return site
+}
+
+func (l *loader) unreadSecretsByRunbook() map[string][]string {
+	unread := map[string][]string{}
+	for runbook, block := range l.decls.runbooks.byName {
+		for name := range l.secretsIn(block.Body) {
+			if _, wasRead := l.secretText[name]; !wasRead {
+				unread[runbook] = append(unread[runbook], name)
 			}
 		}
 	}
-	l.callable(l.opts.Runbook) // so that a built-in one is parsed once
-	return s
+	return unread
 }
 
 // hasSecretsFor reports whether a site has the secrets for a load with the options o. A site that was first loaded for the
@@ -107,22 +115,37 @@ func (s *sharedSite) missingSecrets(o Options) (names []string) {
 
 // document completes a copy of the site with the runbooks that o asks for. It returns nil if a limit is exceeded.
 func (s *sharedSite) document(o Options) (*Document, diag.List) {
+	// All copies of the loader share some caches, and the documents that were returned earlier may still be using them.
 	s.base.afterLoad.Lock()
 	defer s.base.afterLoad.Unlock()
+	l := s.copyLoader(o)
+	s.addRunbooks(l, o)
+	if exceedsLimit := l.taskCount > maxExpandedTasks || l.stopped(); exceedsLimit {
+		return nil, nil
+	}
+	doc, problems := l.document(), l.shown()
+	return doc, problems
+}
+
+// copyLoader returns a loader that continues where the shared one has stopped. It has its own lists of the problems found
+// and of everything that was read.
+func (s *sharedSite) copyLoader(o Options) *loader {
 	l := s.base.copyForBuild(o)
-	l.mergeDiagnosticsAndInputs(s.base.diags, s.base.around.seen, s.base.around.inputs)
+	filesRead, argumentsAndEnvironment := s.base.around.seen, s.base.around.inputs
+	l.mergeDiagnosticsAndInputs(s.base.diags, filesRead, argumentsAndEnvironment)
 	l.secretText = maps.Clone(l.secretText)
-	wanted := l.wanted()
-	l.infos = slices.Grow(l.infos, len(wanted))
-	for _, name := range wanted {
-		if name == o.Runbook { // not cached, because it depends on the given arguments
+	return l
+}
+
+// addRunbooks builds the runbook that is about to run, because it depends on the user's arguments. The others are cached.
+func (s *sharedSite) addRunbooks(l *loader, o Options) {
+	names := l.wanted()
+	l.infos = slices.Grow(l.infos, len(names)) // Each runbook adds one description.
+	for _, name := range names {
+		if name == o.Runbook {
 			l.buildRunbook(name)
 		} else {
 			l.mergeBuild(s.build(name, o))
 		}
 	}
-	if l.taskCount > maxExpandedTasks || l.stopped() {
-		return nil, nil
-	}
-	return l.document(), l.shown() // the diagnostics to display
 }

@@ -15,12 +15,17 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// If somebody deletes or disables the schedule "nightly" by mistake, its runs would stop silently. Each tick therefore compares
-// the site with the schedules that this machine remembers, and notifies those that are gone. A schedule's Memory is Active if
-// the schedule had an upcoming run at the last tick.
+// If somebody deletes or disables the schedule "nightly" by mistake, its runs would stop silently. This machine therefore keeps
+// a local record of each schedule, its memory. At each tick of the timer, it looks for remembered schedules that are gone, and
+// notifies the user.
+//
+// But "nightly" may only have been renamed. pxrun has to guess that from the schedules that are new in the site:
+//
+//   - The successor is a new schedule with the same runbook and cluster. It takes over the memory, and no message is sent.
+//   - The heirs are all new schedules that might be "nightly". If "nightly" was paused, they are all paused too.
 
-// reportGone handles each schedule that was active and no longer is. Call it before keepLastGood replaces the copy of the
-// site's previous files, which sendGone may need.
+// reportGone handles each schedule that was active at the last tick and no longer is. Call it before keepLastGood replaces the
+// copy of the site's previous files, which sendWithPreviousSite needs.
 func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 	for _, name := range s.controller.RememberedSchedules(s.siteRequest) {
 		memory := s.controller.ScheduleMemory(s.siteRequest, name)
@@ -36,33 +41,34 @@ func (s *Scheduler) reportGone(ctx context.Context) (err error) {
 
 // retireSchedule deals with one such schedule, and marks it as inactive.
 func (s *Scheduler) retireSchedule(ctx context.Context, name string, memory schedule.Memory) error {
-	heirs := s.heirsOf(name, memory) // the new schedules that might be this one under another name
+	heirs := s.heirsOf(name, memory)
 
-	// A schedule that was clearly renamed needs no message. Its memory moves to the new name.
 	var err error
 	if successor, renamed := s.successorOf(memory); renamed {
-		// Runs count only from the time Enabled, so that an old entry of the new name on the board adds no lost runs.
+		// No run of the successor was due before it was enabled. That time is set back a little, to include a run of this minute.
 		memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC()
 		err = s.controller.SaveScheduleMemory(s.siteRequest, successor.Name, memory)
 	} else {
-		err = s.sendGone(ctx, name, memory, heirs)
+		err = s.sendGone(ctx, s.goneMessage(name, memory, heirs), name, memory.Cluster)
 	}
+	heirsErr := s.passPauseToHeirs(name, memory, heirs)
 
-	// The heirs learn the former name, so that a pause under that name applies to them.
-	var heirsErr error
-	for _, heir := range heirs {
-		heirsErr = errors.Join(heirsErr, s.saveFormerName(heir, name, memory))
-	}
-
-	// If the move or the message has failed, the memory stays active for a while, so that the next ticks try again.
-	memory.Missing = cmp.Or(memory.Missing, s.controller.Now()) // the time when it was first found missing
-	memory.Active = err != nil && s.controller.Now().Sub(memory.Missing) < brokenRetry
+	// After an error, the memory stays active for a while, so that the next ticks try again.
+	missingSince := cmp.Or(memory.Missing, s.controller.Now())
+	memory.Missing = missingSince
+	memory.Active = err != nil && s.controller.Now().Sub(missingSince) < brokenRetry
 	return errors.Join(heirsErr, err, s.controller.SaveScheduleMemory(s.siteRequest, name, memory))
 }
 
-// sendGone notifies that a schedule no longer runs. If the site has no notify blocks left, it uses those of the
-// previous files.
-func (s *Scheduler) sendGone(ctx context.Context, name string, memory schedule.Memory, heirs []string) error {
+// passPauseToHeirs gives each heir the old name, because a schedule also obeys a pause under one of its former names.
+func (s *Scheduler) passPauseToHeirs(name string, memory schedule.Memory, heirs []string) (err error) {
+	for _, heir := range heirs {
+		err = errors.Join(err, s.saveFormerName(heir, name, memory))
+	}
+	return err
+}
+
+func (s *Scheduler) goneMessage(name string, memory schedule.Memory, heirs []string) notify.Message {
 	what := "is gone from the site"
 	if s.hasSchedule(name, memory.Cluster) {
 		what = "is disabled or has no future date"
@@ -77,23 +83,33 @@ func (s *Scheduler) sendGone(ctx context.Context, name string, memory schedule.M
 	if len(heirs) > 0 {
 		m.Body += "\nIf the schedule was paused, the pause now applies to: " + strings.Join(heirs, ", ")
 	}
-	if len(s.doc.Notifies) > 0 {
-		// A worker for the removed schedule provides its cluster's outbox. If the cluster was removed too, nothing would
-		// flush that outbox, so the one for hosts without a cluster is used.
-		removed := schedule.Schedule{Name: name}
-		if clusterExists := len(s.hosts(memory.Cluster)) > 0; clusterExists {
-			removed.Cluster = memory.Cluster
-		}
-		s.newWorker(removed, nil).postLocally(m)
-		return nil
+	return m
+}
+
+// sendGone puts the message into the outbox of the schedule's cluster. If the cluster was removed too, nothing would flush that
+// outbox, so the one for hosts without a cluster is used.
+func (s *Scheduler) sendGone(ctx context.Context, m notify.Message, name, cluster string) error {
+	if len(s.doc.Notifies) == 0 {
+		return s.sendWithPreviousSite(ctx, m)
 	}
+	removed := schedule.Schedule{Name: name}
+	if clusterExists := len(s.hosts(cluster)) > 0; clusterExists {
+		removed.Cluster = cluster
+	}
+	s.newWorker(removed, nil).postLocally(m)
+	return nil
+}
+
+// sendWithPreviousSite is for a site without notify blocks. They may have been deleted together with the schedule, so it takes
+// them from the copy of the site's last good files.
+func (s *Scheduler) sendWithPreviousSite(ctx context.Context, m notify.Message) error {
 	dir, err := s.createStateFolder()
 	if err != nil {
 		return err
 	}
-	good, ok := loadLastGood(dir) // the notify blocks may have been in the same file
-	if !ok {
+	previous, found := loadLastGood(dir)
+	if !found {
 		return nil
 	}
-	return s.notifyLastGood(ctx, good, m)
+	return s.notifyLastGood(ctx, previous, m)
 }

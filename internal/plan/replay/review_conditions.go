@@ -62,11 +62,6 @@ func (r *reviewer) leavesWorkHalfDone(dry *dryRun) bool {
 
 // skipsOnlyRepeatedWork reports whether dry has fewer changes than r.predictedResume, but exactly the same new ones.
 func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
-	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
-	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }
-	if len(skipped) > 1 && slices.ContainsFunc(skipped, isUnfinished) {
-		return false // the condition guards several changes, and would leave them half done
-	}
 	isNew := func(at address) bool { return !r.wasMadeBefore(at) }
 	predicted, reduced := r.predictedResume.plannedChanges(), dry.plannedChanges()
 	return len(reduced) < len(predicted) && slices.Equal(lists.Filter(predicted, isNew), lists.Filter(reduced, isNew))
