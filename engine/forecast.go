@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"reflect"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -9,8 +8,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// forecast predicts a task's result before its changes are made. Only the outputs that follow from the arguments are
-// known. It returns nil if the module cannot predict any output.
+// A task may use an output of an earlier task, such as task.web.id, whose changes are only planned so far. It can still be
+// planned if that output follows from the earlier task's arguments. A module that has such outputs is a module.Foreseer.
+
+// forecast predicts the result of task n before its changes are made. It returns nil if the module cannot predict any output.
 func (n *node) forecast(t *target, args any) *HostResult {
 	m, ok := n.task.Module.(module.Foreseer)
 	if !ok {
@@ -41,40 +42,6 @@ func attributes(outputs cty.Value) map[string]cty.Value {
 	plain, marks := outputs.Unmark()
 	for name, v := range plain.AsValueMap() {
 		all[name] = v.WithMarks(marks)
-	}
-	return all
-}
-
-// joinResults combines the results of a task's for_each items on one host. Outputs comes from the last item that ran.
-func joinResults(items []*Item, results []HostResult) HostResult {
-	if len(items) == 1 && items[0] == nil { // a task without for_each
-		return results[0]
-	}
-	all := HostResult{Status: event.Skipped}
-	ran := make(map[string]cty.Value, len(items))
-	others := map[string]cty.Value{} // the items that were skipped, did not run, or failed
-	for i, r := range results {
-		if r.Outputs != cty.NilVal {
-			all.Outputs = r.Outputs
-		}
-		parts := attributes(r.Outputs)
-		parts["changed"] = cty.BoolVal(r.Changed)
-		if r.Forecast {
-			parts["changed"] = cty.UnknownVal(cty.Bool)
-		}
-		if status := cmp.Or(r.Status, event.NotRun); status == event.Skipped || severity[status] >= severity[event.NotRun] {
-			parts["status"] = cty.StringVal(string(status))
-			others[items[i].Key] = cty.ObjectVal(parts)
-			continue
-		}
-		all.Status = worse(all.Status, r.Status)
-		all.Changed = all.Changed || r.Changed
-		all.Forecast = all.Forecast || r.Forecast
-		ran[items[i].Key] = cty.ObjectVal(parts)
-	}
-	all.Items = cty.ObjectVal(ran)
-	if len(others) > 0 {
-		all.OtherItems = cty.ObjectVal(others)
 	}
 	return all
 }

@@ -10,18 +10,19 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
-// With keep_going, a run continues past failed tasks, and lists them as setbacks in book.ledger. Three rules keep the later
-// tasks from doing harm:
+// With keep_going, a run continues past a failed task. But if the task that mounts /mnt/backup has failed, a later task
+// must not write into that folder. So the run lists each failure or refusal as a setback in book.ledger, and checks each
+// later task (a node) against that list:
 //
 //  1. A task is skipped if it needs something that has failed: the guest in which it runs, a task whose result it uses, or a
 //     task that creates one of its paths.
 //  2. A destructive change is refused after a failed safety check.
 //  3. While guests are running, a disruptive change is refused after a failed safety check or a failed disruptive task.
 
-// checkDependencies returns an error if the task must be skipped because a dependency has failed.
+// checkDependencies applies rule 1. It returns an error if the task must be skipped.
 func (b *book) checkDependencies(n *node, s Scope) error {
-	if lacks := b.failedDependency(n, s); lacks != nil {
-		return fmt.Errorf("the task depends on %s, which was skipped", lacks.Subject)
+	if setback := b.failedDependency(n, s); setback != nil {
+		return fmt.Errorf("the task depends on %s, which was skipped", setback.Subject)
 	}
 	return nil
 }
@@ -65,28 +66,32 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 		return nil
 	}
 	for _, c := range changes {
-		destroys := c.Risk == module.RiskDestructive || c.Impact.Opaque                // The user's own commands may do anything.
-		disrupts := c.Risk == module.RiskDisruptive && !b.ledger.NoGuestRunsYet.Load() // NoGuestRunsYet means that no guest runs yet.
-		if !destroys && !disrupts {
-			continue
-		}
-		warning := b.ledger.Find(func(s salvage.Setback) bool {
-			failed := b.byPath(s.Task)
-			if failed == nil || failed.index > n.index {
-				return false
-			}
-			hasDisrupted := s.Failed && failed.spec.Risk == module.RiskDisruptive // Failed is false for a mere refusal.
-			isOtherSafetyCheck := s.IsSafetyCheck && failed != n
-			return isOtherSafetyCheck || (disrupts && hasDisrupted)
-		})
-		if warning != nil {
+		if setback := b.setbackThatForbids(n, c); setback != nil {
 			return &module.Refusal{
 				Gate: "task " + path.Base(n.task.Path),
-				Saw:  "this task is risky, and " + warning.Subject + " did not succeed",
+				Saw:  "this task is risky, and " + setback.Subject + " did not succeed",
 				Want: "no failures in the earlier tasks",
 				Fix:  "fix the problem that the earlier task reports",
 			}
 		}
 	}
 	return nil
+}
+
+// setbackThatForbids returns the setback because of which task n must not make the change, or nil.
+func (b *book) setbackThatForbids(n *node, c module.Change) *salvage.Setback {
+	mayDestroy := c.Risk == module.RiskDestructive || c.Impact.Opaque // Opaque marks the user's own commands.
+	disruptsGuests := c.Risk == module.RiskDisruptive && !b.ledger.NoGuestRunsYet.Load()
+	if !mayDestroy && !disruptsGuests {
+		return nil
+	}
+	return b.ledger.Find(func(setback salvage.Setback) bool {
+		earlier := b.byPath(setback.Task)
+		if earlier == nil || earlier.index > n.index {
+			return false
+		}
+		safetyCheckFailed := setback.IsSafetyCheck && earlier != n
+		disruptiveTaskFailed := setback.Failed && earlier.spec.Risk == module.RiskDisruptive // A mere refusal does not count.
+		return safetyCheckFailed || (disruptsGuests && disruptiveTaskFailed)
+	})
 }

@@ -8,18 +8,21 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A script groups its work with step(name, fn), and a resume does not repeat the work of a completed step.
-// Environment.Steps records the beginning and the end of each step. In a runbook, a step also has a replay.Scope, which
-// records the calls inside it.
+// A script groups its work into steps:
 //
-// Steps may run in the threads of parallel(). session.outside lets the other threads run while this one waits for the
-// journal, and keepOrder makes them continue in the same order in a resume.
+//	local id = step("create", function() ... return 101 end)
+//
+// The journal records the step's beginning, and its end with the results. If the run fails later, a resume does not repeat
+// the step's work, and id is 101 again. In a runbook, a step also has a replay.Scope, which records the calls inside it.
+// s.root is the scope of the whole script.
+//
+// Steps may run in the threads of parallel(), each of which has its own lua.LState. s.outside lets the other threads run
+// while this one waits for the journal, and s.keepOrder makes them continue in the same order in a resume.
 
 // maxStepName bounds the names of steps, in bytes.
 const maxStepName = 100
 
-// stepBuiltin implements Lua's step(name, fn). It calls fn and stores the results in the journal. If the step was
-// completed before a resume, the step is replayed instead.
+// stepBuiltin implements Lua's step(name, fn).
 func stepBuiltin(env Environment) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		name, f := args[0].(string), args[1].(*Function).f
@@ -29,31 +32,7 @@ func stepBuiltin(env Environment) builtin {
 		case strings.TrimSpace(name) == "" || len(name) > maxStepName || strings.ContainsAny(name, "/\n"):
 			l.RaiseError("step: argument 1 (name): %q is not a valid name: use up to %d bytes on one line, without a slash", name, maxStepName)
 		}
-		outer := s.scopeOf(l)
-		awaitTurn := s.keepOrder(l, "step "+name)
-		var recordedResult Value
-		var completed bool
-		_, err := s.outside(func(ctx context.Context) ([]Value, error) {
-			if outer != nil {
-				ctx = outer.In(ctx)
-			}
-			var err error
-			recordedResult, completed, err = env.Steps.Begin(ctx, name)
-			return nil, err
-		})
-		awaitTurn()
-		if err != nil {
-			s.raise(l, "step", err)
-		}
-		var results []lua.LValue
-		switch {
-		case completed:
-			results = s.repeatStep(l, name, f, recordedResult)
-		case outer != nil && outer.InCompletedStep():
-			s.raiseDiverged(l) // the enclosing step was completed without this one
-		default:
-			results = s.runStep(l, name, f)
-		}
+		results := s.runOrReplayStep(l, env, name, f)
 		for _, v := range results {
 			l.Push(v)
 		}
@@ -61,32 +40,36 @@ func stepBuiltin(env Environment) builtin {
 	}
 }
 
-// scopeName is the name that the journal has for a step of this script.
-func (s *session) scopeName(step string) string {
-	if s.root.Name() == "" {
-		return step
+func (s *session) runOrReplayStep(l *lua.LState, env Environment, name string, f *lua.LFunction) []lua.LValue {
+	outer := s.scopeOf(l)
+	recordedResult, completed := s.recordStepBegin(l, env, outer, name)
+	switch {
+	case completed:
+		return s.repeatStep(l, name, f, recordedResult) // replays the step without repeating its work
+	case outer != nil && outer.InCompletedStep():
+		s.raiseDiverged(l) // the enclosing step was completed without this one
+		return nil
+	default:
+		return s.runStep(l, name, f)
 	}
-	return s.root.Name() + "/" + step
 }
 
-// enterStep puts a thread into a step, until the returned function is called.
-func (s *session) enterStep(l *lua.LState, name string, scope *replay.Scope) (leave func()) {
-	outer, outerScope := s.steps[l], s.scopeOf(l)
-	if s.steps == nil {
-		s.steps = map[*lua.LState]string{}
-		s.outerSteps = map[string]string{}
-	}
-	s.outerSteps[name] = outer
-	s.steps[l] = name
-	if scope != nil {
-		s.scopes[l] = scope
-	}
-	return func() {
-		s.steps[l] = outer
-		if scope != nil {
-			s.scopes[l] = outerScope
+// recordStepBegin tells the journal that a step begins. If the step was completed before a resume, it returns its result.
+func (s *session) recordStepBegin(l *lua.LState, env Environment, outer *replay.Scope, name string) (result Value, completed bool) {
+	awaitTurn := s.keepOrder(l, "step "+name)
+	_, err := s.outside(func(ctx context.Context) ([]Value, error) {
+		if outer != nil {
+			ctx = outer.In(ctx)
 		}
+		var err error
+		result, completed, err = env.Steps.Begin(ctx, name)
+		return nil, err
+	})
+	awaitTurn()
+	if err != nil {
+		s.raise(l, "step", err)
 	}
+	return result, completed
 }
 
 // runStep calls the function of a step, and records its results. It returns copies of them, as a resume would.
@@ -117,15 +100,33 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 	return s.restoreResults(l, name, encoded)
 }
 
-// recordStepEnd writes the step's calls and results first, so that a step never counts as completed without them. A
-// step in which a task has failed stays incomplete, even if the script caught the error.
-func (s *session) recordStepEnd(ctx context.Context, name string, scope *replay.Scope, results stepResults) error {
+// scopeName is the name that the journal has for a step of this script.
+func (s *session) scopeName(step string) string {
+	if s.root.Name() == "" {
+		return step
+	}
+	return s.root.Name() + "/" + step
+}
+
+// enterStep sets the current step (s.steps) and scope (s.scopes) of a thread, until the returned function is called.
+// s.outerSteps keeps the nesting, so that an undo can name all steps around it.
+func (s *session) enterStep(l *lua.LState, name string, scope *replay.Scope) (leave func()) {
+	outer, outerScope := s.steps[l], s.scopeOf(l)
+	if s.steps == nil {
+		s.steps = map[*lua.LState]string{}
+		s.outerSteps = map[string]string{}
+	}
+	s.outerSteps[name] = outer
+	s.steps[l] = name
 	if scope != nil {
-		if complete, err := scope.EndStep(ctx, results.exact); err != nil || !complete {
-			return err
+		s.scopes[l] = scope
+	}
+	return func() {
+		s.steps[l] = outer
+		if scope != nil {
+			s.scopes[l] = outerScope
 		}
 	}
-	return s.environment().Steps.End(ctx, name, results.plain)
 }
 
 // callForResults calls a function and takes its results off the stack. No result counts as nil.
@@ -142,4 +143,15 @@ func callForResults(l *lua.LState, f *lua.LFunction) []lua.LValue {
 	}
 	l.SetTop(top)
 	return results
+}
+
+// recordStepEnd writes the step's calls and results first, so that a step never counts as completed without them. A
+// step in which a task has failed stays incomplete, even if the script caught the error.
+func (s *session) recordStepEnd(ctx context.Context, name string, scope *replay.Scope, results stepResults) error {
+	if scope != nil {
+		if complete, err := scope.EndStep(ctx, results.exact); err != nil || !complete {
+			return err
+		}
+	}
+	return s.environment().Steps.End(ctx, name, results.plain)
 }

@@ -11,22 +11,28 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A rolling block works on its hosts in turn. A runbook that is called inside the block may not have been written for
-// that, so this file checks the hosts of its tasks against those of the block (pos.rolling.Over).
-// pos.calledIn.rolling is a sentence that describes the call. An empty engine.Scope yields what is known before the run.
+// A rolling block works on pve1 and then on pve2, and calls another runbook for each. That runbook may not have been
+// written for a rolling block, so this file checks its tasks for two mistakes:
+//
+//   - A task only for the host "backup" would never run, because the block does not visit that host. That is a warning.
+//   - A task with delegate_to = "pve2" would change pve2 while the block works on pve1. That is an error.
+//
+// pos.rolling is the block, and its function Over selects the block's hosts.
 
-// warnOfHostsOutsideBlock points out a task that the rolling block never runs.
+// warnOfHostsOutsideBlock reports the first mistake.
 func (bu *builder) warnOfHostsOutsideBlock(t *engine.Task, pos position) {
-	own, _, _ := t.Hosts(engine.Scope{})
-	over, _, _ := pos.rolling.Over(engine.Scope{})
-	if len(own) > 0 && len(over) > 0 && len(sharedHosts(over, own)) == 0 {
+	var beforeRun engine.Scope // no facts and no results
+	taskHosts, _, _ := t.Hosts(beforeRun)
+	blockHosts, _, _ := pos.rolling.Over(beforeRun)
+	if len(taskHosts) > 0 && len(blockHosts) > 0 && len(sharedHosts(blockHosts, taskHosts)) == 0 {
+		sentenceAboutCall := pos.calledIn.rolling
 		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("%s That block does not include %s, so this task never runs. "+
-			"Use delegate_to to act on another host.", pos.calledIn.rolling, summarizeHosts(own)), t.Range))
+			"Use delegate_to to act on another host.", sentenceAboutCall, summarizeHosts(taskHosts)), t.Range))
 	}
 }
 
-// restrictToCurrentHost refuses a change that is delegated to another host of the rolling block. It checks at once, and
-// also wraps t.Hosts to check again in the plan and the run, because task results may select the block's hosts.
+// restrictToCurrentHost reports the second mistake. Task results may select the block's hosts, so it also wraps t.Hosts to
+// repeat the check in the plan and the run.
 func (bu *builder) restrictToCurrentHost(t *engine.Task, pos position) {
 	if len(possibleDelegates(t, nil)) == 0 || onlyReads(t) {
 		return
@@ -43,14 +49,16 @@ func (bu *builder) restrictToCurrentHost(t *engine.Task, pos position) {
 func (bu *builder) checkDelegatesInBlock(t *engine.Task, hosts hostSelector, pos position, s engine.Scope) diag.List {
 	taskHosts, _, _ := hosts(s)
 	blockHosts, _, _ := pos.rolling.Over(s)
-	for _, name := range sharedHosts(blockHosts, taskHosts) {
-		host, _ := bu.l.site.Host(name)
-		delegate := cmp.Or(t.DelegateTo, t.Delegates[name]) // the same for all hosts, or set for each
-		changesOtherHost := delegate != name && slices.Contains(blockHosts, delegate)
-		if changesOtherHost && !switchedOff(t, engine.Scope{Host: &host}) {
-			return diag.Error("Task not allowed in this call", fmt.Sprintf("%s This task would change %s while the block works on %s. "+
-				"If that is intended, write the task directly in the rolling block or hook.", pos.calledIn.rolling, delegate, name), t.Range)
+	for _, current := range sharedHosts(blockHosts, taskHosts) {
+		host, _ := bu.l.site.Host(current)
+		delegate := cmp.Or(t.DelegateTo, t.Delegates[current]) // the same for all hosts, or set for each
+		changesOtherHost := delegate != current && slices.Contains(blockHosts, delegate)
+		if !changesOtherHost || switchedOff(t, engine.Scope{Host: &host}) { // a false `when` switches a task off
+			continue
 		}
+		sentenceAboutCall := pos.calledIn.rolling
+		return diag.Error("Task not allowed in this call", fmt.Sprintf("%s This task would change %s while the block works on %s. "+
+			"If that is intended, write the task directly in the rolling block or hook.", sentenceAboutCall, delegate, current), t.Range)
 	}
 	return nil
 }

@@ -9,45 +9,52 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// knownIDs simulates task results for Document.Tasks, which lists the objects that a site declares without a run. An
-// argument such as `members = [task.web.id]` would then be unknown. But a task's output `id` equals its argument `id`,
-// or else its name, so this one output can be predicted.
+// Document.Tasks lists the objects that a site declares, without a run. A pool with `members = [task.web.id]` would then
+// have unknown members, because the task "web" has no result. But a task's output `id` equals its argument `id`, or else
+// its name. This file simulates results in which that one output is known.
+
+// knownIDs simulates the result of each task at most once, when another task first refers to it.
 type knownIDs struct {
-	host    string
-	waiting map[string]*engine.Task // the tasks without a simulated result yet, by path
-	results map[string]engine.TaskResult
+	host      string                       // the host under whose name the results are stored
+	unvisited map[string]*engine.Task      // by path
+	results   map[string]engine.TaskResult // by the task's name
 }
 
 func newKnownIDs(tasks []*engine.Task, host string) knownIDs {
-	k := knownIDs{host: host, waiting: map[string]*engine.Task{}, results: map[string]engine.TaskResult{}}
+	k := knownIDs{host: host, unvisited: map[string]*engine.Task{}, results: map[string]engine.TaskResult{}}
 	for _, t := range tasks {
-		k.waiting[t.Path] = t
+		k.unvisited[t.Path] = t
 	}
 	return k
 }
 
-// resultsFor simulates the results of the tasks that t refers to, and returns all results simulated so far.
+// resultsFor returns the results with which the arguments of t can be evaluated.
 func (k knownIDs) resultsFor(t *engine.Task) map[string]engine.TaskResult {
-	paths := []string{t.ItemsOf}
-	if t.Refers != nil {
-		for _, ref := range t.Refers(nil) {
-			paths = append(paths, ref.Path)
-		}
-	}
-	for _, path := range paths {
-		if earlier := k.waiting[path]; earlier != nil {
-			delete(k.waiting, path)
-			k.simulateResult(earlier)
+	for _, path := range pathsOfTasksUsedBy(t) {
+		if used := k.unvisited[path]; used != nil {
+			delete(k.unvisited, path)
+			k.simulateResult(used)
 		}
 	}
 	return k.results
 }
 
+func pathsOfTasksUsedBy(t *engine.Task) []string {
+	paths := []string{t.ItemsOf} // the task in `for_each = task.NAME.items`, or ""
+	if t.Refers != nil {
+		for _, ref := range t.Refers(nil) {
+			paths = append(paths, ref.Path)
+		}
+	}
+	return paths
+}
+
+// simulateResult adds the result of t to k.results, unless t has no output `id`, or its for_each cannot be evaluated.
 func (k knownIDs) simulateResult(t *engine.Task) {
 	if !t.Module.Outputs().Type().HasAttribute("id") || t.Values == nil {
 		return
 	}
-	scope := engine.Scope{Results: k.resultsFor(t)}
+	scope := engine.Scope{Results: k.resultsFor(t)} // the id of t may itself come from an earlier task
 	result := engine.HostResult{Status: event.Deferred, Forecast: true}
 	if t.Items == nil {
 		result.Outputs = cty.ObjectVal(outputsWithID(t, scope))
@@ -56,21 +63,27 @@ func (k knownIDs) simulateResult(t *engine.Task) {
 		if unknown != nil || problems.HasErrors() {
 			return
 		}
-		byKey := map[string]cty.Value{}
-		for _, item := range items {
-			scope.Item = &item
-			if switchedOff(t, scope) {
-				continue
-			}
-			outputs := outputsWithID(t, scope)
-			result.Outputs = cty.ObjectVal(outputs)
-			outputs["changed"] = cty.UnknownVal(cty.Bool)
-			byKey[item.Key] = cty.ObjectVal(outputs)
-		}
-		result.Items = cty.ObjectVal(byKey)
+		result.Items, result.Outputs = simulateItemOutputs(t, scope, items)
 	}
 	hosts := map[string]engine.HostResult{k.host: result}
 	k.results[t.Name] = engine.TaskResult{Status: event.Deferred, Forecast: true, Hosts: hosts}
+}
+
+// simulateItemOutputs returns the outputs of the for_each items, except those whose `when` is false. As in a run, the last
+// item's outputs also serve as those of the whole task.
+func simulateItemOutputs(t *engine.Task, scope engine.Scope, items []engine.Item) (ofEachItem, ofLastItem cty.Value) {
+	byKey := map[string]cty.Value{}
+	for _, item := range items {
+		scope.Item = &item
+		if switchedOff(t, scope) {
+			continue
+		}
+		outputs := outputsWithID(t, scope)
+		ofLastItem = cty.ObjectVal(outputs)
+		outputs["changed"] = cty.UnknownVal(cty.Bool)
+		byKey[item.Key] = cty.ObjectVal(outputs)
+	}
+	return cty.ObjectVal(byKey), ofLastItem
 }
 
 // outputsWithID returns a task's outputs with `id` predicted and all others unknown.

@@ -18,14 +18,11 @@ import (
 )
 
 // The module major_install upgrades a node from Proxmox VE 8 to 9 in three changes: it switches the apt sources,
-// installs the packages, and cleans up. This file plans the changes that remain, by the node's major.Stage:
+// installs the packages, and cleans up. An earlier run may have stopped anywhere, so the plan starts from how far the
+// node has come. For example, a node that lost power during the installation gets only the last two changes.
 //
-//	Old, Switched (only the sources are new)   all three
-//	Torn (partly installed)                    install, clean up
-//	Installed (not yet rebooted), New          clean up, if anything is left
-//
-// In a major.AptState, Live is apt's state with the node's own sources. Staged is its state with the sources of 9,
-// which major_download has put into a staging folder. Staging is true while that folder exists.
+// A major.AptState has two views of apt. Live uses the node's own sources. Staged uses the sources of 9, which the module
+// major_download has put into a staging folder. Staging is true while that folder exists.
 
 //go:embed major_install.md
 var majorInstallDoc string
@@ -65,56 +62,21 @@ func majorInstall() module.Module {
 }
 
 func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArgs) ([]module.Change, error) {
-	host := t.Host().Name
 	s, err := readAptState(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	install := module.Change{
-		ID: host + "/" + Job, Host: host, Action: module.Update, Risk: module.RiskDisruptive, Summary: "install Proxmox VE 9", Apply: args.install,
-		Final: "Once the first package of Proxmox VE 9 is unpacked, the node cannot go back to 8.",
-	}
-	cleanUp := module.Change{
-		ID: host + "/finish", Host: host, Action: module.Update, Undoes: []string{host + "/sources"}, Apply: finishMajor,
-		Summary: "disable an unused enterprise repository, check LVM's filter, remove the staged lists",
-	}
+	hasOnlyOldPackages := s.Stage <= major.Switched
+	isPartlyInstalled := s.Stage == major.Torn
 	switch {
-	case s.Stage <= major.Switched:
-		sources, predicted, err := args.checkStaged(ctx, t, s) // predicted says why the packages are not known yet
-		if err != nil {
-			return nil, err
-		}
-		install.Predicted = predicted
-		if packagesKnown := predicted == ""; packagesKnown {
-			describeMajorPackages(&install, s.Staged.Upgrade)
-			majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged}) // the run installs exactly these versions
-		}
-		return oneNodeOnly(t, args.switchChange(host, s, sources, predicted), install, cleanUp)
-	case s.Stage == major.Torn, majorPackagesRemain(s):
-		install.Summary, install.Predicted = "finish the interrupted installation of Proxmox VE 9", "the remaining work is known when dpkg has finished"
-		if job, running := s.Live.Running(Job); running {
-			install.Summary = "wait for the installation of Proxmox VE 9 started by run " + job.Run
-			install.Facts = []any{job.Run}
-		}
-		return oneNodeOnly(t, install, cleanUp)
+	case hasOnlyOldPackages:
+		return args.planWholeUpgrade(ctx, t, s)
+	case isPartlyInstalled, majorPackagesRemain(s):
+		return args.planRestOfInstallation(t, s)
 	case needsMajorCleanUp(s):
-		return []module.Change{cleanUp}, nil
+		return []module.Change{majorCleanUpChange(t.Host().Name)}, nil
 	}
 	return nil, nil
-}
-
-func describeMajorPackages(install *module.Change, simulation packages.Simulation) {
-	install.Summary += ": " + simulation.Count()
-	install.Before, install.After = versions(simulation)
-	install.Varies = true // the list of packages may differ in the next plan
-	install.Impact.Packages = packageVersions(simulation)
-	install.Intent = arriving(simulation) // tells the plans of later tasks
-}
-
-// needsMajorCleanUp reports whether the staging folder or an unused enterprise repository is left.
-func needsMajorCleanUp(s major.AptState) bool {
-	// WithoutStrayEnterprise returns only the source files that need a correction.
-	return s.Staging || (s.Stage == major.Installed && len(major.StrayEnterpriseFixes(s.Live.Files)) > 0)
 }
 
 // majorPackagesRemain reports whether an installation may only look complete. apt may have stopped between two runs of
@@ -127,6 +89,41 @@ func majorPackagesRemain(s major.AptState) bool {
 	return !s.Live.Upgrade.Nothing() || simulationFailed
 }
 
+// needsMajorCleanUp reports whether the staging folder or an unused enterprise repository is left.
+func needsMajorCleanUp(s major.AptState) bool {
+	return s.Staging || (s.Stage == major.Installed && len(major.StrayEnterpriseFixes(s.Live.Files)) > 0)
+}
+
+// planWholeUpgrade plans all three changes. If the upgrade is downloaded and checked (staged), the plan lists its
+// packages. Otherwise the installation is a forecast.
+func (a majorInstallArgs) planWholeUpgrade(ctx context.Context, t module.Target, s major.AptState) ([]module.Change, error) {
+	host := t.Host().Name
+	sources, whyNotStaged, err := a.checkStaged(ctx, t, s)
+	if err != nil {
+		return nil, err
+	}
+	install := a.installChange(host)
+	install.Predicted = whyNotStaged
+	isStaged := whyNotStaged == ""
+	if isStaged {
+		describeMajorPackages(&install, s.Staged.Upgrade)
+		majorUpgrade.Pin(t, packages.Node{Name: host, State: s.Staged}) // the run installs exactly these versions
+	}
+	return oneNodeOnly(t, a.switchChange(host, s, sources, isStaged), install, majorCleanUpChange(host))
+}
+
+func (a majorInstallArgs) planRestOfInstallation(t module.Target, s major.AptState) ([]module.Change, error) {
+	host := t.Host().Name
+	install := a.installChange(host)
+	install.Summary = "finish the interrupted installation of Proxmox VE 9"
+	install.Predicted = "the remaining work is known when dpkg has finished"
+	if job, running := s.Live.Running(Job); running { // Job names the detached apt process
+		install.Summary = "wait for the installation of Proxmox VE 9 started by run " + job.Run
+		install.Facts = []any{job.Run}
+	}
+	return oneNodeOnly(t, install, majorCleanUpChange(host))
+}
+
 // oneNodeOnly returns the changes, unless the task would upgrade several nodes of a cluster at once.
 func oneNodeOnly(t module.Target, changes ...module.Change) ([]module.Change, error) {
 	if rs := together(t, t.Host().Name); len(rs) > 0 {
@@ -137,7 +134,7 @@ func oneNodeOnly(t module.Target, changes ...module.Change) ([]module.Change, er
 
 // switchChange returns the change that switches the apt sources. It is also planned if they are already switched: it
 // is safe to repeat, installs the checked package lists, and registers the undo.
-func (a majorInstallArgs) switchChange(host string, s major.AptState, sources major.Sources, predicted string) module.Change {
+func (a majorInstallArgs) switchChange(host string, s major.AptState, sources major.Sources, isStaged bool) module.Change {
 	c := module.Change{
 		ID: host + "/sources", Host: host, Action: module.Update, Summary: "switch the apt sources to trixie",
 		Prepares: true, // it is reverted if the run fails before the installation begins
@@ -146,22 +143,50 @@ func (a majorInstallArgs) switchChange(host string, s major.AptState, sources ma
 			Command: transport.Command{Script: major.RestoreScript(detach.Unit(host, Job), module.UndoCaveat), Timeout: time.Minute},
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
-			if predicted != "" { // the plan found no downloaded and checked upgrade
+			if !isStaged {
 				if err := a.stageUpgrade(ctx, t, s.Live, sources); err != nil {
 					return module.Untouched(err)
 				}
 			}
-			if err := members.Do(ctx, t, host, transport.Command{Script: sources.SwitchScript(s.Live.Files), Mutates: true}); err != nil {
-				return err
-			}
-			for _, entry := range sources.Disabled {
-				t.Warn(host, "disabled the repository "+entry+"; change its suite to trixie before you enable it again")
-			}
-			return nil
+			return switchMajorSources(ctx, t, host, s.Live, sources)
 		},
 	}
 	if sources.Files != nil {
 		c.Before, c.After = major.DescribeSources(s.Live.Files), major.DescribeSources(sources.Files)
 	}
 	return c
+}
+
+func switchMajorSources(ctx context.Context, t module.Target, host string, live packages.State, sources major.Sources) error {
+	if err := members.Do(ctx, t, host, transport.Command{Script: sources.SwitchScript(live.Files), Mutates: true}); err != nil {
+		return err
+	}
+	for _, entry := range sources.Disabled {
+		t.Warn(host, "disabled the repository "+entry+"; change its suite to trixie before you enable it again")
+	}
+	return nil
+}
+
+func (a majorInstallArgs) installChange(host string) module.Change {
+	return module.Change{
+		ID: host + "/" + Job, Host: host, Action: module.Update, Risk: module.RiskDisruptive, Apply: a.install,
+		Summary: "install Proxmox VE 9",
+		Final:   "Once the first package of Proxmox VE 9 is unpacked, the node cannot go back to 8.",
+	}
+}
+
+func describeMajorPackages(install *module.Change, simulation packages.Simulation) {
+	install.Summary += ": " + simulation.Count()
+	install.Before, install.After = versions(simulation)
+	install.Varies = true // the list of packages may differ in the next plan
+	install.Impact.Packages = packageVersions(simulation)
+	install.Intent = arriving(simulation) // tells the plans of later tasks
+}
+
+func majorCleanUpChange(host string) module.Change {
+	return module.Change{
+		ID: host + "/finish", Host: host, Action: module.Update, Apply: finishMajor,
+		Summary: "disable an unused enterprise repository, check LVM's filter, remove the staged lists",
+		Undoes:  []string{host + "/sources"}, // cancels the pending undo of switchChange
+	}
 }

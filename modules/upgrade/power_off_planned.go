@@ -14,21 +14,23 @@ import (
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
-// This file has the steps of a planned shutdown of a whole cluster, one without a deadline:
+// `pxrun apply cluster_stop` shuts a whole cluster down, for example before work on the power supply. If there is no
+// deadline, it takes these steps:
 //
-//  1. Save the list of running guests (the shutdown record), for cluster_start.
+//  1. Save the list of running guests (the shutdown record), so that cluster_start can start them again.
 //  2. Stop HA.
 //  3. Shut the guests down in stages, one for each startup order.
 //  4. Prepare the next boot: disable autostarts, and set Ceph's noout flag.
-//  5. Schedule each node's power-off. Only now do the guests in s.Last stop, such as the one that runs pxrun.
+//  5. Schedule each node's power-off. Only now do the guests that the run itself needs (s.Last) stop.
 //
-// Any failure before the last step leaves all nodes on. readAndSchedule changes nothing: it fills s with the reachable
-// nodes (up) and the Stages. s.StopHA, s.Down and s.Order only build the commands for steps 2, 3 and 5.
+// Any failure before the last step leaves all nodes on.
 
-// plan reads the cluster and runs the safety checks, both the site's own gates and the built-in ones. It returns either
-// their refusals or the steps of the stop.
+// plan reads the cluster and runs the safety checks, first the site's own gates and then the built-in ones. It returns
+// either their refusals or the steps of the stop.
 func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Change, error) {
-	if s.readAndDecideOrder(ctx, t, 30*time.Second); len(s.up) == 0 {
+	const readTimeout = 30 * time.Second
+	s.readAndDecideOrder(ctx, t, readTimeout)
+	if len(s.up) == 0 { // s.up lists the reachable nodes
 		return nil, s.unreachableErr
 	}
 	siteGates := s.siteGates(t)
@@ -36,26 +38,32 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if len(siteGates) > 0 && module.Performing(t) { // the gates may have waited, so the state may be outdated
-		if s.readAndDecideOrder(ctx, t, 30*time.Second); len(s.up) == 0 {
+	if gatesMayHaveWaited := len(siteGates) > 0 && module.Performing(t); gatesMayHaveWaited {
+		s.readAndDecideOrder(ctx, t, readTimeout)
+		if len(s.up) == 0 {
 			return nil, s.unreachableErr
 		}
 	}
 	cephState, cephErr := s.askCeph(ctx, t)
-	for _, v := range s.findProblems(cephState, cephErr, s.policy(t)) {
-		if v.Stops() {
-			refusals = append(refusals, v.Refusal("", stopGate))
-		} else {
-			t.Record(s.up[0], v.Reading) // the journal notes an accepted problem
-		}
-	}
-	refusals = append(refusals, refuseUnstartable(t, s.policy(t), stopGate, s.startRefusals(ctx, t))...)
+	refusals = append(refusals, s.checkBuiltInGates(ctx, t, cephState, cephErr)...)
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
 	steps := s.steps(cephState)
 	steps[0].Impact.Warnings = s.servers.Notes() // about guests that the cluster itself needs, such as a storage VM
 	return steps, nil
+}
+
+func (s *clusterStop) checkBuiltInGates(ctx context.Context, t module.Target, cephState *ceph.Cluster, cephErr error) module.Refusals {
+	var refusals module.Refusals
+	for _, problem := range s.findProblems(cephState, cephErr, s.policy(t)) {
+		if problem.Stops() {
+			refusals = append(refusals, problem.Refusal("", stopGate))
+		} else {
+			t.Record(s.up[0], problem.Reading) // the journal notes an accepted problem
+		}
+	}
+	return append(refusals, refuseUnstartable(t, s.policy(t), stopGate, s.startRefusals(ctx, t))...)
 }
 
 // startRefusals refuses the guests that cluster_start would not bring back. Without quorum their configs may be stale.
@@ -69,71 +77,44 @@ func (s *clusterStop) startRefusals(ctx context.Context, t module.Target) module
 	return provision.StartRefusals(ctx, t, ids...)
 }
 
-// steps returns the changes of the stop in their order. cephState is nil without Ceph.
-func (s *clusterStop) steps(cephState *ceph.Cluster) (changes []module.Change) {
-	add := func(id, summary string, apply func(context.Context, module.Target) error, facts ...any) {
-		changes = append(changes, powerStep(s.up[0], id, summary, apply, facts...))
-	}
-	add("record", "save the list of running guests on all nodes", func(ctx context.Context, t module.Target) error {
-		return runOnEach(ctx, t, s.up, "write the shutdown record", power.Append(s.shutdownRecord()))
-	})
+// steps returns the changes for the five steps. cephState is nil without Ceph.
+func (s *clusterStop) steps(cephState *ceph.Cluster) []module.Change {
+	changes := []module.Change{s.saveRecordStep()}
 	if s.HA {
-		add("ha", "stop the HA services, so that no guest migrates and no node is fenced", func(ctx context.Context, t module.Target) error {
-			return runOnEach(ctx, t, s.up, "stop the HA services", s.StopHA())
-		})
+		changes = append(changes, s.stopHAStep())
 	}
-	for i, stage := range s.Stages {
-		if len(stage) > 0 {
-			add(stageName(stage), "shut down "+guestList(stage), func(ctx context.Context, t module.Target) error {
-				return s.shutDown(ctx, t, i)
-			}, guestList(stage))
-			changes[len(changes)-1].Impact = stopsOf(stage)
+	for stage, guests := range s.Stages {
+		if len(guests) > 0 {
+			changes = append(changes, s.shutDownStep(stage))
 		}
 	}
-	if onbootGuests, haGuests := s.autostartsToDisable(); len(onbootGuests)+len(haGuests) > 0 && s.quorate() {
-		guests := guestList(slices.Concat(onbootGuests, haGuests))
-		add("hold", "keep onboot and HA from starting "+guests+" before cluster_start", s.disableAutostarts, guests)
-	}
-	if cephState != nil && !slices.Contains(cephState.Map.Flags, "noout") {
-		add("noout", "set Ceph's noout flag", func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, cephState.From) })
-	}
-	off := powerStep(s.up[0], "off", s.powerOffSummary(), s.powerOff, s.powerOffFacts())
-	off.Risk = module.RiskDisruptive
-	off.Impact = stopsOf(s.Last)
-	off.Impact.Outages = []string{allNodes}
-	changes = append(changes, off)
-	return changes
+	changes = append(changes, s.nextBootSteps(cephState)...)
+	return append(changes, s.powerOffStep())
 }
 
-// powerOff schedules the power-off of each node in a planned stop. It fails if a node has rebooted meanwhile, because
-// that node runs HA and guests again.
-func (s *clusterStop) powerOff(ctx context.Context, t module.Target) error {
-	if err := s.checkNoReboots(ctx, t); err != nil {
-		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
+func (s *clusterStop) saveRecordStep() module.Change {
+	apply := func(ctx context.Context, t module.Target) error {
+		return runOnEach(ctx, t, s.up, "write the shutdown record", power.Append(s.shutdownRecord()))
 	}
-	err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
-		return runOn(ctx, t, node, "schedule the power-off", s.ScheduleCommand(node, 0))
-	})
-	if err = errors.Join(err, s.checkNoReboots(ctx, t)); err != nil {
-		return fmt.Errorf("%w\nThe other nodes will power off. Manually power off any node that stays on", err)
-	}
-	s.announcePowerOff(t)
-	return nil
+	return powerStep(s.up[0], "record", "save the list of running guests on all nodes", apply)
 }
 
-// checkNoReboots fails if a node is unreachable, is rebooting, or has rebooted since the stop began.
-func (s *clusterStop) checkNoReboots(ctx context.Context, t module.Target) error {
-	v := readPowerNodes(ctx, t, s.up, powerReadTimeout)
-	err := v.unreachableErr
-	for _, node := range v.up {
-		if n := v.nodes[node]; n.isRebooting() || n.bootID != s.nodes[node].bootID {
-			err = errors.Join(err, errors.New(node+" is rebooting or has rebooted"))
-		}
+func (s *clusterStop) stopHAStep() module.Change {
+	apply := func(ctx context.Context, t module.Target) error {
+		command := s.StopHA()
+		return runOnEach(ctx, t, s.up, "stop the HA services", command)
 	}
-	return err
+	return powerStep(s.up[0], "ha", "stop the HA services, so that no guest migrates and no node is fenced", apply)
 }
 
-const allNodes = "all nodes, until they are powered on"
+func (s *clusterStop) shutDownStep(stage int) module.Change {
+	guests := s.Stages[stage]
+	names := guestList(guests)
+	apply := func(ctx context.Context, t module.Target) error { return s.shutDown(ctx, t, stage) }
+	step := powerStep(s.up[0], stageName(guests), "shut down "+names, apply, names) // a saved plan is compared by the names
+	step.Impact = stopsOf(guests)
+	return step
+}
 
 func stopsOf(guests []guest.Guest) (impact module.Impact) {
 	for _, g := range guests {
@@ -164,4 +145,56 @@ func (s *clusterStop) warnOfForcedStops(t module.Target, r power.Record, guests 
 			t.Warn(g.Node, g.String()+" did not shut down in time and was forced to stop")
 		}
 	}
+}
+
+func (s *clusterStop) nextBootSteps(cephState *ceph.Cluster) (steps []module.Change) {
+	onbootGuests, haGuests := s.autostartsToDisable()
+	if guests := slices.Concat(onbootGuests, haGuests); len(guests) > 0 && s.quorate() {
+		names := guestList(guests)
+		summary := "keep onboot and HA from starting " + names + " before cluster_start"
+		steps = append(steps, powerStep(s.up[0], "hold", summary, s.disableAutostarts, names))
+	}
+	if cephState != nil && !slices.Contains(cephState.Map.Flags, "noout") {
+		apply := func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, cephState.From) }
+		steps = append(steps, powerStep(s.up[0], "noout", "set Ceph's noout flag", apply))
+	}
+	return steps
+}
+
+const allNodes = "all nodes, until they are powered on"
+
+func (s *clusterStop) powerOffStep() module.Change {
+	step := powerStep(s.up[0], "off", s.powerOffSummary(), s.powerOff, s.powerOffFacts())
+	step.Risk = module.RiskDisruptive
+	step.Impact = stopsOf(s.Last)
+	step.Impact.Outages = []string{allNodes}
+	return step
+}
+
+// powerOff schedules the power-off of each node in a planned stop. It fails if a node has rebooted meanwhile, because
+// that node runs HA and guests again.
+func (s *clusterStop) powerOff(ctx context.Context, t module.Target) error {
+	if err := s.checkNoReboots(ctx, t); err != nil {
+		return fmt.Errorf("%w\nNo node was powered off. When all nodes are up, run: pxrun apply cluster_stop", err)
+	}
+	err := onEach(ctx, s.up, time.Minute, func(ctx context.Context, node string) error {
+		return runOn(ctx, t, node, "schedule the power-off", s.ScheduleCommand(node, 0))
+	})
+	if err = errors.Join(err, s.checkNoReboots(ctx, t)); err != nil {
+		return fmt.Errorf("%w\nThe other nodes will power off. Manually power off any node that stays on", err)
+	}
+	s.announcePowerOff(t)
+	return nil
+}
+
+// checkNoReboots fails if a node is unreachable, is rebooting, or has rebooted since the stop began.
+func (s *clusterStop) checkNoReboots(ctx context.Context, t module.Target) error {
+	v := readPowerNodes(ctx, t, s.up, powerReadTimeout)
+	err := v.unreachableErr
+	for _, node := range v.up {
+		if n := v.nodes[node]; n.isRebooting() || n.bootID != s.nodes[node].bootID {
+			err = errors.Join(err, errors.New(node+" is rebooting or has rebooted"))
+		}
+	}
+	return err
 }

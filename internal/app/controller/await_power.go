@@ -12,43 +12,51 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// A run can be interrupted while a node reboots. If that node hangs, the resume switches its power off and on through
-// its management controller (BMC), as the run would have done. powercycle.Granted finds the run's permission for that.
+// A run reboots pve2 and is interrupted, and pve2 hangs in its boot. If the site allows it, the run would have switched
+// the node off and on through its management controller (BMC). It has left a grant for that: the permission for one power
+// cycle, with the time at which it is due. The resume uses that grant in the run's place.
 
 // minRebootWait is the shortest time that a rebooting node gets to respond.
 const minRebootWait = 20 * time.Second
 
-// powerCycleHungNodes power-cycles the nodes that have not returned from a reboot, if the interrupted run was allowed
-// to do so. cut lists the interrupted changes; the wait for a power-cycled node starts again. The result has messages
-// for the journal.
-func (s *session) powerCycleHungNodes(ctx context.Context, run string, cut []event.Unfinished) (messages []string, _ error) {
+// powerCycleHungNodes does so for each reboot among the interrupted changes, and returns messages for the journal. After a
+// power cycle it sets the change's Since to now, so that the caller's wait for the node starts again.
+func (s *session) powerCycleHungNodes(ctx context.Context, run string, interrupted []event.Unfinished) (messages []string, _ error) {
 	hosts := &powerCycleHosts{s: s}
 	defer hosts.close()
-	for i, unfinished := range cut {
-		h, known := s.doc.Site.Host(unfinished.Change.Host)
+	for i, unfinished := range interrupted {
+		node, known := s.doc.Site.Host(unfinished.Change.Host)
 		if !known || unfinished.Change.Action != module.Reboot {
 			continue
 		}
-		power, untilPowerCycle := powercycle.Granted(ctx, hosts, run, h.Name)
-		if power == nil {
+		grant, dueIn := powercycle.Granted(ctx, hosts, run, node.Name)
+		if grant == nil {
 			continue
 		}
-		if err := s.awaitNode(ctx, h, max(untilPowerCycle, minRebootWait), "was rebooting", unfinished.Since, s.notBack); err != nil {
+		// This waits until the node is back or the time is up. It fails only if ctx is cancelled.
+		if err := s.awaitNode(ctx, node, max(dueIn, minRebootWait), "was rebooting", unfinished.Since, s.notBack); err != nil {
 			return messages, err
 		}
-		if _, err := hosts.Conn(ctx, h.Name); err == nil {
-			_ = power.Revoke(ctx, hosts) // it expires in any case
-			continue
+		if cycled := s.powerCycleIfUnreachable(ctx, hosts, node.Name, grant); cycled {
+			messages = append(messages,
+				node.Name+": did not respond after its reboot, so it was power-cycled through its BMC at "+grant.Address())
+			interrupted[i].Since = s.c.Now()
 		}
-		if err := power.Cycle(ctx, hosts); err != nil {
-			s.warn(h.Name + ": cannot power-cycle the node: " + err.Error())
-			continue
-		}
-		s.c.View.Info("Power-cycling " + h.Name + ".")
-		messages = append(messages, h.Name+": did not respond after its reboot, so it was power-cycled through its BMC at "+power.Address())
-		cut[i].Since = s.c.Now()
 	}
 	return messages, nil
+}
+
+func (s *session) powerCycleIfUnreachable(ctx context.Context, hosts *powerCycleHosts, node string, grant *powercycle.Switch) bool {
+	if _, err := hosts.Conn(ctx, node); err == nil {
+		_ = grant.Revoke(ctx, hosts) // the grant expires in any case
+		return false
+	}
+	if err := grant.Cycle(ctx, hosts); err != nil {
+		s.warn(node + ": cannot power-cycle the node: " + err.Error())
+		return false
+	}
+	s.c.View.Info("Power-cycling " + node + ".")
+	return true
 }
 
 // powerCycleHosts implements powercycle.Hosts for use before the engine has connected.

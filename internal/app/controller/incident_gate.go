@@ -18,8 +18,8 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// An incident is a failure after an upgrade, such as a crashed guest. When one command upgrades the clusters A and B, an
-// incident on A must keep the update away from B. ApplyMany, which has a Part for each cluster, uses the gate like this:
+// One command upgrades the clusters A and B, and a guest crashes on A after its upgrade. Such an incident must keep the
+// update away from B. ApplyMany, which has a Part for each cluster, ensures that with an incidentGate:
 //
 //  1. After A, recordUpdated stores a soak.Record on A. It has a baseline, against which new incidents are detected, and
 //     the list of clusters that still wait for the update: For = [B].
@@ -39,18 +39,6 @@ type incidentGate struct {
 	mu sync.Mutex
 	// pending lists the clusters that have not received the update yet.
 	pending []string
-}
-
-// updatesOrDrainsNodes reports whether a plan installs updates or takes nodes out of service.
-func (c *Controller) updatesOrDrainsNodes(p *Part) bool {
-	return p.shouldRun() && slices.ContainsFunc(p.Plan.Tasks, func(t engine.TaskPlan) bool {
-		m, known := c.Modules.Get(t.Module)
-		if t.Skipped != "" || !known {
-			return false
-		}
-		installsUpdates := m.Spec().PinsPackages
-		return installsUpdates || t.Module == "drain"
-	})
 }
 
 // newIncidentGate returns nil unless the command updates several clusters. The caller must close the gate.
@@ -87,6 +75,18 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 	return g, nil
 }
 
+// updatesOrDrainsNodes reports whether a plan installs updates or takes nodes out of service.
+func (c *Controller) updatesOrDrainsNodes(p *Part) bool {
+	return p.shouldRun() && slices.ContainsFunc(p.Plan.Tasks, func(t engine.TaskPlan) bool {
+		m, known := c.Modules.Get(t.Module)
+		if t.Skipped != "" || !known {
+			return false
+		}
+		installsUpdates := m.Spec().PinsPackages
+		return installsUpdates || t.Module == "drain"
+	})
+}
+
 func (g *incidentGate) close() {
 	if g == nil {
 		return
@@ -95,6 +95,36 @@ func (g *incidentGate) close() {
 		cluster.Store.Close()
 	}
 	_ = g.net.Close() // every write was confirmed or reported
+}
+
+// recordUpdated starts watching an updated cluster for incidents on behalf of the pending clusters, and removes it
+// from the waiting lists of the other clusters.
+func (g *incidentGate) recordUpdated(ctx context.Context, p *Part) {
+	if g == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	done := p.Request.Cluster
+	g.pending = lists.Filter(g.pending, func(name string) bool { return name != done })
+	if len(g.pending) > 0 {
+		if _, err := g.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: g.c.Now(), For: g.pending}); err != nil {
+			g.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
+		}
+	}
+	// Errors are safe to ignore here: an outdated list can only hold a cluster, and never lets one start.
+	wait.All(g.names, len(g.names), func(name string) error {
+		return g.clusters[name].Update(ctx, func(r *soak.Record) { removeWaitingCluster(r, done) })
+	})
+}
+
+// removeWaitingCluster takes a cluster off a record's list. If it was the last one, the watch for incidents ends.
+func removeWaitingCluster(r *soak.Record, cluster string) {
+	hadWaitingClusters := len(r.For) > 0
+	r.For = lists.Filter(r.For, func(name string) bool { return name != cluster })
+	if hadWaitingClusters && len(r.For) == 0 {
+		r.ForgetIncidents()
+	}
 }
 
 // checkCanStart returns the reason why cluster next must not start, or "". It also shows the remedy.
@@ -135,8 +165,7 @@ func (g *incidentGate) describeBlocker(ctx context.Context, name, next string) [
 	return nil
 }
 
-// readBlockingIncidents returns the incidents of cluster name that block cluster next. A cluster does not block
-// itself: its incidents are only stored, because its upgrade will replace the baseline.
+// readBlockingIncidents returns the incidents of cluster name that block cluster next. A cluster does not block itself.
 func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next string) ([]incident.Incident, error) {
 	cluster := g.clusters[name]
 	defer cluster.Store.Close() // the nodes may reboot before the next check
@@ -144,49 +173,32 @@ func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 	if err != nil {
 		return nil, err
 	}
-	const persist = true // store what is found in the cluster's record
-	policy := g.policies[name]
-	// Find the incidents since the record's baseline, and drop those that the user accepts.
 	if name == next {
-		const baselineEnds = true
-		found := soak.Unaccepted(cluster.FindIncidents(ctx, record, policy, persist), policy)
-		return nil, cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, baselineEnds) })
+		return nil, saveIncidentsBeforeUpgrade(ctx, cluster, record, g.policies[name])
 	}
-	if !slices.Contains(record.For, next) { // next does not wait for that update, so its baseline does not count
-		record = soak.Record{Accepted: record.Accepted}
+	if waitsForThisUpdate := slices.Contains(record.For, next); !waitsForThisUpdate {
+		record = soak.Record{Accepted: record.Accepted} // ignore that update's baseline and incidents
 	}
-	sinceBaseline := cluster.FindIncidents(ctx, record, policy, persist)
-	// Holding adds the incidents that the record remembers, and those that have stopped an update of the cluster halfway.
-	afterUpdate, ofStoppedUpdate, err := cluster.BlockingIncidents(ctx, record, sinceBaseline, policy, persist)
+	return collectUnacceptedIncidents(ctx, cluster, record, g.policies[name])
+}
+
+// persistIncidents makes a search for incidents store its findings in the cluster's record.
+const persistIncidents = true
+
+// saveIncidentsBeforeUpgrade stores the incidents of a cluster that is about to be upgraded. Its next baseline would
+// otherwise hide them as old problems.
+func saveIncidentsBeforeUpgrade(ctx context.Context, cluster soak.Cluster, record soak.Record, accepted checks.Policy) error {
+	found := soak.Unaccepted(cluster.FindIncidents(ctx, record, accepted, persistIncidents), accepted)
+	const baselineEnds = true
+	return cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, baselineEnds) })
+}
+
+// collectUnacceptedIncidents returns the incidents since the record's baseline, those that the record remembers, and
+// those that have stopped an update of the cluster halfway.
+func collectUnacceptedIncidents(
+	ctx context.Context, cluster soak.Cluster, record soak.Record, accepted checks.Policy,
+) ([]incident.Incident, error) {
+	sinceBaseline := cluster.FindIncidents(ctx, record, accepted, persistIncidents)
+	afterUpdate, ofStoppedUpdate, err := cluster.BlockingIncidents(ctx, record, sinceBaseline, accepted, persistIncidents)
 	return slices.Concat(afterUpdate, ofStoppedUpdate), err
-}
-
-// recordUpdated starts watching an updated cluster for incidents on behalf of the pending clusters, and removes it
-// from the waiting lists of the other clusters.
-func (g *incidentGate) recordUpdated(ctx context.Context, p *Part) {
-	if g == nil {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	done := p.Request.Cluster
-	g.pending = lists.Filter(g.pending, func(name string) bool { return name != done })
-	if len(g.pending) > 0 {
-		if _, err := g.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: g.c.Now(), For: g.pending}); err != nil {
-			g.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
-		}
-	}
-	// Errors are safe to ignore here: an outdated list can only hold a cluster, and never lets one start.
-	wait.All(g.names, len(g.names), func(name string) error {
-		return g.clusters[name].Update(ctx, func(r *soak.Record) { removeWaitingCluster(r, done) })
-	})
-}
-
-// removeWaitingCluster takes a cluster off a record's list. If it was the last one, the watch for incidents ends.
-func removeWaitingCluster(r *soak.Record, cluster string) {
-	hadWaitingClusters := len(r.For) > 0
-	r.For = lists.Filter(r.For, func(name string) bool { return name != cluster })
-	if hadWaitingClusters && len(r.For) == 0 {
-		r.ForgetIncidents()
-	}
 }

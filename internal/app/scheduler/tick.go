@@ -29,8 +29,9 @@ type Ticker struct {
 
 const (
 	tickEvery = time.Minute
-	// refillAfter lets processes that end together share one reading of the site.
-	refillAfter = time.Second
+	// tickAfterExit is the delay between the end of a process and the next tick. It lets processes that end together
+	// share one reading of the site.
+	tickAfterExit = time.Second
 	// retryAfter is the least time between two processes for a scheduled run. It is
 	// below tickEvery, since timers are not exact.
 	retryAfter = 30 * time.Second
@@ -40,49 +41,6 @@ const (
 // unless it has to report that it cannot start processes.
 func (t Ticker) Tick(ctx context.Context) error {
 	return t.tick(ctx, map[string]bool{}, func(string, func() error) {})
-}
-
-// Supervise ticks every minute and whenever a process ends, until all processes that it started have ended. It starts
-// no more processes after ctx ends.
-func (t Ticker) Supervise(ctx context.Context) error {
-	type processExit struct {
-		name string
-		err  error
-	}
-	var waiters conc.WaitGroup
-	defer waiters.Wait()
-	running, ended := map[string]bool{}, make(chan processExit)
-	watch := func(name string, wait func() error) { waiters.Go(func() { ended <- processExit{name, wait()} }) }
-	nextTick := time.NewTimer(tickEvery)
-	defer nextTick.Stop()
-	failed, earlyTickSet := map[string]bool{}, false
-	err := t.tick(ctx, running, watch)
-	for len(running) > 0 {
-		select {
-		case e := <-ended:
-			delete(running, e.name)
-			if e.err != nil {
-				failed[e.name] = true
-			}
-			if !earlyTickSet {
-				earlyTickSet = true
-				nextTick.Reset(refillAfter)
-			}
-			if len(running) > 0 {
-				continue
-			}
-		case <-nextTick.C:
-		}
-		earlyTickSet = false
-		nextTick.Reset(tickEvery)
-		if ctx.Err() == nil {
-			err = t.tick(ctx, running, watch)
-		}
-	}
-	if len(failed) > 0 {
-		err = errors.Join(err, fmt.Errorf("these schedules did not succeed: %s", strings.Join(slices.Sorted(maps.Keys(failed)), ", ")))
-	}
-	return err
 }
 
 // tick reads the site anew and starts the due jobs. running has the jobs whose processes the caller knows to be alive.
@@ -96,4 +54,64 @@ func (t Ticker) tick(ctx context.Context, running map[string]bool, started func(
 		err = errors.Join(err, s.reportStuck(ctx, err))
 	}
 	return err
+}
+
+// Supervise ticks every minute and whenever a process ends, until all processes that it started have ended. For example,
+// if 20 schedules are due and MaxRuns is 16, the other four start as the first processes end. It starts no more
+// processes after ctx ends.
+func (t Ticker) Supervise(ctx context.Context) error {
+	jobs := &supervisedJobs{running: map[string]bool{}, failed: map[string]bool{}, exits: make(chan jobExit)}
+	defer jobs.waiters.Wait()
+	nextTick := time.NewTimer(tickEvery)
+	defer nextTick.Stop()
+	err := t.tick(ctx, jobs.running, jobs.watch)
+	for len(jobs.running) > 0 {
+		jobs.awaitTick(nextTick)
+		nextTick.Reset(tickEvery)
+		if ctx.Err() == nil {
+			err = t.tick(ctx, jobs.running, jobs.watch)
+		}
+	}
+	if len(jobs.failed) > 0 {
+		names := slices.Sorted(maps.Keys(jobs.failed))
+		err = errors.Join(err, fmt.Errorf("these schedules did not succeed: %s", strings.Join(names, ", ")))
+	}
+	return err
+}
+
+// supervisedJobs tracks the processes that Supervise has started, by the names of their jobs.
+type supervisedJobs struct {
+	running, failed map[string]bool
+	exits           chan jobExit
+	waiters         conc.WaitGroup
+}
+
+type jobExit struct {
+	name string
+	err  error
+}
+
+func (j *supervisedJobs) watch(name string, wait func() error) {
+	j.waiters.Go(func() { j.exits <- jobExit{name, wait()} })
+}
+
+// awaitTick records the exits of processes until the timer fires or no process is left. The first exit sets the timer to
+// tickAfterExit.
+func (j *supervisedJobs) awaitTick(timer *time.Timer) {
+	isFirstExit := true
+	for len(j.running) > 0 {
+		select {
+		case <-timer.C:
+			return
+		case exit := <-j.exits:
+			delete(j.running, exit.name)
+			if exit.err != nil {
+				j.failed[exit.name] = true
+			}
+			if isFirstExit {
+				isFirstExit = false
+				timer.Reset(tickAfterExit)
+			}
+		}
+	}
 }

@@ -1,4 +1,8 @@
-// Package offline is what the engine and modules share about a run that skips nodes which are switched off.
+// Package offline lets a run skip nodes that are switched off.
+//
+// Suppose that pve3 is off for a repair, and the user has accepted that problem. The engine cannot reach pve3, and asks
+// the other nodes whether they see it as offline too (FindFunc, Finder). If they do, the run skips pve3. Modules learn of
+// that through Nodes, and the user through Skipped.
 package offline
 
 import (
@@ -9,16 +13,19 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// FindFunc returns those of a cluster's unreachable nodes that the quorate nodes see as offline.
+// FindFunc returns those of a cluster's unreachable nodes that the quorate nodes see as offline. The controller passes
+// one to the engine, for use in any runbook.
 type FindFunc func(ctx context.Context, nodes, unreachable []string, connect func(context.Context, string) (transport.Conn, error)) []string
 
-// Finder is implemented by the arguments of a module that examines every node, whatever the hosts of its task are.
+// Finder is implemented by the arguments of a module that examines every node of the cluster, such as drain. With such a
+// task, the engine checks all nodes, and not only the hosts of the runbook's tasks.
 type Finder interface {
 	// FindOffline returns those of the unreachable nodes that the quorate nodes see as offline.
 	FindOffline(ctx context.Context, t module.Target, unreachable []string) []string
 }
 
-// Tolerating is implemented by arguments whose old override tolerate lets the run skip a node that is off.
+// Tolerating is implemented by a Finder that has the argument `tolerate`. Listing a node there is an older way to accept
+// that the node is off.
 type Tolerating interface{ ToleratedNodes() []string }
 
 // Informed is a target that knows which nodes its run skips.

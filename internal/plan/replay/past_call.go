@@ -2,45 +2,39 @@ package replay
 
 import "strings"
 
-// This file has what a resume knows about one call that a Lua script has made in an earlier process. The journal is only
-// appended to, so later entries amend the call's own entry. Most of them come from a review, in which a resume decides
-// which calls run again. The result of a read is called its answer.
-
-// address identifies a call across passes through a script, by Entry.Scope and Entry.Key.
-type address struct{ scope, key string }
-
-// digest stands for the call's function and arguments. A key is "DIGEST#N" for the Nth such call in its scope.
-func (a address) digest() string {
-	digest, _, _ := strings.Cut(a.key, "#")
-	return digest
-}
+// A resume learns from the journal which calls a Lua script has made. The journal is only appended to, so whatever is
+// learnt about a call later is a further entry, an amendment. For example, a script reads a file, and the run then fails:
+//
+//	Read            "a"   the call's own entry, with its result (the answer)
+//	AnswerAtStop    "a"   the file's content when the run stopped
+//	AnswerReplaced  "b"   the file was edited, and a resume has decided to continue with the new content
+//
+// This file folds such entries into one pastCall. A position is the index of an entry among all entries.
 
 // pastCall is the latest entry of a call, with its amendments.
 type pastCall struct {
 	Entry
-	position int // the index of the entry in the journal's entries
+	position int
 
-	// These fields say whether and why the call runs again.
-
-	invalidated   bool // it runs again, unless its step is complete
+	// Does the call run again?
+	invalidated   bool // it does, unless its step is complete
+	mustReadAgain bool // it does even if it has read data that the run itself has overwritten since
 	undone        bool // an undo may have reverted its work
-	surelyUndone  bool // there is no doubt about that; see markCallsUndone
-	mustReadAgain bool // it is read again even if the run itself has overwritten the data
-	keepsFile     bool // somebody has changed the file that it wrote, and has chosen to keep that file
+	surelyUndone  bool // an undo has certainly done so
 
-	// These fields have what was learnt after the call.
-
+	// What was seen later?
 	answerReplaced bool  // a resume has replaced the answer in Entry
 	atStop         Entry // the answer when the run stopped
-	stopPosition   int   // the index of endsWithRecord
+	stopPosition   int   // the position of atStop
 	sourcesAtStop  Entry // a digest of the task's source files when the run stopped
 
-	skippedKey      string // the Key with which the write of a kept file was last skipped
-	skippedPosition int    // the index of the entry that says so
+	// Has somebody changed the file that the call wrote, and chosen to keep that file? The write is then skipped.
+	keepsFile       bool
+	skippedKey      string // the Key with which the write was last skipped
+	skippedPosition int    // the position of the entry that says so
 
-	// These fields are notes of the present review, and are not in the journal.
-
-	startsOver       bool // the review has arranged that the call runs again
+	// What has the present resume found while it decides which calls run again? This is not in the journal.
+	startsOver       bool // it has arranged that the call runs again
 	keepsFirstAnswer bool // the answer has changed, but the first one stays if the user chooses to continue
 	fileInDoubt      bool // somebody has changed the file that the call wrote
 	mayRepeat        bool // the real run may make the change again, although the prediction does not
@@ -51,8 +45,17 @@ func (c *pastCall) isFinished() bool { return c.Kind != ChangeBegun && c.Kind !=
 
 func (c *pastCall) onlyReads() bool { return c.Kind == Read || c.Kind == GuestSelection }
 
-// isMarkedForRepeat reports whether the journal or the present review says that the call runs again.
+// isMarkedForRepeat reports whether the journal or the present resume says that the call runs again.
 func (c *pastCall) isMarkedForRepeat() bool { return c.invalidated || c.startsOver }
+
+// address links an amendment to its call. The scope is the part of the script that made the call, such as a step.
+type address struct{ scope, key string }
+
+// digest stands for the call's function and arguments. A key is "DIGEST#N" for the Nth such call in its scope.
+func (a address) digest() string {
+	digest, _, _ := strings.Cut(a.key, "#")
+	return digest
+}
 
 // amendment returns an entry that records a resume's decision about the call.
 func (c *pastCall) amendment(kind Kind, value string) Entry {
@@ -64,7 +67,7 @@ func (c *pastCall) withAnswer(value string) Entry {
 	return Entry{Kind: AnswerReplaced, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
-// applyAmendment amends a call with an entry that was written about it when the run stopped or was resumed.
+// applyAmendment folds an amendment into its call.
 func (p *past) applyAmendment(position int, e Entry) {
 	c := p.calls[e.address()]
 	if c == nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
-// This file has the sentences and the suggested commands with which a failed upgrade ends. They depend on the Report of
-// the run's automatic rollback, if there was one. Report.Ahead lists the hosts that still have the update.
+// A failed upgrade ends with advice. Suppose that pve1 was upgraded, and pve2 then failed and was rolled back
+// automatically. Outcome says "the update was rolled back on pve2, and the cluster is healthy", and Ways suggests the
+// command that rolls back pve1 too.
 
 // Outcome says what has become of the run's own rollback; "" if there was none. r may be nil.
 func (r *Report) Outcome() string {
@@ -33,6 +34,52 @@ type Suggestion struct{ Lead, Command string }
 
 func (w Suggestion) String() string { return w.Lead + " " + w.Command }
 
+// Ways returns the commands to suggest after a failed run. resume is the usual suggestion, or empty if a resume would
+// be refused. flags are the command-line flags that select the site. r may be nil.
+func (r *Report) Ways(run, flags string, resume Suggestion) []Suggestion {
+	suggestions := []Suggestion{resume}
+	if r != nil {
+		suggestions = []Suggestion{r.suggestNextStep(flags, resume), r.suggestRollback(run, flags)}
+	}
+	return slices.DeleteFunc(suggestions, func(s Suggestion) bool { return s.Command == "" })
+}
+
+// suggestNextStep says how to continue from where the run has stopped. It is empty if nothing needs to be done.
+func (r *Report) suggestNextStep(flags string, resume Suggestion) Suggestion {
+	switch r.State {
+	case Started, Failed:
+		return Suggestion{"To finish the rollback, fix the cause of the failure, then run:", resume.Command}
+	case Refused:
+		return Suggestion{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}
+	case DoneWithProblems:
+		return Suggestion{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}
+	case Healthy:
+		return Suggestion{}
+	default: // the run has not tried a rollback
+		return resume
+	}
+}
+
+// suggestRollback says how to roll back the hosts that still have the update. It is empty if there are none, or if the
+// run's own rollback is unfinished.
+func (r *Report) suggestRollback(run, flags string) Suggestion {
+	hosts := strings.Join(r.StillUpgraded, ", ")
+	if hosts == "" {
+		return Suggestion{}
+	}
+	command := Command + " --arg run=" + run + r.Flags + flags
+	switch r.State {
+	case Started, Failed:
+		return Suggestion{}
+	case Refused:
+		return Suggestion{"To roll back the update on " + hosts + ", fix the cause of the refusal, then run:", command}
+	case DoneWithProblems, Healthy:
+		return Suggestion{"The update is still installed on " + hosts + ". To roll it back there too:", command}
+	default:
+		return Suggestion{"If the update is the cause, roll it back on " + hosts + ":", command}
+	}
+}
+
 // IncidentFix is the fix of an incident that a rollback can end. The general command follows it, after a colon.
 const IncidentFix = "find out whether the update is the cause. If so, roll it back"
 
@@ -41,39 +88,6 @@ var incidentCommand = lazy.Compile(IncidentFix + ": " + Command + `(?: --cluster
 // WithoutCommand removes the general rollback command after IncidentFix from a text. It is for reports that end with
 // the exact command for their run.
 func WithoutCommand(text string) string { return incidentCommand.ReplaceAllString(text, IncidentFix) }
-
-// Ways returns the commands to suggest after a failed run. resume is the usual suggestion, or empty if a resume would
-// be refused. flags are the command-line flags that select the site. r may be nil.
-func (r *Report) Ways(run, flags string, resume Suggestion) []Suggestion {
-	return slices.DeleteFunc(r.allWays(run, flags, resume), func(w Suggestion) bool { return w.Command == "" })
-}
-
-func (r *Report) allWays(run, flags string, resume Suggestion) []Suggestion {
-	if r == nil {
-		return []Suggestion{resume}
-	}
-	var ways []Suggestion
-	stillUpgraded := strings.Join(r.StillUpgraded, ", ")
-	rollbackLead := "If the update is the cause, roll it back on " + stillUpgraded + ":"
-	switch r.State {
-	case Started, Failed:
-		return []Suggestion{{"To finish the rollback, fix the cause of the failure, then run:", resume.Command}}
-	case DoneWithProblems:
-		ways = []Suggestion{{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}}
-		fallthrough
-	case Healthy:
-		rollbackLead = "The update is still installed on " + stillUpgraded + ". To roll it back there too:"
-	case Refused:
-		rollbackLead = "To roll back the update on " + stillUpgraded + ", fix the cause of the refusal, then run:"
-		ways = []Suggestion{{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}}
-	default: // the run has not tried a rollback
-		ways = []Suggestion{resume}
-	}
-	if stillUpgraded != "" {
-		ways = append(ways, Suggestion{rollbackLead, Command + " --arg run=" + run + r.Flags + flags})
-	}
-	return ways
-}
 
 // PolicyNote is the sentence by which a plan says where inherited guest policies come from.
 func PolicyNote(source string, arguments []string) string {
