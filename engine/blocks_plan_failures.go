@@ -7,57 +7,61 @@ import (
 )
 
 // The body, rescue and always sections of a block work like try, catch and finally. Suppose that the body reads a file, and the
-// rescue section creates it. To predict whether the rescue runs, the planner must know whether the read will fail. It therefore
-// notes after each task (node) of a block whether the task is certain to fail, or may fail.
+// rescue section creates it. To predict whether the rescue runs, the planner must know whether the read will fail. After planning
+// each task (node) of a block, it therefore notes one of these cases for each host:
+//
+//  1. The task is certain to fail, and its block deals with that. In the example, the file is missing.
+//  2. The task is certain to fail, and its on_failure setting lets the run continue.
+//  3. The task has shown no error, but has work to do, which may fail. That matters only if the run would then continue.
 
-// plannedFailures holds the task failures in blocks that the plan predicts. The planner uses them to decide which
-// body, rescue and always tasks will run. Every certain failure is also listed as possible.
+// plannedFailures holds these notes. Every certain failure is also listed as possible.
 type plannedFailures struct{ certain, possible blockFailures }
-
-// noteBlockFailures records how a task may fail, for the later tasks of its block.
-func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
-	if !n.isInBlock() || n.task.OnFailure == Ignore { // An ignored failure counts as a success.
-		return
-	}
-	for _, h := range plans {
-		concerned := []string{h.Host}
-		if n.hasOneResultForAllHosts() && !h.Unreachable {
-			concerned = hosts
-		}
-		for _, host := range concerned {
-			p.noteBlockFailureOn(n, host, h)
-		}
-	}
-}
-
-// noteBlockFailureOn records what the plan h means for one host.
-func (p *planner) noteBlockFailureOn(n *node, host string, h HostPlan) {
-	// With Continue, the run continues without the failed host. With KeepGoing, even that host continues.
-	hostStays := n.task.OnFailure == KeepGoing
-	runContinues := n.task.OnFailure == Continue || hostStays
-	hasRescue := n.handlingBlocks.Rescuer() != nil
-	failure := blockFailure{node: n, host: host, rescued: h.handled}
-
-	switch {
-	case h.failsForCertain():
-		// The task fails now and will fail in the run. Its error was taken out of the plan, so that the block can deal with it.
-		p.failures.addCertain(failure)
-		if !failure.rescued && !hostStays && !n.isInRollingBlock() { // A rolling block handles its failed hosts itself.
-			p.dropped[host] = cmp.Or(p.dropped[host], n.task.Path)
-		}
-	case h.hasError() && runContinues:
-		// The error is still in the plan. dropFailedHosts decides whether the host leaves the run, as it does outside blocks.
-		p.failures.addCertain(failure)
-	case p.hasWorkThatMayFail(h) && (hasRescue || runContinues):
-		// No error is known yet, so assume one that a rescue section can catch.
-		failure.rescued = true
-		p.failures.possible.add(failure)
-	}
-}
 
 func (f *plannedFailures) addCertain(failure blockFailure) {
 	f.certain.add(failure)
 	f.possible.add(failure)
+}
+
+// noteBlockFailures makes the notes for task n, given its hosts and its plans for them.
+func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
+	if !n.isInBlock() || n.task.OnFailure == Ignore { // An ignored failure counts as a success.
+		return
+	}
+	for _, plan := range plans {
+		affectedHosts := []string{plan.Host}
+		if n.hasOneResultForAllHosts() && !plan.Unreachable { // For example, a run_once task fails for all of its hosts.
+			affectedHosts = hosts
+		}
+		for _, host := range affectedHosts {
+			p.noteBlockFailureOn(n, host, plan)
+		}
+	}
+}
+
+// noteUnknownHosts handles a task whose hosts only the run knows. It may have work on any host, so it is treated as if its
+// plan were deferred to the run on each of them.
+func (p *planner) noteUnknownHosts(n *node) {
+	const anyReason = noHosts // These plans are never shown.
+	deferred := lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: anyReason} })
+	p.noteBlockFailures(n, p.b.hosts, deferred)
+}
+
+func (p *planner) noteBlockFailureOn(n *node, host string, plan HostPlan) {
+	runContinues := n.task.OnFailure == Continue || n.task.OnFailure == KeepGoing
+	hasRescue := n.handlingBlocks.Rescuer() != nil
+	rescueCatchesError := plan.handled
+
+	switch {
+	case plan.failsForCertain(): // Case 1.
+		p.failures.addCertain(blockFailure{node: n, host: host, rescued: rescueCatchesError})
+		if !rescueCatchesError {
+			p.dropHostAfterBlock(n, host)
+		}
+	case plan.hasError() && runContinues: // Case 2. Whether the host stays is decided elsewhere, as for a task outside blocks.
+		p.failures.addCertain(blockFailure{node: n, host: host, rescued: rescueCatchesError})
+	case p.hasWorkThatMayFail(plan) && (hasRescue || runContinues): // Case 3. Assume an error that a rescue section can catch.
+		p.failures.possible.add(blockFailure{node: n, host: host, rescued: true})
+	}
 }
 
 func (p *planner) hasWorkThatMayFail(h HostPlan) bool {
@@ -65,18 +69,24 @@ func (p *planner) hasWorkThatMayFail(h HostPlan) bool {
 	return mayHaveWork && !h.skippedByBlock && !p.e.cfg.Compare // A drift comparison performs no work.
 }
 
-// noteUnknownHosts records that a task whose hosts only the run knows may fail on any host.
-func (p *planner) noteUnknownHosts(n *node) {
-	deferred := lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: noHosts} })
-	p.noteBlockFailures(n, p.b.hosts, deferred)
+// dropHostAfterBlock notes that a host leaves the run because task n fails on it. p.dropped keeps the first such task of each host.
+func (p *planner) dropHostAfterBlock(n *node, host string) {
+	hostStays := n.task.OnFailure == KeepGoing
+	if !hostStays && !n.isInRollingBlock() { // A rolling block handles its failed hosts itself.
+		p.dropped[host] = cmp.Or(p.dropped[host], n.task.Path)
+	}
 }
 
-// droppedByTask returns the path of the failed task that removes a host from the run before task n. It returns "" if
-// the host still runs n. A failed host that is reachable finishes the block in which it has failed.
+// droppedByTask returns the path of the failed task that keeps a host from running the later task n, or "" if there is none.
 func (p *planner) droppedByTask(n *node, host string) string {
-	step := p.dropped[host]
-	if step != "" && n.isInBlock() && n.mustFinishBlockAfter(p.b.byPath(step)) && !p.unreachable(host) {
+	failedTask := p.dropped[host]
+	if failedTask == "" {
 		return ""
 	}
-	return step
+	// Before the host leaves, it finishes the block in which it has failed, for example by running the always section.
+	finishesFailedBlock := n.isInBlock() && n.mustFinishBlockAfter(p.b.byPath(failedTask))
+	if finishesFailedBlock && !p.unreachable(host) {
+		return ""
+	}
+	return failedTask
 }

@@ -12,55 +12,57 @@ import (
 //
 // This file finds the follow-ups to repeat. It begins at each pending one, and visits the tasks (nodes) that it needs, then the
 // tasks that those need, and so on. A task needs, above all, the rest of its block and the tasks whose outputs it uses.
+//
+// There is one exception: a read is normally repeated alone, without the rest of its block. Take the block "read the version,
+// restart", in which the restart uses the versions of all hosts. If the restart is pending on one host, the read is repeated on
+// every host. If the read brought its block along, every host would restart.
 
-// repeatVisit is one step of that search: a follow-up that will run on a host.
+// repeatVisit is one step of the search: a follow-up that will run on a host.
 type repeatVisit struct {
 	followUpOn
-	withBlock bool // The rest of the task's block, or called runbook, must run too.
+	alone bool // The exception applies.
 }
 
 // markRepeated fills d.repeated from d.pending.
 func (d *dueFollowUps) markRepeated() {
 	visited := map[repeatVisit]bool{}
 	for f := range d.pending {
-		d.markDependenciesRepeated(repeatVisit{followUpOn: f, withBlock: true}, visited)
+		d.markDependenciesRepeated(repeatVisit{followUpOn: f}, visited)
 	}
 }
 
 func (d *dueFollowUps) markDependenciesRepeated(v repeatVisit, visited map[repeatVisit]bool) {
-	fullVisit := repeatVisit{followUpOn: v.followUpOn, withBlock: true}
-	if visited[v] || visited[fullVisit] {
+	visitWithBlock := repeatVisit{followUpOn: v.followUpOn} // It finds everything that a visit alone would find.
+	if visited[v] || visited[visitWithBlock] {
 		return
 	}
 	visited[v] = true
-	for other := range d.hostsByTask {
+	for other := range d.hostsByTask { // This map has the follow-ups, and the hosts on which each may run.
 		if !d.visitNeeds(v, other) {
 			continue
 		}
-		withBlock := !d.isRepeatedWithoutBlock(v.node, other)
+		alone := d.isRepeatedAlone(other, v.node)
 		for _, host := range d.hostsOfRepeat(v.followUpOn, other) {
 			needed := followUpOn{other, host}
 			d.repeated[needed] = true
-			d.markDependenciesRepeated(repeatVisit{needed, withBlock}, visited)
+			d.markDependenciesRepeated(repeatVisit{needed, alone}, visited)
 		}
 	}
 }
 
 func (d *dueFollowUps) visitNeeds(v repeatVisit, other *node) bool {
 	onlySharesBlock := v.node.sharesGroupWith(other) && !d.book.usesOutputOf(v.node, other)
-	if onlySharesBlock && !v.withBlock {
+	if onlySharesBlock && v.alone {
 		return false
 	}
 	return d.book.needsFollowUp(v.node, other)
 }
 
-// isRepeatedWithoutBlock reports whether a task that n needs may run without the rest of its block. Only a read may.
-//
-// Take the block "read the version, restart". The restart uses the versions of all hosts, and is pending on one host. The read
-// is repeated everywhere. If it brought its block along, every host would restart.
-func (d *dueFollowUps) isRepeatedWithoutBlock(n, needed *node) bool {
-	usedOutsideBlock := d.book.usesOutputOf(n, needed) && !n.sharesGroupWith(needed)
-	return d.book.onlyReads(needed) && !usedOutsideBlock
+// isRepeatedAlone reports whether the exception applies to a task. It does not if the task's output is needed outside its block.
+// A read may be valid only within its block, for example while a service is stopped, and neededBy would not bring that block along.
+func (d *dueFollowUps) isRepeatedAlone(task, neededBy *node) bool {
+	usedOutsideBlock := d.book.usesOutputOf(neededBy, task) && !neededBy.sharesGroupWith(task)
+	return d.book.onlyReads(task) && !usedOutsideBlock
 }
 
 // hostsOfRepeat says where a task that f needs is repeated. Normally that is f's own host. The task is repeated on all of its
@@ -93,8 +95,9 @@ func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
 	return !d.isValidWithResult(f, earlier, madeUp)
 }
 
+// isValidWithResult reports whether f's condition and arguments can be evaluated if the earlier task has the given result.
 func (d *dueFollowUps) isValidWithResult(f followUpOn, earlier *node, result TaskResult) bool {
-	task := d.book.taskAsDeclared(f.node) // The expressions of f.node.task would ask which follow-ups are due.
+	task := d.book.taskAsDeclared(f.node) // f.node.task wraps them in code that needs the result of this search.
 	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
 	_, _, conditionProblems := task.evaluateWhen(s)
 	_, _, argumentProblems := task.Args(s)

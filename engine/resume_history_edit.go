@@ -5,75 +5,86 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// After a failed run, the user may edit the runbook and then resume. If a finished task now has other arguments, it normally
-// runs again. But that is not always safe, and pxrun cannot always tell whether the arguments have changed.
+// Suppose that a run has finished the command "convert" and then failed. The user edits the command's arguments, and resumes.
+// Normally the edited command then runs again. But the user is asked first in these cases, each of which has a flag:
 //
-// This file decides nothing. It describes the edit of one call (a task on one host and item) with the flags of a callHistory.
-// From these, resume.Decide chooses to skip the call, to run it again, or to ask the user.
+//	EditUnknown    pxrun cannot tell whether this command is among the edited ones.
+//	HostFinished   It is in a rolling block that is already done with the host.
+//	BlockFinished  It is in a finished block, such as "stop, convert, start", and may not be safe on its own.
+//
+// Even an unedited command runs again if its block was edited, and the block has since run a rescue or always section that may
+// have reverted the command. The flag for that is CleanedUp.
+//
+// This file only sets these flags, and the flag Edited. resume.Decide draws the conclusion. Throughout, pc is one call: a task
+// (pc.node), evaluated for one host and item, together with its entry in the journal.
 
-// addUserEdit sets the flags about edits in h. fresh has the tasks that make changes in this process.
+// addUserEdit sets the flags in h. fresh has the tasks that make changes in this process.
 func (w *pastWork) addUserEdit(h *callHistory, pc pastCall, fresh *freshChanges) {
 	w.addEditOfArguments(h, pc)
-
-	// An edited block may need this call again, if its rescue or always section has since reverted it, as by an unmount.
 	h.CleanedUp = w.mayBeReverted(pc.node, pc.host) && w.isBlockEdited(pc)
-
 	if w.hasFinishedHost(pc.node, pc.call.host) {
 		w.addEditOnFinishedHost(h, pc)
 	}
-
-	// In the finished block "stop, convert, start", an edited "convert" cannot simply run again on its own.
 	h.BlockFinished = h.Edited && w.isInFinishedBlock(pc, fresh)
 
-	// A question is not asked again while its label stays the same, which here means until the next edit.
+	// The user's choice is stored under a label. With the arguments as the label, the choice holds until the next edit.
 	digest := w.argumentsDigest(pc)
 	h.labels[resume.EditUnknown] = digest
 	h.labels[resume.EditOfFinishedHost] = digest
 	h.labels[resume.EditOfFinishedBlock] = digest
 }
 
-// addEditOfArguments sets Edited if the call's arguments differ from those in the journal. If that is unknown, and a wrong guess
-// would repeat one of the user's commands, it sets EditUnknown, so that the user is asked.
+// addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the
+// call's arguments.
 func (w *pastWork) addEditOfArguments(h *callHistory, pc pastCall) {
 	hasRunCommand := pc.node.isImperative(pc.call.args) && pc.recorded.HasMade(pc.call.item)
 	differ, known := w.detectEditOfArguments(pc, hasRunCommand)
-	switch {
-	case known:
+	if known {
 		h.Edited = h.Edited || differ
+		return
+	}
+	switch {
 	case !hasRunCommand: // It is safe to assume an edit, because no command will run twice.
 		h.Edited = true
 	case pc.node.isUserTask():
 		h.EditUnknown = true
-	default: // Built-in tasks and hooks count as edited if the runbook is.
+	default: // The user is never asked about built-in tasks and hooks. They count as edited if the runbook is.
 		h.Edited = w.engine.cfg.Edited
 	}
 }
 
-// detectEditOfArguments compares the call's arguments with those in the journal. A lost output can make that inconclusive.
-// Suppose that "login" prints a secret token, which is not stored, and that "upload" has the token in its arguments.
+// detectEditOfArguments compares the call's arguments with their digest in the journal.
+//
+// A lost output makes that inconclusive. Suppose that "login" prints a secret token, which is not stored, and that "upload" has
+// the token in its arguments. Those arguments can be computed only by running "login" again, which may print another token.
 func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (differ, known bool) {
 	match := w.compareArguments(pc)
 	if match == identity.Different && w.usesLostOutput(pc.node) {
-		// The call is "upload", and "login" runs again. The new token may be the only difference.
+		// This is "upload". The difference may be an edit, or just the new token.
 		return false, false
 	}
 	if match == identity.Same && hasRunCommand && w.hasLostOutputOfFinishedWork(pc) {
-		// The call is "login", and "upload" is finished. An edit of "upload" would show only if "login" ran again.
+		// This is "login", which is unedited. But if it is skipped, an edit of the finished "upload" stays unnoticed.
 		return false, false
 	}
 	return match == identity.Different, match != identity.Unknown
 }
 
-// addEditOnFinishedHost handles a call whose rolling block is already done with the host. The user must be asked before an edited
-// or added command runs there. resume.Decide asks if the call is Finished, Edited and HostFinished.
+// addEditOnFinishedHost arranges that the user is asked before a command runs on a host that its rolling block has finished.
+// resume.Decide asks that question only about a call that is Finished, Edited and HostFinished. Two similar cases are therefore
+// described in the same way.
 func (w *pastWork) addEditOnFinishedHost(h *callHistory, pc pastCall) {
+	// The first is a task that the user has added. It would otherwise count as remaining work, and simply run.
 	if isAddedTask := pc.hasNoRecord(); isAddedTask {
-		h.Finished = true // Otherwise it would count as remaining work, and run without the question.
+		h.Finished = true
 	}
+
 	blockReturnsToHost := w.isReopened(pc.node.block, pc.call.host) // because another of its commands starts over
 	runsAgainAnyway := h.FollowsChange || blockReturnsToHost
 	h.HostFinished = pc.node.isImperative(pc.call.args) && !runsAgainAnyway
-	if h.HostFinished && h.CleanedUp { // The question about the host covers the cleaned-up block too, so ask only that one.
+
+	// The second is a command that its block has cleaned up. It would otherwise run again without a question.
+	if h.HostFinished && h.CleanedUp {
 		h.CleanedUp = false
 		h.Edited = true
 	}

@@ -2,20 +2,24 @@ package engine
 
 import (
 	"context"
-	"strconv"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // Suppose that a run writes app.conf and then fails, and that somebody repairs the file by hand. The journal cannot show that
-// repair. So the plan of a resume first decides from the journal, and then reviews the decision against the host. If the host
-// has changed, the decision becomes a question: continue, or start over? Once the user has chosen, the plan is made again, and
-// the same code applies the choice.
+// repair. So the plan of a resume first decides from the journal whether to skip or repeat each call, and then reviews that
+// decision. The review looks for four things, and the first one that it finds decides:
 //
-// A call is a task (node) evaluated for one host and item, and a pastCall adds its entry in the journal. A read is a read-only
-// call. An answer is always the output of a read, and never the user's choice.
+//  1. Somebody has changed or removed the file that the call has written.
+//  2. The call is a read whose original output is lost, and reading again gives another output.
+//  3. The call is a finished command that would run again only because an earlier task was added, or has to restore its work.
+//  4. The call's finished work is no longer in effect, or its output has changed.
+//
+// The user is then normally asked whether to continue or to start over.
+//
+// A call is a task (node) evaluated for one host and item, and a pastCall adds its entry in the journal. A resumption is the
+// decision about a call. In names, "answer" means the output of a read.
 
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
@@ -32,15 +36,15 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	return p.reviewAgainstHost(ctx, w.pastCallOf(n, c, s), fromJournal)
 }
 
-// reviewAgainstHost returns fromJournal, unless it finds a reason to ask or to refuse. The first such reason decides.
+// reviewAgainstHost returns fromJournal, unless it finds one of the four things.
 func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJournal resumption) resumption {
 	w := p.b.past
 	hasArguments := pc.call.runs()          // false if the call can be evaluated only during the run
 	personMayHaveActed := w.mayAsk(pc.node) // false if the resume only replays an unedited run after a crash
 
-	// Has somebody changed or removed the file that the call has written?
+	// 1. The file. This is the only check that can work without the call's arguments.
 	file := w.inspectFile(ctx, pc, fromJournal, &p.fresh)
-	if hasArguments || file != fileUnknown {
+	if canReviewNow := hasArguments || file != fileUnknown; canReviewNow {
 		w.reviewed.Store(pc.work(), true) // The run reviews the other calls when it reaches them.
 	}
 	if file == fileChanged || (file == fileMissing && personMayHaveActed) {
@@ -50,7 +54,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 		return fromJournal
 	}
 
-	// Is the call a read whose original answer is not stored here, and which now gives another answer?
+	// 2. The lost output.
 	lost := w.recoverLostAnswer(ctx, pc, fromJournal)
 	if lost.overwritten || w.hasOverwrittenSecret(ctx, pc, fromJournal.decision) {
 		return w.refuseOverwrittenRead(pc, fromJournal)
@@ -62,10 +66,12 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 		return fromJournal
 	}
 
-	// Would a finished command run again only because a task before it was added, or has to restore its work?
+	// 3. The doubtful repeat.
 	if fromJournal.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh) {
 		return w.repeatOnlyIfChosen(pc, fromJournal)
 	}
+
+	// 4. The effect.
 	return p.reviewEffectOfCall(ctx, pc, fromJournal)
 }
 
@@ -85,7 +91,7 @@ func (w *pastWork) repeatOnlyIfChosen(pc pastCall, repeat resumption) resumption
 	return repeat
 }
 
-// reviewEffectOfCall asks the user if a call's finished work is no longer in effect, or if its answer has changed.
+// reviewEffectOfCall compares a finished call with the host, and asks the user if there is a difference.
 func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, fromJournal resumption) resumption {
 	w := p.b.past
 	if pc.ranOnOtherHost() || !pc.node.isCheckable(pc.call) {
@@ -100,63 +106,4 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, fromJourn
 		return fromJournal
 	}
 	return p.askAboutExternalChange(pc, fromJournal, w.findExternalChange(ctx, pc, fromJournal))
-}
-
-// externalChange describes how a finished call differs on the host now. The zero value means that it does not.
-type externalChange struct {
-	// History has the finding as input for resume.Decide, for example AnswerChanged or WorkReverted.
-	resume.History
-	// oldValue and newValue are shown in the question.
-	oldValue, newValue string
-	// repeatsRead says that the read or check is made again after the choice.
-	repeatsRead bool
-	// keepsOld says that the choice to continue uses the old value, because the run itself may have overwritten it.
-	keepsOld bool
-	// oldLost says that the old value is not available, so both choices use the new one.
-	oldLost bool
-	// overwritten says that the old value is lost because the run itself has replaced it, so the resume must refuse.
-	overwritten bool
-}
-
-// askAboutExternalChange turns a change into a question, or applies the user's choice if there already is one. It returns
-// fromJournal if the change does not matter.
-func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
-	w := p.b.past
-	facts := change.History
-	facts.Finished = true // Only finished calls get here.
-	question := decisionWithoutChoice(facts).Reason
-	label := w.labelOfExternalChange(pc, change)
-	decision := w.decideWithChoice(pc, facts, questionLabels{question: label}) // This records a new choice.
-	if changeMatters := decision.Reason != resume.Finished; changeMatters {
-		return p.resumptionAfterChange(pc, decision, change)
-	}
-	// A changed answer may matter only together with another one. Suppose that two reads, a and b, have both become true, and a
-	// task runs if "a && b". The user was asked only about b. The run needs both new answers, so record the choice for a too.
-	if userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice; userHasChosen && change.repeatsRead {
-		decision.Reason = resume.AnswerChanged
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: label})
-		return p.resumptionAfterChange(pc, decision, change)
-	}
-	return fromJournal
-}
-
-// labelOfExternalChange identifies one occurrence of a question. The user is asked again only when the label differs.
-func (w *pastWork) labelOfExternalChange(pc pastCall, change externalChange) string {
-	if change.repeatsRead {
-		return repeatedReadPrefix + strconv.Itoa(pc.recorded.End) // It differs once the read has run again.
-	}
-	return strconv.Itoa(w.CheckCount[pc.work()]) // It differs once the run has stopped again, and has checked the call.
-}
-
-// resumptionAfterChange computes the resumption anew, because a choice may just have been recorded. It then adds what the plan
-// shows to the user.
-func (p *planner) resumptionAfterChange(pc pastCall, decision resume.Decision, change externalChange) resumption {
-	r := p.b.past.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
-	r.decision = decision
-	r.oldValue = change.oldValue
-	r.newValue = change.newValue
-	r.oldLost = change.oldLost
-	r.keepsOld = change.keepsOld && decision.Action != resume.StartOver
-	r.assumedCause = nil // What the host has shown replaces the journal's guess at a cause.
-	return r
 }

@@ -7,53 +7,59 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
-// A user may save a plan, update pxrun, and then apply the plan. pxrun plans again, and requires that the new plan has the saved
-// plan's digest. But older digests depend on texts: if "no guest moves" has become "no guest migrates", they differ although the
-// work is the same. This file therefore also tries the new plan with the old texts put back.
+// A user may save a plan, update pxrun, and then apply the plan. pxrun plans again, and requires that the new plan has the same
+// digest as the saved one. This file makes that comparison for the files of older releases, which have one of two older digests:
 //
-// It handles two older digests. Plan.Digest covers all texts of the changes. Its successor, digestWithoutWording, covers their
-// values, some of which still contain phrases. Both matter only if the current digest (saved_values.go) cannot be compared.
+//   - The oldest files have only Plan.Digest, which covers all texts of the changes.
+//   - Later files also have digestWithoutWording. It covers the changes' values, but some of those still contain phrases.
+//
+// If the update has turned "no guest moves" into "no guest migrates", either digest may differ although the work is the same.
+// So the new plan gets two tries: first as it is, and then with the old texts put back.
 
-// matchesLegacyDigests reports whether the saved plan p does the same as the new plan, now.
-func (p *Plan) matchesLegacyDigests(now *Plan) bool {
-	if digest := p.digestWithoutWording(); digest != "" {
-		return hasFactsDigest(now, digest) || hasFactsDigest(revertKnownRewordings(now, p), digest)
+// matchesLegacyDigests reports whether newPlan does the same as p, the saved plan.
+func (p *Plan) matchesLegacyDigests(newPlan *Plan) bool {
+	savedDigest := p.digestWithoutWording()
+	if hasOnlyOldestDigest := savedDigest == ""; hasOnlyOldestDigest {
+		return p.Digest() == newPlan.Digest() || p.Digest() == newPlan.wordedLike(p).Digest()
 	}
-	return p.Digest() == now.Digest() || p.Digest() == now.wordedLike(p).Digest()
+	return newPlan.hasDigestWithoutWording(savedDigest) || newPlan.withOldPhrases(p).hasDigestWithoutWording(savedDigest)
 }
 
-// hasFactsDigest compares a new plan with a saved digestWithoutWording. It also tries the sum over all values, because earlier
-// releases did not leave out the volatile ones.
-func hasFactsDigest(now *Plan, digest string) bool {
-	return digest == now.digestWithoutWording() || digest == now.sum(changeFactsDigest)
+// withOldPhrases returns a copy of p with the saved plan's texts, wherever a fixed table of reworded phrases explains the
+// difference.
+func (p *Plan) withOldPhrases(saved *Plan) *Plan {
+	aligned := p.alignedWith(saved) // This removes other harmless differences, such as a new task without changes.
+	return aligned.mergedWith(saved, legacy.WithReleasedPhrases)
 }
 
-// digestWithoutWording computes that digest for a new plan. For a saved plan it returns the stored one, which may be "".
+// wordedLike goes further than withOldPhrases. It also takes the saved plan's text if both texts mention the same values, as
+// "stop vm 100" and "shut down vm 100" do.
+func (p *Plan) wordedLike(saved *Plan) *Plan {
+	return p.withOldPhrases(saved).mergedWith(saved, legacy.WithSavedWording)
+}
+
+// digestWithoutWording hashes the values of the plan's changes, except the volatile ones, which may differ in every plan.
+// For a saved plan it returns the digest from the file, or "" if the file has none.
 func (p *Plan) digestWithoutWording() string {
 	if p.isFromFile() {
 		return p.factsDigest
 	}
 	withoutVolatileValues := p.withHosts((*HostPlan).keepComparedValues)
-	return withoutVolatileValues.sum(changeFactsDigest) // sum combines the digests of all changes.
+	return withoutVolatileValues.legacyDigestOfAllValues()
 }
 
-func changeFactsDigest(c module.Change) string { return valueDigest(legacy.Facts(c)) }
-
-// revertKnownRewordings returns a copy of the new plan with the saved plan's texts, wherever a fixed table of reworded phrases
-// explains the difference.
-func revertKnownRewordings(now, saved *Plan) *Plan {
-	aligned := now.alignedWith(saved) // This removes other harmless differences, such as a new task without changes.
-	return aligned.mergedWith(saved, legacy.WithReleasedPhrases)
+// hasDigestWithoutWording also accepts the first form of that digest, which included the volatile values.
+func (p *Plan) hasDigestWithoutWording(digest string) bool {
+	return digest == p.digestWithoutWording() || digest == p.legacyDigestOfAllValues()
 }
 
-// wordedLike returns a copy of p with as many of the saved plan's texts as possible. Beyond the table, it guesses that texts
-// which mention the same values mean the same, such as "stop vm 100" and "shut down vm 100".
-func (p *Plan) wordedLike(saved *Plan) *Plan {
-	return revertKnownRewordings(p, saved).mergedWith(saved, legacy.WithSavedWording)
+func (p *Plan) legacyDigestOfAllValues() string {
+	digestOfChange := func(c module.Change) string { return valueDigest(legacy.Facts(c)) }
+	return p.sum(digestOfChange)
 }
 
-// addLegacyCodes completes a plan from an older file, which has messages but no reason codes. It derives the codes from the
-// messages.
+// addLegacyCodes fills another gap in older files. They say only in words why a task is skipped or refused, whereas a current
+// plan also has a code for each reason. The codes are derived from those words.
 func (p *Plan) addLegacyCodes() {
 	for i := range p.Tasks {
 		t := &p.Tasks[i]

@@ -11,25 +11,35 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// runUndoCommand runs the command of an undo. If an earlier release has stored the command, and a backup keeps it from
-// starting a guest, the result gets the exit status of a current command. The undoQueue then waits for the backup.
+// Suppose that an undo has to start a guest, while a backup has locked that guest. The undo's script then exits with the status
+// gueststart.LockedExit, which tells the engine to repeat the undo later.
+//
+// A script that an older release of pxrun has stored does not know that status, and just fails. This file translates such a
+// failure into LockedExit, so that the rest of the engine can treat old and current scripts alike.
+
+// runUndoCommand runs c, the command of the pending undo p, and makes that translation if it is needed.
 func (e *Engine) runUndoCommand(
 	ctx context.Context, site *inventory.Site, p event.Pending, conn transport.Conn, c transport.Command,
 ) (transport.Result, error) {
-	if isOfSite := p.Undo.Origin != nil; isOfSite {
+	if isWrittenByUser := p.Undo.Origin != nil; isWrittenByUser {
 		return conn.Run(ctx, c)
 	}
-	c.Script = gueststart.ShortenLegacyWait(c.Script)
+	c.Script = gueststart.ShortenLegacyWait(c.Script) // An old script might hold up the other undos for four minutes.
 	result, err := conn.Run(ctx, c)
-	lock := gueststart.LegacyLock(c.Script, result)
-	if err != nil || lock == "" {
+	lockMessage := gueststart.LegacyLock(c.Script, result)
+	oldScriptFailedOnLock := err == nil && lockMessage != ""
+	if !oldScriptFailedOnLock {
 		return result, err
 	}
 	if !e.isBackupRunning(ctx, site, p.Undo.Host) {
-		return conn.Run(ctx, c) // Either the backup has just ended, or the lock is stale and this attempt fails too.
+		// There is nothing to wait for. A second try succeeds if the backup has just ended, and fails if the lock is stale.
+		return conn.Run(ctx, c)
 	}
-	if guest := p.Undo.Guest; guest != nil {
-		e.reportStart(p.Step, p.Undo.Host, gueststart.Report{Guest: guest.Guest, Cause: lock})
+
+	// Do what a current script does: tell the user why the guest is still down, and ask to be repeated.
+	if toStart := p.Undo.Guest; toStart != nil {
+		failedStart := gueststart.Report{Guest: toStart.Guest, Cause: lockMessage}
+		e.reportStart(p.Step, p.Undo.Host, failedStart)
 	}
 	result.Exit = gueststart.LockedExit
 	return result, nil
@@ -48,7 +58,8 @@ func (e *Engine) isBackupRunning(ctx context.Context, site *inventory.Site, name
 			return false
 		}
 		_, conn := link.conns()
-		result, err := conn.Run(transport.Afresh(ctx), gueststart.BackupProbe)
+		uncached := transport.Afresh(ctx)
+		result, err := conn.Run(uncached, gueststart.BackupProbe)
 		return err == nil && result.Exit == 0
 	})
 }

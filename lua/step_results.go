@@ -13,34 +13,42 @@ import (
 // repeating the step. This file encodes and decodes them. There are two forms:
 //
 //   - The plain form is the first result as ordinary JSON, which the readers of events see. It suffices for `return {n = 3}`.
-//   - The exact form (stored.go) is added if the plain form would lose something, as for `return t, t`. It has all results,
-//     and gives each table an ID, so that a table that occurs twice is still one table after decoding.
+//   - The exact form is added if the plain form would lose something, as for `return t, t`. It has all results, and gives each
+//     table an ID, so that a table that occurs twice is still one table after decoding.
+//
+// The script gets decoded copies even in the first run. The exception is a table that stands for a guest, a VM or container.
+// If the script already has that table, it gets the same table back, so that a lookup such as `seen[guest]` still works.
 
 // stepResults are the encoded results of a step.
 type stepResults struct {
 	plain Value
 	exact string // "" if plain suffices
-	// findGuest returns the table that the script already has for a stored guest, or nil. The run that has encoded the results
-	// finds the table by its ID, and a resume by the guest's fields.
+	// findGuest returns the script's own table for an encoded guest, or nil. Right after encoding, it goes by the table's ID.
+	// In a resume the original tables are gone, so it goes by the guest's fields.
 	findGuest func(tableID int, fields any) *lua.LTable
 }
 
 // encodeStepResults encodes the results of a step. scope is where a runbook records the exact form. It is nil in other scripts.
 func (s *session) encodeStepResults(l *lua.LState, scope *replay.Scope, results []lua.LValue) (stepResults, error) {
 	for _, v := range results {
-		s.resolvePlaceholdersIn(l, v)
+		s.resolvePlaceholdersIn(l, v) // In a plan, placeholders stand for the values that only the run will know.
 	}
 	e := &encoder{s: s}
 	if scope != nil {
 		e.isSecret = scope.IsSecret
 	}
 	encoded, err := s.encodeNeededForms(e, scope, results)
+	encoded.findGuest = originalTableFinder(e)
+	return encoded, err
+}
+
+// originalTableFinder returns a findGuest for the tables that e has encoded. Their IDs begin at 1.
+func originalTableFinder(e *encoder) func(int, any) *lua.LTable {
 	tables := make([]*lua.LTable, len(e.ids))
 	for t, id := range e.ids {
 		tables[id-1] = t
 	}
-	encoded.findGuest = func(id int, _ any) *lua.LTable { return tables[id-1] }
-	return encoded, err
+	return func(id int, _ any) *lua.LTable { return tables[id-1] }
 }
 
 // encodeNeededForms returns the plain form alone if that suffices, and otherwise both forms.
@@ -69,45 +77,39 @@ func (s *session) encodeNeededForms(e *encoder, scope *replay.Scope, results []l
 	return stepResults{plain: plain, exact: exact}, err
 }
 
-// optionalPlainForm returns nil for a result that has no plain form. It fails only if the script has exceeded a limit.
+// optionalPlainForm is plainForm for a result whose exact form is recorded. Such a result may do without a plain form.
 func (s *session) optionalPlainForm(e *encoder, result lua.LValue) (plain Value, limitErr error) {
-	if !e.hasSharedTable { // JSON would repeat a table that occurs twice, endlessly if the table contains itself
+	if !e.hasSharedTable { // JSON would repeat a table that occurs twice, endlessly if the table contains itself.
 		var err error
 		if plain, err = s.plainForm(result); err != nil {
-			return nil, s.meter.over
+			return nil, s.meter.over // This error is nil unless the script has exceeded one of its limits.
 		}
 	}
 	return plain, nil
 }
 
-// plainForm converts a result for ordinary JSON. It fails for functions, secrets and oversized values.
+// plainForm converts a result to a Go value, and checks that JSON can hold it. It fails for functions, secrets and oversized values.
 func (s *session) plainForm(result lua.LValue) (Value, error) {
-	v, err := s.exactValue(result)
+	goValue, err := s.exactValue(result) // "Exact" only means here that an empty list stays a list.
 	if err != nil {
-		return v, err
+		return goValue, err
 	}
-	return v, writable(v)
+	return goValue, writable(goValue)
 }
 
-// restoreResults decodes the results of the named step into new Lua values.
+// restoreResults decodes the results of the named step. It raises a Lua error if that fails.
 func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults) []lua.LValue {
 	if encoded.exact == "" {
-		v, err := s.lua(l, encoded.plain)
+		luaValue, err := s.lua(l, encoded.plain)
 		s.must(l, err)
-		return []lua.LValue{v}
+		return []lua.LValue{luaValue}
 	}
 	var stored storedResults
 	if json.Unmarshal([]byte(encoded.exact), &stored) != nil {
 		s.raise(l, "step", errDamaged)
 	}
-	d := &decoder{s: s, l: l}
-	d.decodeHook = func(object map[string]any, old lua.LValue) (value lua.LValue, handled bool, err error) {
-		if object["guest"] == nil {
-			return nil, false, nil
-		}
-		value, err = encoded.restoreGuest(d, object, old)
-		return value, true, err
-	}
+	d := &stepResultDecoder{decoder: decoder{s: s, l: l}, results: encoded}
+	d.decodeHook = d.decodeIfGuest
 	values, err := d.decodeAll(stored.Values)
 	if err != nil {
 		s.raise(l, "step", fmt.Errorf("the recorded result of %q cannot be used: %w", name, err))
@@ -115,12 +117,24 @@ func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults
 	return values
 }
 
-// restoreGuest prefers the table that the script already has for a guest to a copy, so that `seen[guest]` still finds its entry.
-// The copy is decoded in either case, because other results may refer to the tables inside it.
-func (r stepResults) restoreGuest(d *decoder, object map[string]any, old lua.LValue) (lua.LValue, error) {
+// stepResultDecoder adds the exception for guests to the general decoder of the exact form.
+type stepResultDecoder struct {
+	decoder
+	results stepResults
+}
+
+// decodeIfGuest is offered each JSON object before the general decoder. old is the value that the object replaces, if any.
+func (d *stepResultDecoder) decodeIfGuest(object map[string]any, old lua.LValue) (value lua.LValue, handled bool, err error) {
+	guestFields := object["guest"]
+	if guestFields == nil {
+		return nil, false, nil
+	}
 	id, _ := object["id"].(float64)
 	copied := d.table(id)
-	d.tables[id] = cmp.Or(r.findGuest(int(id), object["guest"]), copied) // later occurrences of the ID get this table too
-	_, err := d.decodeTable(copied, object, old)
-	return d.tables[id], err
+	original := d.results.findGuest(int(id), guestFields)
+	d.tables[id] = cmp.Or(original, copied) // Later occurrences of the ID get this table too.
+
+	// The copy is filled even if it is not used, because other results may refer to the tables inside it.
+	_, err = d.decodeTable(copied, object, old)
+	return d.tables[id], true, err
 }

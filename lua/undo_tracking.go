@@ -14,15 +14,14 @@ import (
 //	stopped[100] = true
 //	guest:shutdown()
 //
-// The undo may run after a crash, so the journal must have the new table before the shutdown begins. Each registration has an
-// undoCapture, which holds a copy of the variables and its encoded form, the record. Before each call that leaves the script:
-//  1. noteAssignments updates the copy, with applyAssignments (undo_assignments.go).
-//  2. refreshRecord, which applyAssignments calls, encodes the copy again.
-//  3. saveUndoRecords writes the record to the journal.
+// The undo may run after a crash, so the journal must have the new table before the shutdown begins. Each registration therefore
+// has an undoCapture, a copy of the variables. Three steps keep it current before each call that reads or changes a host:
 //
-// Step 1 ignores an assignment that would overwrite a value which the undo may have to restore; see undo_ignored.go.
+//  1. noteAssignments copies the new values. It ignores an assignment that would overwrite a value which the undo may need.
+//  2. refreshRecord encodes the copy. The result is the undo's record.
+//  3. saveUndoRecords writes the record to the journal.
 
-// undoRecorder has the additional methods of pxrun's own implementation of Undos.
+// undoRecorder stores undos in the journal, and shows warnings about them.
 type undoRecorder = undo.Recorder
 
 // trackingState is the part of an undoCapture that these steps maintain.
@@ -32,8 +31,8 @@ type trackingState struct {
 
 	registered bool // the registration has been written to the journal
 	changeMade bool // the script has made a change, such as the shutdown, since the registration
-	superseded bool // the script has registered the same function again, for example in the next round of a loop
-	final      bool // the copy gets no more updates
+	superseded bool // the same function was registered again, so only the empty variables of this copy are still updated
+	final      bool // the copy gets no more updates at all
 
 	outdated        bool // the copy has changed, so step 2 is due
 	unsaved         bool // the record has changed, so step 3 is due
@@ -51,18 +50,23 @@ func (s *session) startTracking(c *undoCapture) {
 	s.undos.tracked = append(s.undos.tracked, c)
 }
 
-// supersedeBy keeps c from receiving the assignments that are meant for a newer registration of the same function, as in
-// `id = 101; undo.call("start")`.
+// supersedeBy handles a second registration of the same function:
+//
+//	id = 100; undo.call("start"); shut_down(id)    -- c
+//	id = 101; undo.call("start"); shut_down(id)    -- newer
+//
+// c must keep the 100, so those of its variables (slots) that have a value are frozen. In this example c is even final,
+// because its change has been made, and an identical undo.call has taken over.
 func (c *undoCapture) supersedeBy(newer *undoCapture) {
 	c.superseded = true
-	if c.call == newer.call && c.changeMade { // The change for c is made, and an identical undo.call takes over.
+	if c.call == newer.call && c.changeMade {
 		c.final = true
 	}
 	c.freezeSupersededSlots()
 }
 
-// noteAssignments is step 1. beforeChange is false if the next call only reads. The step also precedes the calls that a
-// resume only replays, so that the resume produces the same records.
+// noteAssignments is step 1. beforeChange says whether the next call changes a host, or only reads. The step also precedes the
+// calls that a resume only replays, so that the resume produces the same records.
 func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
 	recorder, ok := s.environment().Undos.(undoRecorder)
 	if !ok {
@@ -72,19 +76,20 @@ func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
 		if c.final || !c.registered { // Another Lua thread may still be writing the registration.
 			continue
 		}
-		ignored, err := c.applyAssignments(l, !beforeChange)
-		if err == nil && beforeChange {
-			err = c.prepareForChange(recorder, ignored)
-		}
-		if err != nil {
+		if err := c.updateBeforeCall(l, recorder, beforeChange); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// prepareForChange reports the ignored assignments, which matter only once there is something to revert, and sets changeMade.
-func (c *undoCapture) prepareForChange(recorder undoRecorder, ignored []*slot) error {
+func (c *undoCapture) updateBeforeCall(l *lua.LState, recorder undoRecorder, beforeChange bool) error {
+	beforeRead := !beforeChange
+	ignored, err := c.applyAssignments(l, beforeRead) // This copies the values, and then takes step 2.
+	if err != nil || beforeRead {
+		return err
+	}
+	// Now there will be something to revert, so the ignored assignments matter. One that may be meant for the undo is an error.
 	if err := c.refuseAmbiguity(ignored); err != nil {
 		return err
 	}
@@ -95,14 +100,15 @@ func (c *undoCapture) prepareForChange(recorder undoRecorder, ignored []*slot) e
 	return nil
 }
 
-// refreshRecord is step 2. It encodes the variables and the lookups again if they have changed.
+// refreshRecord is step 2. Besides the variables, a record has the data of the loaded Lua modules, and the script's lookups.
 func (c *undoCapture) refreshRecord() error {
-	if c.outdated || c.hasUnrecordedModule() { // require may have loaded another file since
-		c.outdated = true
+	c.outdated = c.outdated || c.hasUnrecordedModule()
+	if c.outdated {
 		if err := c.encodeVariables(); err != nil {
 			return err
 		}
-		c.outdated, c.unsaved = false, true
+		c.outdated = false
+		c.unsaved = true
 	}
 	if !c.superseded && c.recordedLookups != len(c.session.undos.lookups) {
 		c.captureLookups()
@@ -140,12 +146,8 @@ func (s *session) finishTracking(failed bool) {
 	if !ok || len(s.undos.tracked) == 0 {
 		return
 	}
-	// An interrupted script must also record what it has done. Encoding counts against the script's limits, so the
-	// error that ended the script is set aside, and the next check of the limits is postponed.
-	endingErr := s.meter.over
-	s.meter.over = nil
-	s.meter.next = s.meter.steps + maxUndoRecord // the step count at which the limits are checked next
-	defer func() { s.meter.over = endingErr }()
+	restoreLimits := s.suspendLimitsForUndoRecords()
+	defer restoreLimits()
 	const beforeRead = false
 	for _, c := range s.undos.tracked {
 		if c.final {
@@ -160,4 +162,14 @@ func (s *session) finishTracking(failed bool) {
 	if err := s.saveUndoRecords(s.state); err != nil {
 		recorder.Warn(err.Error())
 	}
+}
+
+// suspendLimitsForUndoRecords lets an interrupted script still record what it has done. The meter counts encoding as work of the
+// script, and would refuse it. So the meter's error is set aside, and its next check is postponed.
+func (s *session) suspendLimitsForUndoRecords() (restore func()) {
+	const uncheckedWork = maxUndoRecord // one unit of work for each byte that a record may have
+	endingErr := s.meter.over
+	s.meter.over = nil
+	s.meter.next = s.meter.steps + uncheckedWork
+	return func() { s.meter.over = endingErr }
 }

@@ -6,26 +6,43 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A command that runs again may overwrite a person's repair, so the plan of a resume must announce it. The plan comes from
-// r.predictedResume, a dry run that has to guess the output of commands. The real run may therefore take another branch. This
-// file finds the finished changes that would run again there.
+// When a Lua runbook is resumed, the plan must announce each finished change that may run again, because the change could
+// overwrite a person's repair. Most such changes are found by a dry run of the script, r.predictedResume. But the dry run has to
+// guess the output of commands. Suppose that a script does this:
+//
+//	run a command; if it prints "old", convert the data
+//
+// If the command runs again, the dry run may miss the conversion, although the real run repeats it. This file finds such
+// changes from the journal alone. A finished change runs again, if the script reaches it, in two cases:
+//
+//  1. Its result, or that of an earlier change in its scope, is lost. A scope is a part of the script, such as a step.
+//  2. Its record has been invalidated, for example by the decision to start over.
 
-// markUnpredictedRepeats sets pastCall.mayRepeat. It applies the rules of Call.Replay to the journal alone.
+// markUnpredictedRepeats sets mayRepeat on those of these changes that the dry run has not repeated itself.
 func (r *reviewer) markUnpredictedRepeats() {
-	reviewed := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decisions)))
-	var outdated []string // In these scopes, a change runs again for its lost result, and the later changes follow.
+	// r.past is the journal as it is now. This is the journal as it will be, once the decisions of this resume are added.
+	afterDecisions := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decisions)))
+
+	var scopesWithLostResult []string
 	for _, c := range r.recordedCalls {
-		if c.Kind != ChangeDone || c.keepsFile || reviewed.staysInCompletedStep(c.Scope) {
+		if !afterDecisions.isRepeatableChange(c) {
 			continue
 		}
-		if r.isResultLost(c) && !slices.Contains(outdated, c.Scope) {
-			outdated = append(outdated, c.Scope)
+		if r.isResultLost(c) && !slices.Contains(scopesWithLostResult, c.Scope) {
+			scopesWithLostResult = append(scopesWithLostResult, c.Scope)
 		}
-		isOutdated := slices.ContainsFunc(outdated, func(scope string) bool { return r.past.restartsWith(c.Scope, scope) })
-		if !r.predictedResume.reaches(c) || r.predictedResume.reusesResultOf(c) {
-			c.mayRepeat = isOutdated || reviewed.calls[c.address()].invalidated
+		followsLostResult := r.past.restartsWithAnyOf(c.Scope, scopesWithLostResult)
+		repeatedByDryRun := r.predictedResume.reaches(c) && !r.predictedResume.reusesResultOf(c)
+		if !repeatedByDryRun {
+			c.mayRepeat = followsLostResult || afterDecisions.calls[c.address()].invalidated
 		}
 	}
+}
+
+// isRepeatableChange is true for a finished change, with two exceptions. A file is not written again if the user has chosen to
+// keep its present content, and a completed step repeats none of its calls.
+func (p *past) isRepeatableChange(c *pastCall) bool {
+	return c.Kind == ChangeDone && !c.keepsFile && !p.staysInCompletedStep(c.Scope)
 }
 
 // staysInCompletedStep reports whether a step around the scope is completed, and has not been reopened.
@@ -36,7 +53,14 @@ func (p *past) staysInCompletedStep(scope string) bool {
 	})
 }
 
-// skippedCalls returns Review.skipped.
+// restartsWithAnyOf reports whether scope is one of the restarted scopes, or a part that starts over with one, such as a
+// parallel item.
+func (p *past) restartsWithAnyOf(scope string, restarted []string) bool {
+	return slices.ContainsFunc(restarted, func(outer string) bool { return p.restartsWith(scope, outer) })
+}
+
+// skippedCalls says for each recorded call whether the plan shows it as skipped. The real run uses this to recognize a repeat
+// that the plan has not announced.
 func (r *reviewer) skippedCalls() map[address]bool {
 	skipped := map[address]bool{}
 	for _, c := range r.recordedCalls {

@@ -1,0 +1,79 @@
+package engine
+
+import (
+	"strconv"
+
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// Suppose that a run has read the version "1.0" from a host and then failed, and that the resume finds "2.0" there. This file turns
+// such a finding into a question for the user: continue, or start over?
+//
+// Nothing here waits for input. The first plan of the resume only contains the question. Once the user has chosen, the plan is
+// made again with the choice in cfg.OnDoubt, and the same code records and applies the choice.
+//
+// A pastCall is a task on one host and item, with its entry in the journal. A resumption is the decision to skip that call, to
+// repeat it, or to ask. In names, "answer" means the output of a read, and never the user's choice.
+
+// externalChange describes how a finished call differs on the host now. The zero value means that it does not.
+type externalChange struct {
+	// History has the finding as input for resume.Decide, for example AnswerChanged or WorkReverted.
+	resume.History
+	// oldValue and newValue are shown in the question.
+	oldValue, newValue string
+	// repeatsRead says that the read or check is made again after the choice.
+	repeatsRead bool
+	// keepsOld says that the choice to continue uses the old value, because the run itself may have overwritten it.
+	keepsOld bool
+	// oldLost says that the old value is not available, so both choices use the new one.
+	oldLost bool
+	// overwritten says that the old value is lost because the run itself has replaced it, so the resume must refuse.
+	overwritten bool
+}
+
+// askAboutExternalChange returns the question, or the result of the user's choice. If the change does not matter, it returns
+// fromJournal, the decision that was made without looking at the host.
+func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
+	w := p.b.past
+	facts := change.History
+	facts.Finished = true // Only finished calls get here.
+	reasonToAsk := decisionWithoutChoice(facts).Reason
+	label := w.labelOfExternalChange(pc, change)
+	decision := w.decideWithChoice(pc, facts, questionLabels{reasonToAsk: label}) // This also records a new choice.
+	if changeMatters := decision.Reason != resume.Finished; changeMatters {
+		return p.resumptionAfterChange(pc, decision, change)
+	}
+
+	userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice
+	if !userHasChosen || !change.repeatsRead {
+		return fromJournal
+	}
+	// This read has changed, but raises no question of its own. It may still matter together with the read that did.
+	// Suppose that a task runs if "installed && enabled", and that both reads have become true. The user was asked only about
+	// "enabled", but the run needs the new value of "installed" too. So a choice is recorded for this read as well.
+	decision.Reason = resume.AnswerChanged
+	w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: label})
+	return p.resumptionAfterChange(pc, decision, change)
+}
+
+// labelOfExternalChange returns the label under which the choice is stored. The user is asked again only when the label differs.
+func (w *pastWork) labelOfExternalChange(pc pastCall, change externalChange) string {
+	if change.repeatsRead {
+		return repeatedReadPrefix + strconv.Itoa(pc.recorded.End) // It differs once the read has run again.
+	}
+	return strconv.Itoa(w.CheckCount[pc.work()]) // It differs once the run has stopped again, and has checked the call.
+}
+
+// resumptionAfterChange computes the resumption anew, because a choice may just have been recorded. It then adds what the plan
+// shows to the user.
+func (p *planner) resumptionAfterChange(pc pastCall, decision resume.Decision, change externalChange) resumption {
+	r := p.b.past.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
+	r.decision = decision
+	r.oldValue = change.oldValue
+	r.newValue = change.newValue
+	r.oldLost = change.oldLost
+	r.keepsOld = change.keepsOld && decision.Action != resume.StartOver
+	r.assumedCause = nil // What the host has shown replaces the journal's guess at a cause.
+	return r
+}
