@@ -20,7 +20,7 @@ STORIES := $(SIMULATED) ./cli
 # One story for each main job, and what else `make test` wants of those packages.
 MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAGuestAreOnePlan \
   TestAnUpgradeBesideAutoRebalance/static TestMajorUpgrade/cluster_of_two TestOneFiringIsOneRun \
-  TestLaterWavesInstallWhatTheFirstHasSoaked TestARecoveryBringsBackAll TestADeadNodeIsReplacedOnly \
+  TestEachClusterHasItsOwnNight TestARecoveryBringsBackAll TestADeadNodeIsReplacedOnly \
   TestAPlannedStopAndStart TestServeSignsIn TestScripts/(drift|import|lua-run|status)$$ \
   TestEveryKindHasACase TestEveryStateModuleIsDrawn TestReference OfTheManual
 MAIN := '$(subst $() ,|,$(MAIN_JOBS))'

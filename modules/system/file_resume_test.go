@@ -79,7 +79,7 @@ func TestAResumeLeavesAFileThatItCannotSave(t *testing.T) {
 	require.Equal(t, "repaired", s.sh("cat x"))
 }
 
-func TestAResumeOverwritesALargeFileOnlyWithABackup(t *testing.T) {
+func TestScenarioAResumeOverwritesALargeFileOnlyWithABackup(t *testing.T) {
 	s := withRepairedFiles(t)
 	s.sh("truncate -s 70000000 x")
 	require.Error(t, s.resumeTask(fileAt("x", `content = "new"`), "pve1//srv/x"))

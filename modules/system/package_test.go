@@ -113,7 +113,7 @@ func TestPackageNameThatAptReadsAsSomethingElseIsAnError(t *testing.T) {
 	}
 }
 
-func TestPackageThatIsNotSetUpIsNotAbsent(t *testing.T) {
+func TestScenarioPackageThatIsNotSetUpIsNotAbsent(t *testing.T) {
 	for _, state := range []string{"unpacked", "half-configured", "half-installed", "triggers-pending", "triggers-awaited"} {
 		target, l := local(t)
 		debian(t, l, nil, nil)

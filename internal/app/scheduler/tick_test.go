@@ -81,7 +81,7 @@ func TestANewOrChangedScheduleHasNoPastFirings(t *testing.T) {
 	require.Equal(t, []string{"s0"}, tickAt(t, ticker, 8*24*time.Hour))
 }
 
-func TestTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
+func TestScenarioTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ticker := fleet(t, 200)
 		require.NoError(t, wait.Sleep(t.Context(), 2*time.Hour))

@@ -23,7 +23,7 @@ func statusOf(t *testing.T, target *labkit.Target) string {
 	return strings.Join(says(health.Judge(s, pve.WantedCluster(target.In, target.Whole)).Folded()), "\n")
 }
 
-func TestWhatBreaksOnANodeIsFound(t *testing.T) {
+func TestScenarioWhatBreaksOnANodeIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const wwid = "360000000000000000e00000000010001"
 		target := labkit.New(t, 3, func(s *lab.Spec) {

@@ -129,7 +129,7 @@ func drawn(r *rand.Rand) Declared {
 	return d
 }
 
-func TestMergeMeansWhatIsDeclaredAndNothingElse(t *testing.T) {
+func TestScenarioMergeMeansWhatIsDeclaredAndNothingElse(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		text := []string{byHand, strings.TrimSpace(byHand), strings.ReplaceAll(byHand, "\n\n", "\n"), ""}[seed%4]

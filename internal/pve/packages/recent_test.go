@@ -74,7 +74,7 @@ func TestTheSolverSkipsTheListsOnlyIfTheyOfferNothing(t *testing.T) {
 	}
 }
 
-func TestARunRepeatsAReadThatHasFailed(t *testing.T) {
+func TestScenarioARunRepeatsAReadThatHasFailed(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	conn := Memoize("pve1", frame.Packing("pve1", h))

@@ -248,7 +248,7 @@ func TestScenarioAHookThatPlansStartsNoRun(t *testing.T) {
 	})
 }
 
-func TestACommitThatDoesNotLoadIsNotCheckedOut(t *testing.T) {
+func TestScenarioACommitThatDoesNotLoadIsNotCheckedOut(t *testing.T) {
 	inWorld(t, ActionPlan, func(t *testing.T, w *world) {
 		good, south := w.head(), filepath.Join(w.origin, "south", "site.hcl")
 		d := w.push(w.commit("path ="), Failed, "site north does not load")
@@ -274,7 +274,7 @@ func TestAFolderThatCannotBeWrittenIsNamed(t *testing.T) {
 	require.ErrorContains(t, writable("/proc"), "ReadWritePaths=/proc") // not even root can write there
 }
 
-func TestAFailedUpdateIsNotifiedOnce(t *testing.T) {
+func TestScenarioAFailedUpdateIsNotifiedOnce(t *testing.T) {
 	inWorld(t, ActionPlan, func(t *testing.T, w *world) {
 		w.write(filepath.Join(w.origin, "north", "notify.hcl"), "secret \"hook\" { env = \"HOOK\" }\nnotify \"ops\" { url = secret.hook }\n")
 		w.push(w.commit(greeting("second")), Planned, "")
