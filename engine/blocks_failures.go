@@ -8,22 +8,24 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/flow"
 )
 
-// The body, rescue and always sections of a block work like try, catch and finally. Whether a task (node) of a block runs on
-// a host therefore depends on the failures before it. blockFailures collects them: the run adds real failures, and the
-// planner predicted ones. node.place lists the blocks around a task.
+// The body, rescue and always sections of a block work like try, catch and finally. If a task of the body fails on pve1,
+// then pve1 skips the rest of the body and runs the rescue section, while pve2 does the opposite.
+//
+// The package flow has these rules. This file collects the failures to which they are applied: real ones in a run, and
+// predicted ones in a plan. A node is a task, and its handlingBlocks are the blocks around it.
 
-// blockFailure is a failure of a task in a block.
+// blockFailures holds the failures so far, by the outermost block around the failed task.
+type blockFailures struct {
+	mu  sync.Mutex
+	all map[*flow.Block][]blockFailure
+}
+
+// blockFailure is the failure of one task on one host.
 type blockFailure struct {
 	node    *node
 	host    string
 	status  event.Status
-	rescued bool
-}
-
-// blockFailures are the failures so far, by their outermost block.
-type blockFailures struct {
-	mu  sync.Mutex
-	all map[*flow.Block][]blockFailure
+	rescued bool // a rescue section handles the failure
 }
 
 // add records a failure, unless its task is outside all blocks.
@@ -40,12 +42,6 @@ func (l *blockFailures) add(f blockFailure) {
 	l.all[block] = append(l.all[block], f)
 }
 
-func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clip(l.all[block])
-}
-
 // decide says whether a task runs on a host, is bypassed after a failure, or is a rescue task with nothing to rescue.
 func (l *blockFailures) decide(n *node, host string) flow.Verdict {
 	return flow.Decide(n.handlingBlocks, l.failuresBefore(n, host))
@@ -59,15 +55,25 @@ func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failu
 	}
 	for _, f := range l.failuresIn(n.handlingBlocks.Outermost()) {
 		isClusterWide := n.whole()
-		concerns := f.host == host || (isClusterWide && n.includes(f.host))
-		if !concerns || !n.comesAfter(f.node) {
-			continue
+		concernsHost := f.host == host || (isClusterWide && n.includes(f.host))
+		if concernsHost && n.comesAfter(f.node) {
+			found = append(found, f.asFlowFailure())
 		}
-		one := flow.Failure{Place: f.node.handlingBlocks}
-		if f.rescued {
-			one.Rescuer = f.node.handlingBlocks.Rescuer()
-		}
-		found = append(found, one)
 	}
 	return found
+}
+
+func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clip(l.all[block])
+}
+
+// asFlowFailure says in which blocks the failure has happened, and which of them, if any, rescues it.
+func (f blockFailure) asFlowFailure() flow.Failure {
+	blocks := f.node.handlingBlocks
+	if f.rescued {
+		return flow.Failure{Place: blocks, Rescuer: blocks.Rescuer()}
+	}
+	return flow.Failure{Place: blocks}
 }

@@ -10,18 +10,60 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// An approval never covers a deletion that the plan did not show. This file therefore adds placeholder deletions to
-// the plans of conditional and deferred tasks, whose real changes are known only during the run. For example, a task removes
-// a file whose path an earlier command prints. Its plan then says "delete the file that task cleanup names".
-//
-// deletionOf words that text, which is kept in HostPlan.footprint.Deletion, and announceDeletion turns it into a change.
+// Suppose that the task "cleanup" removes a file whose path an earlier command prints. The plan cannot know that path,
+// so it would defer the task to the run and show no change. But an approval never covers a deletion that the plan did not
+// show. This file therefore gives such a task (node) a placeholder change: "delete the file that task cleanup names".
 
-// announceDeletion returns the placeholder change for a deletion whose object only the run can find.
+// withDeletion takes the plan of a deferred task. If the task deletes something, it returns a plan with the placeholder
+// change instead.
+func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan {
+	if n.task.Values == nil { // Values would give the arguments as far as they are known.
+		return deferred
+	}
+	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.describeUsedTasks()}
+	args, _ := n.argumentsOf(scope)
+	hp.footprint = n.footprint(args)
+	hp.whatItReads = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
+
+	summary := n.deletionOf(n.task.Values(scope))
+	if summary == "" {
+		return deferred
+	}
+	hp.footprint.Deletion = summary
+	hp.guessed = true          // Later tasks must not count on the deletion.
+	hp.argumentsUnknown = true // The approval covers the task, whichever object it finds.
+	hp.Changes = announceDeletion(&hp)
+	return hp
+}
+
+// guessDeletion handles a task for which even the items or hosts are unknown. It returns one additional plan with the
+// placeholder change, or nil if the task deletes nothing or its plans already show a dangerous change.
+func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPlan {
+	showsDanger := func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isDangerous) }
+	if !p.showsLikelyChanges() || slices.ContainsFunc(plans, showsDanger) {
+		return nil
+	}
+	scopeWithoutItem := p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view())
+	hp := p.withDeletion(n, scopeWithoutItem, HostPlan{Host: s.name})
+	if len(hp.Changes) == 0 {
+		return nil
+	}
+	hp.Item = "*" // The plan stands for all items.
+	return []HostPlan{hp}
+}
+
+// isDangerous reports whether a change must be shown even if the plan has little reason to expect it.
+func isDangerous(c module.Change) bool {
+	return c.Action == module.Delete || c.Risk == module.RiskDestructive || c.Final != ""
+}
+
+// announceDeletion builds the placeholder change from the summary in hp.footprint.Deletion.
 func announceDeletion(hp *HostPlan) []module.Change {
-	host := cmp.Or(hp.whatItReads.Host, hp.Host) // The first is the machine that the task acts on, which may be a delegate.
+	actsOn := hp.whatItReads.Host // With delegate_to, this is not hp.Host.
+	host, summary := cmp.Or(actsOn, hp.Host), hp.footprint.Deletion
 	return []module.Change{{
-		ID: host + "/delete", Host: host, Summary: hp.footprint.Deletion, Action: module.Delete,
-		Risk: module.RiskDestructive, Facts: []any{hp.footprint.Deletion},
+		ID: host + "/delete", Host: host, Summary: summary, Action: module.Delete,
+		Risk: module.RiskDestructive, Facts: []any{summary},
 	}}
 }
 
@@ -31,8 +73,8 @@ func (h *HostPlan) isAnnouncedDeletion(c module.Change) bool {
 	return c.ID == id || c.ID == id+"["+h.Item+"]"
 }
 
-// deletionOf describes what a task deletes, also while some of its arguments are unknown. It is "" for any other task.
-// All modules say so with state or ensure = "absent".
+// deletionOf returns the summary of the placeholder change, or "" if the task deletes nothing. In every module, a task
+// deletes with state = "absent" or ensure = "absent". The summary names the object if that is known and not secret.
 func (n *node) deletionOf(arguments cty.Value) string {
 	values := attributes(arguments)
 	text := func(name string) string { return publicArgumentText(values, name) }
@@ -67,41 +109,4 @@ func isWhollyKnown(values map[string]cty.Value, names ...string) bool {
 		v, has := values[name]
 		return has && !v.IsWhollyKnown()
 	})
-}
-
-// withDeletion replaces the plan of a deferred task with a deletion, if its arguments say that it is one.
-func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan {
-	if n.task.Values == nil {
-		return deferred
-	}
-	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.describeUsedTasks()}
-	args, _ := n.argumentsOf(scope)
-	hp.footprint = n.footprint(args)
-	hp.whatItReads = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
-	if hp.footprint.Deletion = n.deletionOf(n.task.Values(scope)); hp.footprint.Deletion == "" {
-		return deferred
-	}
-	hp.guessed = true          // Later tasks must not count on the deletion.
-	hp.argumentsUnknown = true // The approval covers the task, whichever object it finds.
-	hp.Changes = announceDeletion(&hp)
-	return hp
-}
-
-// guessDeletion is withDeletion for a task whose items or hosts are not known, unless its plans show a deletion already.
-func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPlan {
-	shown := func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isDangerous) }
-	if !p.showsLikelyChanges() || slices.ContainsFunc(plans, shown) {
-		return nil
-	}
-	hp := p.withDeletion(n, p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view()), HostPlan{Host: s.name})
-	if deletes := len(hp.Changes) > 0; !deletes {
-		return nil
-	}
-	hp.Item = "*" // The plan stands for all items.
-	return []HostPlan{hp}
-}
-
-// isDangerous reports whether a change must be shown even if the plan has little reason to expect it.
-func isDangerous(c module.Change) bool {
-	return c.Action == module.Delete || c.Risk == module.RiskDestructive || c.Final != ""
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// Some modules let the for_each items of a task run concurrently, for example to create many guests. Their changes name slots
-// (Change.Slots): shared resources, each with a limit on its concurrent users. An item starts when all of its slots have room,
-// so later items may overtake one that waits.
+// Some modules let the for_each items of a task (node) run concurrently, for example to create many guests. The items compete
+// for shared resources, called slots. Each change names its slots, and how many changes may use each at once (Change.Slots).
+// An item starts when none of its slots is full, so later items may overtake one that waits.
 
 const (
 	// maxParallelItems limits how many items of a task run at once. Config.Parallelism also applies.
@@ -27,49 +27,66 @@ func (n *node) runsItemsInParallel() bool {
 	return n.spec.ItemsAtOnce && n.task.Items != nil && len(n.task.hooks()) == 0
 }
 
-// runItemsInParallel starts items until one fails. It returns the outcome of each item, or nil for one that was not begun.
+// endedParallelItem is what the goroutine of an item reports when it ends.
+type endedParallelItem struct {
+	index int
+	ok    bool // Further items may start.
+}
+
+// runItemsInParallel runs the items of a task for the host subject. After a failure it starts no more items, but waits for the
+// running ones. It returns the outcome of each item, or nil for one that was not started.
 func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) []*outcome {
-	parts := make([]*outcome, len(items))
-	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
-	for _, item := range items {
-		queue.slots = append(queue.slots, n.slotLimits(r.approved.of(n.task.Path, subject, item.Key)))
+	outcomes := make([]*outcome, len(items))
+	queue := r.newItemQueue(n, subject, items)
+	ended := make(chan endedParallelItem, len(items))
+	runItem := func(i int) {
+		item := endedParallelItem{index: i}
+		defer func() { ended <- item }() // also after a panic
+		outcomes[i] = r.runItemToOutcome(ctx, n, subject, on, items[i])
+		item.ok = n.allowsMoreItemsAfter(outcomes[i])
 	}
-	type result struct {
-		i  int
-		ok bool
-	}
-	ended := make(chan result, len(items))
 	var work conc.WaitGroup
 	defer work.Wait()
+
 	progress := event.Progress{Of: len(items)}
-	running, failed := 0, false
-	for { // Each round starts as many items as the limits allow, and then waits for one to end.
+	running, limit := 0, min(maxParallelItems, r.e.cfg.Parallelism)
+	for {
 		r.e.tell(ctx, n.task.Path, subject, progress)
-		for ; !failed && running < min(maxParallelItems, r.e.cfg.Parallelism); running++ {
-			i := queue.enter() // Take the first waiting item whose slots have room.
-			if i < 0 {         // No item is left, or the slots of all remaining items are full.
+
+		// Start as many items as the limits allow.
+		for progress.Failed == 0 && running < limit {
+			next := queue.enter()
+			if next < 0 {
 				break
 			}
-			work.Go(func() {
-				finished := result{i: i}
-				defer func() { ended <- finished }() // also after a panic
-				parts[i] = r.runItemToOutcome(ctx, n, subject, on, items[i])
-				finished.ok = n.allowsMoreItemsAfter(parts[i])
-			})
+			work.Go(func() { runItem(next) })
+			running++
 		}
 		if running == 0 {
-			return parts
+			return outcomes
 		}
-		finished := <-ended
+
+		// Wait for one item to end.
+		item := <-ended
 		running--
-		queue.leave(finished.i)
-		if finished.ok {
+		queue.leave(item.index)
+		if item.ok {
 			progress.Done++
 		} else {
 			progress.Failed++
-			failed = true
 		}
 	}
+}
+
+// newItemQueue returns a queue in which all items wait. Its method enter takes the slots of the first item that can start, and
+// returns that item's index, or -1. Its method leave frees an item's slots.
+func (r *run) newItemQueue(n *node, subject string, items []*Item) *slotPlan {
+	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
+	for _, item := range items {
+		approved := r.approved.of(n.task.Path, subject, item.Key)
+		queue.slots = append(queue.slots, n.slotLimits(approved))
+	}
+	return queue
 }
 
 // slotLimits returns, for each slot that an item's approved changes need, how many items may be running. No extra

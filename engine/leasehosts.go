@@ -10,31 +10,40 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// acquireGroupLease takes the lease for a group of hosts. A host may accept the login but run no command, because sudo
-// refuses or its shell is nologin. If dispensable allows it, that host is excluded like an unreachable host, and the
-// lease is taken without it.
-func (e *Engine) acquireGroupLease(ctx context.Context, runbook string, g leaseGroup, connect Connect,
-	dispensable func(*transport.UnreachableError) bool) (Lease, error) {
-	for hosts := g.hosts; ; {
+// A host may accept the login but run no command, because sudo refuses or its shell is nologin. The lease cannot be taken
+// on such a host. If the run can do without the host, this file excludes it as unreachable and takes the lease on the others.
+
+// acquireGroupLease takes the lease for a group of hosts. mayExclude says which unreachable hosts the caller can do
+// without. A run passes canContinueWithout.
+func (e *Engine) acquireGroupLease(
+	ctx context.Context, runbook string, g leaseGroup, connect Connect, mayExclude func(*transport.UnreachableError) bool,
+) (Lease, error) {
+	hosts := g.hosts
+	for {
 		lease, err := e.cfg.Locker.Acquire(ctx, e.owner(runbook), g.cluster, hosts, connect)
-		if _, locked := errors.AsType[*LockedError](err); err == nil || locked || ctx.Err() != nil {
+		_, heldByOtherRun := errors.AsType[*LockedError](err)
+		if err == nil || heldByOtherRun || ctx.Err() != nil {
 			return lease, err
 		}
-		away := lists.Filter(unreachableIn(err), dispensable)
-		rest := slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
-			return slices.ContainsFunc(away, func(u *transport.UnreachableError) bool { return u.Host == h.Name })
-		})
-		if len(rest) == 0 || len(rest) == len(hosts) { // No host is left, or none can be excluded.
+		excluded := lists.Filter(unreachableIn(err), mayExclude)
+		remaining := hostsWithoutFailure(hosts, excluded)
+		if len(remaining) == 0 || len(remaining) == len(hosts) { // No host is left, or none can be excluded.
 			return nil, err
 		}
-		for _, u := range away {
-			e.links.exclude(u)
+		for _, failure := range excluded {
+			e.links.exclude(failure)
 		}
-		hosts = rest
+		hosts = remaining
 	}
 }
 
-// unreachableIn collects the unreachable hosts of joined errors.
+func hostsWithoutFailure(hosts []inventory.Host, failures []*transport.UnreachableError) []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h inventory.Host) bool {
+		return slices.ContainsFunc(failures, func(failure *transport.UnreachableError) bool { return failure.Host == h.Name })
+	})
+}
+
+// unreachableIn returns every UnreachableError that err wraps or joins.
 func unreachableIn(err error) (all []*transport.UnreachableError) {
 	switch e := err.(type) { //nolint:errorlint // walks the tree itself: errors.As stops at the first
 	case *transport.UnreachableError:
@@ -63,10 +72,10 @@ func (l *links) exclude(why *transport.UnreachableError) bool {
 	return true
 }
 
-// canContinueWithout reports whether a host has tasks, and all of them go on without it.
-func (b *book) canContinueWithout(away *transport.UnreachableError) bool {
-	isNeeded := func(n *node) bool { return n.stopsRunWithout(away.Host) }
-	return slices.Contains(b.hosts, away.Host) && !slices.ContainsFunc(b.nodes, isNeeded)
+// canContinueWithout reports whether an unreachable host is one of the runbook's hosts, and no task (node) needs it.
+func (b *book) canContinueWithout(failure *transport.UnreachableError) bool {
+	needsHost := func(n *node) bool { return n.stopsRunWithout(failure.Host) }
+	return slices.Contains(b.hosts, failure.Host) && !slices.ContainsFunc(b.nodes, needsHost)
 }
 
 // stopsRunWithout reports whether a task runs on the host or delegates to it, and its failure would end the run.

@@ -13,7 +13,7 @@ import (
 //
 // Otherwise the remaining hosts are postponed until a resume. Only before its first host does a block wait for its hours.
 
-// checkTimeLimits checks the limits for the next host, p.host, whose work takes about p.estimate.
+// checkTimeLimits checks the limits for the next host, p.candidate, whose work takes about p.estimate.
 func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	block, scheduleEnds := p.block, p.beginBy
 	if !scheduleEnds.IsZero() && !block.earliestStart(p.now).Add(p.estimate).Before(scheduleEnds) {
@@ -22,14 +22,15 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	workEnds := p.now.Add(p.estimate)
 	began, anyHostStarted := p.firstStart()
 	if block.Hours != nil {
-		switch open, opensOrCloses := block.Hours.At(p.now); {
+		open, nextChange := block.Hours.At(p.now) // An open window closes at nextChange, and a closed one opens.
+		switch {
 		case !open && !anyHostStarted:
-			return rollingDecision{action: awaitWindow, until: opensOrCloses}
+			return rollingDecision{action: awaitWindow, until: nextChange}
 		case !open:
-			return p.postponef("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(opensOrCloses))
-		case workEnds.After(opensOrCloses):
+			return p.postponef("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(nextChange))
+		case workEnds.After(nextChange):
 			return p.postponef("the work takes about %s, and the window closes %s; resume the run in the next window",
-				minutes(p.estimate), formatDayAndTime(opensOrCloses))
+				minutes(p.estimate), formatDayAndTime(nextChange))
 		}
 	}
 	if end := began.Add(block.StopAfter); block.StopAfter > 0 && workEnds.After(end) {

@@ -6,34 +6,40 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// recordOtherHostChanges stores the changes that a task makes outside its own hosts, for example on a QDevice's
-// server. They appear in the run's summary, but the other hosts get no task result.
-func (rec *record) recordOtherHostChanges(o *outcome, own []string) {
-	others := func(all []made) []made {
-		return slices.DeleteFunc(slices.Clone(all), func(m made) bool { return slices.Contains(own, m.host) })
-	}
+// A task may change a host that is not one of its own: a task for a cluster's nodes also sets up the QDevice's server. That
+// server gets no task result, but its changes belong in the run's summary.
+//
+// A record collects what one task has done in a run. It lists each change as a value of the type made: a host and a summary.
+
+// recordOtherHostChanges stores the finished and unfinished changes of an outcome that are not on the task's own hosts.
+func (rec *record) recordOtherHostChanges(o *outcome, ownHosts []string) {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	rec.doneElsewhere = append(rec.doneElsewhere, others(o.done)...)
-	rec.notDoneElsewhere = append(rec.notDoneElsewhere, others(o.notDone)...)
+	rec.doneElsewhere = append(rec.doneElsewhere, withoutChangesOnHosts(o.done, ownHosts)...)
+	rec.notDoneElsewhere = append(rec.notDoneElsewhere, withoutChangesOnHosts(o.notDone, ownHosts)...)
 }
 
-// summarizeOtherHosts adds the changes on other hosts to the task's summary. The caller must hold rec.mu.
+func withoutChangesOnHosts(changes []made, hosts []string) []made {
+	return slices.DeleteFunc(slices.Clone(changes), func(change made) bool { return slices.Contains(hosts, change.host) })
+}
+
+// summarizeOtherHosts adds the stored changes to the task's summary. The caller must hold rec.mu.
 func (rec *record) summarizeOtherHosts(step *event.StepSummary) {
-	row := func(host string, status event.Status) *event.HostSummary {
-		i := slices.IndexFunc(step.Hosts, func(h event.HostSummary) bool { return h.Host == host })
-		if i < 0 {
-			i, step.Hosts = len(step.Hosts), append(step.Hosts, event.HostSummary{Host: host, Status: status})
-		}
+	for _, change := range rec.notDoneElsewhere {
+		row := findOrAddHostRow(step, change.host, event.NotRun)
+		row.NotDone = append(row.NotDone, change.summary)
+	}
+	for _, change := range rec.doneElsewhere {
+		row := findOrAddHostRow(step, change.host, event.Changed)
+		row.Done = append(row.Done, change.summary)
+		step.Status = stepStatus(step.Status, event.Changed) // Merges the two statuses.
+	}
+}
+
+func findOrAddHostRow(step *event.StepSummary, host string, statusIfNew event.Status) *event.HostSummary {
+	if i := slices.IndexFunc(step.Hosts, func(h event.HostSummary) bool { return h.Host == host }); i >= 0 {
 		return &step.Hosts[i]
 	}
-	for _, m := range rec.notDoneElsewhere {
-		h := row(m.host, event.NotRun)
-		h.NotDone = append(h.NotDone, m.summary)
-	}
-	for _, m := range rec.doneElsewhere {
-		h := row(m.host, event.Changed)
-		h.Done = append(h.Done, m.summary)
-		step.Status = stepStatus(step.Status, event.Changed)
-	}
+	step.Hosts = append(step.Hosts, event.HostSummary{Host: host, Status: statusIfNew})
+	return &step.Hosts[len(step.Hosts)-1]
 }

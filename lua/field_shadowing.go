@@ -2,26 +2,33 @@ package lua
 
 import "github.com/pxrun/pxrun/internal/base/lazy"
 
-// nameUse is how a script's text uses a name after a dot or a colon.
+// A script may store its own fields in the table of a guest:
+//
+//	g.snapshots = g.snapshots or {}
+//
+// Guests also have a method called snapshots, so this line would find that method instead of nil. guestMetatable therefore
+// hides a method if the script assigns its name and never calls it. This file finds those names in the script's text.
+
+// nameUse is a set of flags that say how a script uses a name.
 type nameUse uint8
 
 const (
-	assignedField nameUse = 1 << iota
-	calledMethod
+	assignedField nameUse = 1 << iota // x.name = …
+	calledMethod                      // x:name(…)
 )
 
+// fieldOrMethod matches ".field =", but not ".field ==", or else ":method".
 var fieldOrMethod = lazy.Compile(`\.(\w+)\s*=[^=]|:\s*(\w+)`)
 
-// nameUses finds the field names that a script assigns and the method names that it calls. Scripts may add their own
-// fields to guest tables, so a guest method whose name is assigned and never called is hidden. Otherwise `g.snapshots =
-// g.snapshots or {}` would find the method instead of nil.
+// nameUses finds the fields that a script assigns and the methods that it calls.
 func nameUses(src []byte) map[string]nameUse {
 	uses := map[string]nameUse{}
-	for _, m := range fieldOrMethod.FindAllSubmatch(src, -1) {
-		if m[1] != nil {
-			uses[string(m[1])] |= assignedField
+	for _, match := range fieldOrMethod.FindAllSubmatch(src, -1) {
+		field, method := match[1], match[2]
+		if field != nil {
+			uses[string(field)] |= assignedField
 		} else {
-			uses[string(m[2])] |= calledMethod
+			uses[string(method)] |= calledMethod
 		}
 	}
 	return uses

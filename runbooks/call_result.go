@@ -10,11 +10,14 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A task that calls a runbook is replaced by that runbook's tasks, so the engine has no result for the call itself.
-// This file derives one, so that later tasks can read task.NAME.changed and the like.
+// Suppose that the task "web" calls a runbook, and a later task reads task.web.changed. The call is replaced by the
+// runbook's tasks, so the engine has no result for "web" itself. This file builds the value of task.web from:
 //
-// A taskShape is what the builder knows about a task before it runs. For a call, s.parts are the called runbook's
-// tasks, and s.byItem has one call for each item of for_each. usage says which attributes the reading expression uses.
+//  1. the standard attributes, such as changed and failed, which combine the results of the runbook's tasks;
+//  2. the runbook's outputs or, if "web" has for_each, the attribute `items` with one such value for each item.
+//
+// A taskShape is what the builder knows about a task before it runs. For a call, its parts are the runbook's tasks.
+// A resultUsage says which attributes the reading expression uses.
 
 // runbookCallShape describes the result of a task that calls a runbook. inner describes the called runbook's tasks or,
 // with for_each, the call for each item.
@@ -26,56 +29,25 @@ func runbookCallShape(inner map[string]*taskShape) *taskShape {
 	return s
 }
 
-// runbookCallValue returns task.NAME for a task that calls a runbook. The call has changed or failed on a host if any
-// of the runbook's tasks has.
+// runbookCallValue returns task.NAME for a task that calls a runbook. withHostResults adds task.NAME.results["HOST"].
 func (s *taskShape) runbookCallValue(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
-	// Present the combined result as that of an ordinary task without a name, to get the standard attributes.
-	summed := current
-	summed.Results = nil
-	if result, ran := s.combinedResult(current); ran {
-		summed.Results = map[string]engine.TaskResult{"": result}
-	}
-	attrs := (&taskShape{}).value(summed, usage, withHostResults).AsValueMap()
+	attrs := s.standardCallAttributes(current, usage, withHostResults)
 	s.addItemsOrOutputs(attrs, current, usage)
-	// task.NAME.results["HOST"] gets the outputs as evaluated for that host.
 	if withHostResults && attrs["results"].IsKnown() {
-		results := valueMap(attrs["results"])
-		for host, result := range results {
-			own := result.AsValueMap()
-			s.addItemsOrOutputs(own, s.env.onHost(current, host), usage)
-			results[host] = cty.ObjectVal(own)
-		}
-		attrs["results"] = cty.ObjectVal(results)
+		attrs["results"] = s.withOutputsOfEachHost(attrs["results"], current, usage)
 	}
 	return cty.ObjectVal(attrs)
 }
 
-// addItemsOrOutputs adds the runbook's outputs to attrs or, if the call has for_each, the attribute `items`. Skipped
-// items have no outputs, so they are omitted if the expression loops over the items and reads outputs.
-func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, current engine.Scope, usage resultUsage) {
-	if s.byItem == nil {
-		s.addRunbookOutputs(attrs, current, usage)
-		return
+// standardCallAttributes returns the attributes that an ordinary task would have with the call's combined result.
+func (s *taskShape) standardCallAttributes(current engine.Scope, usage resultUsage, withHostResults bool) map[string]cty.Value {
+	ordinary := &taskShape{}
+	ordinaryScope := current
+	ordinaryScope.Results = nil
+	if result, ran := s.combinedResult(current); ran {
+		ordinaryScope.Results = map[string]engine.TaskResult{ordinary.name: result}
 	}
-	attrs["items"] = cty.DynamicVal // stays unknown until it is certain which items run
-	calls := s.callsByKey(current)
-	if calls == nil {
-		return
-	}
-	all := itemsByKey{}
-	for key, call := range calls {
-		if outputs := call.returns.names(); len(outputs) > 0 && !usage.seesAllItems(outputs) {
-			skipped, known := call.isSkipped(current)
-			if !known {
-				return
-			}
-			if skipped {
-				continue
-			}
-		}
-		all[key] = call.runbookCallValue(current, usage, false).AsValueMap()
-	}
-	attrs["items"] = usage.itemsValue(all)
+	return ordinary.value(ordinaryScope, usage, withHostResults).AsValueMap()
 }
 
 // combinedResult merges the results of the called runbook's tasks. It returns false while any task has no result.
@@ -110,4 +82,48 @@ func addResult(sum, r engine.HostResult) engine.HostResult {
 	sum.Forecast = sum.Forecast || r.Forecast
 	sum.Error = cmp.Or(sum.Error, r.Error)
 	return sum
+}
+
+// withOutputsOfEachHost completes task.NAME.results: each host gets the items or outputs as evaluated for that host.
+func (s *taskShape) withOutputsOfEachHost(results cty.Value, current engine.Scope, usage resultUsage) cty.Value {
+	byHost := valueMap(results)
+	for host, result := range byHost {
+		attrs := result.AsValueMap()
+		s.addItemsOrOutputs(attrs, s.env.onHost(current, host), usage)
+		byHost[host] = cty.ObjectVal(attrs)
+	}
+	return cty.ObjectVal(byHost)
+}
+
+func (s *taskShape) addItemsOrOutputs(attrs map[string]cty.Value, current engine.Scope, usage resultUsage) {
+	if hasForEach := s.byItem != nil; hasForEach {
+		attrs["items"] = s.valueOfCallItems(current, usage)
+	} else {
+		s.addRunbookOutputs(attrs, current, usage)
+	}
+}
+
+// valueOfCallItems returns task.NAME.items, which is unknown (cty.DynamicVal) until it is certain which items it has.
+// Skipped items have no outputs, so they are omitted if the expression loops over the items and reads outputs.
+func (s *taskShape) valueOfCallItems(current engine.Scope, usage resultUsage) cty.Value {
+	calls := s.callsByKey(current)
+	if calls == nil {
+		return cty.DynamicVal
+	}
+	items := itemsByKey{}
+	for key, call := range calls {
+		outputs := call.returns.names()
+		if omitIfSkipped := len(outputs) > 0 && !usage.seesAllItems(outputs); omitIfSkipped {
+			skipped, known := call.isSkipped(current)
+			if !known {
+				return cty.DynamicVal
+			}
+			if skipped {
+				continue
+			}
+		}
+		const withHostResults = false
+		items[key] = call.runbookCallValue(current, usage, withHostResults).AsValueMap()
+	}
+	return usage.itemsValue(items)
 }

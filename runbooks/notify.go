@@ -13,6 +13,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
+// This file loads the notify blocks. Their URLs usually come from secrets, and a machine may be able to read the secret
+// for mail, but not the one for chat. One usable destination is enough, so the problems of these secrets are held back
+// until all blocks are read. They are errors only if no block is usable.
+
 // Notify is a notify block: a destination for notifications about runs.
 type Notify struct {
 	Name string
@@ -25,51 +29,68 @@ type Notify struct {
 	Range diag.Range
 }
 
+// receivesApprovalRequests reports whether the block gets the approval requests of a schedule that names no recipient.
+func (n Notify) receivesApprovalRequests() bool {
+	return slices.Contains(n.On, event.MomentPaused) || slices.Contains(n.On, string(event.Failed))
+}
+
 var notifySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "url", Required: true}, {Name: "on"}}}
 
-// loadNotifies reads the notify blocks. A URL usually comes from a secret, which this machine may be unable to read.
-// Such problems are collected instead of reported at once, because one usable destination is enough.
+// loadNotifies reads all notify blocks. Unreadable URLs are not reported to commands that can do without notifications:
+// those that run no runbook, urgent runs, and the recovery of a cluster.
 func (l *loader) loadNotifies() {
 	l.optional = l.opts.notifyIsOptional() // while this is set, a missing secret is not an error
 	defer func() { l.optional = false }()
-	var unread diag.List
+	var heldBack diag.List
 	for _, name := range l.decls.notifies.order {
-		b := l.decls.notifies.byName[name]
-		content, diags := contentOf(b, notifySchema)
-		l.report(diags)
-		n := Notify{Name: name, On: []string{"failed", "refused", "unreachable", event.MomentPaused, event.MomentLeftover}, Range: b.DefRange}
-		a := l.attributes(content, scope{})
-		problems := l.readMessageURL(a, "url", &n.URL)
-		unread = append(unread, problems...)
-		if n.URL.Empty() {
-			n.Unreadable = l.describeUnread(b.Body, problems)
-		}
-		if at, ok := a.texts("on", &n.On); ok {
-			for _, word := range n.On {
-				if !slices.Contains(event.Moments(), word) {
-					l.report(diag.Error(diag.InvalidValue, fmt.Sprintf("The argument \"on\" accepts the events %s, not %q.%s",
-						either(event.Moments()), word, diag.DidYouMean(word, event.Moments())), at))
-				}
-			}
-		}
+		n, secretProblems := l.readNotifyBlock(name)
 		l.notifies = append(l.notifies, n)
+		heldBack = append(heldBack, secretProblems...)
 	}
 	if !l.optional && !l.isRecovery() {
-		l.reportUnreadNotifies(unread)
+		l.reportUnreadNotifies(heldBack)
 	}
 }
 
-// readMessageURL reads the URL of a notify block or a monitor. It returns the problems of the secrets that it was the
-// first to use, and does not report them.
-func (l *loader) readMessageURL(a attributes, name string, into *secret.String) (problems diag.List) {
-	// With forMessages set, the problem of a secret goes to l.unread. That map is copied on write, so before stays as it is.
-	before := l.unread
+// readNotifyBlock reads one block. It returns the problems of the URL's secrets, and reports all others.
+func (l *loader) readNotifyBlock(name string) (n Notify, secretProblems diag.List) {
+	b := l.decls.notifies.byName[name]
+	content, diags := contentOf(b, notifySchema)
+	l.report(diags)
+	defaultEvents := []string{"failed", "refused", "unreachable", event.MomentPaused, event.MomentLeftover}
+	n = Notify{Name: name, On: defaultEvents, Range: b.DefRange}
+	a := l.attributes(content, scope{})
+	secretProblems = l.readMessageURL(a, "url", &n.URL)
+	if n.URL.Empty() {
+		n.Unreadable = l.describeUnread(b.Body, secretProblems)
+	}
+	if at, ok := a.texts("on", &n.On); ok {
+		l.checkNotifyEvents(n.On, at)
+	}
+	return n, secretProblems
+}
+
+func (l *loader) checkNotifyEvents(names []string, at hcl.Range) {
+	for _, name := range names {
+		if !slices.Contains(event.Moments(), name) {
+			l.report(diag.Error(diag.InvalidValue, fmt.Sprintf("The argument \"on\" accepts the events %s, not %q.%s",
+				either(event.Moments()), name, diag.DidYouMean(name, event.Moments())), at))
+		}
+	}
+}
+
+// readMessageURL reads the URL of a notify block, or of a schedule's ping, and returns the new problems of secrets.
+//
+// While l.forMessages is set, the loader does not report a secret's problems, but stores them in the map l.unread. That map
+// is copied on write, so a comparison with the earlier map shows what is new.
+func (l *loader) readMessageURL(a attributes, attribute string, into *secret.String) (problems diag.List) {
+	unreadBefore := l.unread
 	l.forMessages = true
-	a.secretText(name, into)
+	a.secretText(attribute, into)
 	l.forMessages = false
-	for _, key := range slices.Sorted(maps.Keys(l.unread)) {
-		if before[key] == nil {
-			problems = append(problems, l.unread[key]...)
+	for _, secretName := range slices.Sorted(maps.Keys(l.unread)) {
+		if unreadBefore[secretName] == nil {
+			problems = append(problems, l.unread[secretName]...)
 		}
 	}
 	return problems
@@ -98,9 +119,4 @@ func (l *loader) reportUnreadNotifies(problems diag.List) {
 			l.report(diag.Warning("Secret not read", fmt.Sprintf("%s. This machine cannot send to notify %q.", n.Unreadable, n.Name), n.Range))
 		}
 	}
-}
-
-// receivesApprovalRequests reports whether the block receives approval requests if no other block does.
-func (n Notify) receivesApprovalRequests() bool {
-	return slices.Contains(n.On, event.MomentPaused) || slices.Contains(n.On, string(event.Failed))
 }

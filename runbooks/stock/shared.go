@@ -9,111 +9,129 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
-// Several built-in runbooks repeat arguments and tasks of rolling_upgrade. To write them only once, the embedded files
-// use four text macros: arguments, steps_without, task_of and settings_of. Source expands the macros before the HCL is
-// parsed or printed. The patterns rely on the files' standard indentation.
+// Several built-in runbooks repeat parts of rolling_upgrade. So that each part is written only once, the embedded files
+// use four macros, each of which copies text from the runbook that it names:
+//
+//	arguments "rolling_upgrade" "policy soak" {}    the declarations of these arguments
+//	steps_without "rolling_upgrade" "upgrade" {}    all steps, except the tasks of these modules
+//	task_of "rolling_upgrade" "drain" {}            the first task of this module
+//	settings_of "rolling_upgrade" {}                the settings of the task in which the macro stands
+//
+// The macros are not part of the language: Source expands them before the HCL is parsed or printed. A macro that cannot be
+// expanded stays in the text, and makes the runbook invalid. Blocks are recognized by their standard indentation.
 
-// sharedLine is a line such as `arguments "rolling_upgrade" "policy soak" {}`. It is not part of the language: Source replaces it with the
-// declarations of those arguments in the named runbook, so that each is written once and every printed runbook is complete.
-var sharedLine = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w @-]+)" \{\}\n`)
+var argumentsMacro = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w @-]+)" \{\}\n`)
 
-// withShared expands the shared lines. One that names something unknown stays, and makes the runbook invalid.
+// withShared expands the macro `arguments`. Its selection may also name groups of arguments: see selectArguments.
 func withShared(text []byte) []byte {
-	return sharedLine.ReplaceAllFunc(text, func(line []byte) []byte {
-		labels := sharedLine.FindSubmatch(line)
-		origin, err := files.ReadFile(string(labels[1]) + ".hcl")
+	return argumentsMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
+		match := argumentsMacro.FindStringSubmatch(string(macro))
+		runbook, selection := match[1], match[2]
+		origin, err := files.ReadFile(runbook + ".hcl")
 		if err != nil {
-			return line
+			return macro
 		}
-		var out []byte
-		for _, name := range selectArguments(string(labels[2])) {
-			const end = "\n  }\n"
-			begin := `  argument "` + name + `" {`
-			_, rest, _ := bytes.Cut(origin, []byte(begin))
-			body, _, found := bytes.Cut(rest, []byte(end))
+		var declarations []byte
+		for _, name := range selectArguments(selection) {
+			begin, end := `  argument "`+name+`" {`, "\n  }\n"
+			body, found := textBetween(origin, begin, end)
 			if !found {
-				return line
+				return macro
 			}
-			out = append(out, begin+string(body)+end...)
+			declarations = append(declarations, begin+body+end...)
 		}
-		return out
+		return declarations
 	})
 }
 
-// stepsLine is a line such as `steps_without "rolling_upgrade" "upgrade" {}`. Source replaces it with the steps of the named
-// runbook, less the tasks of those modules.
-var stepsLine = lazy.Compile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
+var stepsMacro = lazy.Compile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
 
+// withSteps expands the macro `steps_without`. The steps reach from a runbook's first task to its closing brace.
 func withSteps(text []byte) []byte {
-	return stepsLine.ReplaceAllFunc(text, func(line []byte) []byte {
-		labels := stepsLine.FindSubmatch(line)
-		origin, err := files.ReadFile(string(labels[1]) + ".hcl")
-		first := bytes.Index(origin, []byte("\n  task "))
-		if err != nil || first < 0 {
-			return line
+	return stepsMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
+		match := stepsMacro.FindStringSubmatch(string(macro))
+		runbook, modules := match[1], match[2]
+		origin, err := files.ReadFile(runbook + ".hcl")
+		firstTask := bytes.Index(origin, []byte("\n  task "))
+		if err != nil || firstTask < 0 {
+			return macro
 		}
-		steps := bytes.TrimSuffix(origin[first+1:], []byte("}\n"))
-		modules := strings.ReplaceAll(string(labels[2]), " ", "|")
-		for _, indent := range []string{"  ", "    "} {
-			steps = regexp.MustCompile(`(?ms)^`+indent+`task "(`+modules+`)" .*?^`+indent+`\}\n\n?`).ReplaceAll(steps, nil)
-		}
-		return steps
+		steps := bytes.TrimSuffix(origin[firstTask+1:], []byte("}\n"))
+		return removeTasksOf(modules, steps)
 	})
 }
 
-// taskLine is a line such as `task_of "rolling_upgrade" "drain" {}`. Source replaces it with the first task of that module in
-// the named runbook.
-var taskLine = lazy.Compile(`(?m)^( +)task_of "(\w+)" "(\w+)" \{\}\n`)
+// removeTasksOf removes the tasks of the modules, whose names are separated by spaces.
+func removeTasksOf(modules string, steps []byte) []byte {
+	const inRunbook, inBlock = "  ", "    "
+	anyModule := strings.ReplaceAll(modules, " ", "|")
+	for _, indent := range []string{inRunbook, inBlock} {
+		wholeTask := regexp.MustCompile(`(?ms)^` + indent + `task "(` + anyModule + `)" .*?^` + indent + `\}\n\n?`)
+		steps = wholeTask.ReplaceAll(steps, nil)
+	}
+	return steps
+}
 
+var taskMacro = lazy.Compile(`(?m)^( +)task_of "(\w+)" "(\w+)" \{\}\n`)
+
+// withTasks expands the macro `task_of`. The copied task must have the same indentation as the macro.
 func withTasks(text []byte) []byte {
-	return taskLine.ReplaceAllFunc(text, func(line []byte) []byte {
-		labels := taskLine.FindStringSubmatch(string(line))
-		indent, runbook, module := labels[1], labels[2], labels[3]
+	return taskMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
+		match := taskMacro.FindStringSubmatch(string(macro))
+		indent, runbook, module := match[1], match[2], match[3]
 		origin, _ := files.ReadFile(runbook + ".hcl") // after an error, the task is not found below
-		begin := indent + `task "` + module + `" `
-		end := "\n" + indent + "}\n"
-		_, rest, _ := bytes.Cut(origin, []byte("\n"+begin))
-		body, _, found := bytes.Cut(rest, []byte(end))
+		begin, end := indent+`task "`+module+`" `, "\n"+indent+"}\n"
+		body, found := textBetween(origin, "\n"+begin, end)
 		if !found {
-			return line
+			return macro
 		}
-		return []byte(begin + string(body) + end)
+		return []byte(begin + body + end)
 	})
 }
 
-// settingsTask is a task that ends with a line such as `settings_of "rolling_upgrade" {}`. Source replaces that line with the
-// settings by which the same task of the named runbook passes arguments on. It omits the settings that this task has
-// itself, and those whose argument this runbook lacks.
-var (
-	settingsTask   = lazy.Compile(`(?m)^(    task .*\n)((?:      .*\n|\n)*)      settings_of "(\w+)" \{\}\n`)
-	passedArgument = lazy.Compile(`(?m)^      (\w+) += (.*\barg\.(\w+).*)$`)
-)
+// taskWithSettingsMacro matches the first line of a task, the task's own settings, and then the macro.
+var taskWithSettingsMacro = lazy.Compile(`(?m)^(    task .*\n)((?:      .*\n|\n)*)      settings_of "(\w+)" \{\}\n`)
 
+// withSettings expands the macro `settings_of`, from the task that has the same first line.
 func withSettings(text []byte) []byte {
-	return settingsTask.ReplaceAllFunc(text, func(task []byte) []byte {
-		parts := settingsTask.FindStringSubmatch(string(task))
-		header, own := parts[1], parts[2]
-		origin, _ := files.ReadFile(parts[3] + ".hcl") // after an error, the task is not found below
-		_, rest, _ := strings.Cut(string(origin), header)
-		body, _, found := strings.Cut(rest, "\n    }\n")
+	return taskWithSettingsMacro.ReplaceAllFunc(text, func(task []byte) []byte {
+		match := taskWithSettingsMacro.FindStringSubmatch(string(task))
+		firstLine, ownSettings, runbook := match[1], match[2], match[3]
+		origin, _ := files.ReadFile(runbook + ".hcl") // after an error, the task is not found below
+		originSettings, found := textBetween(origin, firstLine, "\n    }\n")
 		if !found {
 			return task
 		}
-		type setting struct{ name, expression string }
-		var settings []setting
-		width := 0
-		for _, match := range passedArgument.FindAllStringSubmatch(body, -1) {
-			name, expression, argument := match[1], match[2], match[3]
-			declared := bytes.Contains(text, []byte(`  argument "`+argument+`" {`))
-			if declared && !strings.Contains(own, "      "+name+" ") {
-				settings = append(settings, setting{name, expression})
-				width = max(width, len(name))
-			}
-		}
-		out := []byte(header + own)
-		for _, s := range settings {
-			out = fmt.Appendf(out, "      %-*s = %s\n", width, s.name, s.expression)
-		}
-		return out
+		return append([]byte(firstLine+ownSettings), settingsToCopy(originSettings, ownSettings, text)...)
 	})
+}
+
+// passedArgument matches a setting that uses an argument of the runbook, such as `policy = arg.policy`.
+var passedArgument = lazy.Compile(`(?m)^      (\w+) += (.*\barg\.(\w+).*)$`)
+
+// settingsToCopy returns the lines of originSettings that use an argument which ownRunbook declares, except for those
+// that ownSettings overrides. It aligns their equals signs.
+func settingsToCopy(originSettings, ownSettings string, ownRunbook []byte) (lines []byte) {
+	type setting struct{ name, expression string }
+	var settings []setting
+	width := 0
+	for _, match := range passedArgument.FindAllStringSubmatch(originSettings, -1) {
+		name, expression, argument := match[1], match[2], match[3]
+		declared := bytes.Contains(ownRunbook, []byte(`  argument "`+argument+`" {`))
+		if declared && !strings.Contains(ownSettings, "      "+name+" ") {
+			settings = append(settings, setting{name, expression})
+			width = max(width, len(name))
+		}
+	}
+	for _, s := range settings {
+		lines = fmt.Appendf(lines, "      %-*s = %s\n", width, s.name, s.expression)
+	}
+	return lines
+}
+
+// textBetween returns the text between the first begin and the next end.
+func textBetween(text []byte, begin, end string) (string, bool) {
+	_, rest, _ := bytes.Cut(text, []byte(begin))
+	between, _, found := bytes.Cut(rest, []byte(end))
+	return string(between), found
 }

@@ -82,7 +82,7 @@ func (c *Controller) AskToApproveMany(ctx context.Context, parts []*Part) error 
 }
 
 // needsApproval reports whether a person must approve the part: it has changes now (Ready), or it will be planned and
-// run later by the same command (Later).
+// run later by the same command (PlansAtStart).
 func (p *Part) needsApproval() bool { return (p.Ready() || p.PlansAtStart) && !p.Request.AutoApprove }
 
 var errNoApproval = Invalid("no terminal to ask for approval.\nUse --auto-approve")

@@ -55,7 +55,7 @@ func (s *session) readScope(ctx context.Context, store *journal.Store, selection
 }
 
 // readSelectedDrains reads the drained nodes that the user has selected: with --all, by name, or through a run that has
-// drained them. selection.Words are the command's arguments, each a host or a run ID.
+// drained them. selection.RunsAndHosts are the command's arguments, each a host or a run ID.
 func (s *session) readSelectedDrains(
 	ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending,
 ) (drained []drainrecord.Facts, _ error) {

@@ -6,19 +6,26 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
-// policy is what the site and the command accept for a cluster now.
+// An accept block of the site lets runs continue despite a known problem. `pxrun status` applies these acceptances too,
+// and points out the stale ones: those that have expired, or whose problem is gone.
+
+// policy returns the problems of a cluster that the site's accept blocks and the flag --accept currently excuse.
 func (m *Monitor) policy(s *monitoredSite, cluster string) checks.Policy {
 	return m.c.AcceptedProblems(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
 }
 
-// staleAcceptances returns a cluster's acceptances that have expired or whose problem is gone, judged by the latest
-// reports of all clusters.
+// staleAcceptances returns the stale acceptances that apply to a cluster. An acceptance that names no cluster applies to
+// all, so the reports of all clusters are needed to tell that its problem is gone.
 func (m *Monitor) staleAcceptances(s *monitoredSite, cluster string) []health.StaleAcceptance {
-	var reports []health.Report
-	for _, kept := range s.reports.Range {
-		report, _ := kept.(health.Report)
+	applicable := lists.Filter(s.doc.Acceptances, func(a checks.Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })
+	return health.StaleAcceptances(applicable, clusterNames(s.doc.Site), s.latestHealthReports(), m.c.Now())
+}
+
+// latestHealthReports returns one report for each cluster that has been read so far.
+func (s *monitoredSite) latestHealthReports() (reports []health.Report) {
+	for _, value := range s.reports.Range {
+		report, _ := value.(health.Report)
 		reports = append(reports, report)
 	}
-	own := lists.Filter(s.doc.Acceptances, func(a checks.Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })
-	return health.StaleAcceptances(own, clusterNames(s.doc.Site), reports, m.c.Now())
+	return reports
 }

@@ -11,8 +11,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
-// aptCache loads cached apt results for a cluster. save writes them if they have changed. Errors are ignored, because
-// a missing cache only costs time.
+// The controller keeps some results from one command to the next, such as the updates that apt has found on each node.
+// Each cache is a map, stored as JSON in the state folder under cache/KIND-HASH.json. The caller loads the map, updates
+// it, and passes it to save. All errors are ignored: a cache that cannot be read is empty.
+
+// aptCache loads a cache of apt's results, of the kind "updates" or "simulations". Each cluster of each site has its own
+// file, and so has its simulation in the lab.
 func aptCache[M ~map[string]V, V any](c *Controller, r Request, kind, cluster string) (cache M, save func(M)) {
 	paths, err := Absolute(r.Paths())
 	if err != nil {
@@ -21,22 +25,28 @@ func aptCache[M ~map[string]V, V any](c *Controller, r Request, kind, cluster st
 	return loadCache[M](c, kind, fmt.Sprintf("%q %q %t", paths, cluster, r.Lab))
 }
 
-// loadCache reads a cache file from the state folder. An unreadable file counts as empty, and save ignores errors.
-func loadCache[M ~map[string]V, V any](c *Controller, kind, about string) (cache M, save func(M)) {
+// loadCache loads a cache of any kind. owner identifies the cluster, and gives the hash in the file's name.
+func loadCache[M ~map[string]V, V any](c *Controller, kind, owner string) (cache M, save func(M)) {
 	dir, err := c.StateDir()
 	if err != nil {
 		return M{}, func(M) {}
 	}
-	key := sha256.Sum256([]byte(about))
-	file := filepath.Join(dir, "cache", fmt.Sprintf("%s-%x.json", kind, key[:8]))
-	before, err := os.ReadFile(filepath.Clean(file))
-	if err != nil || json.Unmarshal(before, &cache) != nil || cache == nil {
+	hash := sha256.Sum256([]byte(owner))
+	file := filepath.Join(dir, "cache", fmt.Sprintf("%s-%x.json", kind, hash[:8]))
+	stored, err := os.ReadFile(filepath.Clean(file))
+	if err != nil || json.Unmarshal(stored, &cache) != nil || cache == nil {
 		cache = M{}
 	}
-	return cache, func(answers M) {
-		after, err := json.Marshal(answers)
-		if err == nil && len(answers) > 0 && !bytes.Equal(before, after) && os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-			_ = safefile.WriteFile(file, after, 0o600)
-		}
+	return cache, func(updated M) { saveChangedCache(file, stored, updated) }
+}
+
+// saveChangedCache writes a cache, unless it is empty or equal to what was stored.
+func saveChangedCache[M ~map[string]V, V any](file string, stored []byte, cache M) {
+	text, err := json.Marshal(cache)
+	if err != nil || len(cache) == 0 || bytes.Equal(stored, text) {
+		return
+	}
+	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
+		_ = safefile.WriteFile(file, text, 0o600)
 	}
 }

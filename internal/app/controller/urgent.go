@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -16,71 +15,17 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// An urgent run, such as the shutdown of a cluster on battery power, must start whatever else is broken. This file has
-// its exceptions: it tolerates a full state folder and missing secrets of notifications, and does not wait long for a
-// login.
+// When the power fails, a UPS daemon starts pxrun to shut the cluster down before the battery is empty. Such a run is
+// urgent: it must start whatever else is broken. This file has its exceptions:
+//
+//  1. The site loads although secrets are missing, because the daemon passes no environment variables (loadToRun).
+//  2. The run takes no lease, and needs no approval if it has only the urgent task (markUrgent).
+//  3. Its journal goes to a temporary folder if the disk is full (ensureState).
+//  4. It does not wait long for a login (dialUrgently).
+//  5. Other runs give way to it (emergencyStopFile).
 
-// urgentDial is how long an urgent run waits for a login. Its task tries again.
-const urgentDial = 8 * time.Second
-
-// markUrgent marks the run as urgent if its runbook is, such as a shutdown after a power failure. An urgent run takes
-// no lease and writes no record to nodes, so nothing can delay it, and no controller resumes it when the power
-// returns.
-func (s *session) markUrgent(began time.Time) {
-	runsAllTasks := len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
-	s.began = began
-	s.urgent = runsAllTasks && s.book.Urgent()
-	if s.urgent && len(s.book.Steps) == 1 { // the runbook has only the urgent task; further steps would need an approval
-		s.req.AutoApprove = true
-	}
-}
-
-// emergencyStopFile returns the file by which nodes announce an emergency shutdown. The file stops a run from
-// migrating guests or rebooting nodes. The result is "" for a runbook that stops or starts the cluster itself.
-func emergencyStopFile(book *engine.Runbook) string {
-	for _, t := range book.Tasks() {
-		if _, stops := t.Module.NewArgs().(module.Urgency); stops || t.Module.Spec().Wakes {
-			return ""
-		}
-	}
-	return power.DeadlineFile
-}
-
-// ensureState replaces a state folder that cannot be written, such as on a full disk, with a temporary one.
-func (c *Controller) ensureState() {
-	dir, err := c.StateDir()
-	if err == nil {
-		err = checkWritable(dir)
-	}
-	if err == nil {
-		return
-	}
-	for _, parent := range []string{"", "/dev/shm"} {
-		if checkWritable(cmp.Or(parent, os.TempDir())) != nil {
-			continue
-		}
-		if spare, failed := os.MkdirTemp(parent, "pxrun-state-"); failed == nil {
-			c.View.Warn("continuing with the journal in " + spare + ": " + err.Error())
-			c.StateDir = func() (string, error) { return spare, nil }
-			return
-		}
-	}
-}
-
-func checkWritable(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(dir, ".room-")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(make([]byte, 256<<10))
-	return errors.Join(err, f.Close(), os.Remove(f.Name()))
-}
-
-// loadToRun is like Load, but an urgent runbook continues without the notify blocks whose secrets are missing, and if
-// necessary without the gate blocks. A UPS daemon passes no environment variables.
+// loadToRun loads the site for any run. If the site has errors and nobody is at a terminal, an urgent runbook gets a
+// reduced site.
 func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Document, error) {
 	doc, problems, err := c.Read(ctx, r, WithSecrets)
 	if err != nil {
@@ -88,17 +33,14 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	}
 	unattended := c.Prompter == nil
 	if problems.HasErrors() && r.Runbook != "" && unattended {
-		r.optionalNotify = true
-		for _, lost := range []string{"some notifications", "the site's gates, and perhaps some notifications"} {
-			if reduced := c.loadUrgent(ctx, r); reduced != nil {
-				c.View.Warn("continuing without " + lost + ": " + problems.Error())
-				return reduced, nil
-			}
-			r.withoutGates = true // for the second try
+		if reduced, omitted := c.loadReducedSite(ctx, r); reduced != nil {
+			c.View.Warn("continuing without " + omitted + ": " + problems.Error())
+			return reduced, nil
 		}
 	}
-	if !problems.HasErrors() { // the warnings are shown by the loads for each cluster
-		name, _ := runbookName(doc, r.Runbook) // prepare reports that there is none
+	// A command for several clusters ends here, before any warning is shown, because each cluster loads the site again.
+	if !problems.HasErrors() {
+		name, _ := runbookName(doc, r.Runbook) // prepare reports a missing runbook
 		if err := requireSingleCluster(doc, name, r.Cluster); err != nil {
 			return nil, err
 		}
@@ -109,7 +51,18 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	return doc, nil
 }
 
-// loadUrgent is nil unless the files have no error and the runbook is urgent.
+// loadReducedSite first tries without the notify blocks whose secrets are missing, and then also without the gate blocks.
+// doc is nil if neither helps, or if the runbook is not urgent.
+func (c *Controller) loadReducedSite(ctx context.Context, r Request) (doc *runbooks.Document, omitted string) {
+	r.optionalNotify = true
+	if doc = c.loadUrgent(ctx, r); doc != nil {
+		return doc, "some notifications"
+	}
+	r.withoutGates = true
+	return c.loadUrgent(ctx, r), "the site's gates, and perhaps some notifications"
+}
+
+// loadUrgent returns the site if it has no error and the runbook is urgent, and otherwise nil.
 func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Document {
 	doc, problems, err := c.Read(ctx, r, WithSecrets)
 	if err != nil || problems.HasErrors() {
@@ -122,6 +75,55 @@ func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Docume
 	return doc
 }
 
+// markUrgent marks the run as urgent if it runs the whole of an urgent runbook. An urgent run takes no lease and writes no
+// record to nodes, so nothing can delay it, and no controller resumes it when the power returns.
+func (s *session) markUrgent(began time.Time) {
+	runsAllTasks := len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+	s.began = began
+	s.urgent = runsAllTasks && s.book.Urgent()
+	if s.urgent && len(s.book.Steps) == 1 { // the runbook has only the urgent task; further steps would need an approval
+		s.req.AutoApprove = true
+	}
+}
+
+// ensureState replaces a state folder that cannot be written with a temporary one, if necessary in memory (/dev/shm).
+func (c *Controller) ensureState() {
+	dir, err := c.StateDir()
+	if err == nil {
+		err = checkWritable(dir)
+	}
+	if err == nil {
+		return
+	}
+	for _, parent := range []string{os.TempDir(), "/dev/shm"} {
+		if checkWritable(parent) != nil {
+			continue
+		}
+		if spare, mkdirErr := os.MkdirTemp(parent, "pxrun-state-"); mkdirErr == nil {
+			c.View.Warn("continuing with the journal in " + spare + ": " + err.Error())
+			c.StateDir = func() (string, error) { return spare, nil }
+			return
+		}
+	}
+}
+
+// checkWritable tests a folder by writing and removing a file of 256 KiB.
+func checkWritable(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".room-")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(make([]byte, 256<<10))
+	return errors.Join(err, f.Close(), os.Remove(f.Name()))
+}
+
+// urgentDial is how long an urgent run waits for a login. Its task tries again.
+const urgentDial = 8 * time.Second
+
+// dialUrgently connects to a host, which counts as unreachable after urgentDial.
 func (s *session) dialUrgently(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	limited, cancel := context.WithTimeout(ctx, urgentDial)
 	defer cancel()
@@ -130,4 +132,15 @@ func (s *session) dialUrgently(ctx context.Context, h inventory.Host) (transport
 		err = &transport.UnreachableError{Host: h.Name, Phase: "connect", Cause: errors.New("no login within " + urgentDial.String())}
 	}
 	return conn, err
+}
+
+// emergencyStopFile returns the file by which nodes announce an emergency shutdown. The file stops a run from
+// migrating guests or rebooting nodes. The result is "" for a runbook that stops or starts the cluster itself.
+func emergencyStopFile(book *engine.Runbook) string {
+	for _, t := range book.Tasks() {
+		if _, stops := t.Module.NewArgs().(module.Urgency); stops || t.Module.Spec().Wakes {
+			return ""
+		}
+	}
+	return power.DeadlineFile
 }

@@ -98,7 +98,7 @@ func (s *Scheduler) skipClusterAdvice(rollout schedule.Rollout, hold schedule.Ho
 			others = append(others, m.Cluster)
 		}
 	}
-	// Without keeps the given clusters, and drops the unavailable ones that it can spare. It cannot spare the whole first
+	// DropAbsentExcept removes the unavailable clusters from the round, but never the whole first
 	// wave, which tests the update.
 	reducedRollout := rollout.DropAbsentExcept(others)
 	needed := slices.ContainsFunc(reducedRollout, func(m schedule.Member) bool { return m.Cluster == hold.Blocker.Cluster })

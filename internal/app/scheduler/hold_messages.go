@@ -26,7 +26,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 			continue
 		}
 		if rollouts[status.Family] == nil {
-			rollouts[status.Family], _ = s.ExamineRollout(ctx, status.Family) // it exists
+			rollouts[status.Family], _ = s.ExamineRollout(ctx, status.Family) // it fails only for an unknown name
 		}
 		rollout := rollouts[status.Family]
 		m := lists.First(rollout, func(m schedule.Member) bool { return m.Name == status.Name })
@@ -34,7 +34,7 @@ func (s *Scheduler) AddHolds(ctx context.Context, all []Status) {
 		if hold.Cause == schedule.NoHold || rollout.Stage(m) != schedule.Waiting {
 			continue
 		}
-		firstHold := rollout.Held() // that of the first waiting cluster, whose schedule is firstHold.Of
+		firstHold := rollout.Held() // that of the first waiting cluster, whose schedule is firstHold.Blocked
 		repeatsFirst := hold.Reason == firstHold.Reason && m.Name != firstHold.Blocked.Name
 		listsAllClusters := len(all) >= len(rollout)
 		if repeatsFirst && listsAllClusters {

@@ -18,8 +18,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
-// lastGood is a copy of the site's files from the last tick that could load them. If the files break, the copy
-// supplies the notify blocks; nothing is ever run from it. Its modification time is the time of the last tick.
+// The timer loads the site at every tick. After a bad edit, the site no longer loads and no schedule runs. The user must
+// be notified, but the notify blocks are in those same files. So each tick that can load the site keeps a copy of its
+// files, and a tick that cannot takes the notify blocks from that copy. Nothing is ever run from the copy.
+
+// lastGood is the copy of the site. It is stored as JSON in lastGoodFile.
 type lastGood struct {
 	Files map[string][]byte `json:"files"`
 	// ReportAt is when broken files are reported next; zero while they load.
@@ -28,29 +31,35 @@ type lastGood struct {
 
 const (
 	lastGoodFile = "last-good"
-	// brokenGrace leaves somebody who edits the files time to finish.
-	brokenGrace  = 10 * time.Minute
-	brokenRetry  = time.Hour
-	brokenRepeat = 24 * time.Hour
-	// tickedWithin is how recent a tick must be to show that a timer is installed.
-	tickedWithin = 5 * tickEvery
+
+	brokenGrace  = 10 * time.Minute // until the first notification, so that an edit can be finished
+	brokenRetry  = time.Hour        // after a notification that could not be sent
+	brokenRepeat = 24 * time.Hour   // after a notification that was sent
 )
 
-// load reads the site for a tick, and reports files that stay broken.
+// load reads the site for a tick. A problem with the copy or with a notification only causes a warning.
 func (t Ticker) load(ctx context.Context) (*Scheduler, error) {
 	s, err := Load(ctx, t.Controller, t.Site)
 	var warning error
-	if err == nil {
-		if warning = s.reportGone(ctx); warning == nil {
-			warning = s.keepLastGood()
-		}
-	} else if ctx.Err() == nil {
-		warning = (&Scheduler{controller: t.Controller, siteRequest: t.Site}).reportBroken(ctx, err)
+	switch {
+	case err == nil:
+		warning = s.replaceLastGood(ctx)
+	case ctx.Err() == nil: // the load has failed, and not because of an interrupt
+		withoutSite := &Scheduler{controller: t.Controller, siteRequest: t.Site}
+		warning = withoutSite.reportBroken(ctx, err)
 	}
 	if warning != nil {
 		t.Controller.View.Warn(warning.Error())
 	}
 	return s, err
+}
+
+// replaceLastGood first reports the schedules that an edit has removed or disabled, because that needs the old copy.
+func (s *Scheduler) replaceLastGood(ctx context.Context) error {
+	if err := s.reportGone(ctx); err != nil {
+		return err
+	}
+	return s.keepLastGood()
 }
 
 // keepLastGood saves the copy of the files that have just been loaded.
@@ -70,8 +79,7 @@ func (s *Scheduler) keepLastGood() error {
 	return good.save(dir, s.controller.Now())
 }
 
-// reportBroken notifies that the site does not load: first after brokenGrace, and then every brokenRepeat. If sending
-// fails, it tries again after brokenRetry.
+// reportBroken notifies that the site does not load, if a notification is due, and stores when the next one is.
 func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 	dir, err := s.createStateFolder()
 	if err != nil {
@@ -97,17 +105,6 @@ func (s *Scheduler) reportBroken(ctx context.Context, cause error) error {
 	return good.save(dir, now)
 }
 
-// notifyLastGood sends a message to the notify blocks that the site had.
-func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.Message) error {
-	r := s.siteRequest
-	r.Files, r.Unsaved, r.SecretsOf = slices.Sorted(maps.Keys(good.Files)), good.Files, []string{}
-	doc, _, err := s.controller.Read(ctx, r, controller.WithSecrets) // only the notify blocks need to be valid
-	if err != nil {
-		return err
-	}
-	return s.controller.Notify(ctx, doc, m)
-}
-
 func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) error {
 	return s.notifyLastGood(ctx, good, notify.Message{
 		Event: event.MomentMissed, Subject: "pxrun: schedules cannot run on " + s.controller.Owner + ", fix the site's files",
@@ -116,12 +113,27 @@ func (s *Scheduler) sendBroken(ctx context.Context, good lastGood, cause error) 
 	})
 }
 
+// notifyLastGood sends a message to the notify blocks of the copy.
+func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.Message) error {
+	r := s.siteRequest
+	r.Files = slices.Sorted(maps.Keys(good.Files))
+	r.Unsaved = good.Files   // these contents replace the files on disk
+	r.SecretsOf = []string{} // no runbook's secrets are needed
+
+	doc, _, err := s.controller.Read(ctx, r, controller.WithSecrets) // only the notify blocks need to be valid
+	if err != nil {
+		return err
+	}
+	return s.controller.Notify(ctx, doc, m)
+}
+
 func loadLastGood(dir string) (good lastGood, ok bool) {
 	text, err := os.ReadFile(filepath.Join(dir, lastGoodFile))
 	ok = err == nil && json.Unmarshal(text, &good) == nil && len(good.Files) > 0
 	return good, ok
 }
 
+// save writes the copy if it has changed. It always sets the modification time, from which Ticked learns of the last tick.
 func (g lastGood) save(dir string, now time.Time) error {
 	file := filepath.Join(dir, lastGoodFile)
 	text, err := json.Marshal(g)
@@ -130,6 +142,9 @@ func (g lastGood) save(dir string, now time.Time) error {
 	}
 	return errors.Join(err, os.Chtimes(file, now, now))
 }
+
+// tickedWithin is how recent a tick must be to show that a timer is installed.
+const tickedWithin = 5 * tickEvery
 
 // Ticked reports whether a recent tick with this state folder has read a file, given by its absolute path.
 func Ticked(stateDir, file string, now time.Time) bool {
