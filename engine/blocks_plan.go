@@ -9,16 +9,16 @@ import (
 )
 
 // The body, rescue and always sections of a block work like try, catch and finally. This file predicts whether a task (node)
-// of a block runs on a host. Its input is planner.failures: the certain and the possible failures of the earlier tasks.
+// of a block runs on a host. Take a block X with the tasks A and B in its body, and R in its rescue section:
 //
-//  1. A task that a certain failure bypasses is skipped (planSkipInBlock).
-//  2. A rescue task is skipped if nothing in its block can fail (planSkipInBlock).
-//  3. Any other rescue task gets the condition "if block X fails" (withRescueCondition).
-//  4. A task that a possible failure bypasses gets the condition "unless block X has failed" (adjustPlanForBlock).
+//	A is certain to fail   B is skipped: the failure "bypasses" it.
+//	A may fail             B is planned "unless block X has failed", and R "if block X fails".
+//	nothing can fail       R is skipped.
 //
-// node.place lists the blocks around a task. HostPlan.result is the result on which later tasks can rely, or nil.
+// p.failures has the certain and the possible failures of the tasks that are planned so far. n.handlingBlocks lists the
+// blocks around a task, each with the section that contains the task.
 
-// planSkipInBlock is the plan of a task that its block skips on a host; nil if the task may run.
+// planSkipInBlock returns the plan of a task that its block skips on a host, or nil if the task may run.
 func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	if !n.isInBlock() {
 		return nil
@@ -27,7 +27,7 @@ func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	switch {
 	case p.failures.certain.decide(n, host) == flow.Bypassed:
 		hp.Skipped = "an earlier task of its block fails"
-	case !flow.IsNeeded(n.handlingBlocks, p.failures.possible.failuresBefore(n, host)):
+	case p.isRescueWithoutFailure(n, host):
 		hp.Skipped = "no task fails, so \"rescue\" tasks are not needed"
 		hp.Condition = rescueCondition(n.handlingBlocks.RescueOf())
 		hp.isUnneededRescue = true
@@ -39,11 +39,14 @@ func (p *planner) planSkipInBlock(n *node, host string) []HostPlan {
 	return []HostPlan{hp}
 }
 
+// isRescueWithoutFailure reports whether a task is in a rescue section that no possible failure leads to.
+func (p *planner) isRescueWithoutFailure(n *node, host string) bool {
+	return !flow.IsNeeded(n.handlingBlocks, p.failures.possible.failuresBefore(n, host))
+}
+
 func isSkippedByBlock(plans []HostPlan) bool {
 	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.skippedByBlock })
 }
-
-func rescueCondition(block *flow.Block) string { return "if block " + block.Name + " fails" }
 
 // withRescueCondition marks the condition of a rescue task as unknown, because only the run shows whether the block
 // fails. Other calls are returned unchanged.
@@ -61,16 +64,20 @@ func (p *planner) withRescueCondition(n *node, c *call) *call {
 	return &call{host: c.host, item: c.item, facts: c.facts, unknown: "it runs " + rescueCondition(block), unknownCondition: true}
 }
 
-// adjustPlanForBlock completes the plan of a task that may run. It first keeps an ignored or rescued error from blocking the
-// plan, and then applies rule 4.
+func rescueCondition(block *flow.Block) string { return "if block " + block.Name + " fails" }
+
+// adjustPlanForBlock completes the plan of a task that may run. The plan becomes conditional if a possible failure would
+// bypass the task.
 func (p *planner) adjustPlanForBlock(n *node, hp *HostPlan) {
-	p.deferToleratedFailure(n, hp)
+	p.deferToleratedFailure(n, hp) // An error that is ignored or rescued must not block the whole plan.
 	if hp.Skipped != "" || hp.Error != "" {
 		return
 	}
 	for _, failure := range p.failures.possible.failuresBefore(n, hp.Host) {
 		if failure.Bypasses(n.handlingBlocks) {
-			hp.markUnlessBlockFails(cmp.Or(failure.Rescuer, failure.Place.Outermost()))
+			// A failure travels outwards until a block rescues it, or until it has left all blocks.
+			lastBlockReached := cmp.Or(failure.Rescuer, failure.Place.Outermost())
+			hp.markUnlessBlockFails(lastBlockReached)
 			return
 		}
 	}
@@ -80,7 +87,7 @@ func (h *HostPlan) markUnlessBlockFails(block *flow.Block) {
 	if len(h.Changes) > 0 {
 		h.Condition = cmp.Or(h.Condition, "unless block "+block.Name+" has failed")
 	}
-	// The task may be skipped, so later tasks must not rely on its result. found keeps the result as a guess.
+	// Later tasks rely on h.result. This task may be skipped, so its result is kept only as a guess.
 	if isCertain := h.result != nil && !h.result.Forecast; isCertain {
 		h.resultInCurrentState = h.result
 		h.result = nil

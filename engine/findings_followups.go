@@ -6,37 +6,47 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// If an earlier run made a change and stopped before its follow-up task (handler), the user should learn why that task runs
-// now. This file reports it as a finding: a problem that the plan and the summary list without stopping the run.
+// Suppose that a run changes nginx.conf, and stops before the follow-up task that reloads nginx. The next run reloads nginx
+// although it changes no file, and the user should learn why. This file reports the reason as a finding: a problem that the plan
+// and the summary list without stopping the run. The finding disappears once the follow-up has completed.
 
-// followUpFinding reports a pending follow-up task. It is listed until that task has completed.
+// followUpFinding is a finding with the key under which the run records the completion of its follow-up.
 type followUpFinding struct {
 	finding.Finding
 	completion completion
 }
 
-// reportPendingFollowUps reports the target's task if it is a pending follow-up and has changes to make. A pending after hook,
-// which follows a change of its own task, is always reported.
+// reportPendingFollowUps reports each change of an earlier run that the target's task has yet to follow up. hasChanges says
+// whether the task has anything to do. If it has not, only its pending "after" hook is reported.
 func (t *target) reportPendingFollowUps(hasChanges bool) {
-	all, path, host := t.b.findings, t.n.task.Path, t.n.hostKey(t.key.host)
-	listed := all != nil // A script has no list, and only emits a warning.
 	for _, change := range t.b.pendingChanges(t.n, t.key.host, t.key.item) {
-		if isAfterHook := change.Step == path; !hasChanges && !isAfterHook {
-			continue
-		}
-		f := t.emitFinding(finding.Finding{
-			Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
-			Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
-				change.Step, change.Run, path),
-		}, listed)
-		if listed {
-			all.mu.Lock()
-			all.pendingFollowUps = append(all.pendingFollowUps, followUpFinding{f, completion{change.Token, path, host, t.key.item}})
-			all.mu.Unlock()
+		isAfterHook := change.Step == t.n.task.Path // Such a hook follows up a change of its own task.
+		if hasChanges || isAfterHook {
+			t.reportFollowUpOf(change)
 		}
 	}
+}
+
+// reportFollowUpOf emits the finding as a warning, and adds it to the runbook's list of findings. A script has no such list.
+func (t *target) reportFollowUpOf(change followup.Note) {
+	path, host := t.n.task.Path, t.n.hostKey(t.key.host)
+	list := t.b.findings
+	hasList := list != nil
+	emitted := t.emitFinding(finding.Finding{
+		Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
+		Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
+			change.Step, change.Run, path),
+	}, hasList)
+	if !hasList {
+		return
+	}
+	key := completion{token: change.Token, followUp: path, host: host, item: t.key.item}
+	list.mu.Lock()
+	list.pendingFollowUps = append(list.pendingFollowUps, followUpFinding{Finding: emitted, completion: key})
+	list.mu.Unlock()
 }
 
 // pendingFollowUpFindings returns the findings of the follow-ups that have not completed since they were reported.

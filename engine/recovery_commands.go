@@ -12,47 +12,59 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
-// The report of a cluster's recovery tells the user how to continue with each guest that was refused. Each way to continue
-// (salvage.NextStep) is a text and a command line. The command repeats this run's arguments (Runbook.Given), with some changed.
-
-// commandsForRefusal converts the fix and the override of a refusal into commands that the user can run.
+// If the recovery of a cluster refuses to restore a guest, its report suggests next steps. Each step is a text with a command
+// line that repeats this run with some arguments changed.
 //
-// The task gives them as a flat list of choices, in which each text is followed by its arguments. For example, the list
-// "use another storage", a=1, b=2, b=3 gives two ways with that text: one with "--arg a=1 --arg b=2", and one with "--arg b=3".
-func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (ways []salvage.NextStep) {
+// The task gives its advice as a flat list of choices. A choice is either a heading, or a NAME=VALUE setting that belongs to the
+// last heading. A command can set each name only once, so a second value starts another step:
+//
+//	choices:  "use another storage", a=1, b=2, b=3
+//	step 1:   "use another storage"  pxrun apply … --arg a=1 --arg b=2
+//	step 2:   "use another storage"  pxrun apply … --arg b=3
+
+// commandsForRefusal returns the next steps for a refusal of task n.
+func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (steps []salvage.NextStep) {
 	choices := []module.Choice{{Text: refusal.Fix}}
 	if n.task.Choices != nil {
 		choices = n.task.Choices(refusal)
 	}
-	// A choice without arguments starts a new way to continue. The choices after it add arguments to that way's command.
-	var settings []string
-	for _, c := range choices {
-		if c.Arguments == "" {
-			settings = nil
-			ways = append(ways, salvage.NextStep{Text: c.Text})
-		} else {
-			if slices.Contains(lists.Map(settings, argumentName), argumentName(c.Arguments)) { // a second value needs its own command
-				settings = nil
-				ways = append(ways, ways[len(ways)-1])
-			}
-			settings = append(settings, c.Arguments)
-		}
-		way := &ways[len(ways)-1]
-		way.Command = b.rerunCommand(settings...)
-		if c.Override && c.Arguments != "" { // The argument overrides a safety check, so prefer that check's own remark.
-			p, _ := permit.OverrideOf(refusal)
-			way.Text = cmp.Or(p.Remark(), way.Text)
-		}
+	for _, option := range groupRecoveryChoices(choices, refusal) {
+		steps = append(steps, salvage.NextStep{Text: option.text, Command: b.rerunCommand(option.settings...)})
 	}
-	return ways
+	return steps
 }
 
-// rerunCommand returns the command line that repeats this run. settings are NAME=VALUE pairs that add or replace
-// arguments.
+// recoveryOption is a heading with the settings for one command.
+type recoveryOption struct {
+	text     string
+	settings []string
+}
+
+func groupRecoveryChoices(choices []module.Choice, refusal *module.Refusal) (options []*recoveryOption) {
+	for _, choice := range choices {
+		setting := choice.Arguments
+		if isHeading := setting == ""; isHeading {
+			options = append(options, &recoveryOption{text: choice.Text})
+			continue
+		}
+		current := options[len(options)-1]
+		if setsSameArgument(current.settings, setting) {
+			current = &recoveryOption{text: current.text}
+			options = append(options, current)
+		}
+		current.settings = append(current.settings, setting)
+		if choice.Override { // The setting overrides a safety check, so that check's remark replaces the heading.
+			advice, _ := permit.OverrideOf(refusal)
+			current.text = cmp.Or(advice.Remark(), current.text)
+		}
+	}
+	return options
+}
+
+// rerunCommand returns the command line that repeats this run. The settings add to the arguments that the user has given, or
+// replace them.
 func (b *book) rerunCommand(settings ...string) string {
-	kept := lists.Filter(b.rb.Given, func(given string) bool {
-		return !slices.Contains(lists.Map(settings, argumentName), argumentName(given))
-	})
+	kept := lists.Filter(b.rb.Given, func(given string) bool { return !setsSameArgument(settings, given) })
 	return "pxrun apply " + b.rb.Name + b.commandFlags(slices.Concat(kept, settings))
 }
 
@@ -67,6 +79,11 @@ func (b *book) commandFlags(arguments []string) string {
 		flags.WriteString(" --arg " + name + "=" + shellescape.Quote(value))
 	}
 	return flags.String()
+}
+
+// setsSameArgument reports whether one of the settings has the same NAME as other.
+func setsSameArgument(settings []string, other string) bool {
+	return slices.Contains(lists.Map(settings, argumentName), argumentName(other))
 }
 
 func argumentName(setting string) string {

@@ -9,22 +9,23 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// A rolling block can pause for an approval before each host (BeforeHost), or once after its first host (AfterFirst). This
-// file says whether the candidate, the host p.host that is to start next, needs an approval, and builds the question.
+// A rolling block can wait for a person's approval before it starts its next host, the candidate. With three hosts:
 //
-// p.terms has the saved progress of each host. A question is an event.Paused: Releases lists the hosts that a yes allows to
-// start, and Until is when it expires, at the latest at the end of the schedule's window (p.beginBy).
+//	BeforeHost  asks three times, once before each host.
+//	AfterFirst  starts pve1 without a question, and then asks once for both pve2 and pve3.
+//
+// This file decides whether to ask, and builds the question. p.terms has the saved progress of each host, and p.beginBy is the
+// end of the schedule's time window. A takeover is a resume that no person has started.
 
 func (p rollingSnapshot) needsApproval(candidate event.HostTerms) bool {
 	if candidate.Approved || candidate.Started {
 		return false
 	}
 	if _, rejected := p.rejection(); rejected {
-		// Only a person can override a rejection: by approving, or by starting a block without pauses by hand.
-		pauses := p.block.Pause == BeforeHost || p.block.Pause == AfterFirst
-		return pauses || p.isTakeover
+		return !p.startOverridesRejection()
 	}
 	if p.block.Pause == AfterFirst {
+		// First marks the host that was started without a question.
 		_, firstHasStarted := p.terms.Find(func(h event.HostTerms) bool { return h.Started || h.First })
 		return firstHasStarted && !candidate.First
 	}
@@ -36,27 +37,45 @@ func (p rollingSnapshot) rejection() (event.HostTerms, bool) {
 	return p.terms.Find(func(h event.HostTerms) bool { return h.RejectedBy != "" })
 }
 
-// approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
-func (p rollingSnapshot) approvalQuestion() event.Paused {
-	releases := []string{p.candidate}
-	if p.block.Pause != BeforeHost {
-		releases = append(releases, without(p.notStarted, p.candidate)...)
-	}
-	until := WithinWindow(p.now.Add(p.block.pauseLimit()), p.beginBy)
-	q := event.Paused{Block: p.block.Name, Releases: event.NewHostList(releases...), Until: until}
-	q.Reason = "an approval is needed before " + strings.Join(releases, ", ")
-	if h, rejected := p.rejection(); rejected {
-		q.Reason += fmt.Sprintf("; approving overrides the rejection by %s", h.RejectedBy)
-	}
-	return q
+// startOverridesRejection reports whether an earlier rejection needs no approval to override it. That is so if somebody has
+// started the block again, and has configured it not to ask.
+func (p rollingSnapshot) startOverridesRejection() bool {
+	asksForApprovals := p.block.Pause == BeforeHost || p.block.Pause == AfterFirst
+	return !asksForApprovals && !p.isTakeover
 }
 
-// hasOpenQuestion reports whether an earlier process has asked for an approval that covers the candidate. A takeover
-// keeps an expired question, and so ends as the earlier process would have. A manual resume asks a new question.
+// approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
+func (p rollingSnapshot) approvalQuestion() event.Paused {
+	hosts := []string{p.candidate}
+	if asksOnceForAll := p.block.Pause != BeforeHost; asksOnceForAll {
+		hosts = append(hosts, without(p.notStarted, p.candidate)...)
+	}
+	expires := WithinWindow(p.now.Add(p.block.pauseLimit()), p.beginBy)
+	reason := "an approval is needed before " + strings.Join(hosts, ", ")
+	if h, rejected := p.rejection(); rejected {
+		reason += fmt.Sprintf("; approving overrides the rejection by %s", h.RejectedBy)
+	}
+	return event.Paused{Block: p.block.Name, Releases: event.NewHostList(hosts...), Until: expires, Reason: reason}
+}
+
+// pauseLimit is how long a question waits for its answer.
+func (b *Rolling) pauseLimit() time.Duration {
+	if b.PauseLimit <= 0 {
+		return pauseWithin
+	}
+	return b.PauseLimit
+}
+
+// hasOpenQuestion reports whether a question from before the resume, saved with host h, still applies to the candidate.
 func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
 	q := h.Attempt.Question
-	isAboutStart := q != nil && !q.Handover // Handover asks whether manual work on a host is done.
-	return isAboutStart && slices.Contains(q.Releases.Names(), p.candidate) && (p.isTakeover || p.now.Before(q.Until))
+	if q == nil || q.Handover { // A handover asks something else: whether manual work on a host is done.
+		return false
+	}
+	coversCandidate := slices.Contains(q.Releases.Names(), p.candidate)
+	// A takeover keeps even an expired question, and so ends as the earlier process would have.
+	isStillValid := p.isTakeover || p.now.Before(q.Until)
+	return coversCandidate && isStillValid
 }
 
 // repeatedQuestion returns the open question about h, to be asked again.
@@ -68,12 +87,4 @@ func (p rollingSnapshot) repeatedQuestion(h event.HostTerms) event.Paused {
 	}
 	q.Until = WithinWindow(q.Until, p.beginBy)
 	return q
-}
-
-// pauseLimit is how long a question waits for its answer.
-func (b *Rolling) pauseLimit() time.Duration {
-	if b.PauseLimit <= 0 {
-		return pauseWithin
-	}
-	return b.PauseLimit
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// An invalid argument of a built-in runbook is noticed only inside that runbook, in the task to which it is passed. The
-// user has never seen that file. This file makes such diagnostics point to the argument that the user wrote.
+// Suppose that a user passes wait = "soon" to a built-in runbook, which contains `timeout = arg.wait`. The invalid duration is
+// noticed only in that line, in a file that the user has never seen. This file makes the diagnostic point to the user's own
+// line, and speak of "wait" instead of "timeout".
 
 // builtInFolder is where built-in runbooks appear to be in diagnostics.
 const builtInFolder = "built-in/"
@@ -19,33 +20,18 @@ type callSite struct {
 	at     hcl.Range
 }
 
-// relocateDiagnostics adjusts l.diags[first:]. A diagnostic in a built-in file, which the user cannot edit, is moved to
-// the argument that caused it, or else to the call. In any file, a diagnostic caused by --arg is tagged with the
-// argument's name.
+// relocateDiagnostics adjusts l.diags[first:], the diagnostics from building the runbook of a call.
 func (l *loader) relocateDiagnostics(first int, call callSite) {
 	for _, d := range l.diags[first:] {
 		if d.Subject == nil || l.src.files[d.Subject.Filename] == nil {
 			continue
 		}
-		at, detail := call.at, d.Detail
-		if attr := l.src.files[d.Subject.Filename].AttributeAtPos(d.Subject.Start); attr != nil {
-			if name, argument, ok := call.argumentIn(attr.Expr); ok {
-				at = argument.at
-				if argument.from == "--arg" {
-					d.Extra = aboutArgument(name)
-					name = "--arg " + name
-				}
-				detail = withArgumentName(detail, attr.Name, name)
-			}
+		cause := call.traceDiagnostic(d, l.src.files[d.Subject.Filename])
+		if cause.flagArgument != "" {
+			d.Extra = cause.flagArgument
 		}
-		if !l.isBuiltIn(d.Subject.Filename) {
-			continue
-		}
-		d.Detail = detail
-		d.Subject = &at
-		d.Context = nil
-		if at == (hcl.Range{}) {
-			d.Subject = nil
+		if l.isBuiltIn(d.Subject.Filename) {
+			cause.moveHere(d)
 		}
 	}
 }
@@ -55,7 +41,34 @@ func (l *loader) isBuiltIn(file string) bool {
 	return ok && l.stock[strings.TrimSuffix(name, ".hcl")] != nil
 }
 
-// argumentIn finds an argument of the call that an expression uses.
+// causeInCall describes a diagnostic from the caller's point of view.
+type causeInCall struct {
+	at           hcl.Range
+	detail       string
+	flagArgument aboutArgument // It is set only if the faulty value comes from --arg.
+}
+
+// traceDiagnostic blames the argument that the faulty attribute in file uses. If there is none, it blames the whole call.
+func (c callSite) traceDiagnostic(d *hcl.Diagnostic, file *hcl.File) causeInCall {
+	wholeCall := causeInCall{at: c.at, detail: d.Detail}
+	attr := file.AttributeAtPos(d.Subject.Start)
+	if attr == nil {
+		return wholeCall
+	}
+	name, argument, found := c.argumentIn(attr.Expr)
+	if !found {
+		return wholeCall
+	}
+	cause := causeInCall{at: argument.at}
+	if argument.from == "--arg" {
+		cause.flagArgument = aboutArgument(name)
+		name = "--arg " + name
+	}
+	cause.detail = withArgumentName(d.Detail, attr.Name, name)
+	return cause
+}
+
+// argumentIn finds the first arg.NAME in an expression for which the call gives a value.
 func (c callSite) argumentIn(expr hcl.Expression) (string, given, bool) {
 	for _, t := range expr.Variables() {
 		name, _ := step(t, 1)
@@ -72,6 +85,15 @@ func withArgumentName(detail, inner, outer string) string {
 		return outer + rest
 	}
 	return outer + ": " + detail
+}
+
+func (c causeInCall) moveHere(d *hcl.Diagnostic) {
+	d.Detail = c.detail
+	d.Subject = &c.at
+	d.Context = nil
+	if isCommandLine := c.at == (hcl.Range{}); isCommandLine {
+		d.Subject = nil
+	}
 }
 
 // aboutArgument is stored in a diagnostic's Extra field. It names the --arg whose value or absence caused the problem.

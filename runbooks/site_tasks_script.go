@@ -8,31 +8,43 @@ import (
 	"github.com/pxrun/pxrun/lua"
 )
 
-// findInScript finds the calls task("MODULE", { … }) in a Lua runbook, for Document.Tasks, which lists the objects that
-// a site declares. The script is not run, so only literals are known. A call with a computed table gives an opaque
-// task, whose arguments are unknown. A call with a computed name gives one for each module that is searched for.
+// A taskSearch answers questions such as "which users does the site declare on pve1?" by finding the tasks of some modules
+// (s.modules) on some hosts. This file searches a Lua runbook. The script is not run, so only its literals are known:
+//
+//	task("user", { name = "ann" })  gives a task with that argument.
+//	task("user", options)           gives an opaque task, which is one whose arguments are unknown.
+//	task(kind, options)             gives an opaque task for each module that is searched for.
+
 func (s taskSearch) findInScript(script *Script) (all rights.Tasks) {
-	if script.Code == nil {
+	if isCompiled := script.Code != nil; !isCompiled {
 		return s.opaqueTasks(s.modules)
 	}
 	for _, use := range script.Code.Uses() {
-		args := slices.Concat(use.Args, make([]lua.Value, 2)) // missing arguments become nil
-		fields, isLiteralTable := args[1].(map[string]lua.Value)
-		_, ownHosts := fields["hosts"]
-		onOtherHosts := isLiteralTable && !ownHosts && len(s.matchingHosts(script.Hosts)) == 0
-		if use.Name != "task" || onOtherHosts {
-			continue
-		}
-		switch name, isLiteralName := args[0].(string); {
-		case !isLiteralName:
-			all = append(all, s.opaqueTasks(s.modules)...)
-		case slices.Contains(s.modules, name):
-			all = append(all, withFields(rights.Task{Module: name, Opaque: !isLiteralTable}, fields))
-		default:
-			all = append(all, s.findInCalledRunbook(name)...)
+		if use.Name == "task" {
+			all = append(all, s.findInTaskCall(script, use)...)
 		}
 	}
 	return all
+}
+
+// findInTaskCall returns the tasks that one call of task(NAME, FIELDS) may run.
+func (s taskSearch) findInTaskCall(script *Script, call lua.Use) rights.Tasks {
+	var args [2]lua.Value // An argument is nil if it is missing or computed.
+	copy(args[:], call.Args)
+	name, isLiteralName := args[0].(string)
+	fields, isLiteralTable := args[1].(map[string]lua.Value)
+	_, hasOwnHosts := fields["hosts"]
+	usesHostsOfScript := isLiteralTable && !hasOwnHosts
+	switch {
+	case usesHostsOfScript && len(s.matchingHosts(script.Hosts)) == 0: // It runs on none of the searched hosts.
+		return nil
+	case !isLiteralName:
+		return s.opaqueTasks(s.modules)
+	case slices.Contains(s.modules, name):
+		return rights.Tasks{withFields(rights.Task{Module: name, Opaque: !isLiteralTable}, fields)}
+	default: // The name may be that of a runbook.
+		return s.findInCalledRunbook(name)
+	}
 }
 
 // withFields returns t with the arguments from a Lua table. A nil value is one that the script computes.

@@ -14,12 +14,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// A guest policy tells a drain what to do with one guest, by ID: for example, to shut down VM 105. Proxmox VE reuses
-// the IDs of deleted guests, so a policy for a test VM could later stop a database. This file disables the policy of
-// such a "successor" until the user confirms it.
+// A guest policy tells a drain what to do with one guest: guests = { "105" = "shutdown" } shuts VM 105 down. Proxmox VE reuses
+// the IDs of deleted guests, so a policy for a test VM could later stop a database. This file disables the policy of such a
+// "successor" until the user confirms it by accepting the problem.
 
-// reusedGuestIDs holds the guests that reuse the ID of an earlier guest with a guest policy. The user has not
-// confirmed that the policy also applies to the new guest.
+// reusedGuestIDs holds the unconfirmed successors by ID, each with the finding that describes it to the user.
 type reusedGuestIDs map[int]pve.Finding
 
 // findReusedGuestIDs stores the cluster's unconfirmed successors in w.successors.
@@ -33,8 +32,8 @@ func (w *world) findReusedGuestIDs(t module.Target) {
 	}
 }
 
-// dropUnconfirmedPolicies removes the policies of these guests from p. It keeps the policy "block", which stops no
-// guest and cannot go unnoticed.
+// dropUnconfirmedPolicies removes the policies of the successors from p. It keeps rolling.Refuse, the policy "block", which
+// stops no guest and cannot go unnoticed.
 func (s reusedGuestIDs) dropUnconfirmedPolicies(p rolling.Policies) rolling.Policies {
 	maps.DeleteFunc(p.Guests, func(id int, policy rolling.Policy) bool {
 		_, replaced := s[id]
@@ -43,6 +42,7 @@ func (s reusedGuestIDs) dropUnconfirmedPolicies(p rolling.Policies) rolling.Poli
 	return p
 }
 
+// warnOfUnconfirmedPolicies tells the user how to confirm each policy that is dropped.
 func (s reusedGuestIDs) warnOfUnconfirmedPolicies(t module.Target, args drainArgs) {
 	for _, id := range slices.Sorted(maps.Keys(s)) {
 		if policy := args.policies().Guests[id]; policy != "" && policy != rolling.Refuse {
@@ -51,24 +51,37 @@ func (s reusedGuestIDs) warnOfUnconfirmedPolicies(t module.Target, args drainArg
 	}
 }
 
-// refuse converts the obstacles to a drain into refusals. If a refusal recommends a policy for a reused ID, it adds a
-// refusal that asks for the confirmation of that policy.
+// refuse converts the obstacles to a drain into refusals. A refusal may advise the user to set a guest policy. For a successor,
+// that alone would have no effect, so a further refusal asks for the confirmation too.
 func (s reusedGuestIDs) refuse(obstacles []rolling.Block) module.Refusals {
 	all := refusalsOf(obstacles)
-	var advised []permit.Setting
-	for _, b := range rolling.ByGuest(obstacles) {
-		advised = append(advised, b.Override.Settings()...)
-	}
+	advised := settingsThatLiftObstacles(obstacles)
 	for _, id := range slices.Sorted(maps.Keys(s)) {
-		key := strconv.Quote(strconv.Itoa(id))
-		setsPolicy := func(a permit.Setting) bool { return a.Attribute == "guests" && strings.Contains(a.Value, key) }
-		if slices.ContainsFunc(advised, setsPolicy) {
-			refusal := &module.Refusal{
-				Gate: "a guest policy was set for a different guest with the same ID",
-				Saw:  s[id].Saw, Want: "a confirmed policy", Look: s[id].Look,
-			}
-			all = append(all, accept.Named(refusal, s[id].Problem()))
+		if setsPolicyOfGuest(advised, id) {
+			all = append(all, unconfirmedPolicyRefusal(s[id]))
 		}
 	}
 	return all
+}
+
+func settingsThatLiftObstacles(obstacles []rolling.Block) (settings []permit.Setting) {
+	for _, obstacle := range rolling.ByGuest(obstacles) {
+		settings = append(settings, obstacle.Override.Settings()...)
+	}
+	return settings
+}
+
+// setsPolicyOfGuest looks for a setting such as guests = { "105" = "shutdown" }. A setting's Value is HCL text.
+func setsPolicyOfGuest(settings []permit.Setting, id int) bool {
+	quotedID := strconv.Quote(strconv.Itoa(id))
+	return slices.ContainsFunc(settings, func(setting permit.Setting) bool {
+		return setting.Attribute == "guests" && strings.Contains(setting.Value, quotedID)
+	})
+}
+
+func unconfirmedPolicyRefusal(successor pve.Finding) *module.Refusal {
+	return accept.Named(&module.Refusal{
+		Gate: "a guest policy was set for a different guest with the same ID",
+		Saw:  successor.Saw, Want: "a confirmed policy", Look: successor.Look,
+	}, successor.Problem())
 }

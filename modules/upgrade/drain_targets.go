@@ -3,17 +3,30 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
+
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
-	"slices"
-	"sync"
 )
 
-// suspectMigrations keeps a drain from sending more guests to a node that may be unable to run them. Migrations run in
-// parallel. When the Proxmox VE task of one fails, it takes time to find out what has happened to the guest, and to
-// retry. That migration calls register at once. Every migration calls await before it starts, and so waits for the
-// outcome.
+// A drain migrates guests to the other nodes, its targets. This file deals with two kinds of target that may be unable to take
+// guests: a node that is absent before the drain, and a node to which a migration has just failed.
+
+// addAbsences completes s, the input for the simulation of a drain. Absent gets the nodes that are down or do not answer.
+// Tolerated gets the nodes whose absence the user has accepted, for example with --accept offline:pve3.
+func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
+	s.Accepted = policy
+	s.Absent = w.seen.Absent(s.Away)
+	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
+}
+
+// suspectMigrations holds back the migrations to a target that is in doubt. Migrations run in parallel:
+//
+//  1. The Proxmox VE task that migrates VM 100 to pve2 fails. Its goroutine calls register at once.
+//  2. That goroutine finds out what has happened to the VM, and may retry. This takes time.
+//  3. Meanwhile, the migration of VM 101 to pve2 waits in await. It does not start if that of VM 100 has really failed.
 type suspectMigrations struct {
 	mu  sync.Mutex
 	all []*suspectMigration
@@ -52,11 +65,4 @@ func (d *suspectMigrations) await(ctx context.Context, target string) error {
 		}
 	}
 	return nil
-}
-
-// addAbsences adds to the simulation's input which nodes are absent, and which absences the policy tolerates.
-func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
-	s.Accepted = policy
-	s.Absent = w.seen.Absent(s.Away)
-	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
 }

@@ -14,35 +14,54 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// Some decisions concern files that a command does not load, such as whether a neighbouring file belongs to the same
-// site. They use an outline, which needs only the HCL syntax, and no variables or secrets.
+// A user may name site.hcl on the command line, and forget gates.hcl in the same folder. pxrun should point that out. But
+// staging.hcl in that folder may be a separate site, which was left out on purpose. This file tells the two cases apart by
+// comparing outlines. An outline needs only the HCL syntax, and no variables or secrets.
 
 const maxSiteFile = 1 << 20
 
 // outline is what site files declare, read without evaluating them.
 type outline struct {
-	// kinds are the types of the top-level blocks.
-	kinds []string
-	// names must be unique in a site, and clusters are those that expressions refer to. Both have the form "cluster.lab".
-	names, clusters []string
+	kinds    []string // the types of the top-level blocks, such as "cluster"
+	names    []string // the blocks that a site can declare only once, such as "cluster.lab"
+	clusters []string // the clusters that expressions refer to, also in the form "cluster.lab"
 }
 
 func (o outline) has(kind string) bool { return slices.Contains(o.kinds, kind) }
 
 func (o outline) hasInventory() bool { return o.has("cluster") || o.has("host") }
 
-// extends reports whether the files add to a site. An alternative to the site does not, nor a part of such an alternative.
+// extends reports whether the files with the outline o seem to be a further part of the given site.
 func (o outline) extends(site outline) bool {
-	declared := func(name string) bool { return slices.Contains(site.names, name) }
-	if len(o.kinds) == 0 || slices.ContainsFunc(o.names, declared) { // a repeated name marks an alternative
+	isEmpty := len(o.kinds) == 0
+	collidesWithSite := site.declaresAnyOf(o.names)
+	if isEmpty || collidesWithSite {
 		return false
 	}
-	if slices.ContainsFunc(o.clusters, declared) { // the files refer to a cluster of the site
-		return true
+	if refersToClusters := len(o.clusters) > 0; refersToClusters {
+		return site.declaresAnyOf(o.clusters)
 	}
-	selfContained := o.has("cluster") || (o.has("host") && o.has("runbook"))
-	usesOtherCluster := len(o.clusters) > 0
-	return !selfContained && !usesOtherCluster
+	isCompleteSite := o.has("cluster") || (o.has("host") && o.has("runbook"))
+	return !isCompleteSite
+}
+
+func (o outline) declaresAnyOf(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(o.names, name) })
+}
+
+// readOutline returns the combined outline of files and folders.
+func readOutline(paths ...string) (o outline) {
+	for _, file := range slices.Concat(lists.Map(paths, sourceFiles)...) {
+		for _, block := range readBlocks(file) {
+			o.kinds = lists.AppendNew(o.kinds, block.Type)
+			o.clusters = lists.AppendNew(o.clusters, referencedClusters(block)...)
+			repeatable := slices.Contains([]string{"hook", "accept", "defaults"}, block.Type)
+			if len(block.Labels) > 0 && !repeatable {
+				o.names = append(o.names, block.Type+"."+strings.Join(block.Labels, "."))
+			}
+		}
+	}
+	return o
 }
 
 // sourceFiles lists the site files that a file or folder stands for. It omits pipes, which can be read only once.
@@ -57,20 +76,6 @@ func sourceFiles(path string) []string {
 func isRegularFile(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()
-}
-
-func readOutline(paths ...string) (o outline) {
-	for _, file := range slices.Concat(lists.Map(paths, sourceFiles)...) {
-		for _, block := range readBlocks(file) {
-			o.kinds = lists.AppendNew(o.kinds, block.Type)
-			o.clusters = lists.AppendNew(o.clusters, referencedClusters(block)...)
-			repeatable := slices.Contains([]string{"hook", "accept", "defaults"}, block.Type)
-			if len(block.Labels) > 0 && !repeatable {
-				o.names = append(o.names, block.Type+"."+strings.Join(block.Labels, "."))
-			}
-		}
-	}
-	return o
 }
 
 // readBlocks returns nothing for a file that is not part of any site, such as a variable file.
@@ -89,6 +94,7 @@ func readBlocks(file string) hclsyntax.Blocks {
 	return nil
 }
 
+// referencedClusters finds the references of the form cluster.NAME in a block's attributes.
 func referencedClusters(block *hclsyntax.Block) (names []string) {
 	for _, attribute := range block.Body.Attributes {
 		for _, reference := range attribute.Expr.Variables() {

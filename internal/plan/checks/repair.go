@@ -5,14 +5,23 @@ import (
 	"strings"
 )
 
-// ForRepairOf returns a policy for the maintenance of a node. It also excuses that node's lost redundancy, such as a
-// failed disk, which the maintenance may repair.
+// A failed disk in a mirror is a problem that normally stops a run. But the user may be taking the node into maintenance in
+// order to replace that very disk, so the problem must not prevent the maintenance.
+
+// ForRepairOf returns a policy that also excuses the loss of a redundant part of the node, and the problems that this loss causes.
 func (p Policy) ForRepairOf(node string) Policy {
-	isLostRedundancy := func(problem Problem) bool {
-		otherFault := problem.Check == "zfs" && strings.Contains(problem.Subject, ":") // such as a suspended or full pool
-		return problem.Node == node && entryOf(problem.Check).Redundancy && problem.Acceptable() && !otherFault
-	}
+	isRepairable := func(problem Problem) bool { return problem.Node == node && problem.isOnlyLostRedundancy() }
 	return p.withRule(Excuse{Text: "the maintenance of " + node + " may fix this problem"}, func(problem Problem) bool {
-		return isLostRedundancy(problem) || slices.ContainsFunc(problem.Causes, isLostRedundancy)
+		return isRepairable(problem) || slices.ContainsFunc(problem.Causes, isRepairable)
 	})
+}
+
+func (p Problem) isOnlyLostRedundancy() bool {
+	// The check "zfs" also finds other faults, such as a suspended or full pool. Only their subjects contain a colon.
+	if p.Check == "zfs" && strings.Contains(p.Subject, ":") {
+		return false
+	}
+	checkFindsLostRedundancy := entryOf(p.Check).Redundancy
+	isTooSevereToAccept := !p.Acceptable()
+	return checkFindsLostRedundancy && !isTooSevereToAccept
 }

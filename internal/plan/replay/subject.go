@@ -2,21 +2,21 @@ package replay
 
 import "strings"
 
-// The journal notes what each call of a Lua script reads or changes. A resume compares these subjects to tell whether
-// the run's own changes may have altered the result of an earlier read.
+// Suppose that a Lua script reads a file on pve1, and then runs a command there. A resume must know that the command may have
+// altered the file, whereas a command on pve2 is assumed not to. So the journal notes the subject of each call.
 
-// Subject is what a call reads or changes: "host/NAME", "host/NAME/FILE", "guest/ID", or one of the constants.
+// Subject is what a call reads or changes. Most subjects are paths: "host/NAME", "host/NAME/FILE" or "guest/ID". The subject is
+// empty for a call that no change can affect, such as a sleep.
 type Subject string
 
-// The subjects without a name. A read without a Subject may always be made again.
+// These subjects are not paths. Their values are stored in journals.
 const (
-	Anything Subject = "*"
-	// Server is the subject of an HTTP request. Notification is the subject of a message or a report, which affects no read.
-	Server       Subject = "server"
-	Notification Subject = "people"
+	Anything     Subject = "*"
+	Server       Subject = "server" // The call is an HTTP request.
+	Notification Subject = "people" // The call sends a message or a report to people, which affects no read.
 )
 
-// mayAlter reports whether a change of s may alter the answer to a read.
+// mayAlter reports whether a change of s may alter the result of a read with the given subject.
 func (s Subject) mayAlter(read Subject) bool {
 	switch {
 	case s == Notification || read == "":
@@ -29,12 +29,13 @@ func (s Subject) mayAlter(read Subject) bool {
 	return s.isIn(read) || read.isIn(s)
 }
 
+// isIn reports whether the path s equals outer or lies below it.
 func (s Subject) isIn(outer Subject) bool {
 	rest, found := strings.CutPrefix(string(s), string(outer))
 	return found && (rest == "" || rest[0] == '/')
 }
 
-// machine is the host or guest of a subject.
+// machine shortens a subject to its host or guest: "host/pve1/FILE" becomes "host/pve1".
 func (s Subject) machine() Subject {
 	parts := strings.SplitN(string(s), "/", 3)
 	return Subject(strings.Join(parts[:min(len(parts), 2)], "/"))
