@@ -131,6 +131,9 @@ func (p *stepwiseProbe) hasInstalledLastUpgrade() bool {
 	if err != nil || sim.Nothing() || !upgradesAll {
 		return false
 	}
+	if slices.ContainsFunc(sim.Installs, mayLeaveWork) {
+		return false
+	}
 	expected := sortedLines(p.last.answers["installed"].Text)
 	for _, c := range sim.Installs {
 		// A package has one line for each of its architectures.
@@ -141,6 +144,13 @@ func (p *stepwiseProbe) hasInstalledLastUpgrade() bool {
 	}
 	slices.Sort(expected)
 	return slices.Equal(expected, sortedLines(p.answers["installed"].Text))
+}
+
+// mayLeaveWork reports whether only apt can tell what remains after a change. A new apt may decide differently, a new
+// kernel can make an old one removable, and dpkg's list does not show whether a reinstallation has happened.
+func mayLeaveWork(c Change) bool {
+	replacesApt := c.Name == "apt" || strings.HasPrefix(c.Name, "libapt-pkg")
+	return replacesApt || c.From == "" || c.From == c.To
 }
 
 func sortedLines(text []byte) []string {

@@ -47,6 +47,31 @@ func TestScenarioARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 	}
 }
 
+func TestOnlyAPlainUpgradeIsKnownToLeaveNothing(t *testing.T) {
+	const upgraded, added = "1 upgraded, 0 newly installed, ", "0 upgraded, 1 newly installed, "
+	for name, c := range map[string]struct {
+		from, count   string
+		leavesNothing bool
+	}{
+		"plain":         {"1", upgraded, true},
+		"apt":           {"1", upgraded, false},
+		"libapt-pkg7.0": {"1", upgraded, false},
+		"reinstalled":   {"2", upgraded, false},
+		"new":           {"", added, false},
+	} {
+		installed := func(version string) map[string]frame.Answer {
+			text := "base 1 installed\n"
+			if version != "" {
+				text += name + " " + version + " installed\n"
+			}
+			return map[string]frame.Answer{"installed": {Text: []byte(text)}}
+		}
+		upgrade := newSolution(c.count + "0 to remove and 0 not upgraded.\nInst " + name + " [" + c.from + "] (2 Debian [all])\n")
+		p := stepwiseProbe{last: &recent{upgrade: upgrade, answers: installed(c.from)}, answers: installed("2")}
+		require.Equal(t, c.leavesNothing, p.hasInstalledLastUpgrade(), name)
+	}
+}
+
 func TestTheSolverSkipsTheListsOnlyIfTheyOfferNothing(t *testing.T) {
 	t.Parallel()
 	current := offer("one", "1.0") + offer("two", "1.0")
