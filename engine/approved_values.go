@@ -8,9 +8,14 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// rejectChangedValues returns a StaleError if the approved plan showed a task as certain, but its arguments, script or
-// file content have changed since. It applies only to general-purpose modules (see usesGeneralModule). The error omits the
-// values of arguments, because they may be secret.
+// Suppose that a user approves a plan that copies a local file to /etc/motd, and somebody edits that file before the run
+// reaches the task. The run would make a change with the approved ID, but with a content that the user has never seen.
+//
+// This file fails such a task (node) as stale. It compares first the task's arguments, and then the content of each change.
+// It applies only to general-purpose modules, such as those for files and commands, and only if the plan was certain.
+
+// rejectChangedValues compares the run's arguments and changes with hp, the task's approved plan for the host. The error
+// omits the values of arguments, because they may be secret.
 func (n *node) rejectChangedValues(hp *HostPlan, args any, changes []module.Change) error {
 	if hp == nil || len(changes) == 0 || !hp.hasCertainValues() {
 		return nil
@@ -42,9 +47,12 @@ func (h *HostPlan) rejectChangedContent(changes []module.Change) error {
 	return nil
 }
 
-// hasCertainValues reports whether the plan is neither conditional nor deferred. Only general-purpose modules have plannedArgs.
+// hasCertainValues reports whether the plan has promised the values that this file compares.
 func (h *HostPlan) hasCertainValues() bool {
-	return h.plannedArgs != nil && h.Condition == "" && h.Deferred == ""
+	usesGeneralModule := h.plannedArgs != nil // The plan keeps the arguments of no other module.
+	isConditional := h.Condition != ""
+	isPlannedDuringRun := h.Deferred != ""
+	return usesGeneralModule && !isConditional && !isPlannedDuringRun
 }
 
 // contentOf returns the script or the file content of a change, or "". Both may come from a local file.
@@ -57,7 +65,8 @@ func (h *HostPlan) contentOf(c module.Change) string {
 	case c.Impact.Opaque: // a command or script
 		return c.Text()
 	case h.footprint.Writes == traits.Listed: // a task that writes the files which it names
-		content, _ := fieldsOf(actual(c).After)["content"].(string)
+		unmasked := actual(c)
+		content, _ := fieldsOf(unmasked.After)["content"].(string)
 		return content
 	}
 	return ""
@@ -70,8 +79,9 @@ func (n *node) changedArguments(planned, now any) (names []string) {
 	}
 	before := attributes(n.task.Module.Args().Encode(planned))
 	for name, v := range attributes(n.task.Module.Args().Encode(now)) {
-		isCondition := v.Type().IsCapsuleType() // such as changed_when, which is an expression and has no value yet
-		if !isCondition && !v.RawEquals(before[name]) {
+		// An argument such as changed_when has no value yet. Its expression is wrapped in what cty calls a capsule.
+		isUnevaluated := v.Type().IsCapsuleType()
+		if !isUnevaluated && !v.RawEquals(before[name]) {
 			names = append(names, name)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // The runbook may have been edited since. Notes that refer to a list by index are renumbered, and notes whose task or item is
 // gone cause a warning.
 
-// isChangeNote distinguishes the note of a change from a completion, in which By names the follow-up.
+// isChangeNote distinguishes the note of a change from a completion, which names the completed follow-up.
 func isChangeNote(note followup.Note) bool { return note.FollowUp == "" }
 
 // followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.

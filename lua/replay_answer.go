@@ -48,7 +48,7 @@ type exitError struct{ error }
 func (e *exitError) Unwrap() error { return e.error }
 
 // answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants, with which a dry
-// run can test whether the script depends on the result: for "abc", Blank has "0" and Extended has "abc1".
+// run can test whether the script depends on the result: the result "abc" has the variants "0" and "abc1".
 func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil {

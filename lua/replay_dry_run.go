@@ -33,7 +33,7 @@ func (s *session) visitCall(l *lua.LState, f *Func, name string, args []Value, c
 		return
 	}
 	if name == "cluster:guests" || name == "cluster:guest" {
-		call.SetAdjustedAnswer(s.currentGuestsAnswer(l, recordedResults)) // "own": it holds only for this call's selection
+		call.SetAdjustedAnswer(s.currentGuestsAnswer(l, recordedResults)) // case 1; the answer leaves out the run's own changes
 		return
 	}
 	isCommand := name == "task" && args[0] == "command" // this task declares no state, but it may be a read

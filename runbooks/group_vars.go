@@ -8,25 +8,36 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// groupVars merges the variables of a host's groups, which are in the order of the files. A group's variable overrides
-// that of every group that contains it. Among the remaining groups, the later one wins.
+// A host can be in several groups that set the same variable. Suppose that the group "europe" has hosts = [group.berlin],
+// and that both groups set ntp_server. A host in Berlin gets the value of "berlin", because a subgroup overrides every
+// group that contains it. If neither group contains the other, the one that is declared later wins.
+
+// groupVars merges the variables of a host's groups, which are in the order of their declarations.
 func groupVars(groups []*groupDecl) map[string]cty.Value {
 	vars := map[string]cty.Value{}
 	for _, g := range groups {
-		for key, v := range g.group.Vars {
-			overrides := func(other *groupDecl) bool {
-				_, sets := other.group.Vars[key]
-				return sets && g.subgroups[other.name]
-			}
-			if len(g.subgroups) == 0 || !slices.ContainsFunc(groups, overrides) {
-				vars[key] = v
+		for name, value := range g.group.Vars {
+			if !subgroupSetsVariable(g, name, groups) {
+				vars[name] = value
 			}
 		}
 	}
 	return vars
 }
 
-// findSubgroups returns the groups that a hosts attribute with the value v contains, at any depth.
+// subgroupSetsVariable reports whether one of a host's groups is a subgroup of parent, and sets the variable.
+func subgroupSetsVariable(parent *groupDecl, variable string, groupsOfHost []*groupDecl) bool {
+	return len(parent.subgroups) > 0 && slices.ContainsFunc(groupsOfHost, func(g *groupDecl) bool {
+		_, sets := g.group.Vars[variable]
+		return sets && parent.subgroups[g.name]
+	})
+}
+
+// findSubgroups returns the names of a group's subgroups, at any depth. It gets the group's hosts attribute both as an
+// expression and as its value v, because a subgroup can be written in two ways:
+//
+//   - group.berlin evaluates to an object that has the group's name, so it is found in the value.
+//   - group.berlin.hosts evaluates to the hosts alone, so it can only be found in the expression.
 func (l *loader) findSubgroups(hosts hcl.Expression, v cty.Value) map[string]bool {
 	all := map[string]bool{}
 	for _, name := range append(groupsInValue(v), l.groupsInExpression(hosts, map[string]bool{})...) {
@@ -56,8 +67,8 @@ func groupsInValue(v cty.Value) (names []string) {
 	return names
 }
 
-// groupsInExpression finds the groups that are given as group.NAME.hosts, whose value does not name the group.
-// A selection among the hosts of a group does not contain that group.
+// groupsInExpression finds the groups that are given as group.NAME.hosts. It looks only into expressions that keep all
+// those hosts. For example, group.berlin.hosts[0] does not make "berlin" a subgroup.
 func (l *loader) groupsInExpression(expr hcl.Expression, seenLocals map[string]bool) (names []string) {
 	var parts []hclsyntax.Expression
 	switch e := hcl.UnwrapExpression(expr).(type) {
@@ -70,19 +81,27 @@ func (l *loader) groupsInExpression(expr hcl.Expression, seenLocals map[string]b
 			parts = e.Args
 		}
 	case *hclsyntax.ScopeTraversalExpr:
-		root := e.Traversal.RootName()
-		name, _ := step(e.Traversal, 1)
-		if attr, _ := step(e.Traversal, 2); root == "group" && attr == "hosts" && len(e.Traversal) == 3 {
-			return []string{name}
-		}
-		isLocal := root == "local" && len(e.Traversal) == 2 && l.decls.locals[name] != nil
-		if isLocal && !seenLocals[name] {
-			seenLocals[name] = true
-			return l.groupsInExpression(l.decls.locals[name].Expr, seenLocals)
-		}
+		return l.groupsInReference(e.Traversal, seenLocals)
 	}
 	for _, part := range parts {
 		names = append(names, l.groupsInExpression(part, seenLocals)...)
 	}
 	return names
+}
+
+// groupsInReference recognizes group.NAME.hosts, and follows local.NAME to its definition. It follows each local only once.
+func (l *loader) groupsInReference(reference hcl.Traversal, seenLocals map[string]bool) []string {
+	// Split the reference into root.name.attribute.
+	root := reference.RootName()
+	name, _ := step(reference, 1)
+	attribute, _ := step(reference, 2)
+	if root == "group" && attribute == "hosts" && len(reference) == 3 {
+		return []string{name}
+	}
+	isLocal := root == "local" && len(reference) == 2 && l.decls.locals[name] != nil
+	if !isLocal || seenLocals[name] {
+		return nil
+	}
+	seenLocals[name] = true
+	return l.groupsInExpression(l.decls.locals[name].Expr, seenLocals)
 }

@@ -3,6 +3,7 @@ package runbooks
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/hashicorp/hcl/v2"
@@ -16,16 +17,18 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// If a node fails in the built-in rolling_upgrade, pxrun suggests a rollback command or, if on_node_failure asks for
-// it, rolls the node back itself. Both need the upgrade's arguments, such as its guest policies. rollbacks.UpgradeRunbook and
-// rollbacks.RunbookName are the names of the two built-in runbooks.
+// Suppose that a node fails in the built-in runbook rolling_upgrade. pxrun then suggests a command that applies the built-in
+// rollback runbook. With on_node_failure = "rollback", it runs that runbook itself. In both cases the rollback needs the
+// upgrade's arguments: if the upgrade was allowed to shut down a guest, the rollback must be allowed to do that too.
+//
+// This file prepares both cases while the upgrade's rolling block is built. The stock package says which arguments are
+// passed on: the command repeats those that are Advised, and nothing gets those that are UpgradeOnly.
 
-// attachRollback sets r.RollbackFlags for the suggested command, and r.Rollback for an automatic rollback. b and
-// content are the HCL source of the rolling block r.
+// attachRollback prepares the rollback of the rolling block r, whose HCL source is b and content.
 func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
 	automatic := r.OnHostFailure == rollbacks.RunbookName
-	runbook := bu.hooksOf // the runbook that contains the block
-	isBuiltInUpgrade := runbook == rollbacks.UpgradeRunbook && bu.l.isBuiltIn(b.DefRange.Filename)
+	enclosingRunbook := bu.hooksOf
+	isBuiltInUpgrade := enclosingRunbook == rollbacks.UpgradeRunbook && bu.l.isBuiltIn(b.DefRange.Filename)
 	if !isBuiltInUpgrade {
 		if automatic {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
@@ -38,40 +41,56 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 		bu.l.report(diag.Warning("The built-in rollback is hidden", `When an upgrade suggests "`+rollbacks.Command+
 			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`, own.LabelRanges[0]))
 	}
-	given := bu.givenForRollback()
-	for _, name := range slices.Sorted(maps.Keys(given)) {
-		text, err := ctyjson.SimpleJSONValue{Value: given[name]}.MarshalJSON() // fails for a secret or unknown value
-		if err == nil && stock.Advised.Includes(name) {                        // the rollback may be refused without this argument
-			r.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
-		}
-	}
+	args := bu.givenForRollback()
+	r.RollbackFlags += suggestedRollbackFlags(args)
 	if automatic {
-		bu.buildRollbackSteps(r, b, given)
+		bu.buildRollbackSteps(r, bu.rollbackTaskSyntax(args, b.DefRange))
 	}
 }
 
-// buildRollbackSteps sets r.Rollback, by building a synthetic task that calls the rollback runbook with the arguments.
-func (bu *builder) buildRollbackSteps(r *engine.Rolling, b *hcl.Block, given map[string]cty.Value) {
-	attributes := hclsyntax.Attributes{}
-	for _, name := range slices.Sorted(maps.Keys(given)) {
-		value := &hclsyntax.LiteralValueExpr{Val: given[name], SrcRange: b.DefRange}
-		attributes[name] = &hclsyntax.Attribute{Name: name, Expr: value, SrcRange: b.DefRange, NameRange: b.DefRange}
-		if bu.env.bindings["arg"][name] != nil { // the value depends on the host or on a result, so pass arg.NAME itself
-			reference := hcl.Traversal{hcl.TraverseRoot{Name: "arg", SrcRange: b.DefRange}, hcl.TraverseAttr{Name: name, SrcRange: b.DefRange}}
-			attributes[name].Expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: b.DefRange}
+// suggestedRollbackFlags formats the arguments for the suggested command, as " --arg NAME=VALUE …".
+func suggestedRollbackFlags(args map[string]cty.Value) string {
+	var flags strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(args)) {
+		text, err := ctyjson.SimpleJSONValue{Value: args[name]}.MarshalJSON() // This fails for a secret or unknown value.
+		if err == nil && stock.Advised.Includes(name) {
+			flags.WriteString(" --arg " + name + "=" + flagValue(string(text)))
 		}
 	}
-	called, _ := bu.l.stockRunbook(rollbacks.RunbookName)
-	caller := *bu
-	caller.info = &RunbookInfo{} // the rollback's tasks cannot be selected
-	caller.calls = nil           // so that refusals suggest overrides as --arg flags
-	caller.noDefaults = true     // the rollback gets the upgrade's arguments instead
-	r.Rollback, _ = caller.expand(called, &hcl.Block{
-		Type: "task", Labels: []string{rollbacks.RunbookName, rollbacks.RunbookName}, Body: &hclsyntax.Body{Attributes: attributes},
-		DefRange: b.DefRange, LabelRanges: []hcl.Range{b.DefRange, b.DefRange},
-	}, position{})
-	bu.checks = caller.checks                   // keep the deferred checks that the copy has added
-	delete(bu.env.tasks, rollbacks.RunbookName) // the rollback is not a step, and has no result
+	return flags.String()
+}
+
+// rollbackTaskSyntax returns the syntax of a task that calls the rollback runbook, as if somebody had written it at a place:
+//
+//	task "rollback" "rollback" { NAME = VALUE … }
+func (bu *builder) rollbackTaskSyntax(args map[string]cty.Value, at hcl.Range) *hcl.Block {
+	attrs := hclsyntax.Attributes{}
+	for name, value := range args {
+		var expr hclsyntax.Expression = &hclsyntax.LiteralValueExpr{Val: value, SrcRange: at}
+		if dependsOnHostOrResult := bu.env.bindings["arg"][name] != nil; dependsOnHostOrResult { // Write NAME = arg.NAME instead.
+			reference := hcl.Traversal{hcl.TraverseRoot{Name: "arg", SrcRange: at}, hcl.TraverseAttr{Name: name, SrcRange: at}}
+			expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: at}
+		}
+		attrs[name] = &hclsyntax.Attribute{Name: name, Expr: expr, SrcRange: at, NameRange: at}
+	}
+	return &hcl.Block{
+		Type: "task", Labels: []string{rollbacks.RunbookName, rollbacks.RunbookName}, Body: &hclsyntax.Body{Attributes: attrs},
+		DefRange: at, LabelRanges: []hcl.Range{at, at},
+	}
+}
+
+// buildRollbackSteps expands that task into the steps of the rollback runbook, and stores them in r.Rollback. The task is not
+// an ordinary step of the upgrade, so a copy of the builder with other settings expands it.
+func (bu *builder) buildRollbackSteps(r *engine.Rolling, task *hcl.Block) {
+	runbook, _ := bu.l.stockRunbook(rollbacks.RunbookName)
+	separate := *bu
+	separate.info = &RunbookInfo{} // Keep the rollback's tasks out of the list from which users select tasks.
+	separate.calls = nil           // Treat the rollback as the outermost runbook, so that its refusals suggest --arg flags.
+	separate.noDefaults = true     // Ignore the site's defaults blocks, because the upgrade supplies the arguments.
+	r.Rollback, _ = separate.expand(runbook, task, position{})
+
+	bu.checks = separate.checks                 // The copy has added validations that must run when all tasks are built.
+	delete(bu.env.tasks, rollbacks.RunbookName) // No expression may refer to task.rollback.
 }
 
 var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(rollbacks.RunbookName) })

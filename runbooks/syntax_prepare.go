@@ -7,11 +7,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// rangeOrDate matches a subtraction that was probably meant as text, such as 8000-8100 or 2027-02-01.
-var rangeOrDate = lazy.Compile(`^[\d.]+( ?- ?[\d.]+)+$`)
+// Right after a file is parsed, one walk over its syntax tree makes two unrelated adjustments:
+//
+//  1. It flags numbers that were probably meant as text. HCL reads version = 8.10 as 8.1, and ports = 8000-8100 as -100.
+//     schema.WrittenAs flags a number that differs from its source text, so that a string argument refuses that number.
+//  2. It turns host.pve2.facts into a function call, so that facts are read only on demand (see host_facts.go).
+//
+// A slot is a pointer to the place of an expression in the tree. The walk replaces an expression by assigning to its slot.
 
-// prepareBody rewrites a parsed body in place. Numbers remember their source text, which HCL would discard, and
-// HOST.facts becomes a function call (see host_facts.go).
+// prepareBody adjusts all expressions of a body in place. src is the text of the file.
 func prepareBody(body *hclsyntax.Body, src []byte) {
 	for _, attr := range body.Attributes {
 		prepareExpression(&attr.Expr, src, nil)
@@ -21,8 +25,8 @@ func prepareBody(body *hclsyntax.Body, src []byte) {
 	}
 }
 
-// prepareExpression rewrites the expression in slot and its subexpressions. loops lists the variables of the enclosing
-// loops, innermost first. Their role says what they hold, so that h.facts is recognized in a loop over hosts.
+// prepareExpression adjusts an expression and its subexpressions. loops is a linked list of the variables of the enclosing
+// loops. The second adjustment needs that list to see that h is a host in [for h in cluster.nodes : h.facts].
 func prepareExpression(slot *hclsyntax.Expression, src []byte, loops *loopVariable) {
 	switch e := (*slot).(type) {
 	case *hclsyntax.LiteralValueExpr:
@@ -30,24 +34,40 @@ func prepareExpression(slot *hclsyntax.Expression, src []byte, loops *loopVariab
 			e.Val = schema.WrittenAs(e.Val, string(e.SrcRange.SliceBytes(src)))
 		}
 	case *hclsyntax.BinaryOpExpr:
-		if text := e.SrcRange.SliceBytes(src); e.Op == hclsyntax.OpSubtract && rangeOrDate.Compiled().Match(text) {
-			if v, diags := e.Value(nil); !diags.HasErrors() {
-				*slot = &hclsyntax.LiteralValueExpr{Val: schema.WrittenAs(v, string(text)), SrcRange: e.SrcRange}
-				return
-			}
+		if flagged := flagRangeOrDate(e, src); flagged != nil {
+			*slot = flagged
+			return
 		}
 	case *hclsyntax.ForExpr:
-		prepareExpression(&e.CollExpr, src, loops)
-		withKey := &loopVariable{name: e.KeyVar, outer: loops}
-		loops = &loopVariable{name: e.ValVar, role: loops.roleOf(e.CollExpr).element(), outer: withKey}
-	case *hclsyntax.SplatExpr:
+		prepareExpression(&e.CollExpr, src, loops)        // The collection does not see the variables of its own loop.
+		elementRole := loops.roleOf(e.CollExpr).element() // For example, an element of a list of hosts is a host.
+		loops = &loopVariable{name: e.KeyVar, outer: loops}
+		loops = &loopVariable{name: e.ValVar, role: elementRole, outer: loops}
+	case *hclsyntax.SplatExpr: // cluster.nodes[*].facts is a loop with an implicit variable.
 		prepareExpression(&e.Source, src, loops)
-		loops = &loopVariable{name: splatItem, role: loops.roleOf(e.Source).element(), outer: loops}
+		elementRole := loops.roleOf(e.Source).element()
+		loops = &loopVariable{name: splatItem, role: elementRole, outer: loops}
 	}
 	for _, child := range childSlots(*slot) {
 		prepareExpression(child, src, loops)
 	}
-	*slot = loops.withFactsCall(*slot)
+	*slot = loops.withFactsCall(*slot) // This is the second adjustment. It leaves other expressions unchanged.
+}
+
+var rangeOrDate = lazy.Compile(`^[\d.]+( ?- ?[\d.]+)+$`)
+
+// flagRangeOrDate computes a subtraction such as 8000-8100 or 2027-02-01, and returns the result as a flagged number.
+// It returns nil for any other operation.
+func flagRangeOrDate(e *hclsyntax.BinaryOpExpr, src []byte) *hclsyntax.LiteralValueExpr {
+	text := e.SrcRange.SliceBytes(src)
+	if e.Op != hclsyntax.OpSubtract || !rangeOrDate.Compiled().Match(text) {
+		return nil
+	}
+	difference, diags := e.Value(nil)
+	if diags.HasErrors() {
+		return nil
+	}
+	return &hclsyntax.LiteralValueExpr{Val: schema.WrittenAs(difference, string(text)), SrcRange: e.SrcRange}
 }
 
 // childSlots returns pointers to the subexpressions of expr, except the collection of a loop.

@@ -20,27 +20,35 @@ type runningError struct{ run string }
 // Error implements error.
 func (e runningError) Error() string { return "run " + e.run + " has not finished" }
 
-// connectUnlessLeased reads each host's lease before it lends the first connection. If a run holds the lease, or the
-// lease is not understood, it calls cancel, which must end planning.
+// connectUnlessLeased wraps connect, so that each host's lease is read before anybody uses a connection to that host.
+// planning is the context of the whole readiness check, and cancel cancels it. From then on, the wrapper returns the cause
+// of the cancellation as its error.
 func connectUnlessLeased(planning context.Context, cancel context.CancelCauseFunc, connect engine.Connect) engine.Connect {
-	var checked sync.Map // of channels that are closed after the check, by host
+	var leaseReads sync.Map // For each host, it has a channel that is closed when the lease has been read.
 	return func(ctx context.Context, host string) (transport.Conn, error) {
 		conn, err := connect(ctx, host)
 		if err != nil {
 			return nil, err
 		}
-		stored, begun := checked.LoadOrStore(host, make(chan struct{}))
-		done, _ := stored.(chan struct{})
-		if !begun {
-			holder, err := lease.New(lease.Config{}).Holder(planning, host, connect)
-			if unknown := forms.EssentialUnreadIn(err).Err(); unknown != nil {
-				cancel(fmt.Errorf("cannot read the lease on %s: %w", host, unknown))
-			} else if holder != nil {
-				cancel(runningError{holder.Owner.Run})
-			}
-			close(done)
+		// The first caller for a host reads the lease, and the other callers wait for that read.
+		stored, isLaterCaller := leaseReads.LoadOrStore(host, make(chan struct{}))
+		leaseWasRead, _ := stored.(chan struct{})
+		if !isLaterCaller {
+			cancelIfLeased(planning, cancel, connect, host)
+			close(leaseWasRead)
 		}
-		<-done // planning bounds the wait
+		<-leaseWasRead
 		return conn, context.Cause(planning)
+	}
+}
+
+// cancelIfLeased calls cancel if a run holds the lease on a host, or if the host's answer cannot be parsed. It ignores
+// other errors.
+func cancelIfLeased(ctx context.Context, cancel context.CancelCauseFunc, connect engine.Connect, host string) {
+	holder, err := lease.New(lease.Config{}).Holder(ctx, host, connect)
+	if parseErr := forms.EssentialUnreadIn(err).Err(); parseErr != nil {
+		cancel(fmt.Errorf("cannot read the lease on %s: %w", host, parseErr))
+	} else if holder != nil {
+		cancel(runningError{holder.Owner.Run})
 	}
 }

@@ -79,7 +79,7 @@ func (s *session) revertChosen(
 }
 
 // stillPending fetches the newest journals of the runs, and returns their selected undos that are still pending. Another
-// controller may have resumed or reverted these runs. s.reverted lists the runs whose journals were fetched.
+// controller may have resumed or reverted these runs. s.runsToRevert lists the runs whose journals were fetched.
 func (s *session) stillPending(ctx context.Context, store *journal.Store, selection Selection, runs []string) ([]event.Pending, error) {
 	for _, id := range runs {
 		if fetched := slices.ContainsFunc(s.runsToRevert, func(m journal.Meta) bool { return m.ID == id }); fetched {

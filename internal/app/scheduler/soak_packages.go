@@ -13,46 +13,67 @@ import (
 
 // An upgraded cluster is watched for some time (its soak), and then other clusters install the same package versions.
 // That proves nothing if somebody has changed the cluster's packages meanwhile, which this file detects.
+//
+// The upgrade has left two descriptions of the versions: a fingerprint in the schedule's last success, and a full list in
+// the soak record. If the fingerprint still matches, nothing has changed. Otherwise the list decides, because some
+// differences are harmless, such as a newly installed editor or a node that was offline during the upgrade.
 
-// readSoakedPackages returns the cluster's packages by node. If they differ from those that the upgrade installed, it
-// returns the reason in stale instead. lastSuccess has a hash of the versions after the upgrade, and record lists
-// them.
+// readSoakedPackages returns either the tested packages by node, or the reason why they no longer count as tested (stale).
 func (w *worker) readSoakedPackages(
 	ctx context.Context, lastSuccess schedule.Green, record soak.Record,
-) (states map[string]packages.State, stale string, err error) {
-	if lastSuccess.Versions == "" {
+) (nodes map[string]packages.State, stale string, err error) {
+	fingerprint := lastSuccess.Versions
+	if fingerprint == "" {
 		return nil, "the upgrade of cluster " + w.sch.Cluster + " has recorded no package versions", nil
 	}
-	states, err = w.readPackages(ctx, w.sch.Cluster)
-	if err != nil || versionsOf(states).Fingerprint() == lastSuccess.Versions {
-		return states, "", err
+	nodes, err = w.readPackages(ctx, w.sch.Cluster)
+	if err != nil || versionsOf(nodes).Fingerprint() == fingerprint {
+		return nodes, "", err
 	}
 
-	// The hash differs. Compare in detail, because added packages and nodes that were offline do no harm.
-	stale = "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since the cluster was upgraded"
-	if record.Fingerprint != lastSuccess.Versions { // the record describes another upgrade
-		return nil, stale, nil
+	changed := "the packages or running kernels of cluster " + w.sch.Cluster + " have changed since the cluster was upgraded"
+	if listsAnotherUpgrade := record.Fingerprint != fingerprint; listsAnotherUpgrade {
+		return nil, changed, nil
 	}
-	maps.DeleteFunc(states, func(node string, _ packages.State) bool { // such a node catches up later
-		missedUpgrade := record.Installed.Kernels[node] == ""
-		return missedUpgrade && w.mayBeOffline(w.sch.Cluster, node)
-	})
-	if len(states) == 0 {
-		return nil, stale, nil
+	w.dropNodesThatMissedUpgrade(nodes, record.Installed)
+	if len(nodes) == 0 {
+		return nil, changed, nil
 	}
-	var current soak.Installed
-	for node, s := range states {
-		current.Add(node, s.Boot.Running, s.Versions)
-		// Packages that were added after the upgrade are removed from the result, so that they do not count as tested.
-		maps.DeleteFunc(s.Versions, func(name, _ string) bool { return record.Installed.Packages[name] == nil })
+	changes := changesSinceUpgrade(nodes, record.Installed)
+	dropUntestedPackages(nodes, record.Installed)
+	if len(changes) > 0 {
+		return nil, changed + " (now " + strings.Join(changes, ", ") + ")", nil
+	}
+	return nodes, "", nil
+}
+
+// dropNodesThatMissedUpgrade deletes the nodes that the upgrade has not recorded, if the user allows them to be offline.
+func (w *worker) dropNodesThatMissedUpgrade(nodes map[string]packages.State, afterUpgrade soak.Installed) {
+	for name := range nodes {
+		isRecorded := afterUpgrade.Kernels[name] != ""
+		if !isRecorded && w.mayBeOffline(w.sch.Cluster, name) {
+			delete(nodes, name)
+		}
+	}
+}
+
+// changesSinceUpgrade describes the first few kernels and packages that have another version now. It ignores added packages.
+func changesSinceUpgrade(nodes map[string]packages.State, afterUpgrade soak.Installed) []string {
+	var now soak.Installed
+	for name, node := range nodes {
+		now.Add(name, node.Boot.Running, node.Versions)
 	}
 	const maxListed = 3
-	changes := record.Installed.Changes(current)
-	if len(changes) == 0 {
-		return states, "", nil
-	}
+	changes := afterUpgrade.Changes(now)
 	if len(changes) > maxListed {
-		changes = append(changes[:maxListed], fmt.Sprintf("and %d more", len(changes)-maxListed))
+		return append(changes[:maxListed], fmt.Sprintf("and %d more", len(changes)-maxListed))
 	}
-	return nil, stale + " (now " + strings.Join(changes, ", ") + ")", nil
+	return changes
+}
+
+// dropUntestedPackages deletes the packages that were added after the upgrade.
+func dropUntestedPackages(nodes map[string]packages.State, afterUpgrade soak.Installed) {
+	for _, node := range nodes {
+		maps.DeleteFunc(node.Versions, func(name, _ string) bool { return afterUpgrade.Packages[name] == nil })
+	}
 }

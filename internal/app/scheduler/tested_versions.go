@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +12,9 @@ import (
 
 // In an upgrade in waves, the first wave's clusters test an update. The later waves install the same package versions,
 // even if newer ones have appeared since. This file works out these versions.
+//
+// The first wave may be mixed, for example one cluster on Debian 12 and one on Debian 13. A later cluster then takes its
+// versions only from the clusters that are most similar to it.
 
 // firstWaveCluster is an upgraded cluster of the first wave, with the installed packages by node.
 type firstWaveCluster struct {
@@ -20,36 +22,52 @@ type firstWaveCluster struct {
 	nodes   map[string]packages.State
 }
 
-// testedFor returns the package versions that a cluster should install, or nil if firstWave is empty. If the first
-// wave's clusters differ, only those that are most similar to the cluster count.
+// testedFor returns the package versions that a cluster should install, or nil if firstWave is empty.
 func (s *Scheduler) testedFor(ctx context.Context, cluster string, firstWave []firstWaveCluster) *module.TestedPackages {
 	if len(firstWave) == 0 {
 		return nil
 	}
-	if len(mostSimilarClusters(firstWave, firstWave[0].nodes)) < len(firstWave) {
-		own, _ := s.readPackages(ctx, cluster) // its run reports the nodes that do not answer
-		firstWave = mostSimilarClusters(firstWave, own)
+	if !isMixedWave(firstWave) {
+		return testedBy(firstWave)
 	}
-	return testedBy(firstWave)
+	nodes, _ := s.readPackages(ctx, cluster) // The cluster's upgrade will report the nodes that do not answer.
+	return testedBy(mostSimilarClusters(firstWave, nodes))
 }
 
-// mostSimilarClusters narrows firstWave to the clusters with the same Debian release as nodes, and then to those with
-// the same repositories. A filter that would leave no cluster is skipped.
-func mostSimilarClusters(firstWave []firstWaveCluster, nodes map[string]packages.State) []firstWaveCluster {
-	for _, trait := range []func(packages.State) string{
-		func(s packages.State) string { return s.OS.Codename },
-		func(s packages.State) string { return s.RepositoriesOf("pve") },
-	} {
-		own := lists.Map(slices.Collect(maps.Values(nodes)), trait)
-		shares := func(s packages.State) bool { return slices.Contains(own, trait(s)) }
-		same := lists.Filter(firstWave, func(c firstWaveCluster) bool {
-			return slices.ContainsFunc(slices.Collect(maps.Values(c.nodes)), shares)
-		})
-		if len(same) > 0 {
-			firstWave = same
+// isMixedWave reports whether any cluster of a wave differs from the first one.
+func isMixedWave(wave []firstWaveCluster) bool {
+	likeFirst := mostSimilarClusters(wave, wave[0].nodes)
+	return len(likeFirst) < len(wave)
+}
+
+// mostSimilarClusters prefers the clusters with the same Debian release as nodes, and among those, the clusters with the same
+// Proxmox VE repositories.
+func mostSimilarClusters(clusters []firstWaveCluster, nodes map[string]packages.State) []firstWaveCluster {
+	clusters = preferClustersWithSame(func(s packages.State) string { return s.OS.Codename }, clusters, nodes)
+	return preferClustersWithSame(func(s packages.State) string { return s.RepositoriesOf("pve") }, clusters, nodes)
+}
+
+// preferClustersWithSame returns the clusters in which a node has the same property as one of nodes. If there is no such
+// cluster, it returns all clusters.
+func preferClustersWithSame(
+	property func(packages.State) string, clusters []firstWaveCluster, nodes map[string]packages.State,
+) (same []firstWaveCluster) {
+	wanted := map[string]bool{}
+	for _, node := range nodes {
+		wanted[property(node)] = true
+	}
+	for _, cluster := range clusters {
+		for _, node := range cluster.nodes {
+			if wanted[property(node)] {
+				same = append(same, cluster)
+				break
+			}
 		}
 	}
-	return firstWave
+	if len(same) == 0 {
+		return clusters
+	}
+	return same
 }
 
 // testedBy collects the newest version of each package on the nodes of some clusters, and their running kernels.
@@ -69,7 +87,8 @@ func testedBy(firstWave []firstWaveCluster) *module.TestedPackages {
 			tested.Repositories = lists.AppendNew(tested.Repositories, node.Repositories()...)
 			for name, version := range node.Versions {
 				keepNewest(tested.Versions, name, version)
-				keepNewest(tested.Sources, node.Sources[name].Name, node.Sources[name].Version)
+				source := node.Sources[name] // the Debian source package from which it was built
+				keepNewest(tested.Sources, source.Name, source.Version)
 			}
 		}
 	}
