@@ -2,23 +2,22 @@ package engine
 
 import (
 	"github.com/pxrun/pxrun/internal/plan/certainty"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // The planner reads the hosts before any task has run. If one task installs a package and the next edits that package's
 // config file, the plan of the second task describes a state that will be gone by then. Such a plan is marked as
 // conditional: "if needed after task install" (ADR 123).
 //
-// For each task (node) and host (subject), evidenceOf searches for a cause: an earlier change that may affect what the task
-// reads. If there is one, the planner calls makeConditional.
+// The planner takes two steps for each task n on each host:
 //
-// A task's footprint says what it reads and writes, and its reader is the reading part on one host. planner.changed has the
-// possible changes so far, and Affecting(reader, filter) returns one that passes the filter and affects the reader, or nil.
+//  1. evidenceOf searches p.changed, the possible changes so far, for a cause: one that may affect what the task reads.
+//  2. If there is a cause, makeConditional marks the task's plan hp.
 
-// evidenceOf returns the inputs of certainty.Decide for an evaluated task c: which of its parts are unknown, and the cause.
-// It also stores the task's footprint in hp.
+// evidenceOf returns the inputs of certainty.Decide for c, which is the task as evaluated for the host s. It also stores in
+// hp the task's footprint, which says what the task reads and writes.
 func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certainty.Evidence {
-	evidence := certainty.Evidence{UnknownArguments: c.unknown != "" && !c.unknownCondition, UnknownCondition: c.unknownCondition}
+	hasUnknownPart := c.unknown != ""
+	evidence := certainty.Evidence{UnknownArguments: hasUnknownPart && !c.unknownCondition, UnknownCondition: c.unknownCondition}
 	if !p.plan.Conditional { // The plans of older versions mark no conditions.
 		return evidence
 	}
@@ -26,11 +25,7 @@ func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certain
 		hp.footprint = n.footprint(c.args)
 		hp.whatItReads = n.readerOf(s.machines[0].Name, hp.footprint)
 	}
-	earlier := p.comesBefore(n, s.name)
-	evidence.Cause = p.changed.Affecting(hp.whatItReads, earlier)
-	if evidence.Cause == nil && n.task.NeedsFacts {
-		evidence.Cause = n.changeOfFacts(s.name, p.changed.Affecting, earlier)
-	}
+	evidence.Cause = p.findEarlierCause(n, s.name, hp.whatItReads)
 	// makeConditional needs to know what the task deletes. Only general-purpose modules declare that in their footprint.
 	if evidence.Cause != nil && c.args != nil && !n.usesGeneralModule() {
 		hp.footprint.Deletion = n.deletionOf(n.task.Module.Args().Encode(c.args))
@@ -38,16 +33,32 @@ func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certain
 	return evidence
 }
 
-// comesBefore returns a filter for the changes that are certain to precede a task on a host: those of earlier tasks, and of
-// its own earlier items.
+// findEarlierCause returns an earlier change that may affect what the task reads, or else the host facts that its
+// expressions use. It returns nil if there is no such change.
+func (p *planner) findEarlierCause(n *node, host string, reads certainty.Reader) *certainty.Change {
+	isEarlier := p.comesBefore(n, host)
+	if change := p.changed.Affecting(reads, isEarlier); change != nil {
+		return change
+	}
+	if n.task.NeedsFacts {
+		return n.changeOfFacts(host, p.changed.Affecting, isEarlier)
+	}
+	return nil
+}
+
+// comesBefore returns a filter for the changes that precede a task on a host: those of earlier tasks, and those of the
+// task's own earlier items.
 func (p *planner) comesBefore(n *node, host string) func(*certainty.Change) bool {
 	return func(c *certainty.Change) bool {
 		sameTask := c.Task == n.index
 		sameRollingBlock := n.isInRollingBlock() && p.b.nodes[c.Task].block == n.block
-		if sameTask || sameRollingBlock { // Other hosts have no fixed order here, and are left to markConcurrent.
-			return c.Task <= n.index && (c.Subject == host || n.isDelegated())
+		if !sameTask && !sameRollingBlock {
+			return c.Task < n.index
 		}
-		return c.Task < n.index
+		// Here the hosts have no fixed order, so the changes for other hosts are left to markConcurrent. They do count for a
+		// delegated task, because several hosts may share its delegate.
+		isForThisHost := c.Subject == host
+		return c.Task <= n.index && (isForThisHost || n.isDelegated())
 	}
 }
 
@@ -67,34 +78,4 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 		hp.Condition = "if it exists after task " + earlier.task.Name
 		hp.Changes = announceDeletion(hp)
 	}
-}
-
-// rateUnchangedResult is for a conditional task that has nothing to do now. The plan shows the likely changes of later tasks
-// by assuming that this result will hold, so it must know where that is a poor guess.
-func (p *planner) rateUnchangedResult(n *node, hp *HostPlan, cause *certainty.Change) {
-	if p.isProbablyAffected(n, hp, cause) {
-		p.doubtful.Store(n.task.Path, true) // The result will probably differ.
-	}
-	if isRead(hp.footprint) && p.followsOnlyFiles(n, hp) {
-		p.afterFiles.Store(n.task.Path, true) // The only reason for doubt is that earlier tasks write files.
-	}
-}
-
-// isProbablyAffected reports whether the earlier changes probably alter what a task finds, and not just possibly.
-func (p *planner) isProbablyAffected(n *node, hp *HostPlan, cause *certainty.Change) bool {
-	if hp.footprint.Reads == traits.Anything {
-		return true
-	}
-	writesNamedPaths := cause.Reach == traits.Listed
-	sameModule := p.b.nodes[cause.Task].spec.Name == n.spec.Name
-	return writesNamedPaths || sameModule
-}
-
-// followsOnlyFiles reports whether all earlier changes that may affect a task only write files.
-func (p *planner) followsOnlyFiles(n *node, hp *HostPlan) bool {
-	earlier := p.comesBefore(n, hp.Host)
-	return p.changed.Affecting(hp.whatItReads, func(c *certainty.Change) bool {
-		writesFiles := c.Reach == traits.Listed && len(c.Paths) > 0
-		return earlier(c) && !writesFiles
-	}) == nil
 }

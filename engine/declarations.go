@@ -8,21 +8,29 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rights"
 )
 
-// Declarations implements depends.Declarer, through which a module sees what other tasks declare. It yields the name
-// and the known arguments of each wanted task, restricted to a host unless host is "". Evaluation errors are ignored
-// here, and are reported when the task itself is planned.
+// A module sometimes needs to know what other tasks declare. For example, the preflight check finds a node outside the
+// cluster, and asks whether a later task will join that node. This file answers by evaluating the arguments of those tasks
+// ahead of time. Errors are ignored here, and are reported when each task is planned.
+
+// SiteTasks implements rights.Informed. It returns the tasks of all runbooks of the site.
+func (t *target) SiteTasks() rights.Site { return t.e.cfg.SiteTasks }
+
+// Declarations implements depends.Declarer. It yields the name and the arguments of this runbook's tasks, once for each
+// for_each item. wanted selects the modules by the type of their arguments. If host is set, only the tasks on that host count.
 func (t *target) Declarations(host string, wanted func(args any) bool) iter.Seq2[string, any] {
 	results := t.results
 	if t.run != nil {
 		results = t.run.results.view()
 	}
 	return func(yield func(string, any) bool) {
-		for _, n := range t.b.nodes {
-			if !wanted(n.task.Module.NewArgs()) { // The caller selects modules by the type of their arguments.
+		for _, other := range t.b.nodes {
+			task := other.task
+			if !wanted(task.Module.NewArgs()) {
 				continue
 			}
-			for _, s := range t.declarationScopes(n, host, results) {
-				if args := knownArguments(n.task, s); args != nil && !yield(cmp.Or(n.task.Label, n.task.Name), args) {
+			for _, scope := range t.declarationScopes(other, host, results) {
+				args := knownArguments(task, scope)
+				if args != nil && !yield(cmp.Or(task.Label, task.Name), args) {
 					return
 				}
 			}
@@ -60,8 +68,11 @@ func scopesOf(t *Task, s Scope) (all []Scope) {
 	return all
 }
 
-// knownArguments evaluates a task's arguments as far as they are known. It returns nil if the task's condition is
-// false or its arguments are invalid. Task.KnownArgs is like Task.Args, with zero values for the parts that are not known.
+// knownArguments evaluates a task's arguments, with zero values for the parts that are not known yet. It returns nil if the
+// task's condition is false, or if its arguments are invalid.
+//
+// A task that lets the run keep going after a failure is an exception. The other tasks will still run and need its
+// declaration, so they get the valid part.
 func knownArguments(t *Task, s Scope) any {
 	if t.When != nil {
 		if runs, unknown, _ := t.When(s); !runs && unknown == nil {
@@ -69,16 +80,15 @@ func knownArguments(t *Task, s Scope) any {
 		}
 	}
 	args, unknown, problems := t.Args(s)
-	switch {
-	case problems.HasErrors() && t.OnFailure == KeepGoing && t.KnownArgs != nil: // the run continues, so other tasks need this declaration
-		return t.KnownArgs(s)
-	case problems.HasErrors():
+	canEvaluatePartly := t.KnownArgs != nil
+	if problems.HasErrors() {
+		if t.OnFailure == KeepGoing && canEvaluatePartly {
+			return t.KnownArgs(s)
+		}
 		return nil
-	case unknown != nil && t.KnownArgs != nil:
+	}
+	if unknown != nil && canEvaluatePartly {
 		return t.KnownArgs(s)
 	}
 	return args
 }
-
-// SiteTasks implements rights.Informed.
-func (t *target) SiteTasks() rights.Site { return t.e.cfg.SiteTasks }

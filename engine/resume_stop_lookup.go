@@ -6,20 +6,28 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// When a run fails or is cancelled, it records whether each finished call (a task on one host, for one item) is still in
-// effect, and the output (answer) of each read-only task: see resume_stop.go. A resume uses these records to distinguish the
-// run's own changes from those that a person has made since.
+// Suppose that a task has started a service, and that a resume finds the service stopped. Has a later task stopped it, or a
+// person? To tell, a run that fails or is cancelled checks its finished work once more before it exits (see resume_stop.go).
+// This file looks up the two things that such a check stores:
+//
+//   - The state says whether the work was still in effect. It is in the journal, which every controller can read.
+//   - The answer is the output of a read-only task. It is in Config.Outputs, only on the controller that made the check.
+//
+// A progress.Work identifies one task on one host, for one item.
 
-// stateAtStop returns the state that the call work of task n had when the run stopped: progress.Intact if it was still in
-// effect, progress.Altered if not, or stateUndetermined.
+// stateAtStop returns progress.Intact if the work of task n was in effect when the run stopped, progress.Altered if it was
+// not, and otherwise stateUndetermined.
 func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
 	if wasKilled := !w.engine.cfg.Past.Ended; wasKilled {
 		return stateUndetermined
 	}
-	if check, recorded := w.Checks[work]; recorded || w.engine.cfg.Outputs == nil {
+	if check, recorded := w.Checks[work]; recorded {
 		return check.State
 	}
 	// Older versions of pxrun stored the states with the outputs instead of in the journal.
+	if w.engine.cfg.Outputs == nil {
+		return stateUndetermined
+	}
 	state, _ := w.engine.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
 	return string(state)
 }
@@ -33,21 +41,25 @@ func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 	return w.loadAnswer(pc)
 }
 
-// loadAnswer returns the answer of a read's last check. Unlike answerAtStop, it does so even if a resume has been killed
-// since. Answers are stored only on the controller, with the number of their check. If the journal counts more checks,
-// another controller has made the last one, and the result is the zero value.
-func (w *pastWork) loadAnswer(pc pastCall) (answer storedAnswer) {
+// loadAnswer returns the answer from the newest check, even if a resume has run and been killed since. It returns the zero
+// value if this controller does not have that answer.
+func (w *pastWork) loadAnswer(pc pastCall) storedAnswer {
 	if w.engine.cfg.Outputs == nil {
-		return answer
+		return storedAnswer{}
 	}
 	data, _ := w.engine.cfg.Outputs.LoadOutputs(pc.node.storedKey("answer", pc.work()))
-	if json.Unmarshal(data, &answer) != nil || answer.CheckNumber != w.checkCount(pc.work()) {
+	var answer storedAnswer
+	if json.Unmarshal(data, &answer) != nil {
+		return storedAnswer{}
+	}
+	// If the answer is from check 1 but the journal has two checks, the run has stopped again on another controller.
+	if isOutdated := answer.CheckNumber != w.checkCount(pc.work()); isOutdated {
 		return storedAnswer{}
 	}
 	return answer
 }
 
-// checkCount returns how many checks of a call the journal has. w is nil in a new run.
+// checkCount returns how many checks of the work the journal has. w is nil in a new run.
 func (w *pastWork) checkCount(work progress.Work) int {
 	if w == nil {
 		return 0

@@ -1,40 +1,51 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
-// Tasks such as the drain also run during a rollback, which reinstalls the package versions from before an upgrade. Their
-// modules learn about the rollback through the interface rollbacks.Informed, which this file implements.
+// A rollback reinstalls the package versions from before an upgrade. It drains and reboots nodes with the same modules as the
+// upgrade. Those modules learn that they are part of a rollback through the interface rollbacks.Informed, which this file
+// implements. t.n is the task that asks, and t.b is its runbook.
 
-// RollsBack reports whether the task's rolling block or built-in runbook rolls packages back.
+// RollsBack reports whether the task's rolling block has a task that downgrades packages. For a task outside a rolling
+// block, it searches the built-in runbook to which the task belongs.
 func (t *target) RollsBack() bool {
-	if t.n.block != nil {
+	if t.n.isInRollingBlock() {
 		return t.b.rollsBack(t.n.block)
 	}
-	own := t.n.task.Procedure
-	return own != "" && slices.ContainsFunc(t.b.nodes, func(n *node) bool {
-		return n.downgrades() && n.task.Procedure == own
+	builtInRunbook := t.n.task.Procedure
+	if builtInRunbook == "" { // The task is one of the site's own.
+		return false
+	}
+	return slices.ContainsFunc(t.b.nodes, func(other *node) bool {
+		return other.downgrades() && other.task.Procedure == builtInRunbook
 	})
-}
-
-// RollsItselfBack reports whether the task is part of the automatic rollback of this run's own upgrade.
-func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
-
-// InRun reports whether the user's --limit includes a host. It ignores the narrower limit of an automatic rollback.
-func (t *target) InRun(host string) bool {
-	limit := *cmp.Or(t.e.rollbacks.limit, &t.e.cfg.Limit)
-	return len(limit) == 0 || slices.Contains(limit, host)
 }
 
 func (b *book) rollsBack(block *Rolling) bool {
 	return slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && n.downgrades() })
 }
 
+// downgrades reports whether the task will run the module that installs the old packages.
 func (n *node) downgrades() bool {
-	return n.spec.Name == rollbacks.Module && n.spec.Purpose == module.Procedure && n.left == ""
+	isDowngradeModule := n.spec.Name == rollbacks.Module && n.spec.Purpose == module.Procedure
+	return isDowngradeModule && n.isSelectedForRun()
+}
+
+// RollsItselfBack reports whether the task is part of the automatic rollback of this run's own upgrade. The engine runs
+// that rollback as a separate runbook, which has the flag rescue.
+func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
+
+// InRun reports whether the user's --limit includes a host.
+func (t *target) InRun(host string) bool {
+	// An automatic rollback saves the user's limit, and then replaces Config.Limit with a narrower one.
+	limit := t.e.rollbacks.limit
+	if limit == nil {
+		limit = &t.e.cfg.Limit
+	}
+	return len(*limit) == 0 || slices.Contains(*limit, host)
 }

@@ -8,40 +8,53 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// If a task uses the output of a read-only task that prints something else each time, its plan is always stale. The cure is
-// volatile = true in the read-only task, and this file adds that advice to the error. The planner has listed the candidates
-// in HostPlan.possiblyVolatileReads: the read-only tasks that a task uses, and that are not volatile.
+// Suppose that one task runs `date`, and another task writes the output to a file. The file's content then differs between
+// the plan and the run, so the plan is always stale. The fix is volatile = true in the first task.
+//
+// This file adds that advice to the error. A plan can turn out to be stale at two times: when the run reaches the task
+// (addVolatileAdvice), or when a saved plan is compared with a new one (volatileAdvice).
 
-func (h *HostPlan) volatileAdvice() []string {
-	return lists.Map(h.possiblyVolatileReads, func(name string) string {
-		return "if task " + name + " is meant to print a different value each time, set volatile = true in that task"
-	})
-}
-
-// addVolatileAdvice tells the reader of a *StaleError how to declare a changing value. h may be nil.
+// addVolatileAdvice adds the advice to err if that is a *StaleError. h is the task's plan, and may be nil.
 func (h *HostPlan) addVolatileAdvice(err error) error {
 	if stale, ok := errors.AsType[*StaleError](err); ok && h != nil {
-		stale.Differences = append(stale.Differences, h.volatileAdvice()...)
+		stale.Differences = append(stale.Differences, adviseVolatile(h.possiblyVolatileReads)...)
 	}
 	return err
 }
 
-// volatileAdvice is the advice for the tasks of now that differ from the saved plan p.
+// volatileAdvice returns the advice for the tasks whose changes differ between the saved plan p and the new plan.
 func (p *Plan) volatileAdvice(now *Plan) (advice []string) {
 	saved := p.changesByKey()
 	for _, t := range now.Tasks {
 		for _, h := range t.Hosts {
-			differs := func(c module.Change) bool {
-				was := saved[changeKey{t.Step, h.Host, h.Item, c.ID}]
-				isSensitive := h.hidden[c.ID] != nil // Its values are not saved, so they may differ.
-				return isSensitive || was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After)
-			}
-			alreadyVolatile := h.usesVolatileRead
-			compared := slices.Concat(acts(h.Changes), h.hiddenChanges) // the changes that the plan shows, and those that it does not
-			if !alreadyVolatile && slices.ContainsFunc(compared, differs) {
-				advice = lists.AppendNew(advice, h.volatileAdvice()...)
+			followsAdviceAlready := h.usesVolatileRead
+			if !followsAdviceAlready && h.mayDifferFromSaved(t.Step, saved) {
+				advice = lists.AppendNew(advice, adviseVolatile(h.possiblyVolatileReads)...)
 			}
 		}
 	}
 	return advice
+}
+
+// mayDifferFromSaved compares each change of a task with the saved one. That includes the changes that the plan computes
+// but does not show, because it leaves the task to the run.
+func (h *HostPlan) mayDifferFromSaved(step string, saved map[changeKey]module.Change) bool {
+	shown := acts(h.Changes) // This omits the entries that only ask the user a question.
+	for _, c := range slices.Concat(shown, h.hiddenChanges) {
+		if isSensitive := h.hidden[c.ID] != nil; isSensitive { // Its values are not saved, so they may differ.
+			return true
+		}
+		was := saved[changeKey{step, h.Host, h.Item, c.ID}]
+		if was.Text() != c.Text() || valueDigest(was.After) != valueDigest(c.After) {
+			return true
+		}
+	}
+	return false
+}
+
+// adviseVolatile returns one line for each read-only task whose output the stale task uses.
+func adviseVolatile(readOnlyTasks []string) []string {
+	return lists.Map(readOnlyTasks, func(name string) string {
+		return "if task " + name + " is meant to print a different value each time, set volatile = true in that task"
+	})
 }

@@ -35,20 +35,25 @@ func hostByName(env Environment) Func {
 	}
 }
 
-// query builds the read-only method `query` from a `run` method. object is the receiver in the documentation's example.
+// query derives the method `query` from the method run(command, options) of a host or a guest. object is the receiver in
+// the documentation's example.
 func query(run Func, object string) Func {
-	options := slices.DeleteFunc(slices.Clone(run.Params[1].Fields), func(p Param) bool { return p.Name == "changes" })
+	command, runOptions := run.Params[0], run.Params[1]
+	optionsExceptChanges := slices.DeleteFunc(slices.Clone(runOptions.Fields), func(p Param) bool { return p.Name == "changes" })
+	onlyStdout := run.Returns[0].Fields[:1] // run returns one table, whose first field is stdout.
 	return Func{
 		Name: "query", Doc: "Runs a read-only command and returns its output. This is a shortcut for `run(command, {changes = false}).stdout`.",
-		Params:  []Param{run.Params[0], optionsParam(options...)},
-		Returns: run.Returns[0].Fields[:1], Errors: run.Errors, Example: `local kernel = ` + object + `:query("uname -r")`,
+		Params:  []Param{command, optionsParam(optionsExceptChanges...)},
+		Returns: onlyStdout, Errors: run.Errors, Example: `local kernel = ` + object + `:query("uname -r")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
-			args[2].(map[string]Value)["changes"] = false
-			result, err := run.Call(ctx, args)
+			options := args[2].(map[string]Value) // They follow the receiver and the command.
+			options["changes"] = false
+			returned, err := run.Call(ctx, args)
 			if err != nil {
 				return nil, err
 			}
-			return []Value{result[0].(map[string]Value)["stdout"]}, nil
+			result := returned[0].(map[string]Value)
+			return []Value{result["stdout"]}, nil
 		},
 	}
 }

@@ -10,19 +10,64 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// An expression can read the facts of another host, as in host.pve2.facts. Facts must be read on demand, because a run
-// must not contact every host of the site, but HCL has no lazy attributes. So after parsing, withFactsCall rewrites
-// X.facts to a call of factsFunc.
+// An expression can read the facts of another host. They must be read on demand, because a run must not contact every host
+// of the site, but HCL has no lazy attributes. So after parsing, the attribute is rewritten to a function call:
 //
-// That is right only if X is a host, because the user's own data may also have an attribute named facts. roleOf decides
-// that from the syntax and the enclosing loop variables (see host_facts_roles.go).
+//	host.pve2.facts.kernel   becomes   factsFunc(host.pve2, SOURCE).kernel
+//
+// SOURCE is a hidden variable that holds a factsSource, through which the function reaches the engine.
 
 const (
-	// factsName names that function, and the variable with its factsSource. No file can write this name.
+	// factsName is the HCL name of both the function and the hidden variable. No file can write this name.
 	factsName = "host.NAME.facts"
 	// splatItem names the implicit loop variable in an expression such as cluster.nodes[*].facts.
 	splatItem = "*"
 )
+
+// withFactsCall rewrites an expression that reads a host's facts, and returns any other expression unchanged.
+//
+// The user's own data may also have an attribute named facts, so roleOf must confirm that its owner is a host. For that it
+// needs v, the list of the enclosing loop variables: in [for n in cluster.nodes : n.facts], n is a host.
+func (v *loopVariable) withFactsCall(expr hclsyntax.Expression) hclsyntax.Expression {
+	var base hclsyntax.Expression
+	var steps hcl.Traversal
+	switch e := expr.(type) {
+	case *hclsyntax.ScopeTraversalExpr: // host.pve2.facts consists only of steps.
+		steps = e.Traversal
+	case *hclsyntax.RelativeTraversalExpr: // host[var.name].facts has the base host[var.name].
+		base, steps = e.Source, e.Traversal
+	}
+	for i := range steps {
+		if name, _ := step(steps, i); name != "facts" {
+			continue
+		}
+		at := expr.Range()
+		owner := traversalExpression(base, steps[:i], at)
+		if v.roleOf(owner) == roleHost {
+			return traversalExpression(newFactsCall(owner, at), steps[i+1:], at)
+		}
+	}
+	return expr
+}
+
+// traversalExpression returns the expression that follows steps from base. Without a base, the first step is a variable.
+func traversalExpression(base hclsyntax.Expression, steps hcl.Traversal, at hcl.Range) hclsyntax.Expression {
+	switch {
+	case len(steps) == 0:
+		return base
+	case base == nil:
+		return &hclsyntax.ScopeTraversalExpr{Traversal: steps, SrcRange: steps.SourceRange()}
+	}
+	return &hclsyntax.RelativeTraversalExpr{Source: base, Traversal: steps, SrcRange: at}
+}
+
+// newFactsCall returns the expression factsFunc(host, SOURCE).
+func newFactsCall(host hclsyntax.Expression, at hcl.Range) hclsyntax.Expression {
+	source := &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{hcl.TraverseRoot{Name: factsName, SrcRange: at}}, SrcRange: at}
+	return &hclsyntax.FunctionCallExpr{
+		Name: factsName, Args: []hclsyntax.Expression{host, source}, NameRange: at, OpenParenRange: at, CloseParenRange: at,
+	}
+}
 
 // factsSource carries the engine's reader of facts through an HCL variable to factsFunc.
 type factsSource struct {
@@ -53,38 +98,4 @@ func readFactsOfHostValue(args []cty.Value, _ cty.Type) (cty.Value, error) {
 		return cty.DynamicVal, err
 	}
 	return facts, nil
-}
-
-// withFactsCall rewrites HOST.facts.REST to factsFunc(HOST, source).REST. It returns any other expression unchanged.
-func (v *loopVariable) withFactsCall(expr hclsyntax.Expression) hclsyntax.Expression {
-	var steps hcl.Traversal
-	var source hclsyntax.Expression // what the steps start from; nil if they start with a variable
-	switch e := expr.(type) {
-	case *hclsyntax.ScopeTraversalExpr:
-		steps = e.Traversal
-	case *hclsyntax.RelativeTraversalExpr:
-		steps, source = e.Traversal, e.Source
-	}
-	for i := range steps {
-		if name, _ := step(steps, i); name != "facts" {
-			continue
-		}
-		// host becomes the part of the expression before ".facts".
-		host, at := source, expr.Range()
-		if i > 0 && source == nil {
-			host = &hclsyntax.ScopeTraversalExpr{Traversal: steps[:i], SrcRange: steps[:i].SourceRange()}
-		} else if i > 0 {
-			host = &hclsyntax.RelativeTraversalExpr{Source: source, Traversal: steps[:i], SrcRange: at}
-		}
-		if v.roleOf(host) != roleHost {
-			continue
-		}
-		facts := &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{hcl.TraverseRoot{Name: factsName, SrcRange: at}}, SrcRange: at}
-		call := &hclsyntax.FunctionCallExpr{Name: factsName, Args: []hclsyntax.Expression{host, facts}, NameRange: at, OpenParenRange: at, CloseParenRange: at}
-		if i == len(steps)-1 {
-			return call
-		}
-		return &hclsyntax.RelativeTraversalExpr{Source: call, Traversal: steps[i+1:], SrcRange: at}
-	}
-	return expr
 }

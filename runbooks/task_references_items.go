@@ -9,33 +9,54 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// A task that reads only one for_each item of an earlier task depends only on that item. This file finds the item:
+// A task that reads only one for_each item of an earlier task depends only on that item. This file finds the item's key.
+// HCL parses a reference into a traversal, which is a list of constant steps. A computed key is not part of that list:
 //
-//	task.disks.items["a"]         the item "a"; HCL parses a literal key as a step of the reference
-//	task.disks.items[each.key]    a computed key, which HCL parses as a separate expression
-//	for_each = task.disks.items   for each item, the item with the same key (itemsSource)
+//	reference                    traversal                computed key
+//	task.disks.items["a"]        task, disks, items, "a"  none
+//	task.disks.items[0]          task, disks, items, 0    none
+//	task.disks.items[each.key]   task, disks, items       each.key
 
-// anyItemKey stands for the key in a reference that may read any item of a task.
-const anyItemKey = ""
-
-// The positions of `items` and KEY in the traversal task.NAME.items[KEY].
+// The positions of `items` and of a constant key in the traversal.
 const (
 	itemsAttributeStep = 2
 	itemKeyStep        = 3
 )
 
-// itemKey returns the key in task.NAME.items[KEY], or anyItemKey. index is the expression of a computed KEY, or nil, and
-// item is the value of `each` in it. used is false for a null key, which can occur only in a branch that is not taken.
-func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engine.Item) (key string, used bool) {
+// anyItemKey stands for the key in a reference that may read any item of a task.
+const anyItemKey = ""
+
+// itemKey returns the key of the item that a reference reads, or anyItemKey if that cannot be determined. computedKey may
+// be nil, and is evaluated with the given value of `each`. readsItem is false only for a null key, which selects nothing.
+func (e *environment) itemKey(t hcl.Traversal, computedKey hcl.Expression, each *engine.Item) (key string, readsItem bool) {
 	if attribute, _ := step(t, itemsAttributeStep); attribute != "items" {
 		return anyItemKey, true
 	}
 	if literal, isString := step(t, itemKeyStep); isString {
 		return literal, true
 	}
-	text, err := convert.Convert(e.evaluateItemKey(t, index, item), cty.String)
+	if len(t) > itemKeyStep {
+		if number, ok := t[itemKeyStep].(hcl.TraverseIndex); ok {
+			return itemKeyOfValue(number.Key)
+		}
+		return anyItemKey, true
+	}
+	if computedKey == nil {
+		return anyItemKey, true
+	}
+	ctx := e.context(engine.Scope{Item: each}, e.usesOf(computedKey.Variables()))
+	value, diags := computedKey.Value(ctx)
+	if diags.HasErrors() {
+		return anyItemKey, true
+	}
+	return itemKeyOfValue(value)
+}
+
+// itemKeyOfValue converts the value of a key to the results of itemKey.
+func itemKeyOfValue(value cty.Value) (key string, readsItem bool) {
+	text, err := convert.Convert(value, cty.String)
 	switch {
-	case err != nil || text.IsMarked() || !text.IsKnown(): // secrets are marked
+	case err != nil || text.IsMarked() || !text.IsKnown(): // Secrets are marked.
 		return anyItemKey, true
 	case text.IsNull():
 		return "", false
@@ -43,22 +64,8 @@ func (e *environment) itemKey(t hcl.Traversal, index hcl.Expression, item *engin
 	return text.AsString(), true
 }
 
-// evaluateItemKey returns a numeric or computed key. The value is unknown if there is no key, or it cannot be evaluated yet.
-func (e *environment) evaluateItemKey(t hcl.Traversal, index hcl.Expression, item *engine.Item) cty.Value {
-	if len(t) > itemKeyStep {
-		if literal, ok := t[itemKeyStep].(hcl.TraverseIndex); ok {
-			return literal.Key
-		}
-	} else if index != nil {
-		ctx := e.context(engine.Scope{Item: item}, e.usesOf(index.Variables()))
-		if computed, diags := index.Value(ctx); !diags.HasErrors() {
-			return computed
-		}
-	}
-	return cty.DynamicVal
-}
-
-// itemsSource is the path of NAME in for_each = task.NAME.items; "" for any other expression.
+// itemsSource handles a reference without a key: with for_each = task.disks.items, each item depends on the item of "disks"
+// that has the same key. It returns the path of that task, or "" for any other expression.
 func (bu *builder) itemsSource(forEach hcl.Expression) string {
 	source := bu.env.taskOfItemsReference(forEach)
 	if source == nil || source.usesRunbook {

@@ -1,8 +1,5 @@
 package upgrade
 
-// A restarting guest briefly has no process: qmeventd starts a VM some seconds after the task qmreboot has ended. A
-// check of the processes alone would treat the guest as stopped, so this file also reads the task log.
-
 import (
 	"context"
 	"fmt"
@@ -19,18 +16,23 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+// Suppose that somebody reboots a VM just before its node is drained. The VM briefly has no process, because qmeventd starts
+// it some seconds after the task qmreboot has ended. The drain would treat the VM as stopped. This file finds such guests in
+// the node's task log, and waits until they run.
+
 const (
 	// startsWithin is how long after the end of its task a guest may still come up.
 	startsWithin = 15 * time.Second
-	// bootsWithin is how long after its start a guest may miss the power button.
+	// bootsWithin is how long after its start a guest may ignore a shutdown request. drain_act.go passes it to startedWithin.
 	bootsWithin = 2 * time.Minute
 	// startPollInterval is the pause between two polls of a starting guest.
 	startPollInterval = 2 * time.Second
 )
 
-// readClusterAfterStarts repeats readClusterWithRecords until no guest of the node is about to start.
+// readClusterAfterStarts reads the cluster at a time when no guest of the node is about to start. It waits for one such
+// guest and then reads everything again, for up to startLimit in total.
 func readClusterAfterStarts(ctx context.Context, t module.Target, node string, away []string) (*world, error) {
-	var waited time.Duration
+	timeLeft := startLimit
 	for {
 		w, err := readClusterWithRecords(ctx, t, node, away)
 		if err != nil || !module.Performing(t) { // a plan does not wait
@@ -40,15 +42,14 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 		if err != nil || len(starting) == 0 {
 			return w, err
 		}
-		if waited > startLimit {
+		if timeLeft < 0 {
 			return nil, fmt.Errorf("%s: %s is started repeatedly but does not stay running", node, starting[0])
 		}
-		for pending := true; pending && waited <= startLimit; waited += startPollInterval {
-			if err := t.Sleep(ctx, startPollInterval); err != nil {
-				return nil, err
-			}
-			pending = isStillStarting(ctx, t, node, starting[0])
+		waited, err := waitWhileStarting(ctx, t, node, starting[0], timeLeft)
+		if err != nil {
+			return nil, err
 		}
+		timeLeft -= waited
 	}
 }
 
@@ -62,6 +63,18 @@ func (w *world) readStartingGuests(ctx context.Context, t module.Target, node st
 		return nil, nil
 	}
 	return startedWithin(ctx, t, node, down, startsWithin)
+}
+
+// waitWhileStarting polls until the guest is no longer starting or the limit is exceeded, and returns how long it has slept.
+func waitWhileStarting(ctx context.Context, t module.Target, node string, g guest.Guest, limit time.Duration) (time.Duration, error) {
+	for waited := startPollInterval; ; waited += startPollInterval {
+		if err := t.Sleep(ctx, startPollInterval); err != nil {
+			return 0, err
+		}
+		if !isStillStarting(ctx, t, node, g) || waited > limit {
+			return waited, nil
+		}
+	}
 }
 
 // isStillStarting asks only the node whether a guest is about to start and has no process yet. A failed read counts as

@@ -13,13 +13,19 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
 
-// runSteps executes the steps of one call in a Lua script, such as task(...). The engine (s.series) plans the steps, asks
-// for approval if they have changes, and applies them. In a preview it only plans.
+// When a Lua script calls task("file", …), the call becomes steps for the engine, and this file executes them. What that means
+// depends on why the script is running:
 //
-// runSteps also updates the call's entry in the log from which a resume replays the script: Begin marks the call as one
-// that changes something, and Fail as failed.
+//   - In the real run, the engine plans the steps, gets approval for their changes, and applies them.
+//   - In the preview, which produces the plan that the user reads, the engine only plans them.
+//   - In a dry run, with which a resume checks the earlier work, trySteps handles them.
+//
+// A replay.Call is the call's entry in the log from which a resume replays the script. It must be told when a change
+// begins, and when the call fails.
+
+// runSteps executes the steps of one call. path names the call in the report.
 func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
-	if s.trial { // a silent pass, with which a resume checks the earlier work
+	if isDryRun := s.trial; isDryRun {
 		return s.trySteps(ctx, steps)
 	}
 	call := replay.CallOf(ctx)
@@ -35,24 +41,32 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 		return call.BeginChange(ctx, runsCommands(p))
 	}
 	result, err := s.series.Do(ctx, steps, beforeChanges)
-	if s.previews && result.Changed { // a preview does not call beforeChanges
-		_ = call.BeginChange(ctx, false) // it writes no journal, so this cannot fail
+	if s.previews && result.Changed {
+		// A preview does not call beforeChanges, so mark the change here. That cannot fail, since no journal is written.
+		const isCommand = false
+		_ = call.BeginChange(ctx, isCommand)
 	}
 	if err != nil {
 		call.Fail()
-	}
-
-	// A task that never started has no result in the report, and the script may catch its error. Note it for the user.
-	started := approved && result.Status != ""
-	if err != nil && !started && !s.previews && !errors.Is(err, engine.ErrInterrupted) {
-		s.updateNotes(func(n *scriptNotes) {
-			n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
-		})
+		if started := approved && result.Status != ""; !started {
+			s.noteUnstartedTask(path, err)
+		}
 	}
 	if result.Changed {
 		s.changed.Add(1)
 	}
 	return result, err
+}
+
+// noteUnstartedTask keeps the error of a task that failed before it started. Otherwise the user might never see the error:
+// the report has no result for the task, and the script may catch the error.
+func (s *scriptRun) noteUnstartedTask(path string, err error) {
+	if s.previews || errors.Is(err, engine.ErrInterrupted) {
+		return
+	}
+	s.updateNotes(func(n *scriptNotes) {
+		n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
+	})
 }
 
 // noteCall remembers, in a preview, which call has created the tasks with these paths.

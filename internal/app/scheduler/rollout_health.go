@@ -14,30 +14,34 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// In an upgrade in waves, an upgraded cluster that is unhealthy puts the later waves on hold, until the user fixes its
-// problems or accepts them by name.
+// Suppose that the test cluster has been upgraded, and now has a critical problem. The later waves are then on hold, until
+// the user fixes the problem or accepts it by name. This file judges a cluster by the exit code that `pxrun status` would give.
 
-// checkHealth returns the reason why pxrun status finds a cluster unhealthy, or "". The reason omits measured values,
-// so it stays the same while the problem lasts. accept lists the problems to accept, if that would end the hold.
+// checkHealth returns the reason why a cluster is unhealthy, or "". The reason omits measured values, so it stays the same
+// while the problem lasts. accept lists the problems to accept, if that would end the hold.
 func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
 	status := s.controller.ReadStatusVia(ctx, s.net, s.doc, s.Request(sch))
 	if status.Code() == engine.ExitDone {
 		return "", nil
 	}
+	// The schedule's runbook may tolerate more problems than the site does, so judge the report again with its policy.
 	status.Report = status.Report.WithPolicy(s.healthPolicy(ctx, sch))
-	names, acceptable := holdingProblems(status.Report.Findings)
 	code := status.Code()
-	hasTemporaryChanges := len(status.Left) > 0
-	if acceptable && !hasTemporaryChanges && code != engine.ExitUnreachable {
-		accept = names
-	}
-	switch {
-	case code == engine.ExitDone:
+	if code == engine.ExitDone {
 		return "", nil
-	case code == engine.ExitLeft && len(accept) == 0:
+	}
+
+	names, acceptable := holdingProblems(status.Report.Findings)
+	reason = fmt.Sprintf("cluster %s is not healthy (%s)", sch.Cluster, cmp.Or(strings.Join(names, ", "), "no connection"))
+	hasTemporaryChanges := len(status.Left) > 0
+	acceptingEndsHold := len(names) > 0 && acceptable && !hasTemporaryChanges && code != engine.ExitUnreachable
+	if acceptingEndsHold {
+		return reason, names
+	}
+	if hasOnlyUnfinishedWork := code == engine.ExitLeft; hasOnlyUnfinishedWork {
 		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes that were not reverted", nil
 	}
-	return fmt.Sprintf("cluster %s is not healthy (%s)", sch.Cluster, cmp.Or(strings.Join(names, ", "), "no connection")), accept
+	return reason, nil
 }
 
 // holdingProblems names the unaccepted problems that put later waves on hold. It omits a problem whose cause is also

@@ -2,41 +2,52 @@ package replay
 
 import "github.com/pxrun/pxrun/internal/plan/resume"
 
-// A Lua script can register an `always` undo, which runs after a success as well as after a failure. Take "register
-// unmount, mount, run a command". The undo has surely reverted the mount. The command may be another preparation, which a
-// resume must repeat, or a backup, which it must not. Unless a step groups the command, only the user can tell.
+// A Lua script can register an `always` undo, which runs after a success as well as after a failure. Suppose that a script
+// registers an undo that unmounts a disk, mounts the disk, runs one more command, and then fails.
 //
-// readPast has marked all these calls for repetition. This file asks, and takes the mark back unless the user starts over.
+// The undo has surely reverted the mount, so a resume repeats the mount. The other command is in doubt. It may be a further
+// preparation, which the resume must repeat, or a backup, which it must not repeat. Only the user can tell.
+//
+// When the journal was read, all these calls were marked as invalidated, which makes them run again. This file removes that
+// mark from the commands in doubt, unless the user chooses to start over.
 
-// reviewAlwaysUndos puts the commands in doubt that an `always` undo may or may not have reverted.
+// reviewAlwaysUndos applies the user's choice to each command in doubt.
 func (r *reviewer) reviewAlwaysUndos() {
 	if r.untouchedSinceCrash {
-		return // the commands are repeated without a question
+		return // After a crash, the commands are repeated without a question.
 	}
-	decisionsBefore := len(r.decisions)
+	restoredAny := false
 	for _, c := range r.recordedCalls {
-		perhapsUndone := c.Kind == ChangeDone && c.undone && !c.surelyUndone
-		isCommandOutsideSteps := r.describe(c).IsCommand && r.past.stepAround(c.Scope) == ""
-		if !perhapsUndone || !isCommandOutsideSteps || !r.factsOf(c).Finished {
+		if !r.isCommandInDoubtAfterUndo(c) {
 			continue
 		}
-		r.factsOf(c).MayHavePrepared = true // with this fact, actionFor returns the user's choice
+		r.factsOf(c).MayHavePrepared = true // This records the doubt, so that actionFor follows the user's choice.
 		if r.actionFor(c) == resume.StartOver {
-			c.startsOver = true // the existing mark is enough, so the journal needs no entry
-		} else {
-			r.restoreResult(c)
+			c.startsOver = true // The call stays invalidated. This tells the rest of the review that the repeat is arranged.
+			continue
 		}
+		r.restoreResult(c)
+		restoredAny = true
 	}
-	if len(r.decisions) > decisionsBefore {
-		r.updatePrediction()
+	if restoredAny {
+		r.updatePrediction() // The resume now skips calls that it was predicted to make.
 	}
 }
 
-// restoreResult makes a call count as finished again, by recording a copy of its entry after the undo.
+// isCommandInDoubtAfterUndo reports whether c is a finished command that an undo may or may not have reverted. A command
+// is not in doubt if the script has grouped it in a step.
+func (r *reviewer) isCommandInDoubtAfterUndo(c *pastCall) bool {
+	perhapsUndone := c.Kind == ChangeDone && c.undone && !c.surelyUndone
+	isCommandOutsideSteps := r.describe(c).IsCommand && r.past.stepAround(c.Scope) == ""
+	return perhapsUndone && isCommandOutsideSteps && r.factsOf(c).Finished
+}
+
+// restoreResult makes a call count as finished again. It queues a copy of the call's entry for the journal, where the copy
+// will follow the undo. A result that was kept in a private file on the controller stays private.
 func (r *reviewer) restoreResult(c *pastCall) {
-	storedOnController := c.File != ""
-	again := c.Entry
-	again.Value, again.File = r.log.valueOf(c.Entry), ""
-	r.decisions = append(r.decisions, pendingEntry{Entry: again, private: storedOnController})
+	wasInPrivateFile := c.File != ""
+	copied := c.Entry
+	copied.Value, copied.File = r.log.valueOf(c.Entry), ""
+	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: wasInPrivateFile})
 	c.invalidated = false
 }
