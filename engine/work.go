@@ -263,7 +263,7 @@ func allOf(plans []HostPlan) (changes []module.Change, ok bool) {
 	return changes, len(plans) > 0
 }
 
-// planned are the works of a block as a plan has them.
+// works returns the works of a block as a plan has them.
 func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 	all := make(map[string]*hostWork, len(hosts))
 	for _, h := range hosts {

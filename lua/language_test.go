@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// one is a list of one value, or of several.
+// list makes a list of one value, or of several.
 func list(v ...lua.Value) []lua.Value { return v }
 
 // What is rewritten before it is compiled must mean what it meant.

@@ -27,7 +27,7 @@ type Argument struct {
 	Nodes   bool
 }
 
-// argumentBlocks are the declared arguments of a runbook.
+// declareArguments returns the declared arguments of a runbook.
 func (l *loader) declareArguments(content *hcl.BodyContent) []*Variable {
 	var all []*Variable
 	for _, b := range content.Blocks {

@@ -25,8 +25,8 @@ const (
 	listsDir         = "/var/lib/apt/lists"
 )
 
-// NodeSources are the files that the installer leaves: the enterprise repositories, which without a subscription answer
-// 401. ceph is the release of Ceph that they name.
+// nodeSources are the files that the installer leaves: the enterprise repositories, which without a subscription answer
+// 401.
 func nodeSources(codename string) map[string]string {
 	if codename == "bookworm" {
 		return map[string]string{

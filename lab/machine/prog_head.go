@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// count reads -n NUM or the obsolete -NUM.
+// countArgs reads -n NUM or the obsolete -NUM.
 func (p *Proc) countArgs(spec string, long ...string) (flags, []string, bool) {
 	args := slices.Clone(p.Args())
 	if len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' && isDigit(args[0][1]) {

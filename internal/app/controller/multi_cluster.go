@@ -65,7 +65,7 @@ type LoadCache struct {
 	warnings sync.Map // the texts that were shown
 }
 
-// ReadSecretsOnce sets Loads. Call it before the controller is used by several goroutines.
+// ReadSecretsOnce sets LoadCache. Call it before the controller is used by several goroutines.
 func (c *Controller) ReadSecretsOnce() {
 	if c.LoadCache == nil {
 		c.LoadCache = &LoadCache{Time: c.Now()}

@@ -42,7 +42,7 @@ type scriptPass struct {
 	series     *engine.Series
 	previews   bool
 	silent     bool
-	trial      bool               // see replay.RunTrial
+	trial      bool               // see replay.DryRunFunc
 	probing    chan struct{}      // has an element while a probe is planned
 	identities *identity.Digester // nil outside a trial
 	printed    atomic.Bool

@@ -73,7 +73,7 @@ const (
 	askPause  = 50 * time.Millisecond
 )
 
-// Ask writes down a question, waits for its answer by way of Store.Answer, and returns it. It ends with ctx.
+// Ask writes down a question, waits for its answer by way of Store.AnswerOnly, and returns it. It ends with ctx.
 func (r *Run) Ask(ctx context.Context, q Question, sleep func(context.Context, time.Duration) error) (Answer, error) {
 	dir := r.Dir()
 	if err := writeJSON(dir, questionFile, q); err != nil {

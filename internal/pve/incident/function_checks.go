@@ -53,7 +53,7 @@ type tried struct {
 	reports function.Reports
 	// baseline says that the results replace those in the mark.
 	baseline bool
-	// failingSince has the functions of Trial.Pending.
+	// failingSince has the functions of FunctionTests.Pending.
 	failingSince map[string]time.Time
 }
 

@@ -163,7 +163,7 @@ func optionNumber(text string) (int64, bool) {
 type Difference struct {
 	Setting
 	Configured, Running string
-	// Missed says that the node has booted since it was set. AtOnce says that it needs no reboot.
+	// Missed says that the node has booted since it was set.
 	Missed, NeedsNoReboot bool
 }
 

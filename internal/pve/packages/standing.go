@@ -27,7 +27,7 @@ func UpgradeBlockersProbe() transport.Command {
 	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 3 * time.Minute}
 }
 
-// ReadStanding reads the output of StandingProbe. The state serves only StandingObjections and Unsubscribed.
+// ReadStanding reads the output of UpgradeBlockersProbe. The state serves only StandingObjections and Unsubscribed.
 func ReadStanding(result transport.Result) (State, error) {
 	frames, err := frame.Split(result)
 	if err != nil {

@@ -269,7 +269,7 @@ func (k ArchivePlan) RepackCommand() (transport.Command, bool) {
 	}, !k.continued
 }
 
-// Failures takes the output of Repack.
+// Failures takes the output of RepackCommand.
 func Failures(output string) Reasons {
 	failed := Reasons{}
 	for line := range strings.Lines(output) {

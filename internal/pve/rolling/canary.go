@@ -38,7 +38,7 @@ type CanaryTest struct {
 	// Soak is how long they must have run, and Wait how much of that is left after the drain of Second.
 	Soak float64 `json:"soak_seconds"`
 	Wait float64 `json:"wait_seconds"`
-	// Kinds are those of Guests. Loads says that one of them comes only with the drain of Second.
+	// Kinds are those of Guests. NeedsGuestOfSecond says that one of them comes only with the drain of Second.
 	Kinds              []guest.Kind `json:"-"`
 	NeedsGuestOfSecond bool         `json:"-"`
 }
