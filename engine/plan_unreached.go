@@ -2,29 +2,40 @@ package engine
 
 import "slices"
 
-// Unreached lists the hosts that could not be connected to, for the advice to exclude them with --limit. That advice does not
-// help the steps that need those hosts in any case, nor a plan with other problems.
-func (p *Plan) Unreached() (hosts, stepsNeedingThem []string, hasOtherProblems bool) {
-	for _, t := range p.Tasks {
-		for _, h := range t.Hosts {
-			if h.Error == "" || t.Continue { // There is no error, or the run continues past it.
+// If a plan fails because pve3 is down, pxrun advises the user to add --limit '!pve3'. This file collects the facts for that advice.
+
+// Unreached returns:
+//   - the sorted hosts to which pxrun could not connect;
+//   - the tasks that need those hosts even with --limit, so that the advice would not help;
+//   - whether the plan has other errors, which the user must fix as well.
+func (p *Plan) Unreached() (hosts, tasksNeedingThem []string, hasOtherProblems bool) {
+	for _, task := range p.Tasks {
+		for _, h := range task.Hosts {
+			if stopsRun := h.Error != "" && !task.Continue; !stopsRun {
 				continue
 			}
-			causedByEarlierTask := h.Follows != ""
-			if !h.Unreachable && !causedByEarlierTask {
+			hosts = append(hosts, h.hostsWithoutConnection()...)
+			if failsEvenWithLimit := h.needsAll; failsEvenWithLimit {
+				tasksNeedingThem = append(tasksNeedingThem, task.Step)
+			}
+			if causedByEarlierTask := h.Follows != ""; !h.Unreachable && !causedByEarlierTask {
 				hasOtherProblems = true
-			}
-			if h.Unreachable && len(h.Away) == 0 && len(h.Refused) == 0 { // a refusal has its own advice
-				hosts = append(hosts, h.Host)
-			}
-			for _, a := range h.Away { // the other hosts that a cluster-wide task could not reach
-				hosts = append(hosts, a.Host)
-			}
-			if h.needsAll {
-				stepsNeedingThem = append(stepsNeedingThem, t.Step)
 			}
 		}
 	}
 	slices.Sort(hosts)
-	return slices.Compact(hosts), stepsNeedingThem, hasOtherProblems
+	return slices.Compact(hosts), tasksNeedingThem, hasOtherProblems
+}
+
+// hostsWithoutConnection normally returns the plan's own host, if that is unreachable. But a cluster-wide task that is planned
+// for pve1 also reads the other nodes. If pve3 is down, h.Away then names pve3, and pve1 is not to blame.
+func (h HostPlan) hostsWithoutConnection() (hosts []string) {
+	hasOwnAdvice := len(h.Refused) > 0
+	if h.Unreachable && len(h.Away) == 0 && !hasOwnAdvice {
+		return []string{h.Host}
+	}
+	for _, other := range h.Away {
+		hosts = append(hosts, other.Host)
+	}
+	return hosts
 }

@@ -45,7 +45,7 @@ type journalConclusions struct {
 	hostsOf map[string][]string
 	// failedHosts has the hosts with a failure that was neither ignored nor rescued.
 	failedHosts map[string]bool
-	// lateRetries has the result of belongsToLateRetry, by the path of the task.
+	// lateRetries says, by path, whether a task is retried after the run has continued past its failure, or builds on such a task.
 	lateRetries map[string]bool
 	// possibleChanges has everything that the earlier processes may have changed.
 	possibleChanges certainty.Changes
@@ -114,41 +114,6 @@ func (w *pastWork) collectRecordedHosts() {
 			w.failedHosts[key.Host] = true
 		}
 	}
-}
-
-// belongsToLateRetry reports whether a task is retried late, or builds on a task that is. A retry is late if the run has
-// continued past the failure, as with keep_going. The resume must then take care not to overwrite the files of later tasks.
-// w.lateRetries must already have the tasks before n.
-func (w *pastWork) belongsToLateRetry(n *node) bool {
-	return w.isRetriedLate(n) || w.usesResultOfLateRetry(n) || w.sharesFileWithLateRetry(n)
-}
-
-func (w *pastWork) isRetriedLate(n *node) bool {
-	for _, host := range w.hostsOf[n.task.Path] {
-		continuedPastFailure := n.task.OnFailure != Stop && w.progressOf(n, host).Ending == progress.Failed
-		if continuedPastFailure && !w.shouldReplayInBlock(n, host) { // A replayed failure is reported again, without a retry.
-			return true
-		}
-	}
-	return false
-}
-
-func (w *pastWork) usesResultOfLateRetry(n *node) bool {
-	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.lateRetries[r.Path] })
-}
-
-func (w *pastWork) sharesFileWithLateRetry(n *node) bool {
-	for _, earlier := range w.book.nodes[:n.index] {
-		if !w.lateRetries[earlier.task.Path] {
-			continue
-		}
-		for _, host := range w.hostsOf[n.task.Path] {
-			if w.writeSameFile(earlier, n, host) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // collectPossibleChanges assumes that each item that a task has begun has changed all that it can change.

@@ -5,43 +5,56 @@ import (
 	"slices"
 )
 
-// An undo function does not see an assignment that overwrites a value which it may have to restore:
+// undo.call registers a function together with copies of the variables that it uses. The registration is an undoCapture, and
+// each copy is a slot. A later assignment is ignored if it would overwrite a value that the function may have to restore:
 //
 //	limit = 5
 //	undo.call("restore")   -- the function uses limit
 //	limit = 9              -- ignored: the function still gets 5
 //
-// This file reports such ignored assignments. If the script has changed a host between the last two lines, 5 is clearly the
-// value to restore, and a warning suffices. Otherwise the author may have meant either value, and the script fails.
+// This file tells the script's author about ignored assignments, just before the script's next change to a host. That is an
+// error if the author may have meant either value, and otherwise a warning.
 //
-// An undoCapture is one registration, and a slot is its copy of one variable or table field. A capture is superseded once the
-// function is registered again. New values then belong to the newer registration, so nothing is reported.
+// If the script has registered the function again, the new values belong to that newer registration. The older one is then
+// superseded, and reports nothing.
 
 // refuseAmbiguity fails if one of the ignored assignments may be meant for the undo.
 func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
 	if c.superseded {
 		return nil
 	}
-	for _, entry := range ignored {
-		// A tracked slot normally does receive assignments, so ignoring one is ambiguous even after a change.
-		if !c.changeMade || entry.tracked {
+	for _, variable := range ignored {
+		if !c.clearlyNeedsOldValue(variable) {
 			return fmt.Errorf("%s has changed since undo.call(%q), and it is not clear which value the undo needs: "+
-				"call undo.call after the assignment, or use another variable", entry.path, c.name)
+				"call undo.call after the assignment, or use another variable", variable.path, c.name)
 		}
 	}
 	return nil
 }
 
-// warnOfIgnoredAssignments gives one warning for all slots that have had none, and names the first. A plan gives no warning.
+// clearlyNeedsOldValue reports whether the script has already changed a host while the variable had its old value.
+//
+// That proves nothing for a variable that was empty at undo.call, such as `limit = 0`. The 0 may be the value to restore, or a
+// placeholder that the script fills in later.
+func (c *undoCapture) clearlyNeedsOldValue(variable *slot) bool {
+	mayBeFilledInLater := variable.tracked
+	return c.changeMade && !mayBeFilledInLater
+}
+
+// warnOfIgnoredAssignments gives one warning, which names the first variable that no earlier warning has covered.
 func (c *undoCapture) warnOfIgnoredAssignments(recorder undoRecorder, ignored []*slot) {
-	i := slices.IndexFunc(ignored, func(entry *slot) bool { return !entry.warned })
-	if i < 0 || c.superseded || c.session.preview != nil {
+	first := slices.IndexFunc(ignored, func(variable *slot) bool { return !variable.warned })
+	if first < 0 || c.superseded {
 		return
 	}
-	for _, entry := range ignored {
-		entry.warned = true
+	if isOnlyPlanning := c.session.preview != nil; isOnlyPlanning {
+		return
 	}
-	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value", ignored[i].path, c.name)
+	for _, variable := range ignored {
+		variable.warned = true
+	}
+	text := fmt.Sprintf("the script has changed %s since it registered the undo %q, but the undo uses the earlier value",
+		ignored[first].path, c.name)
 	if file, line := c.session.currentLine(c.thread); line > 0 {
 		text = fmt.Sprintf("%s:%d: %s. If the undo needs the new value, call undo.call again", file, line, text)
 	}

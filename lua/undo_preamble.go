@@ -7,21 +7,25 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A script's preamble is its code before the first call that may reach a host or a server:
+// A Lua function cannot be stored. To call an undo function in a later process, pxrun therefore runs the beginning of its script
+// again. That beginning is the preamble: the code before the first call that may reach a host or a server.
 //
 //	local token = secret("api")              -- preamble
 //	undo.define("start", function() … end)   -- preamble
 //	host("pve1"):run("…")                    -- run ends the preamble
 //
-// The preamble is safe to run again, which is how Script.Undo later recreates an undo function. This file watches the
-// script's calls for the end of the preamble. An ordinary run then notes which values the preamble has created, because they
-// need not be stored. A run for Script.Undo calls the undo function and stops.
+// This file watches the script's calls of pxrun's API. What it does depends on why the script is running:
+//
+//   - An ordinary run notes the values that the preamble has created. Before each call, it collects what an undo may need.
+//   - A run for an undo calls the undo function at the end of the preamble, and ends the script. Before each call, it checks
+//     that the undo is allowed to make that call.
 
-// beforeCall precedes each function of the API, both in an ordinary run and in a session of Script.Undo.
+// beforeCall precedes each call of the API. name is the name of f in Lua, such as "undo.define".
 func (s *session) beforeCall(l *lua.LState, f *Func, name string, args []Value) {
 	if s.undos.isInPreamble() && !isAllowedInPreamble(f, name) {
 		s.endPreamble(l, name)
-		s.must(l, s.meter.over) // does not return if endPreamble has ended the script
+		whyScriptEnded := s.meter.over
+		s.must(l, whyScriptEnded) // Unless it is nil, this raises a Lua error, so the call is never made.
 	}
 	var err error
 	if s.undos.isRunningUndo() {
@@ -50,29 +54,32 @@ func (s *session) endPreamble(l *lua.LState, callName string) {
 	if s.undos.isRunningUndo() {
 		s.callUndoAndEndScript(l, s.undos.invocation)
 	} else if len(s.undos.defined) > 0 {
-		s.notePreamble(l)
+		s.notePreamble(l) // These values need not be stored with an undo, because the preamble will create them again.
 	}
 }
 
+// callUndoAndEndScript leaves the function's result in invocation.err. errUndone only serves to stop the interpreter.
 func (s *session) callUndoAndEndScript(l *lua.LState, invocation *undoInvocation) {
 	if invocation.called {
 		return
 	}
 	invocation.called = true
 	invocation.err = s.callUndo(l, invocation)
-	_ = s.meter.end(errUndone) // if the script has ended already, invocation.err has the reason
+	_ = s.meter.end(errUndone) // This sets s.meter.over, unless the script has ended already.
 }
 
-// collectUndoInputs notes, before a call of an ordinary run, the values that an undo function may need later: the lookups
-// in the site, such as var("x"), and the script's latest assignments to variables.
+// collectUndoInputs notes two things that an undo function may need later: each lookup in the site, such as var("x"), and the
+// current values of its variables. The variables are noted before each call that leaves the script, such as host:run.
 func (s *session) collectUndoInputs(l *lua.LState, f *Func, name string, args []Value) error {
 	if isLookup(name) && s.environment().Undos != nil {
 		s.noteLookup(f, args)
 		return nil
 	}
-	// The recorded calls are those that leave the script, such as host:run. The undos must be current before them.
-	if len(s.undos.tracked) > 0 && isRecorded(name) {
-		return s.noteAssignments(l, mayChange(name, args))
+	if hasUndosToUpdate := len(s.undos.tracked) > 0; !hasUndosToUpdate {
+		return nil
 	}
-	return nil
+	if leavesScript := isRecorded(name); !leavesScript {
+		return nil
+	}
+	return s.noteAssignments(l, mayChange(name, args))
 }

@@ -5,55 +5,72 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/zclconf/go-cty/cty"
 )
 
-// withCommonBlocks returns a copy of a task's body in which blocks such as `dynamic "check" { … }` are replaced by the
-// blocks that they generate. It handles only the block types that all tasks have (the schema common): retry, check,
-// before and after. Unlike a module's own blocks, these must be known while the site is loaded.
+// Every task may have retry, check, before and after blocks, whatever its module is. These common blocks can be generated:
 //
-// each is the task's for_each item, or cty.NilVal if the blocks do not depend on the item.
-func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema, each cty.Value) *hclsyntax.Body {
-	plain := *body
-	plain.Blocks = nil
+//	dynamic "check" {
+//	  for_each = ["disk", "dns"]
+//	  labels   = [check.value]
+//	  content { script = "${check.value}.lua" }
+//	}
+//
+// This file replaces that block with `check "disk" { … }` and `check "dns" { … }`. It does so while the site is loaded, so
+// for_each and labels can use neither the host nor the results of tasks.
+//
+// The task may have a for_each of its own. taskItem is then the value of `each`. It is cty.NilVal if the blocks do not use it.
+
+// withCommonBlocks returns a copy of a task's body in which the dynamic blocks of the common types are expanded.
+func (bu *builder) withCommonBlocks(body *hclsyntax.Body, common *hcl.BodySchema, taskItem cty.Value) *hclsyntax.Body {
+	expanded := *body
+	expanded.Blocks = nil
 	for _, b := range body.Blocks {
 		i := slices.IndexFunc(common.Blocks, func(h hcl.BlockHeaderSchema) bool { return h.Type == generatedBlockType(b) })
-		if i < 0 { // a static block, or a dynamic block of the module
-			plain.Blocks = append(plain.Blocks, b)
-		} else {
-			plain.Blocks = append(plain.Blocks, bu.generateCommonBlocks(b, common.Blocks[i], each)...)
+		if i < 0 { // The block is not dynamic, or belongs to the module.
+			expanded.Blocks = append(expanded.Blocks, b)
+			continue
+		}
+		dynamic, diags := bu.parseCommonDynamic(b, common.Blocks[i], taskItem)
+		bu.l.report(diags)
+		if !diags.HasErrors() {
+			expanded.Blocks = append(expanded.Blocks, bu.generateCommonBlocks(dynamic, taskItem)...)
 		}
 	}
-	return &plain
+	return &expanded
 }
 
-// generateCommonBlocks checks and expands one dynamic block. After an error, which it reports, it returns no blocks.
-func (bu *builder) generateCommonBlocks(b *hclsyntax.Block, header hcl.BlockHeaderSchema, each cty.Value) (blocks hclsyntax.Blocks) {
-	dynamic, diags := parseDynamic(b, header)
-	if dynamic != nil {
-		available := bu.fixedScope() // neither the host nor task results
-		available.each = each != cty.NilVal
-		diags = bu.l.check(dynamic.forEach, available)
-		for _, label := range dynamic.labels {
-			diags = append(diags, bu.l.check(label, dynamic.contentScope(bu.l, available))...)
-		}
+// parseCommonDynamic parses a dynamic block, and checks that its for_each and labels use only names that are known at load time.
+func (bu *builder) parseCommonDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema, taskItem cty.Value) (*dynamicBlock, diag.List) {
+	dynamic, syntaxErrors := parseDynamic(b, header)
+	if dynamic == nil {
+		return nil, syntaxErrors
 	}
-	bu.l.report(diags)
-	if diags.HasErrors() {
-		return nil
+	knownNames := bu.fixedScope()
+	knownNames.each = taskItem != cty.NilVal
+	diags := bu.l.check(dynamic.forEach, knownNames)
+	for _, label := range dynamic.labels {
+		withIterator := dynamic.contentScope(bu.l, knownNames)
+		diags = append(diags, bu.l.check(label, withIterator)...)
 	}
-	expander := &blockExpander{evaluate: bu.l.src.budget.Together()} // all elements share one limit on memory and time
-	ctx := bu.env.fixedContext(bodyVariables(b.Body))
-	// The second result says that for_each is unknown. Here only an unread secret causes that, which is not an error.
-	generated, _, diags := expander.generate(dynamic, withName(ctx, "each", each))
+	return dynamic, diags
+}
+
+// generateCommonBlocks returns one block for each element of the dynamic block's for_each.
+func (bu *builder) generateCommonBlocks(dynamic *dynamicBlock, taskItem cty.Value) (blocks hclsyntax.Blocks) {
+	expander := &blockExpander{evaluate: bu.l.src.budget.Together()} // All elements share one limit on memory and time.
+	knownValues := bu.env.fixedContext(bodyVariables(dynamic.block.Body))
+	// The ignored result says that for_each is unknown. Here only an unread secret causes that, which is not an error.
+	elements, _, diags := expander.generate(dynamic, withName(knownValues, "each", taskItem))
 	bu.l.report(diags)
-	for _, g := range generated {
-		// The content is evaluated later, so each expression must carry the value of its iterator.
-		g.block.Body = rewriteAttributes(dynamic.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-			name, value := dynamic.iterator, g.iterator
-			return withBoundName(attr.Expr, name, value)
+	for _, element := range elements {
+		// The content is evaluated later, so each of its expressions must remember that check.value is "disk", for example.
+		iteratorName, iteratorValue := dynamic.iterator, element.iterator
+		element.block.Body = rewriteAttributes(dynamic.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+			return withBoundName(attr.Expr, iteratorName, iteratorValue)
 		})
-		blocks = append(blocks, g.block)
+		blocks = append(blocks, element.block)
 	}
 	return blocks
 }

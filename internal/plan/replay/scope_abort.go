@@ -5,66 +5,78 @@ import (
 	"slices"
 )
 
-// A Lua script reads the free space of a disk, and then calls error("disk is full"). A resume must repeat that read,
-// instead of returning its recorded result. So the journal gets an entry that says in which scope the error arose, and
-// whether a call just before it explains it. A scope is a step of the script, or the code outside all steps.
+// A Lua script reads the free space of a disk, and then calls error("disk is full"). A resume normally gives a script the recorded
+// results of its calls, so the script would fail again, even after the disk was cleaned. The resume must repeat that read.
+//
+// This file writes the journal entry that leads the resume to the read. The entry names the scope in which the error arose.
+// A scope is a step of the script, or the code outside all steps. Its reads since its last change wait in s.pending.
 
-// Abort ends a scope with an error. It is called for each scope that the error leaves, but records only the error's origin.
-// raisedHere says that the scope's own code has raised the error, and not a call or an inner step. onPurpose says that the
-// code did so with error, assert or fail.
+// Abort ends a scope with an error. It is called for each scope that the error leaves, from the inside out.
+//
+//	the error comes from                  raisedHere  onPurpose
+//	error, assert or fail in this scope   true        true
+//	a bug in this scope, such as nil + 1  true        false
+//	a call or an inner step               false
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	entry, isOrigin := s.entryForError(raisedHere, onPurpose)
+	// Both values depend on s.failed and s.pending as they were before this error.
+	aroseHere := raisedHere || s.mayHaveFailedInRead()
+	entry := s.entryForError(onPurpose)
+
 	s.markFailed()
 	if s.outer != nil {
 		s.movePendingToOuter()
 	}
-	if s.IsDryRun() && raisedHere {
+	if s.IsDryRun() && raisedHere { // A dry run predicts a resume, and its caller wants to know how the script would end.
 		s.dryRun.hitScriptBug = !onPurpose
 	}
-	if s.InCompletedStep() || !isOrigin { // A completed step is only being replayed, and records nothing.
+	if s.InCompletedStep() || !aroseHere { // A completed step is only being replayed, and records nothing.
 		return nil
 	}
 	return s.write(ctx, []pendingEntry{{Entry: entry}})
 }
 
-// entryForError returns the journal entry for an error, and whether this scope has to write it.
-func (s *Scope) entryForError(raisedHere, onPurpose bool) (entry Entry, isOrigin bool) {
-	followsFailure := s.failed                                                  // of a task or an inner step
-	followsRead := slices.ContainsFunc(s.pending, pendingEntry.mayExplainError) // pending has the reads since the last change
-
-	entry = Entry{Kind: UnexplainedError, Scope: s.name} // the resume must search for the cause
-	if followsRead || followsFailure {
-		entry.Kind = ExplainedError // the resume retries that read or task
-	} else if !onPurpose {
-		entry.Value = runtimeError
+// mayHaveFailedInRead reports whether a read of this step may itself have raised the error.
+func (s *Scope) mayHaveFailedInRead() bool {
+	if s.failed { // A task or an inner step has failed instead, and has recorded the error.
+		return false
 	}
+	if isStep := s.outer != nil; !isStep { // Outside a step, pending reads are not written, so a resume repeats them anyway.
+		return false
+	}
+	return s.hasReadThatMayExplainError()
+}
 
+// entryForError calls an error explained if it follows a read, or a failed task or step, which the resume then retries.
+// For an unexplained error, the resume must search for the cause.
+func (s *Scope) entryForError(onPurpose bool) Entry {
 	switch {
-	case raisedHere:
-		return entry, true
-	case followsFailure: // The task or the inner step has recorded the error.
-		return Entry{}, false
-	case s.outer == nil: // The pending reads of the outermost scope are not written, so a resume repeats them anyway.
-		return Entry{}, false
-	default: // A read of this step may have raised the error.
-		return entry, followsRead
+	case s.hasReadThatMayExplainError() || s.failed:
+		return Entry{Kind: ExplainedError, Scope: s.name}
+	case onPurpose:
+		return Entry{Kind: UnexplainedError, Scope: s.name}
+	default:
+		return Entry{Kind: UnexplainedError, Scope: s.name, Value: runtimeError}
 	}
 }
 
-// mayExplainError reports whether the entry is a read whose result may have made the script give up: a condition,
-// a read of a subject such as a host or guest, or a wait that timed out.
-func (e pendingEntry) mayExplainError() bool {
-	hasSubject := e.Subject != ""
-	return e.Kind == Read && (e.mayBeCondition || hasSubject || e.Value == TimedOut)
+func (s *Scope) hasReadThatMayExplainError() bool {
+	return slices.ContainsFunc(s.pending, pendingEntry.mayExplainError)
 }
 
-// markFailed marks the scope, those around it, and the calls that have started any of them as a nested script.
+// mayExplainError reports whether the entry is a read whose result may have made the script give up.
+func (e pendingEntry) mayExplainError() bool {
+	returnsText := e.mayBeCondition
+	concernsHostOrGuest := e.Subject != ""
+	return e.Kind == Read && (returnsText || concernsHostOrGuest || e.Value == TimedOut)
+}
+
+// markFailed marks the scope and all scopes around it.
 func (s *Scope) markFailed() {
 	for scope := s; scope != nil; scope = scope.outer {
 		scope.failed = true
-		if scope.caller != nil {
+		if isNestedScript := scope.caller != nil; isNestedScript { // The task that has started the script fails with it.
 			scope.caller.taskFailed = true
 		}
 	}
