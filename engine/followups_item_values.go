@@ -9,23 +9,58 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// The notes that keep follow-up tasks (handlers) pending across runs must identify a for_each item even after its list was
-// reordered. This file finds the item's value, and makes the digest of it that a note stores.
+// Suppose that a task with for_each = ["web", "db"] changes "db", and the run stops before the follow-up task restarts that
+// service. A note on the host tells the next run that the item with the key "1" has changed. If the user reorders the list
+// meanwhile, that key means "web". So the note also stores a digest of the value "db", and the length of the list.
+//
+// This file computes these two. The items of a map need neither, because their keys do not depend on their order.
 
-// listItem returns the value of a call's list item and the length of the list. Both are zero if the key alone
-// identifies the item, as in a map.
+// listItem returns the value of a call's item, and the length of its list, or 0 if the length is unknown. The value is
+// cty.NilVal if the call is not for an item of a list.
 func (b *book) listItem(n *node, c *call) (value cty.Value, length int) {
-	if c.each == nil || !isIndex(c.item) { // each is the item, and item its key.
+	key, evaluatedItem := c.item, c.each
+	if evaluatedItem == nil || !isIndex(key) {
 		return cty.NilVal, 0
 	}
+	// The next run will look for the value among the declared items, so take it from there if possible.
 	items, known := b.declaredItems(n, c.host)
 	if !known {
-		return c.each.Value, 0
+		return evaluatedItem.Value, 0
 	}
-	if i := slices.IndexFunc(items, func(item *Item) bool { return item.Key == c.item }); i >= 0 && isList(items) {
-		return items[i].Value, len(items)
+	i := slices.IndexFunc(items, func(item *Item) bool { return item.Key == key })
+	if i < 0 || !isList(items) {
+		return cty.NilVal, 0
 	}
-	return cty.NilVal, 0
+	return items[i].Value, len(items)
+}
+
+func isIndex(key string) bool {
+	_, err := strconv.Atoi(key)
+	return err == nil
+}
+
+// isList distinguishes a list from a map with numeric keys, such as the IDs of guests.
+func isList(items []*Item) bool { return len(items) > 0 && items[0].Key == "0" }
+
+// declaredItems evaluates a task's for_each from the site alone, without the results of other tasks. known is false if that
+// is impossible.
+func (b *book) declaredItems(n *node, host string) (items []*Item, known bool) {
+	// With for_each = task.conf.items, the values are results, which differ between runs. Use the for_each of conf instead.
+	for n != nil && n.task.ItemsOf != "" {
+		n = b.byPath(n.task.ItemsOf)
+	}
+	if n == nil || n.task.Items == nil {
+		return nil, false
+	}
+	return b.evaluateDeclaredItems(n, Scope{Host: b.host(host)})
+}
+
+// evaluateDeclaredItems evaluates for_each as the user wrote it. For a follow-up, n.task is a modified task whose expressions
+// also see the changes of earlier runs, so the original is taken from followUps.declared.
+func (b *book) evaluateDeclaredItems(n *node, s Scope) (items []*Item, known bool) {
+	declared := &node{task: cmp.Or(b.followUps.declared[n], n.task)}
+	items, unknown, problems := declared.evaluateItems(s)
+	return items, unknown == nil && !problems.HasErrors()
 }
 
 // itemDigest identifies the value of an item, without its secrets, which cty calls marked values. The note's random token
@@ -41,32 +76,4 @@ func itemDigest(token string, value cty.Value) string {
 		return v, nil
 	})
 	return valueDigest([]any{token, ctyjson.SimpleJSONValue{Value: public}})
-}
-
-func isIndex(key string) bool {
-	_, err := strconv.Atoi(key)
-	return err == nil
-}
-
-// isList distinguishes a list from a map with numeric keys, such as the IDs of guests.
-func isList(items []*Item) bool { return len(items) > 0 && items[0].Key == "0" }
-
-// declaredItems evaluates a task's for_each without any results; known is false if that is impossible. For a task that loops
-// over the results of another task (ItemsOf), it returns that task's items, because results differ between runs.
-func (b *book) declaredItems(n *node, host string) (items []*Item, known bool) {
-	for n != nil && n.task.ItemsOf != "" {
-		n = b.byPath(n.task.ItemsOf)
-	}
-	if n == nil || n.task.Items == nil {
-		return nil, false
-	}
-	return b.evaluateDeclaredItems(n, Scope{Host: b.host(host)})
-}
-
-// evaluateDeclaredItems evaluates for_each as the site declares it. The engine wraps the expressions of a follow-up so that
-// they see the changes of earlier runs, and followUps.declared has the unwrapped task.
-func (b *book) evaluateDeclaredItems(n *node, s Scope) (items []*Item, known bool) {
-	declared := &node{task: cmp.Or(b.followUps.declared[n], n.task)}
-	items, unknown, problems := declared.evaluateItems(s)
-	return items, unknown == nil && !problems.HasErrors()
 }

@@ -11,15 +11,38 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// A follow-up task, such as a restart after a new config file, must run even if the run that made the change was
-// interrupted. Runs therefore keep notes in files on the hosts: one for the change, and a completion for each follow-up. A
-// random token links the notes of one task and process. This file loads them when a run connects to a host.
+// Suppose that a run has written a new config file, and was interrupted before the follow-up task restarted the service.
+// The next run must still restart it. Runs therefore leave notes in files on the hosts:
 //
-// The runbook may have been edited since. Notes that refer to a list by index are renumbered, and notes whose task or item is
-// gone cause a warning.
+//   - A change note says that a task has made a change. Note.Step is the path of that task.
+//   - A completion says that one follow-up of that change has run. Note.FollowUp is the path of the follow-up.
+//   - A withdrawal cancels a change note.
+//
+// The notes about one task and process share a random token, which also names their files. This file loads the notes when
+// a run connects to a host.
 
-// isChangeNote distinguishes the note of a change from a completion, which names the completed follow-up.
-func isChangeNote(note followup.Note) bool { return note.FollowUp == "" }
+// readFollowUpNotes loads the notes of the host behind a link into b.followUps.
+func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
+	_, reads := k.conns() // nil if the host was not reached
+	if len(b.followUps.followers) == 0 || reads == nil {
+		return
+	}
+	result, err := reads.Run(ctx, followup.Read)
+	if err = cmp.Or(err, result.Err(followup.Read)); err != nil {
+		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
+	}
+
+	// The user may have reordered a for_each list since, so the indexes in the notes must be updated. If the loop is around a
+	// call of another runbook, the index is part of the task's path.
+	notes := b.renumberCalls(followup.Parse(result.Out()))
+	e.warnOfRenamedSources(ctx, b, k, notes)
+
+	// If the loop is the task's own, the index is the note's item.
+	current, removed := b.renumberItems(followup.WithoutWithdrawn(notes))
+	e.warnOfRemovedNoteItems(ctx, k, removed)
+
+	e.storeLoadedNotes(b.followUps, k.host.Name, notes, current)
+}
 
 // followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.
 func (b *book) followUpProbes() []command {
@@ -29,36 +52,7 @@ func (b *book) followUpProbes() []command {
 	return []command{followup.Read}
 }
 
-// readFollowUpNotes loads a host's notes into b.followUps. It warns of notes whose task or item no longer exists.
-func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
-	followUps := b.followUps
-	_, reads := k.conns()
-	if len(followUps.followers) == 0 || reads == nil {
-		return
-	}
-	result, err := reads.Run(ctx, followup.Read)
-	if err = cmp.Or(err, result.Err(followup.Read)); err != nil {
-		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
-	}
-	notes := b.renumberCalls(followup.Parse(result.Out()))
-	e.warnOfRenamedSources(ctx, b, k, notes)
-	current, removed := b.renumberItems(followup.WithoutWithdrawn(notes))
-	for _, note := range removed {
-		e.tell(ctx, note.Step, k.host.Name, event.Warning{Text: fmt.Sprintf("item %q of %s made a change in run %s, and for_each no longer "+
-			"has that item. If a follow-up task is still pending for that item, do its work manually", note.Item, note.Step, note.Run)})
-	}
-	followUps.mu.Lock()
-	defer followUps.mu.Unlock()
-	for _, note := range notes { // The cleanup must find all files, including those of withdrawn changes.
-		followUps.tokensByHost[k.host.Name] = append(followUps.tokensByHost[k.host.Name], note.Token)
-	}
-	// The book has no access to the engine, and needs these two functions to interpret the notes.
-	followUps.limitAllows = e.limitAllows
-	followUps.outputsOfRun = e.cfg.OutputsOfRun
-	for _, note := range current {
-		followUps.addNote(note)
-	}
-}
+func isChangeNote(note followup.Note) bool { return note.FollowUp == "" }
 
 // warnOfRenamedSources warns once of each noted change whose task is no longer in the runbook.
 func (e *Engine) warnOfRenamedSources(ctx context.Context, b *book, k *link, notes []followup.Note) {
@@ -70,6 +64,29 @@ func (e *Engine) warnOfRenamedSources(ctx context.Context, b *book, k *link, not
 				"now, so its follow-up tasks will not run. To run them, restore the task's old name and apply once. Alternatively, do their work "+
 				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
 		}
+	}
+}
+
+func (e *Engine) warnOfRemovedNoteItems(ctx context.Context, k *link, removed []followup.Note) {
+	for _, note := range removed {
+		e.tell(ctx, note.Step, k.host.Name, event.Warning{Text: fmt.Sprintf("item %q of %s made a change in run %s, and for_each no longer "+
+			"has that item. If a follow-up task is still pending for that item, do its work manually", note.Item, note.Step, note.Run)})
+	}
+}
+
+// storeLoadedNotes adds a host's current notes to followUps. It keeps the tokens of all notes, even of withdrawn ones,
+// because the cleanup must find all their files.
+func (e *Engine) storeLoadedNotes(followUps *pendingFollowUps, host string, all, current []followup.Note) {
+	followUps.mu.Lock()
+	defer followUps.mu.Unlock()
+	for _, note := range all {
+		followUps.tokensByHost[host] = append(followUps.tokensByHost[host], note.Token)
+	}
+	// followUps has no access to the engine, and needs these two functions to interpret the notes.
+	followUps.limitAllows = e.limitAllows
+	followUps.outputsOfRun = e.cfg.OutputsOfRun
+	for _, note := range current {
+		followUps.addNote(note)
 	}
 }
 
@@ -89,7 +106,8 @@ func (f *pendingFollowUps) addNote(note followup.Note) {
 	f.due = nil // The due follow-ups must be computed again.
 }
 
-// isAfterHookPending reports whether another process has changed a host, and has not run the task's after hook there.
+// isAfterHookPending reports whether the loaded notes say that another process has changed a host, and has not run the
+// task's after hook there. The notes keep such a hook pending as if it were a follow-up of its own task.
 func (t *target) isAfterHookPending(c *call, host string) bool {
 	return slices.ContainsFunc(t.b.pendingChanges(t.n, c.host, c.item), func(change followup.Note) bool {
 		return change.Step == t.n.task.Path && change.Machine == host

@@ -9,11 +9,33 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// A resume skips finished tasks, but later tasks still use their results, as in "when = task.conf.changed". This file rebuilds
-// those results. The journal (progress.Task) says how a task has ended on a host and which items have made a change, and the
-// controller has stored the outputs. A check never counts as changed.
+// Suppose that the task conf has changed a file, and the run has failed later. The resume skips conf, but a later task with
+// "when = task.conf.changed" still needs its result. This file rebuilds such results from two sources:
+//
+//   - The journal has a progress.Task for each task and host. It says how the task has ended, and which for_each items have
+//     made a change. The item key progress.AnyItem stands for the task as a whole.
+//   - The controller has stored the task's outputs.
+//
+// A task whose module only checks something (module.Check) never counts as changed, whatever the journal says.
 
-// resultOf returns the result of a task on a host that its rolling block skips. w is nil in a run that is not resumed.
+// itemResult rebuilds the result of one finished call, which is a task evaluated for one host and item.
+func (w *pastWork) itemResult(n *node, host string, c *call, recorded progress.Task) HostResult {
+	r := HostResult{Status: event.OK, Outputs: w.engine.loadOutputs(n, n.storageKey(host, c.item))}
+	switch {
+	case recorded.ChangedItems[c.item] && n.spec.Purpose != module.Check && !n.neverChanges(c):
+		r.Status = event.Changed
+		r.Changed = true
+	case recorded.Ending == progress.Skipped || c.skip != "":
+		r.Status = event.Skipped
+	}
+	return r
+}
+
+// storageKey identifies a call of the task in the controller's store of outputs.
+func (n *node) storageKey(host, item string) approvedKey { return approvedKey{n.task.Path, host, item} }
+
+// resultOf rebuilds a result without evaluating the task. A rolling block needs that for a host that it skips, such as a
+// node that was upgraded before the resume. w is nil in a run that is not resumed.
 func (w *pastWork) resultOf(n *node, host string) HostResult {
 	skipped := HostResult{Status: event.Skipped}
 	if w == nil {
@@ -33,22 +55,6 @@ func (w *pastWork) resultOf(n *node, host string) HostResult {
 	return w.itemResult(n, ranOn, &call{item: progress.AnyItem}, recorded)
 }
 
-// storageKey identifies a call of the task in the controller's store of outputs.
-func (n *node) storageKey(host, item string) approvedKey { return approvedKey{n.task.Path, host, item} }
-
-// itemResult rebuilds the result of one item from the journal and the stored outputs. c needs no more than the item's key.
-func (w *pastWork) itemResult(n *node, host string, c *call, recorded progress.Task) HostResult {
-	r := HostResult{Status: event.OK, Outputs: w.engine.loadOutputs(n, n.storageKey(host, c.item))}
-	switch {
-	case recorded.ChangedItems[c.item] && n.spec.Purpose != module.Check && !n.neverChanges(c):
-		r.Status = event.Changed
-		r.Changed = true
-	case recorded.Ending == progress.Skipped || c.skip != "":
-		r.Status = event.Skipped
-	}
-	return r
-}
-
 // changeOrFailureOf returns as much of a result as the expressions any_changed and any_failed need. found is false if the task
 // has neither failed nor finished with a change.
 func (w *pastWork) changeOrFailureOf(n *node, host string) (_ HostResult, found bool) {
@@ -63,27 +69,26 @@ func (w *pastWork) changeOrFailureOf(n *node, host string) (_ HostResult, found 
 	return HostResult{}, false
 }
 
-// hostAndProgressOf is the progress of a task for a host. For a run_once task, it is that of the host that has run it.
+// hostAndProgressOf returns the progress of a task on a host. A run_once task runs on one host on behalf of all, so the
+// function then searches for that host: the one with the latest change or, without a change, one that has completed the task.
 func (w *pastWork) hostAndProgressOf(n *node, host string) (ranOn string, recorded progress.Task) {
-	recorded = w.progressOf(n, host)
+	ranOn, recorded = host, w.progressOf(n, host)
 	if !n.once() {
-		return host, recorded
+		return ranOn, recorded
 	}
-	for _, other := range w.hostsOf[n.task.Path] {
-		theirs := w.progressOf(n, other)
-		// Prefer the host with the latest change, or else one that has completed the task.
-		changedNothing := recorded.LastChange == 0
-		onlyTheyRan := changedNothing && theirs.Ending == progress.Completed && recorded.Ending != progress.Completed
-		if theirs.LastChange > recorded.LastChange || onlyTheyRan {
-			host = other
-			recorded = theirs
+	for _, otherHost := range w.hostsOf[n.task.Path] {
+		other := w.progressOf(n, otherHost)
+		noChangeFound := recorded.LastChange == 0
+		onlyOtherCompleted := other.Ending == progress.Completed && recorded.Ending != progress.Completed
+		if other.LastChange > recorded.LastChange || (noChangeFound && onlyOtherCompleted) {
+			ranOn, recorded = otherHost, other
 		}
 	}
-	return host, recorded
+	return ranOn, recorded
 }
 
-// hasRepairedFailure reports whether a task of a rolling block has failed on a host, and a later task handles that
-// failure.
+// hasRepairedFailure reports whether a task of a rolling block has failed on a host, and a later task handles that failure
+// (n.repaired). The resume does not count such a host as finished, even if the block has reached its end there.
 func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
 	return w != nil && w.failedHosts[host] && slices.ContainsFunc(w.book.nodes, func(n *node) bool {
 		return n.block == block && n.repaired && w.progressOf(n, host).Ending == progress.Failed

@@ -11,13 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/detach"
 )
 
-// `pxrun release` runs the pending undos that failed runs have left. On each site, it takes five steps:
+// Suppose that an upgrade has failed and left pve2 drained. The run's journal still has the pending undos, such as moving the
+// guests back, and `pxrun release pve2` runs them. This file is the sequence of that command on one site.
 //
-//  1. Drop the undos that another controller has run in the meantime (stillPending).
-//  2. Free the leases of dead runs (reclaim), and wait for their reboots and background jobs (awaitRuns).
-//  3. Add the undos that other runs have for the same drained nodes (readScope), and wait for those runs too.
-//  4. Run the undos that are safe (revertScope).
-//  5. Remove the files of abandoned background jobs (releaseJobs).
+// A Selection is the command's arguments: hosts, run IDs or --all. The chosen undos are the pending ones that match it.
 
 // revertOnSite connects to one site and runs the chosen undos. allPending serves only to detect mistyped arguments. It
 // returns the orphans: the nodes that stay drained because their undos are in no journal.
@@ -25,9 +22,10 @@ func (c *Controller) revertOnSite(
 	ctx context.Context, store *journal.Store, r Request, selection Selection, allPending, chosen []event.Pending,
 ) (_ []orphanedDrain, err error) {
 	r.SecretsOf = NoRunbooks() // only the inventory's secrets are required
-	site := r
-	site.Arguments, site.Script = nil, Script{} // they are for the runbooks that declare undos
-	doc, err := c.Load(ctx, site, WithSecrets)
+	// Load the site without the request's arguments and script. The session keeps them for the runbooks that declare undos.
+	siteOnly := r
+	siteOnly.Arguments, siteOnly.Script = nil, Script{}
+	doc, err := c.Load(ctx, siteOnly, WithSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -42,35 +40,37 @@ func (c *Controller) revertOnSite(
 	return s.revertChosen(ctx, store, selection, chosen)
 }
 
-// revertChosen performs the five steps in a connected session.
 func (s *session) revertChosen(
 	ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending,
 ) ([]orphanedDrain, error) {
+	// 1. Drop the undos that another controller has run in the meantime.
 	chosen, err := s.stillPending(ctx, store, selection, runsOf(chosen))
 	if err != nil {
 		return nil, err
 	}
+
+	// 2. Free the leases of dead runs, and wait for the work that the chosen runs have left running.
 	if err := s.c.reclaim(ctx, s.net, store, selection.affectedHosts(store, s.doc.Site, chosen)); err != nil {
 		return nil, err
 	}
 	if err := s.awaitRuns(ctx, store, runsOf(chosen)); err != nil {
 		return nil, err
 	}
+
+	// 3. Find the drained nodes, add the undos that other runs have for them, and wait for those runs too.
 	scope, err := s.readScope(ctx, store, selection, chosen)
 	if err != nil {
 		return nil, err
 	}
 	if len(scope.undos)+len(scope.drained) == 0 {
-		cleared, err := s.releaseJobs(ctx, store, selection)
-		if err == nil && cleared == 0 {
-			s.c.nothingLeft(selection)
-		}
-		return nil, err
+		return nil, s.releaseOnlyJobs(ctx, store, selection)
 	}
 	addedRuns := except(runsOf(scope.undos), runsOf(chosen))
 	if err := s.awaitRuns(ctx, store, addedRuns); err != nil {
 		return nil, err
 	}
+
+	// 4. Run the undos that are safe, and then clean up.
 	orphans, err := s.revertScope(ctx, store, selection, scope)
 	if err == nil {
 		_, err = s.releaseJobs(ctx, store, selection)
@@ -110,29 +110,42 @@ func (s *session) awaitRuns(ctx context.Context, store *journal.Store, runs []st
 	return s.awaitJobs(ctx, nodesOf(s.doc.Site), runs, releaseWithin)
 }
 
-// releaseJobs removes the files of background jobs whose runs have ended, and counts these jobs. A host name selects all
-// such jobs on that host, and a run ID selects that run's jobs on all nodes.
+// releaseOnlyJobs ends a command that has found nothing to revert. If there are no jobs either, it tells the user so.
+func (s *session) releaseOnlyJobs(ctx context.Context, store *journal.Store, selection Selection) error {
+	cleared, err := s.releaseJobs(ctx, store, selection)
+	if err == nil && cleared == 0 {
+		s.c.nothingLeft(selection)
+	}
+	return err
+}
+
+// releaseJobs removes the files of background jobs whose runs have ended, and counts these jobs.
 func (s *session) releaseJobs(ctx context.Context, store *journal.Store, selection Selection) (int, error) {
 	runs, err := store.List()
 	if err != nil {
 		return 0, err
 	}
-	all := nodesOf(s.doc.Site)
-	var named []string
+	allNodes := nodesOf(s.doc.Site)
+	var namedHosts []string
 	for _, h := range s.doc.Site.Hosts {
 		if slices.Contains(selection.RunsAndHosts, h.Name) {
-			named = append(named, h.Name)
+			namedHosts = append(namedHosts, h.Name)
 		}
 	}
-	ids := selection.runs(store)
+	namedRuns := selection.runs(store)
 	isAbandoned := abandoned(runs)
 	if selection.All {
-		return s.c.clearJobs(ctx, s.net, all, isAbandoned)
+		return s.c.clearJobs(ctx, s.net, allNodes, isAbandoned)
 	}
-	cleared, err := s.c.clearJobs(ctx, s.net, named, isAbandoned)
-	if err != nil || len(ids) == 0 {
-		return cleared, err
+
+	// A host name selects the jobs of all runs on that host.
+	clearedByHost, err := s.c.clearJobs(ctx, s.net, namedHosts, isAbandoned)
+	if err != nil || len(namedRuns) == 0 {
+		return clearedByHost, err
 	}
-	more, err := s.c.clearJobs(ctx, s.net, all, func(j detach.Left) bool { return slices.Contains(ids, j.Run) && isAbandoned(j) })
-	return cleared + more, err
+
+	// A run ID selects that run's jobs on all nodes.
+	isLeftByNamedRun := func(job detach.Left) bool { return slices.Contains(namedRuns, job.Run) && isAbandoned(job) }
+	clearedByRun, err := s.c.clearJobs(ctx, s.net, allNodes, isLeftByNamedRun)
+	return clearedByHost + clearedByRun, err
 }

@@ -6,26 +6,30 @@ import (
 	"strconv"
 )
 
-// This file records the state in which a failed script leaves its guests. A resume uses that state to distinguish the
-// run's own changes from other people's changes.
+// Suppose that a Lua script selects the running VM 100 and fails later, and that the VM is stopped when the run is resumed.
+// The resume must know whether the script or somebody else has stopped it. Package lua decides that from two pieces of
+// evidence, which this file takes from the journal:
+//
+//  1. The state of the guests when the script failed (RecordGuests and GuestsAtFailure).
+//  2. The calls of the script that may have changed a guest (ChangesOfGuest).
 
-// GuestIdentity is the field of a recorded guest that has the UUID of a VM, or the MAC addresses of a container with
-// spaces between them. Scripts do not see this field.
+// GuestIdentity names a field in a guest's recorded state that scripts do not see. It distinguishes the guest from a later
+// one with the same ID. Its value is the UUID of a VM, or the space-separated MAC addresses of a container.
 const GuestIdentity = "_identity"
 
-// guestsKey is the key of a Guests entry.
+// guestsKey is the key under which the journal stores the state of the guests, as if it were the result of a call.
 const guestsKey = "guests"
 
-// RecordGuests writes the state of the script's guests to the journal.
-func (s *Scope) RecordGuests(ctx context.Context, value string) error {
+// RecordGuests writes the state of a failing script's guests to the journal.
+func (s *Scope) RecordGuests(ctx context.Context, stateJSON string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.write(ctx, []pendingEntry{{Entry: Entry{Kind: Guests, Scope: s.name, Key: guestsKey, Value: value}}})
+	return s.write(ctx, []pendingEntry{{Entry: Entry{Kind: Guests, Scope: s.name, Key: guestsKey, Value: stateJSON}}})
 }
 
-// GuestsAtFailure returns the value that an earlier process gave to RecordGuests, or "". final reports that the run has
-// changed nothing since.
-func (s *Scope) GuestsAtFailure() (value string, final bool) {
+// GuestsAtFailure returns the state that an earlier process gave to RecordGuests, or "" if there is none. It also reports
+// whether the run has begun no change and run no undo since then.
+func (s *Scope) GuestsAtFailure() (stateJSON string, noChangeSince bool) {
 	recorded := s.past.calls[address{s.name, guestsKey}]
 	if recorded == nil {
 		return "", false
@@ -38,13 +42,18 @@ func (s *Scope) GuestsAtFailure() (value string, final bool) {
 
 // GuestChanges describes what the earlier processes of a run may have done to a guest.
 type GuestChanges struct {
-	// Possible includes commands on hosts. Direct covers only tasks and the guest's own methods.
-	Possible, Direct bool
-	// Unfinished means that a method of the guest failed or was interrupted, and may have taken effect later.
+	// Direct means that the script has called a method that changes this guest, or has run any task.
+	Direct bool
+	// Possible is true in the same cases, and also after any command on a host, which might have been "qm stop 100".
+	Possible bool
+	// Unfinished means that the last such method of the guest failed or was interrupted. It may have taken effect later.
 	Unfinished bool
 }
 
 // ChangesOfGuest returns what the earlier processes may have done to the guest with an ID.
+//
+// Each change in the journal has a Subject, which says what it acts on: "guest/100" for a method of that guest, a host
+// for a command, and Anything for a task. lastChange maps each subject to the index of its last change in the journal.
 func (l *Log) ChangesOfGuest(id int) (changes GuestChanges) {
 	guest := Subject("guest/" + strconv.Itoa(id))
 	for subject, last := range l.past.lastChange {
@@ -52,7 +61,7 @@ func (l *Log) ChangesOfGuest(id int) (changes GuestChanges) {
 			subject = Anything
 		}
 		changes.Possible = changes.Possible || subject.mayAlter(guest)
-		changes.Direct = changes.Direct || subject == guest || subject == Anything // a task has the subject Anything
+		changes.Direct = changes.Direct || subject == guest || subject == Anything
 		if subject == guest {
 			changes.Unfinished = l.past.entries[last].Kind != ChangeDone
 		}

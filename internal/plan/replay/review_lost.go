@@ -2,40 +2,29 @@ package replay
 
 import "slices"
 
-// A resumed Lua runbook normally reuses the result ("answer") that each read first returned. This file handles a lost
-// answer: one that was secret, or is stored on another controller. Reading again is not always safe. If the script has
-// read a password, set a temporary one and then failed, it would later "restore" the temporary password. The rules are:
-//  1. If the resume does not need the original data, or the run has not changed it, there is nothing to decide.
-//  2. If the record confirms that the present answer equals the lost one, the present answer is used.
-//  3. If the script would pass on a value that the run has overwritten, the resume is refused.
-//  4. Otherwise the user is asked, and either choice uses the present answer.
+// A resumed Lua runbook normally reuses the result ("answer") that each read first returned. That answer is lost if it was
+// secret, or is stored on another controller. This file decides whether the host's present answer may take its place.
+//
+// That is not always safe. Suppose that the script has read a password, set a temporary one, and then failed. With the
+// present answer, the resumed script would "restore" the temporary password.
 
-// reviewLostAnswer applies these rules to one read.
+// reviewLostAnswer decides about one read. It only notes refusals and questions, which take effect after the review.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
-	if !r.needsOriginalData(c) { // rule 1
+	if !r.needsOriginalData(c) {
 		return
 	}
 	present := r.presentAnswer(c)
-	confirmed := r.isConfirmed(c) // rule 2
+	confirmed := r.isConfirmed(c) // the journal shows, for example by a checksum, that both answers are equal
 	if !confirmed {
 		nobodyChooses := !r.cfg.Attended && r.choice == noChoice
 		if r.untouchedSinceCrash && nobodyChooses {
-			return // an automatic resume cannot ask, so Call.Replay refuses it with ErrLost
+			return // An automatic resume cannot ask. The answer stays lost, so the script will fail with ErrLost.
 		}
-		r.refuseIfOverwritten(c) // rule 3; the refusal takes effect when the review has ended
-		r.askAboutNewAnswer(c)   // rule 4
+		r.refuseIfOverwritten(c) // as with the password
+		r.askAboutNewAnswer(c)
 	}
-	// The script gets the present answer. The cases differ only in how that is recorded.
-	switch {
-	case r.followsPollInDoubt(c):
-		r.decideRetry(c) // nothing is recorded now; the resume reads the host
-	case confirmed && c.Checksum != "" && !present.Secret:
-		e := c.withAnswer(present.Value)
-		e.Checksum = c.Checksum // with its checksum, so that yet another controller can confirm it
-		r.addDecisions(e)
-	default:
-		r.usePresentAnswer(c)
-	}
+	// If the resume goes ahead at all, it uses the present answer, whatever the user chooses.
+	r.replaceLostAnswer(c, present, confirmed)
 }
 
 // needsOriginalData reports whether the resume depends on data that the run may have changed after reading it.
@@ -44,14 +33,33 @@ func (r *reviewer) needsOriginalData(c *pastCall) bool {
 	if !executesRead || !r.past.runMayHaveOverwritten(c) {
 		return false
 	}
-	// The resume after a crash should go on unattended, so a read that would run again even with its first answer needs no question.
+	// The journal may have marked the read to run again, so that its first answer would be discarded even if it were known.
+	// A resume after a crash, with no intervention since, should not stop for a question about such a read.
 	runsAgainAnyway := c.invalidated && c.Kind == Read && !r.past.mustPreserveAnswer(c)
 	return !(r.untouchedSinceCrash && runsAgainAnyway)
 }
 
-// followsPollInDoubt reports whether c repeats an earlier read of a polling loop whose answer has changed. Equal reads are
-// matched by their count. If a loop of two rounds now ends after one, an equal read after the loop would wrongly get the
-// answer that was recorded for round two.
+// replaceLostAnswer adds the journal entry through which the resumed script gets the present answer.
+func (r *reviewer) replaceLostAnswer(c *pastCall, present Answer, confirmed bool) {
+	switch {
+	case r.followsPollInDoubt(c):
+		r.decideRetry(c) // Store no answer, so that the script reads the host itself.
+	case confirmed && c.Checksum != "" && !present.Secret:
+		e := c.withAnswer(present.Value)
+		e.Checksum = c.Checksum // Keep the checksum, so that yet another controller can confirm the answer.
+		r.addDecisions(e)
+	default:
+		r.usePresentAnswer(c)
+	}
+}
+
+// followsPollInDoubt reports whether c is a later round of a polling loop that may now end sooner, because an earlier
+// round has a new answer. An answer that was stored for c could then reach the wrong call, since the journal tells equal
+// reads apart only by counting them:
+//
+//	         first read   second read
+//	run      round 1      round 2 (c)
+//	resume   round 1      an equal read after the loop
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 	return slices.ContainsFunc(r.recordedCalls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()

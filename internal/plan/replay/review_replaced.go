@@ -2,51 +2,64 @@ package replay
 
 import "cmp"
 
-// A recorded call of a Lua script is found by its address, which depends on its arguments. Suppose that the script has
-// read the version 1.0 and run "install 1.0", and that the read now returns 1.1. A resume would take "install 1.1" for new
-// work. This file recognises it as a replacement of the finished change, and can move the record to the new address.
+// Suppose that a Lua script has read the version 1.0, run "install 1.0", and failed later. At the resume, the read returns
+// 1.1, so the script calls "install 1.1". The journal finds a call by an address that depends on its arguments, so this
+// call looks like new work. In fact it is a replacement: the finished change with other arguments.
 //
-// It compares the calls ("visits") of two dry runs, which execute the script without changes: r.predictedResume has the
-// recorded results of reads, and the parameter dry has the new ones.
+// This file finds replacements by comparing two dry runs, which execute the script without changing anything:
+//
+//	r.predictedResume, with the recorded results:  read 1.0, install 1.0 (already finished)
+//	withNewReads, with the present results:        read 1.1, install 1.1 (would run)
+//
+// A visit is one call in a dry run.
 
-// replacedIn maps each change of a dry run to the finished change that it replaces.
-func (r *reviewer) replacedIn(dry *dryRun) map[address]*pastCall {
-	before, after := r.predictedResume.visitsByScope(), dry.visitsByScope()
-	if len(before) != len(after) {
-		return nil // the calls cannot be paired by their order
+// replacedIn maps the address of each replacement to the finished change that it replaces.
+func (r *reviewer) replacedIn(withNewReads *dryRun) map[address]*pastCall {
+	// The calls are paired by their order within each scope, which is a step or a parallel item.
+	oldCalls, newCalls := r.predictedResume.visitsByScope(), withNewReads.visitsByScope()
+	if len(oldCalls) != len(newCalls) {
+		return nil
 	}
 	replaced := map[address]*pastCall{}
-	for i, v := range after {
-		old := before[i]
-		a, b := r.descriptions[old.address], r.descriptions[v.address]
-		samePlace := old.scope == v.scope && a.Function == b.Function && a.Machine == b.Machine
-		bothAreChanges := old.replayed && old.record.Kind == ChangeDone && v.wouldChange
-		notJustReordered := dry.reached[old.address] == nil && r.predictedResume.reached[v.address] == nil
-		if samePlace && bothAreChanges && notJustReordered {
-			// A write to a file that the user chose to keep may have no record at its own address.
-			replaced[v.address] = cmp.Or(r.past.calls[old.address], old.record)
+	for i, newCall := range newCalls {
+		oldCall := oldCalls[i]
+		samePlace := r.differOnlyInArguments(oldCall, newCall)
+		wasFinishedChange := oldCall.replayed && oldCall.record.Kind == ChangeDone
+		onlyReordered := withNewReads.reached[oldCall.address] != nil || r.predictedResume.reached[newCall.address] != nil
+		if samePlace && wasFinishedChange && newCall.wouldChange && !onlyReordered {
+			// Prefer the call's own record. If it has none, take the record whose result the dry run has reused.
+			replaced[newCall.address] = cmp.Or(r.past.calls[oldCall.address], oldCall.record)
 		}
 	}
 	return replaced
 }
 
-// skipReplacements records each replacement that dry has found as finished, so that the resume skips it.
-func (r *reviewer) skipReplacements(dry *dryRun) {
-	replaced := r.replacedIn(dry)
-	for _, at := range dry.plannedChanges() {
+func (r *reviewer) differOnlyInArguments(oldCall, newCall *visit) bool {
+	before, now := r.descriptions[oldCall.address], r.descriptions[newCall.address]
+	return oldCall.scope == newCall.scope && before.Function == now.Function && before.Machine == now.Machine
+}
+
+// skipReplacements records each replacement as finished. In the example, the resume then skips "install 1.1".
+func (r *reviewer) skipReplacements(withNewReads *dryRun) {
+	replaced := r.replacedIn(withNewReads)
+	for _, at := range withNewReads.plannedChanges() {
 		if old := replaced[at]; old != nil {
 			r.moveRecordTo(at, old)
 		}
 	}
 }
 
-// moveRecordTo moves the record of the finished change old to the address at, so that the call there counts as finished.
+// moveRecordTo makes the call at a new address count as finished, in place of the finished change old. It adds three
+// entries to r.decisions, the entries that the resume will append to the journal.
 func (r *reviewer) moveRecordTo(at address, old *pastCall) {
+	// 1. Copy the record. If the old result was private, that is, in a file on the controller, so is the copy.
 	copied := Entry{Kind: ChangeDone, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, Subject: old.Subject}
-	storedOnController := old.File != "" // the copy must stay in the same place, which addDecisions cannot do
+	storedOnController := old.File != ""
 	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController})
-	invalidateOld := old.amendment(Invalidated, "") // nothing runs because of this, since the script no longer makes the old call
-	// A later resume finds that 1.1 is not installed. This entry says that it never was, so nobody has reverted it.
-	neverInEffect := Entry{Kind: AnswerAtStop, Scope: at.scope, Key: at.key, Value: NotInEffect}
-	r.addDecisions(invalidateOld, neverInEffect)
+
+	// 2. Retire the old record. The script no longer makes that call, so nothing runs again.
+	r.addDecisions(old.amendment(Invalidated, ""))
+
+	// 3. Note that 1.1 was never installed. Otherwise a later resume would conclude that somebody has removed it.
+	r.addDecisions(Entry{Kind: AnswerAtStop, Scope: at.scope, Key: at.key, Value: NotInEffect})
 }
