@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -55,30 +54,31 @@ func (p *planner) plansReturnToService(ctx context.Context, tasks parts, host st
 func (p parts) returnToService() []*node { return lists.Filter(p.after, (*node).drainsOrReturnsHost) }
 
 // unfinishedTasks applies the three conditions to one host. outOfService reads the host, so it is called only if needed.
-func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) (unfinished []*node) {
+func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) []*node {
 	if len(tasks.work) == 0 || b.scripted {
 		return nil
 	}
-	// 1. Has a run left the host unfinished?
-	block := tasks.work[0].block
-	saved := e.earlierTerms().Of(block.Name, host)
-	startedButUnfinished := saved.Open // by any run
-	leftByOtherRun := saved.Unclosed   // This run has inherited that state.
+	saved := e.earlierTerms().Of(tasks.work[0].block.Name, host)
+	startedButUnfinished := saved.Open
 	if !startedButUnfinished {
 		return nil
 	}
-	// 2. Which main task has changed it first? This run's journal does not show the work of another run. If that run has
-	// left the host out of service, assume the first task.
-	firstChange, found := lists.Find(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) })
-	if !found {
-		if !leftByOtherRun || !outOfService() {
-			return nil
-		}
-		firstChange = tasks.work[0]
+	if firstChange, found := lists.Find(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) }); found {
+		return b.incompleteHooksAndChecksAfter(firstChange, tasks, host, outOfService)
 	}
-	// 3. Which hooks and checks after it have not completed?
-	released := b.past.journalEndsWithDrainedHost(tasks, host) && !outOfService() // The run left it drained, but it is in service now.
-	for _, n := range b.tasksOfHostPass(block) {
+	// This run's journal does not show the work of another run. If that run has left the host out of service, assume that
+	// the first main task has changed the host.
+	if leftByOtherRun := saved.Unclosed; leftByOtherRun && outOfService() {
+		return b.incompleteHooksAndChecksAfter(tasks.work[0], tasks, host, outOfService)
+	}
+	return nil
+}
+
+// incompleteHooksAndChecksAfter applies condition 3 to the tasks that follow firstChange, the first main task that changed the host.
+func (b *book) incompleteHooksAndChecksAfter(firstChange *node, tasks parts, host string, outOfService func() bool) (unfinished []*node) {
+	// If the run left the host drained, but the host is in service now, somebody has released it.
+	released := b.past.journalEndsWithDrainedHost(tasks, host) && !outOfService()
+	for _, n := range b.tasksOfHostPass(tasks.work[0].block) {
 		if released && !b.past.isFailedHookToRetry(n, host) {
 			continue
 		}
@@ -135,22 +135,6 @@ func (t *target) NoteRolledBack(host string) {
 	if t.b.past != nil {
 		t.b.past.rolledBack.Store(host, true)
 	}
-}
-
-// repeatsOnResume reports whether a task runs again, even if it has completed, whenever a resume starts its host again.
-// All hooks do, since their effect may be gone, except for the after hooks that follow the main work.
-func (b *book) repeatsOnResume(n *node) bool {
-	if !n.isHookTask() {
-		return false
-	}
-	if !n.isInRollingBlock() {
-		return true
-	}
-	tasks, _ := b.partsOf(n.block)
-	followsMainWork := len(tasks.work) > 0 && n.index > tasks.work[0].index
-	isAfterHook := n.task.Point != nil && strings.HasPrefix(n.task.Point.Name, string(module.After))
-	staysCompleted := isAfterHook && followsMainWork
-	return !staysCompleted
 }
 
 func (w *pastWork) hasChanged(n *node, host string) bool {

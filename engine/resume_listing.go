@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -27,7 +28,9 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	if w == nil || isTrialPlan || keepsOldFailure {
 		return
 	}
-	w.recordCauseOfWork(n, r.decision, hp) // The decisions about later commands depend on this.
+	// If this call makes changes, finished commands after it may have to run again. Note that for their decisions.
+	w.recordCauseOfWork(n, r.decision, hp)
+
 	decision, isListed := w.decisionToList(n, r.decision, hp)
 	if !isListed {
 		return
@@ -45,16 +48,13 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	w.decisions[decisionKey{n.index, hp.Host, hp.Item}] = item
 }
 
-// decisionToList adjusts a decision, which was made before the call was planned, to what the plan hp has found. A call that
-// neither had nor has anything to do is not listed.
+// decisionToList says whether a call is listed, and with which decision. The given decision was made before the call was
+// planned, so the plan hp may correct it: a finished file task starts over if the plan finds that the file is gone.
 func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPlan) (_ resume.Decision, isListed bool) {
 	_, recorded := w.hostAndProgressOf(n, hp.Host)
 	switch decision.Reason {
 	case simplyPlannedAgain, resume.Failed:
-		wasStarted := recorded.HasRecord()
-		isUnfinished := decision.Reason == resume.Failed || !recorded.IsDone()
-		isSkippedNow := hp.Skipped != ""
-		return decisionToRetry(), wasStarted && isUnfinished && !isSkippedNow
+		return decisionToRetry(), retriesStartedWork(decision.Reason, recorded, hp)
 	case resume.Finished:
 		hasWorkAgain := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
 		if hasWorkAgain { // So the work was reverted, and the plan restores it.
@@ -67,6 +67,14 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 	default:
 		return decision, true
 	}
+}
+
+// retriesStartedWork reports whether the plan hp tries a call again that the run has started, but has not finished.
+func retriesStartedWork(reason resume.Reason, recorded progress.Task, hp *HostPlan) bool {
+	wasStarted := recorded.HasRecord()
+	isUnfinished := reason == resume.Failed || !recorded.IsDone()
+	isSkippedNow := hp.Skipped != ""
+	return wasStarted && isUnfinished && !isSkippedNow
 }
 
 // simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
@@ -95,7 +103,7 @@ func (w *pastWork) listDecisions() (items []resume.Item) {
 	if w == nil {
 		return nil
 	}
-	w.addLateDoubts() // These concern calls that the plan cannot evaluate.
+	w.addLateDoubts() // The journal has the doubts that arose only after an earlier resume had begun to run.
 	byPlace := func(a, b decisionKey) int {
 		return cmp.Or(cmp.Compare(a.task, b.task), cmp.Compare(a.item, b.item), cmp.Compare(a.host, b.host))
 	}

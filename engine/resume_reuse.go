@@ -12,11 +12,14 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// This file resumes the ordinary call: one that was not edited, and before which nothing has changed. Such a call keeps the
-// result that the journal records, so that later tasks see what they would have seen without the stop.
+// Suppose that a command has printed an ID, and the run has stopped before a later task could use that ID. The resume must not
+// run the command again, but the later task must still get the ID. This file therefore gives a call its recorded result. It
+// handles the ordinary call: one that was not edited, and before which nothing has changed.
 //
-// A call is a task (node) evaluated for one host and item. The functions return a resumption. Unless it says skipped,
-// the call is planned again, and finds whatever is left to do.
+// A call is a task (node) evaluated for one host and item, and a pastCall adds what the journal records about it. The record is
+// that of pc.host, which differs from pc.call.host only if another host has run a run_once task.
+//
+// The functions return a resumption. Unless it says skipped, the call is planned again, and finds whatever is left to do.
 
 // reuseResult resumes such a call. It first deals with the calls that have no result to reuse.
 func (w *pastWork) reuseResult(pc pastCall) resumption {
@@ -50,7 +53,9 @@ func (w *pastWork) reuseOutputs(pc pastCall) resumption {
 		return w.resumeWithLostOutputs(pc, r, laterWork)
 	}
 	r.skipped = laterWork.supersedes
-	r.assumedCause = laterWork.assumedCause
+	r.assumedCause = laterWork.assumedCause // A warning names this later change if the skipped call's state differs.
+
+	// A command may be planned again although it has run. r.made keeps it from running twice.
 	r.made = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
 	return r
 }
@@ -110,16 +115,21 @@ func (w *pastWork) hasFailedAssertionOn(n *node, host string) bool {
 		if consumer.spec.Purpose != module.Check || !n.outputsUsed() {
 			continue
 		}
-		hosts := w.hostsOf[consumer.task.Path]
-		if slices.Contains(hosts, host) && !n.once() {
-			hosts = []string{host} // Each host checks only its own result.
-		}
-		for _, h := range hosts {
-			key := progress.Key{Step: consumer.task.Path, Host: h}
-			if w.Tasks[key].Ending == progress.Failed && !w.FailedBeforeKill(key) {
-				return true
-			}
+		if w.hasAssertionRejectedResult(consumer, n, host) {
+			return true
 		}
 	}
 	return false
+}
+
+// hasAssertionRejectedResult does that test for one assertion, which uses the result that the task source had on a host.
+func (w *pastWork) hasAssertionRejectedResult(assertion, source *node, host string) bool {
+	checkingHosts := w.hostsOf[assertion.task.Path]
+	if checksOwnResult := slices.Contains(checkingHosts, host) && !source.once(); checksOwnResult {
+		checkingHosts = []string{host}
+	}
+	return slices.ContainsFunc(checkingHosts, func(h string) bool {
+		key := progress.Key{Step: assertion.task.Path, Host: h}
+		return w.Tasks[key].Ending == progress.Failed && !w.FailedBeforeKill(key)
+	})
 }

@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
@@ -43,9 +42,9 @@ func (e *environment) directRefs(t *engine.Task, node hclsyntax.Node, item *engi
 		switch n := n.(type) {
 		case *hclsyntax.IndexExpr:
 			keyAfter[n.Collection.Range()] = n.Key
-		case *hclsyntax.Attribute: // with `for_each = task.disks.items`, each item uses only the item of disks with its own key
-			loopsOverTask := isForEachOf(node, n) && t.ItemsOf != ""
-			if loopsOverTask && item != nil {
+		case *hclsyntax.Attribute: // Treat `for_each = task.disks.items` as task.disks.items["a"] if the item is "a".
+			loopsOverItemsOfOtherTask := t.ItemsOf != ""
+			if isForEachOf(node, n) && loopsOverItemsOfOtherTask && item != nil {
 				keyAfter[n.Expr.Range()] = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(item.Key)}
 			}
 		case *hclsyntax.ScopeTraversalExpr:
@@ -112,40 +111,4 @@ func variablesInSourceOrder(node hclsyntax.Node) (variables []hcl.Traversal) {
 	}
 	slices.SortFunc(variables, func(a, b hcl.Traversal) int { return a.SourceRange().Start.Byte - b.SourceRange().Start.Byte })
 	return variables
-}
-
-// refs returns the engine tasks that produce an item of the task block that s describes. The builder may have turned
-// that block into one engine task or into many.
-func (s *taskShape) refs(key string) []engine.Ref {
-	if s.loop != nil && s.loop.numbered {
-		key = anyItemKey // the block loops over results, and only the run decides which of its tasks get the item
-	}
-	if s.usesRunbook && key != anyItemKey {
-		return s.refsToRunbookCall(key)
-	}
-	if oneTaskRunsAllItems := s.items; oneTaskRunsAllItems {
-		return []engine.Ref{{Path: s.task.Path, Key: key}}
-	}
-	return s.refsToWholeTasks(key)
-}
-
-// refsToRunbookCall handles a block that calls a runbook for each item. It returns all tasks of the call with the key,
-// or those of all calls if none has that key.
-func (s *taskShape) refsToRunbookCall(key string) []engine.Ref {
-	if call := s.byItem[key]; call != nil {
-		return call.refs(anyItemKey)
-	}
-	return s.refs(anyItemKey)
-}
-
-// refsToWholeTasks returns the block's engine tasks. If there is one for each item, such as disks[a] and disks[b], the key
-// selects among them.
-func (s *taskShape) refsToWholeTasks(key string) (refs []engine.Ref) {
-	for _, built := range s.engineTasks() {
-		forOtherItem := key != anyItemKey && built.items && !strings.HasSuffix(built.name, "["+key+"]")
-		if !forOtherItem {
-			refs = append(refs, engine.Ref{Path: built.task.Path})
-		}
-	}
-	return refs
 }

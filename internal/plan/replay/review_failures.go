@@ -2,34 +2,47 @@ package replay
 
 import "github.com/pxrun/pxrun/internal/base/lists"
 
-// Before a Lua runbook is resumed, this file decides which of its recorded calls count as failed, and are retried:
-//  1. the calls whose task has failed;
-//  2. the calls whose result made the script raise an error, as in assert(result.exit == 0). They are found by dry runs,
-//     which execute the script without changes and with better results substituted;
-//  3. for an error that is still unexplained, the last call before it that looks like a check.
+// Suppose that a Lua script runs a command, and then stops at assert(result.exit == 0). The journal shows a finished command.
+// If a resume replayed the command's result, the assertion would fail again, so the command must be retried.
 //
-// If the script has cleaned up after a failure, as by unmounting a disk, more work must be repeated. A cleanup shows in a
-// comparison with a dry run in which nothing fails. Failures that an earlier resume has reviewed are ignored.
+// This file finds the calls to retry. It uses dry runs, which execute the script without making changes. A substitute is a
+// made-up journal Entry that gives one call another result in a dry run, such as the exit status 0.
 
-// reviewFailures marks the calls to retry, and then looks for work that the script has cleaned up after them.
+// reviewFailures marks the failed calls for a retry. If the script has cleaned up after a failure, for example by unmounting a
+// disk, it also marks the work that the cleanup may have reverted.
 func (r *reviewer) reviewFailures() {
-	failed := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.Kind == TaskFailed && r.past.isSinceLastReview(c) })
-	substitutes := r.findPassingSubstitutes()
-	for _, e := range substitutes {
-		failed = append(failed, r.past.calls[e.address()])
-	}
-	for _, position := range r.past.errorPositions { // where the journal has an error that the script raised
-		failed = append(failed, r.findLastCheck(position, failed)...)
-	}
-	withoutFailures := r.dryRunWithSubstitutes(substitutes) // must precede decideRetry, which would discard the substitutes
+	failed, substitutes := r.findFailedCalls()
+
+	// This dry run comes first, because it needs the recorded results that decideRetry discards.
+	withoutFailures := r.dryRunWithSubstitutes(substitutes)
 	for _, c := range failed {
 		r.factsOf(c).Finished = false
 		r.decideRetry(c)
 	}
-	for _, c := range failed { // a second loop, so that no failed call is taken for a cleanup
+	// All failed calls are marked by now, so none of them can be mistaken for a cleanup.
+	for _, c := range failed {
 		r.reviewCleanups(c, withoutFailures)
 	}
 	r.updatePrediction()
+}
+
+// findFailedCalls returns three kinds of calls, and the substitutes for those of the second kind.
+func (r *reviewer) findFailedCalls() (failed []*pastCall, substitutes []Entry) {
+	// 1. The call's task has failed, and no earlier resume has dealt with that failure.
+	failed = lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.Kind == TaskFailed && r.past.isSinceLastReview(c) })
+
+	// 2. The script has rejected the call's result, as in the example.
+	substitutes = r.findPassingSubstitutes()
+	for _, substitute := range substitutes {
+		failed = append(failed, r.past.calls[substitute.address()])
+	}
+
+	// 3. The call is the last check before an error that the script has raised. findLastCheck receives the failures so far,
+	// so that it does not guess at an error which they already explain.
+	for _, indexInJournal := range r.past.errorPositions {
+		failed = append(failed, r.findLastCheck(indexInJournal, failed)...)
+	}
+	return failed, substitutes
 }
 
 // findPassingSubstitutes returns the results with which the script gets past an error that it has raised itself.
