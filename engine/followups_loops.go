@@ -2,45 +2,68 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
-// A run leaves a note on the host for each change whose follow-up task has yet to run, and for each follow-up that has run.
-// Notes name tasks by path. In a loop over task results, a path contains only the index of its item, and the items may differ
-// between runs: index 0 was the disk sda, and is now sdb. The follow-up for sda must not be applied to sdb, so a note also has
-// a digest of the item (Note.LoopItem), which this file compares.
+// Suppose that a loop over the disks that a command has listed partitions each disk, and a follow-up task then formats it.
+// The run stops after partitioning item 0, sda, and leaves a note on the host that this change needs its follow-up. In the
+// next run, item 0 is sdb, which must not be formatted in place of sda.
+//
+// Each note therefore has a digest of its item. This file compares that digest with the present item, for two kinds of note:
+//  1. If a pending change was made for another item, the follow-up is refused.
+//  2. If the follow-up was completed for another item, that completion does not count.
+//
+// Task.LoopItem evaluates the item, and is nil outside such loops.
 
-// hasOtherItem reports whether a task works on another item than it did when a note was written.
-func (b *book) hasOtherItem(n *node, note followup.Note, s Scope) bool {
-	t := b.taskAsDeclared(n)
-	if note.LoopItem == "" || t.LoopItem == nil || !hostsOverlap(note.Host, s.Host.Name) {
-		return false
-	}
-	item := t.LoopItem(b.followUpScope(n, s)) // That scope includes the changes of earlier runs.
-	now := itemDigest(note.Token, item)       // The token is the salt. An unknown item gives "".
-	return now != "" && now != note.LoopItem
-}
-
-// checkLoopItem refuses a follow-up in a loop that is pending for another item.
-func (b *book) checkLoopItem(n *node, s Scope) diag.List {
-	for _, change := range b.dueFollowUps().changesToFollowUp(n, s.Host.Name, s.Item) {
-		if n.task.LoopItem != nil && b.hasOtherItem(b.byPath(change.Step), change, s) {
-			const format = "Task %q is pending since run %s, but the items of its loop have changed. " +
-				"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed " +
-				"or ~/.local/state/pxrun/owed on %s."
-			detail := fmt.Sprintf(format, n.task.Name, change.Run, change.Token, change.Machine)
-			return diag.Error("Follow-up of another item", detail, n.task.Range)
+// checkLoopItem applies rule 1.
+func (b *book) checkLoopItem(followUp *node, s Scope) diag.List {
+	for _, change := range b.dueFollowUps().changesToFollowUp(followUp, s.Host.Name, s.Item) {
+		if followUp.task.LoopItem == nil {
+			continue
+		}
+		taskThatChanged := b.byPath(change.Step)
+		if b.isNoteOfOtherItem(change, taskThatChanged, s) {
+			return refuseFollowUpOfOtherItem(followUp.task, change)
 		}
 	}
 	return nil
 }
 
-// hasNewLoopItem reports whether a follow-up is in a loop, and no earlier run has completed it for its present item.
-func (b *book) hasNewLoopItem(n *node, s Scope) bool {
-	notes := b.dueFollowUps().completions[followUpOn{n, n.hostKey(s.Host.Name)}]
-	completes := func(note followup.Note) bool { return isItemCompletion(note) && !b.hasOtherItem(n, note, s) }
-	return n.task.LoopItem != nil && !slices.ContainsFunc(notes, completes)
+func refuseFollowUpOfOtherItem(followUp *Task, change followup.Note) diag.List {
+	const format = "Task %q is pending since run %s, but the items of its loop have changed. " +
+		"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed " +
+		"or ~/.local/state/pxrun/owed on %s."
+	detail := fmt.Sprintf(format, followUp.Name, change.Run, change.Token, change.Machine)
+	return diag.Error("Follow-up of another item", detail, followUp.Range)
+}
+
+// hasNewLoopItem applies rule 2. It reports whether a follow-up in a loop has no completion for its present item.
+func (b *book) hasNewLoopItem(followUp *node, s Scope) bool {
+	onThisHost := followUpOn{node: followUp, host: followUp.hostKey(s.Host.Name)}
+	completions := b.dueFollowUps().completions[onThisHost]
+	if followUp.task.LoopItem == nil {
+		return false
+	}
+	for _, note := range completions {
+		// The list also has notes that the task as a whole has finished. Only the notes about single items count here.
+		if isItemCompletion(note) && !b.isNoteOfOtherItem(note, followUp, s) {
+			return false
+		}
+	}
+	return true
+}
+
+// isNoteOfOtherItem reports whether the task that wrote a note is known to have a different item now.
+func (b *book) isNoteOfOtherItem(note followup.Note, writer *node, s Scope) bool {
+	evaluateItem := b.taskAsDeclared(writer).LoopItem
+	if note.LoopItem == "" || evaluateItem == nil || !hostsOverlap(note.Host, s.Host.Name) {
+		return false // There is no item to compare, or the note is about another host.
+	}
+	withEarlierChanges := b.followUpScope(writer, s)
+	salt := note.Token
+	presentDigest := itemDigest(salt, evaluateItem(withEarlierChanges))
+	isKnown := presentDigest != ""
+	return isKnown && presentDigest != note.LoopItem
 }

@@ -4,40 +4,50 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/identity"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// The user may edit the runbook or its source files before a resume. This file finds the finished work that an edit affects.
-// It only reports facts, from which the resume decides whether to repeat the work or to ask (see historyOf).
+// Suppose that a task has run the script setup.sh, and the user edits the task or the script before resuming. This file
+// notices such edits. The journal has a digest of the arguments and local files with which the task ran, called their identity,
+// and the resume compares the present arguments with that identity.
 //
-// A call (pastCall) is a task evaluated for one host and item. The journal stores a digest of each call's arguments, called
-// its identity. A call counts as edited if its present arguments have another identity.
+// A pastCall is a task (node) for one host and item. Its field call has the present arguments, and recorded has the journal's data.
 
-// compareArguments reports whether a call's present arguments equal those with which it last ran. Any of three records can
-// confirm that.
+// compareArguments says whether the present arguments are those with which the call last ran: Same, Different or Unknown.
 func (w *pastWork) compareArguments(pc pastCall) identity.Match {
-	c := pc.call
-	if pc.ranOnOtherHost() && w.book.host(pc.host) != nil { // With run_once, compare for that host.
-		c = pc.node.evaluate(w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, pc.scope.Results), nil)
-	}
-	if !c.runs() {
+	present := w.callOnOriginalHost(pc)
+	if !present.runs() {
 		return identity.Unknown
 	}
-	// 1. The identity from the time when the call ran.
-	match := w.book.identities.Compare(pc.recorded.Identities[c.item], c.args)
-	if match == identity.Same {
+	match := w.book.identities.Compare(pc.recorded.Identities[present.item], present.args)
+	if match == identity.Same || w.matchesIdentityAtStop(pc, present) {
 		return identity.Same
 	}
-	// 2. The identity from the time when the run stopped. It differs if the arguments use host facts that the run has changed.
-	if w.book.identities.Compare(w.Checks[pc.work()].Identity, c.args) == identity.Same {
-		return identity.Same
-	}
-	// 3. The digest that is stored with the outputs, since older versions recorded no identities.
-	// It does not cover local files, so it would miss an edited script. A command therefore stays Unknown, and the user is asked.
-	if match == identity.Unknown && !pc.node.isImperative(c.args) && w.storedArgumentsAre(pc, c.item) {
+	if match == identity.Unknown && w.matchesWithoutIdentity(pc, present) {
 		return identity.Same
 	}
 	return match
+}
+
+// callOnOriginalHost returns the call as evaluated for the host that ran it. A run_once task may have another host by now.
+func (w *pastWork) callOnOriginalHost(pc pastCall) *call {
+	if !pc.ranOnOtherHost() || w.book.host(pc.host) == nil {
+		return pc.call
+	}
+	scope := w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, pc.scope.Results)
+	return pc.node.evaluate(scope, nil)
+}
+
+// matchesIdentityAtStop compares with a second identity, which the run recorded when it stopped. Arguments may use a fact about
+// the host that the run itself has changed, and such a difference is not an edit.
+func (w *pastWork) matchesIdentityAtStop(pc pastCall, present *call) bool {
+	atStop := w.Checks[pc.work()].Identity
+	return w.book.identities.Compare(atStop, present.args) == identity.Same
+}
+
+// matchesWithoutIdentity is the fallback for runs of older versions, which only stored a digest with the task's outputs. That
+// digest does not cover local files and would miss an edited script, so it is not trusted for a command.
+func (w *pastWork) matchesWithoutIdentity(pc pastCall, present *call) bool {
+	return !pc.node.isImperative(present.args) && w.storedArgumentsAre(pc, present.item)
 }
 
 // storedArgumentsAre reports whether the stored outputs of an item came from the call's present arguments.
@@ -45,10 +55,10 @@ func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
 	return w.engine.loadStored(pc.node, pc.node.storageKey(pc.host, item)).Arguments == valueDigest(pc.call.args)
 }
 
-// hasEditedSource reports whether a local file that the call uses was edited. Config.Edited does not cover such files.
+// hasEditedSource reports whether a call uses a local file, such as setup.sh, and has a different identity now. It is false if
+// the call uses an earlier task's output that was lost and is produced again, because that too would explain the difference.
 func (w *pastWork) hasEditedSource(pc pastCall) bool {
 	usesLocalFile := pc.call.runs() && identity.HasSource(pc.call.args)
-	// An output that is lost and read again would also explain a difference.
 	return usesLocalFile && !w.usesLostOutput(pc.node) && w.compareArguments(pc) == identity.Different
 }
 
@@ -57,33 +67,5 @@ func (w *pastWork) hasEditedSource(pc pastCall) bool {
 func (w *pastWork) anyCallHasEditedSource(n *node) bool {
 	return n.usesGeneralModule() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
 		return w.book.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
-	})
-}
-
-// mayBeRenamed reports whether a command that looks new has already run under another task name. For example, the journal
-// shows that task "backup" ran it, and the edited runbook has it in task "save" instead. Reordering a loop that includes
-// another runbook also renames tasks.
-func (w *pastWork) mayBeRenamed(pc pastCall) bool {
-	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
-		return false
-	}
-	commandIdentity := w.argumentsDigest(pc)
-	if pc.recorded.Identities[pc.call.item] == commandIdentity {
-		return false
-	}
-	for step := range w.hostsOf { // These are the paths of all tasks in the journal.
-		hasRunCommand := len(w.Tasks[progress.Key{Step: step, Host: pc.host}].ItemsByIdentity[commandIdentity]) > 0
-		if step != pc.node.task.Path && hasRunCommand && !w.mayStillHaveCommand(step, pc.host, commandIdentity) {
-			return true
-		}
-	}
-	return false
-}
-
-// mayStillHaveCommand reports whether a task of the edited runbook has the command, or has arguments that are not known.
-func (w *pastWork) mayStillHaveCommand(step, host, commandIdentity string) bool {
-	n := w.book.byPath(step)
-	return n != nil && slices.ContainsFunc(w.callsOf(n, host, nil), func(pc pastCall) bool {
-		return !pc.call.runs() || w.book.identities.Compare(commandIdentity, pc.call.args) == identity.Same
 	})
 }

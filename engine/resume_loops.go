@@ -1,101 +1,17 @@
 package engine
 
 import (
-	"maps"
-	"slices"
-	"strconv"
-
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
-	"github.com/zclconf/go-cty/cty"
 )
 
-// The journal identifies the for_each items of a list by their positions. If the list [a, b] has become [b] before a resume,
-// "item 0 is finished" would wrongly apply to b. This file has three independent defences against such shifts:
-//
-//   - loopListMayHaveShifted notices that a list may have shifted although nobody has edited it.
-//   - resultOfMovedItem recognises a finished command at its new position, so that it does not run twice.
-//   - checkSameLoopItem refuses a shift in a loop that calls a whole runbook for each item.
-//
-// Each gets a pastCall: a task evaluated for one host and item, with the task's recorded progress.
+// Suppose that a loop calls the runbook "back up, then remove" for the guests [a, b], and the run stops after the backup of a.
+// The journal only says that the backup of item 0 is finished. If the list is [b] at the resume, skipping that backup would
+// remove b without one. This file refuses such a resume.
 
-// loopListMayHaveShifted reports whether the task loops over a list that comes from a read-only command, and the resume uses a new
-// output of that command.
-func (w *pastWork) loopListMayHaveShifted(pc pastCall) bool {
-	if pc.node.task.Items == nil || !pc.call.runs() || !w.loopsOverNewOutput(pc) {
-		return false
-	}
-	items, _, _ := w.engine.itemsOf(w.book, pc.node, pc.call.host, pc.scope.Results)
-	for i, item := range items {
-		if item.Key != strconv.Itoa(i) { // It is a map, whose keys do not shift.
-			return false
-		}
-	}
-	return true
-}
-
-// loopsOverNewOutput evaluates for_each without the results that have a new output. If it becomes unknown, it depends on them.
-func (w *pastWork) loopsOverNewOutput(pc pastCall) bool {
-	unchanged := maps.Clone(pc.scope.Results)
-	for _, choice := range w.listChoices() { // The journal records the use of each new output as a choice.
-		if read := w.book.byPath(choice.Step); read != nil && choiceRepeatsRead(choice) {
-			delete(unchanged, read.task.Name)
-		}
-	}
-	if len(unchanged) == len(pc.scope.Results) {
-		return false
-	}
-	_, unknown, _ := w.engine.itemsOf(w.book, pc.node, pc.call.host, unchanged)
-	return unknown != nil
-}
-
-// resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
-func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
-	if pc.node.task.Items == nil || !pc.call.runs() || !pc.node.isImperative(pc.call.args) {
-		return HostResult{}, false
-	}
-	oldKey, moved := w.oldKeyOfCommand(pc)
-	if !moved {
-		return HostResult{}, false
-	}
-	result := w.itemResult(pc.node, pc.host, &call{item: oldKey, args: pc.call.args}, pc.recorded)
-	if !pc.node.outputsUsed() {
-		return result, true
-	}
-	// Another item may have replaced the outputs that are stored under the old key.
-	hasOwnOutputs := result.Outputs != cty.NilVal && w.storedArgumentsAre(pc, oldKey)
-	return result, hasOwnOutputs
-}
-
-// oldKeyOfCommand finds the key under which the same command has run, by the digest of its arguments. Several items may
-// have that command. If it ran as items 1 and 2 and is now items 0 and 1, then 1 has kept its key, and 0 is paired with 2.
-func (w *pastWork) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
-	digest := w.argumentsDigest(pc)
-	oldKeys := slices.Clone(pc.recorded.ItemsByIdentity[digest])
-	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {
-		return "", false // The command has not run, or must run again anyway.
-	}
-	var newKeys []string
-	for _, other := range w.callsOf(pc.node, pc.call.host, pc.scope.Results) {
-		if !other.call.runs() || w.book.identities.Compare(digest, other.call.args) != identity.Same {
-			continue
-		}
-		if kept := slices.Index(oldKeys, other.call.item); kept >= 0 {
-			oldKeys = slices.Delete(oldKeys, kept, kept+1)
-		} else {
-			newKeys = append(newKeys, other.call.item)
-		}
-	}
-	rank := slices.Index(newKeys, pc.call.item)
-	if rank < 0 || rank >= len(oldKeys) {
-		return "", false
-	}
-	return oldKeys[rank], true
-}
-
-// checkSameLoopItem refuses to count one item's finished task for another item. Suppose that a loop calls the runbook "back
-// up, then remove", and stopped after the backup of a. If b took a's position, b would be removed without a backup.
+// checkSameLoopItem refuses to treat a task as finished if it has run for another item. pc is the task as the resume has
+// evaluated it, with its recorded progress. decision is what the resume would otherwise do with the task.
 func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) error {
 	n := pc.node
 	isCalledInLoop := n.task.LoopItem != nil
@@ -103,8 +19,10 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 	if !isCalledInLoop || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
 		return nil
 	}
-	laterTasksAreSkippedToo := w.hasFinishedHost(n, pc.call.host)
-	if laterTasksAreSkippedToo || !w.hasOtherLoopItem(pc) {
+	if w.hasFinishedHost(n, pc.call.host) {
+		return nil // The task's rolling block is done with this host, so the tasks after it are skipped too.
+	}
+	if !w.hasOtherLoopItem(pc) {
 		return nil
 	}
 	return &module.Refusal{

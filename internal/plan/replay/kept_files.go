@@ -1,11 +1,5 @@
 package replay
 
-import (
-	"slices"
-
-	"github.com/pxrun/pxrun/internal/plan/resume"
-)
-
 // A Lua runbook writes /etc/app.conf and fails later. Somebody repairs that file by hand, and chooses to keep it when
 // resuming. This resume and all later ones must then skip the write, until the user edits the write in the script.
 //
@@ -46,72 +40,4 @@ func (c *Call) replayKeptFile(kept *pastCall) (string, error) {
 	skipped.SkippedKey = c.key
 	c.scope.addPending(pendingEntry{Entry: skipped})
 	return value, nil
-}
-
-// releaseEditedFiles stops keeping the files whose writes the user has edited, in a source file such as a template or in
-// the script. dry is an execution of the present script that has changed nothing.
-func (r *reviewer) releaseEditedFiles(dry *dryRun) {
-	for _, c := range r.recordedCalls {
-		if !c.keepsFile {
-			continue
-		}
-		if r.hasEditedSources(c) {
-			r.releaseFile(c)
-		} else if lacksOriginalWrite := r.cfg.Edited && !r.isStillMade(c); lacksOriginalWrite {
-			r.reviewKeptWrite(c, dry)
-		}
-	}
-}
-
-// releaseFile lets the resume overwrite a file that was kept.
-func (r *reviewer) releaseFile(c *pastCall) {
-	c.keepsFile = false
-	r.decideRetry(c)
-	r.updatePrediction()
-}
-
-// reviewKeptWrite handles a write that the edited script no longer makes with its original arguments. It releases the file
-// if only the edit can explain that. r.descriptions has the calls that the script makes now, and dry.visits has their order.
-func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
-	inLastResume := address{c.Scope, c.skippedKey}
-	if description, unchangedSince := r.descriptions[inLastResume]; unchangedSince {
-		r.descriptions[c.address()] = description // the rest of the review must not regard the write as removed
-		return
-	}
-	i := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
-	if i < 0 {
-		return // the dry run has not reached the write, but the real run may, so the file stays kept
-	}
-	earlierCalls, write := dry.visits[:i], dry.visits[i]
-	if dry.hasNewInputFor(c, earlierCalls) {
-		r.askAgainAboutFile(c, write.address)
-	} else {
-		r.releaseFile(c)
-	}
-}
-
-// hasNewInputFor reports whether the write's new content may come from a new result of an earlier call, such as a version
-// that was read again.
-func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*visit) bool {
-	lastMadeOrSkipped := max(write.position, write.skippedPosition) // positions are indexes into the journal
-	for _, call := range earlierCalls {
-		if call.record == nil {
-			return true // the result is not from the journal: the dry run has guessed it, or has read it anew
-		}
-		isInput := call.record.onlyReads() || dry.outputUsed[call.address]
-		if isInput && call.record.position > lastMadeOrSkipped {
-			return true
-		}
-	}
-	return false
-}
-
-// askAgainAboutFile lets the user choose between the kept file and the new write, which is shown as not in effect on the host.
-func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
-	r.descriptions[c.address()] = r.descriptions[newWrite]
-	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
-	r.putFileInDoubt(c)
-	if r.choice == resume.ChoiceStartOver {
-		r.releaseFile(c)
-	}
 }

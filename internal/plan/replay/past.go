@@ -1,9 +1,6 @@
 package replay
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // When a Lua runbook is resumed, its calls return their recorded results instead of running again. This file reads
 // those results from the journal entries of the run's earlier processes. A later entry can invalidate a result: the run
@@ -14,31 +11,28 @@ import (
 // past is what the earlier processes of a run have recorded.
 type past struct {
 	entries []Entry
-	calls   map[address]*pastCall
-	// callAt is parallel to entries. It holds the pastCall of each entry, or nil if the entry is not a call.
-	callAt []*pastCall
-	steps  map[string]Entry // the entry with which each step began, by its name
-	// keptFiles has the writes of files that somebody has changed since, and that the user chose not to overwrite.
-	keptFiles map[address]*pastCall
-	// reopened has the steps that were completed, but may make calls again because of an undo or a review.
-	reopened map[string]bool
-	seed     string
-	// lastChange has the position of the last change of each subject.
-	lastChange map[Subject]int
-	// completedAt has the position at which each step was completed. It lacks the steps of old releases that recorded no calls.
-	completedAt map[string]int
-	// failedAt is the position of the run's last failure.
-	failedAt int
-	// reviewedUpTo is the position up to which a resume has reviewed the failures.
-	reviewedUpTo int
-	// errorPositions has the errors that the script has raised after reviewedUpTo.
-	errorPositions []int
-	// clocks has the readings of each scope, in order.
-	clocks map[string][]string
-	// changeCounts counts the changes in the last attempt of each step.
-	changeCounts map[string]int
-	// turnPositions has the order in which parallel items ran, by the ID of each point at which one continued.
-	turnPositions map[string]int
+
+	// The script's calls.
+	calls      map[address]*pastCall // the latest entry of each call
+	callAt     []*pastCall           // by position; nil if that entry is not a call
+	keptFiles  map[address]*pastCall // the writes of files that the user chose not to overwrite
+	lastChange map[Subject]int       // the position of the last change of each host, guest or other subject
+
+	// The script's steps, by name.
+	steps        map[string]Entry // the entry with which the step began
+	completedAt  map[string]int   // a position; missing if an old release ran the step without recording its calls
+	reopened     map[string]bool  // the step was completed, but an undo or a review lets it make calls again
+	changeCounts map[string]int   // the number of changes in the step's last attempt
+
+	// The positions of failures.
+	failedAt       int   // the run's last failure
+	reviewedUpTo   int   // a resume has reviewed the failures before this position
+	errorPositions []int // the errors that the script has raised after reviewedUpTo
+
+	// What would otherwise differ each time that the script is executed.
+	seed          string              // of the random numbers
+	clocks        map[string][]string // the clock readings of each scope, in order
+	turnPositions map[string]int      // the order of parallel items, by the ID of each point at which one continued
 }
 
 // hasUnreviewedFailure reports whether the run has failed since a resume last reviewed its failures.
@@ -98,7 +92,7 @@ func (p *past) addCall(position int, e Entry) {
 	case Clock:
 		p.clocks[e.Scope] = append(p.clocks[e.Scope], e.Value)
 	case ChangeBegun:
-		p.applyLegacyResume()
+		p.applyLegacyResume() // only affects a run that an older release has resumed
 		p.lastChange[e.Subject] = position
 		p.changeCounts[e.Scope]++
 	case ChangeDone, TaskFailed:
@@ -124,26 +118,4 @@ func (p *past) retryFailures(end int) {
 			c.invalidated = true
 		}
 	}
-}
-
-// applyLegacyResume reproduces the effect of a resume by an older release, which recorded no decisions and repeated
-// every scope with an UnexplainedError. It is called for each change: one that follows an unreviewed failure reveals such a resume.
-func (p *past) applyLegacyResume() {
-	if !p.hasUnreviewedFailure() {
-		return
-	}
-	for _, position := range p.errorPositions {
-		e := p.entries[position]
-		if e.Kind != UnexplainedError || position >= p.failedAt {
-			continue
-		}
-		for _, c := range p.callAt[:p.failedAt] {
-			// The failed scope was repeated with its parallel items and called runbooks, but without its inner steps.
-			if c != nil && p.restartsWith(c.Scope, e.Scope) {
-				c.invalidated = true
-			}
-		}
-	}
-	p.reviewedUpTo = p.failedAt
-	p.errorPositions = slices.DeleteFunc(p.errorPositions, func(position int) bool { return position < p.failedAt })
 }

@@ -2,60 +2,44 @@ package replay
 
 import "github.com/pxrun/pxrun/internal/base/lists"
 
-// This file finds out how the calls of an edited Lua script differ from those that its run has recorded (r.recordedCalls). The
-// edited script is executed without changes, in a dry run, which lists its calls as "visits".
+// A Lua script has made the changes A, B and C. The user edits the arguments of B before resuming, so that a dry run of the
+// script now makes A, X and C. The journal finds a call by its address, which depends on the arguments, so B seems to be removed
+// and X seems to be new. This file works out that X is the edited B.
 //
-// A call's address depends on its arguments, so an edited call looks like one call removed and another added. The two are
-// paired by their order within a scope, which is a step or an item of a parallel. A position is an index into the journal.
+// Like a diff, it walks through both sequences. It does so for each scope, which is a step or an item of a parallel.
 
-// reopenEditedSteps prepares the comparison. A dry run aborts a completed step at its first unrecorded call, and lists the
-// step as diverged. A reopened step may make new calls, while its finished calls are still replayed.
-func (r *reviewer) reopenEditedSteps() {
-	if !r.cfg.Edited {
-		return
-	}
-	reopened := map[string]bool{}
-	for { // a reopened step lets the next dry run go further, where more steps may differ
-		before := len(reopened)
-		for _, step := range r.predictedResume.divergedSteps {
-			// An old release recorded no calls, so reopening one of its steps would repeat all the step's work.
-			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
-				reopened[step] = true
-				r.addDecisions(Entry{Kind: StepReopened, Scope: step})
-			}
-		}
-		if len(reopened) == before {
-			return
-		}
-		r.updatePrediction()
-	}
-}
-
-// findEdits maps each recorded change that the script no longer makes to the new change that takes its place. Like a
-// diff, it walks through both sequences: if the record has A B C and the dry run has A X C, then X replaces B.
+// findEdits maps each edited change (B) to the address of its replacement (X).
 func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
-	matchedUpTo := map[string]int{} // by scope, the position that the walk has reached in the record
-	for _, v := range dry.visits {
-		if unedited := r.past.calls[v.address]; unedited != nil {
-			if unedited.Kind != Read { // a read may be written late, so its position does not show the order
-				matchedUpTo[v.scope] = unedited.position
+	matchedUpTo := map[string]int{} // for each scope, the position in the journal that the walk has reached
+	for _, call := range dry.visits {
+		if unedited := r.past.calls[call.address]; unedited != nil {
+			if unedited.Kind != Read { // A read may enter the journal late, so its position does not show the order.
+				matchedUpTo[call.scope] = unedited.position
 			}
-			continue
-		}
-		if !v.wouldChange {
-			continue
-		}
-		old := r.nextRecordedChange(v.scope, matchedUpTo[v.scope])
-		if old == nil || !r.wasEditedOrRemoved(old) {
-			continue // the new change was inserted, and replaces nothing
-		}
-		if affectsOldMachine := r.descriptions[v.address].Machine.mayAlter(old.Subject.machine()); affectsOldMachine {
-			matchedUpTo[v.scope] = old.position
-			edits[old] = v.address
+		} else if old := r.changeBeforeEdit(call, matchedUpTo[call.scope]); old != nil {
+			matchedUpTo[call.scope] = old.position
+			edits[old] = call.address
 		}
 	}
 	return edits
+}
+
+// changeBeforeEdit returns the recorded change that a new call replaces, or nil if the call was merely inserted. The only
+// candidate is the next change in the journal. It must be gone from the script, and be on a machine that the new call may change.
+func (r *reviewer) changeBeforeEdit(newCall *visit, matchedUpTo int) *pastCall {
+	if !newCall.wouldChange {
+		return nil
+	}
+	old := r.nextRecordedChange(newCall.scope, matchedUpTo)
+	if old == nil || !r.wasEditedOrRemoved(old) {
+		return nil
+	}
+	newMachine, oldMachine := r.descriptions[newCall.address].Machine, old.Subject.machine()
+	if !newMachine.mayAlter(oldMachine) {
+		return nil
+	}
+	return old
 }
 
 // nextRecordedChange returns a scope's first finished or removed change after a position, or nil.
@@ -68,7 +52,8 @@ func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
 // wasEditedOrRemoved reports whether the edited script no longer makes a change that the run has begun.
 func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 	if c.keepsFile {
-		return false // The user chose to keep the file. An edit of its write would have ended that choice.
+		// The user chose not to overwrite the file that c wrote. releaseEditedFiles handles edits of such writes.
+		return false
 	}
 	failed := !c.isFinished() && r.past.isSinceLastReview(c) // an earlier resume has dealt with older failures
 	return r.cfg.Edited && !r.isStillMade(c) && (failed || r.isFinishedChange(c))

@@ -15,7 +15,8 @@ import (
 //  1. The script now passes a check that would have stopped it. Somebody has made a repair, so the answer is harmless.
 //  2. The script has other work left to do, or an error may hide that. The answer is a doubt, and the user must choose.
 //  3. The script makes exactly the same changes, and has not overwritten the value itself. The answer is harmless.
-//  4. Otherwise the read keeps its first answer.
+//  4. Otherwise the read keeps its first answer. For example, the only difference is that a finished "install 1.0" would
+//     now be "install 1.1".
 
 // newAnswers groups the reads whose answers have changed. A read in none of the lists keeps its first answer.
 type newAnswers struct {
@@ -57,8 +58,7 @@ func (r *reviewer) passesCheck(dry *dryRun) bool {
 	return dry.getsFurther(r.predictedResume) && len(r.predictedResume.plannedChanges()) == 0
 }
 
-// altersWork reports whether only one of the two dry runs fails, or their unfinished changes differ. A finished
-// "install 1.0" that would now be "install 1.1" does not count. It fails rule 3 too, and so falls under rule 4.
+// altersWork reports whether only one of the two dry runs fails, or their unfinished changes differ.
 func (r *reviewer) altersWork(dry *dryRun) bool {
 	if r.passesCheck(dry) {
 		return false
@@ -86,29 +86,4 @@ func (r *reviewer) describeOmitted(dry *dryRun) string {
 	}
 	names := lists.Map(omitted, func(at address) string { return r.descriptions[at].Label })
 	return " (with the new answer, the script omits " + humanize.Few(names, 3) + ")"
-}
-
-// mayBeSavedValue reports whether the script may still need the first answer. For example, a script that reads a setting,
-// overwrites it and restores it later must restore the first answer, and not the present one.
-func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
-	switch {
-	case dry.failed(): // the script rejects the present answer, and keeping the first one would hide that
-		return false
-	case r.hasAdjustedAnswer(c): // the run's own changes have already been taken out of the present answer
-		return false
-	case !r.hasAnswerAtStop(c): // nothing shows who has changed the value, so any later change on its machine may have
-		return r.sharesMachineWithAny(c, r.laterChangesAffecting(c))
-	}
-	return r.alsoShowsOwnChanges(c) && r.finishedCommandUsedAnswer(dry)
-}
-
-// finishedCommandUsedAnswer reports whether a finished command would get other arguments from the present answer. It has
-// then used the first answer, for example as a date in a name.
-func (r *reviewer) finishedCommandUsedAnswer(dry *dryRun) bool {
-	for at := range r.replacedIn(dry) {
-		if r.descriptions[at].IsCommand {
-			return true
-		}
-	}
-	return false
 }

@@ -6,41 +6,44 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Somebody may change what a Lua script has read before the script is resumed: a file now has another version, say. This
-// file acts on such new results ("answers") of reads, after classifyNewAnswers has grouped them:
-//  1. A harmless new answer replaces the first one without a question.
-//  2. An answer that alters the remaining work is a doubt. The user must choose, and the new answer is then used.
-//  3. If the choice is to continue, finished changes stay finished even if the new answer gives them other arguments.
-//  4. As an exception to rule 2, continuing keeps the first answer of a saved value, as in "read a setting, overwrite it,
-//     restore it".
+// A Lua script has read "1.0" from a file, and has failed later. When it is resumed, the file says "1.1". These are the read's
+// first answer and its present answer. This file records which of the two the resumed script gets.
+//
+// If the difference is harmless, the script gets the present answer. If it alters the remaining work, the read is a doubt, and
+// the user must choose between continuing and starting over. The review is then made again, with that choice in r.choice.
+// A dry run shows the effect of an answer: it executes the script without making changes.
 
-// reviewNewAnswers applies these rules to the reads whose answers have changed.
+// reviewNewAnswers decides about the reads whose answers have changed.
 func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	if len(changed) == 0 {
 		return
 	}
 	answers := r.classifyNewAnswers(changed)
-	doubts := answers.doubts
-	for _, c := range doubts {
+	for _, c := range answers.doubts {
 		r.askAboutNewAnswer(c)
-		c.startsOver = false // an earlier part of the review may have set this, but now the user decides
+		c.startsOver = false // The user's choice replaces any earlier decision to start over.
 	}
-	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
-		for _, c := range answers.savedValues {
-			r.acceptAsOwnChange(c)
-		}
-		doubts = slices.DeleteFunc(doubts, func(c *pastCall) bool { return slices.Contains(answers.savedValues, c) })
-		r.skipReplacements(r.dryRunWithPresentAnswers(doubts...))
+	doubtsToUpdate := answers.doubts
+	if r.choice == resume.ChoiceContinue && len(answers.doubts) > 0 {
+		doubtsToUpdate = r.keepSavedAnswers(answers)
+		r.keepChangesFinishedDespite(doubtsToUpdate)
 	}
-	// An answer may only seem harmless: a dry run guesses the output of commands, so the real run may take another branch and
-	// use the answer there. It must then be up to date.
-	for _, c := range slices.Concat(doubts, answers.harmless) {
+	// Harmless answers are updated too, because the real run may use them in a branch that no dry run has taken.
+	for _, c := range slices.Concat(doubtsToUpdate, answers.harmless) {
 		r.usePresentAnswer(c)
 	}
-	if len(doubts) > 0 {
-		withDecisionsSoFar := r.dryRunWith()
-		r.updateRetries(withDecisionsSoFar)
+	if len(doubtsToUpdate) > 0 {
+		r.updateRetryDescriptions()
 	}
+}
+
+// keepSavedAnswers makes an exception for a script that reads a setting, overwrites it and restores it later. Such a read
+// keeps its first answer, which is the value to restore.
+func (r *reviewer) keepSavedAnswers(answers newAnswers) (otherDoubts []*pastCall) {
+	for _, c := range answers.savedValues {
+		r.acceptAsOwnChange(c)
+	}
+	return slices.DeleteFunc(answers.doubts, func(c *pastCall) bool { return slices.Contains(answers.savedValues, c) })
 }
 
 // acceptAsOwnChange records the present answer as if the run had left it behind when it stopped. The script keeps its
@@ -49,6 +52,11 @@ func (r *reviewer) acceptAsOwnChange(c *pastCall) {
 	if now := r.presentAnswer(c); !now.Secret {
 		r.addDecisions(c.amendment(AnswerAtStop, now.Value))
 	}
+}
+
+// keepChangesFinishedDespite makes the resume skip a finished "install 1.0" that the present answers turn into "install 1.1".
+func (r *reviewer) keepChangesFinishedDespite(changedReads []*pastCall) {
+	r.skipReplacements(r.dryRunWithPresentAnswers(changedReads...))
 }
 
 // usePresentAnswer replaces the recorded answer. A secret or an error is not stored, so such a read runs again instead.
@@ -60,22 +68,23 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 	}
 }
 
-// updateRetries corrects how the plan describes the failed calls that new answers have altered or removed. It compares
-// two executions of the script that change nothing: dry has the new answers, and r.predictedResume still has the first ones.
-func (r *reviewer) updateRetries(dry *dryRun) {
-	before, after := r.predictedResume.plannedChanges(), dry.plannedChanges()
+// updateRetryDescriptions keeps the plan from announcing the retry of a failed "install 1.0" that the script no longer calls.
+// It compares the changes that the script would make with the first answers and with the present ones.
+func (r *reviewer) updateRetryDescriptions() {
+	withPresentAnswers := r.dryRunWith() // It includes the decisions that were just made.
+	withFirstAnswers := r.predictedResume
+	before, after := withFirstAnswers.plannedChanges(), withPresentAnswers.plannedChanges()
 	for i, at := range before {
-		c := r.past.calls[at]
-		isRetry := c != nil && !r.factsOf(c).Finished
-		isGone := !dry.failed() && dry.reached[at] == nil
+		recorded := r.past.calls[at]
+		isRetry := recorded != nil && !r.factsOf(recorded).Finished
+		isGone := !withPresentAnswers.failed() && withPresentAnswers.reached[at] == nil
 		if !isRetry || !isGone {
 			continue
 		}
-		// The number of changes suggests what has become of the call. If there are more now, its old description stays.
 		switch {
-		case len(before) == len(after): // the call at the same place has other arguments now
+		case len(after) == len(before): // Assume that the change at the same index, "install 1.1", has replaced the call.
 			r.descriptions[at] = r.descriptions[after[i]]
-		case len(before) > len(after): // without a description, the call counts as no longer made
+		case len(after) < len(before): // Assume that the script omits the call.
 			delete(r.descriptions, at)
 		}
 	}

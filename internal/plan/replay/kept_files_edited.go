@@ -1,0 +1,82 @@
+package replay
+
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// Somebody has repaired /etc/app.conf by hand, and an earlier resume has kept that file instead of writing it again. If the
+// user now edits the script's write of the file, the edit must reach the host. This file decides whether to "release" a kept
+// file, so that it is overwritten. The first rule that applies decides:
+//  1. A source of the write, such as a template, was edited. The file is released.
+//  2. The script is unedited, or the write has the arguments that it had originally or in the last resume. The file stays kept.
+//  3. An earlier call has a new result, which may explain the new arguments. The user is asked again.
+//  4. Only the edit explains the new arguments. The file is released.
+
+// releaseEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
+func (r *reviewer) releaseEditedFiles(dry *dryRun) {
+	for _, c := range r.recordedCalls {
+		if !c.keepsFile {
+			continue
+		}
+		if r.hasEditedSources(c) {
+			r.releaseFile(c)
+		} else if lacksOriginalWrite := r.cfg.Edited && !r.isStillMade(c); lacksOriginalWrite {
+			r.reviewKeptWrite(c, dry)
+		}
+	}
+}
+
+// reviewKeptWrite applies rules 2 to 4 to a write that has lost its original arguments. r.descriptions has the calls that the
+// script makes now, by address. An address depends on the call's arguments.
+func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
+	inLastResume := address{c.Scope, c.skippedKey}
+	if description, unchangedSince := r.descriptions[inLastResume]; unchangedSince {
+		r.descriptions[c.address()] = description // the rest of the review must not regard the write as removed
+		return
+	}
+	i := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
+	if i < 0 {
+		return // the dry run has not reached the write, but the real run may, so the file stays kept
+	}
+	earlierCalls, write := dry.visits[:i], dry.visits[i]
+	if dry.hasNewInputFor(c, earlierCalls) {
+		r.askAgainAboutFile(c, write.address)
+	} else {
+		r.releaseFile(c)
+	}
+}
+
+// hasNewInputFor reports whether the write's new content may come from a new result of an earlier call, such as a version
+// that was read again.
+func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*visit) bool {
+	lastMadeOrSkipped := max(write.position, write.skippedPosition) // positions are indexes into the journal
+	for _, call := range earlierCalls {
+		if call.record == nil {
+			return true // the result is not from the journal: the dry run has guessed it, or has read it anew
+		}
+		isInput := call.record.onlyReads() || dry.outputUsed[call.address]
+		if isInput && call.record.position > lastMadeOrSkipped {
+			return true
+		}
+	}
+	return false
+}
+
+// askAgainAboutFile lets the user choose between the kept file and the new write, which is shown as not in effect on the host.
+func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
+	r.descriptions[c.address()] = r.descriptions[newWrite]
+	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
+	r.putFileInDoubt(c)
+	if r.choice == resume.ChoiceStartOver {
+		r.releaseFile(c)
+	}
+}
+
+// releaseFile lets the resume overwrite a file that was kept.
+func (r *reviewer) releaseFile(c *pastCall) {
+	c.keepsFile = false
+	r.decideRetry(c)
+	r.updatePrediction()
+}
