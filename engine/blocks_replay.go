@@ -21,14 +21,15 @@ import (
 //
 // In a progress.Task, End and LastChange are positions in the journal (0 is never), and Handled means ignored or rescued.
 
-// resumeInBlock decides on a task that is in a block, or whose failure is ignored. Unless it has decided, the resume's general
-// rules apply. fresh has the changes that the resume itself makes.
+// resumeInBlock decides on c, the task n for one host and item, if the task is in a block or its failure is ignored. If
+// decided is false, the caller goes on to the resume's general rules. fresh has the changes that the resume itself makes.
 func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (_ resumption, decided bool) {
 	if !n.isInBlockOrIgnored() {
 		return resumption{}, false
 	}
 	host, recorded := w.hostAndProgressOf(n, c.host)
 	failedOn, hasFailed := w.hostWithFailureToReplay(n, host)
+	// An earlier task changes the host in this resume, or has done so since n ended.
 	followsNewChange := fresh.requiresRerun(w.book, n, host, s) || !w.isStillValid(n, host, recorded.End)
 
 	retriesIgnoredFailure := n.task.OnFailure == Ignore && followsNewChange
@@ -36,21 +37,23 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 		return w.replayFailure(n, c, failedOn)
 	}
 	if wasSkipped := recorded.Ending == progress.Skipped && recorded.LastChange == 0; wasSkipped { // rule 2
-		mayHaveOtherReason := n.task.NeedsFacts || n.hasRunOnce() // The host's facts or another host may have caused the skip.
-		if !n.isInBlock() || mayHaveOtherReason {
-			return resumption{}, false
-		}
+		mayHaveOtherReason := n.task.NeedsFacts || n.hasRunOnce() // Facts or another host, not the block, may have caused the skip.
 		planAfresh := resumption{}
-		return planAfresh, true
+		return planAfresh, n.isInBlock() && !mayHaveOtherReason
 	}
 	if recorded.IsDone() && !followsNewChange && w.mayBeReverted(n, host) { // rule 3
-		result := w.itemResult(n, host, c, recorded)
-		if neededOutputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; neededOutputsLost {
-			return resumption{result: result}, false // The general rules decide whether to produce the outputs again.
-		}
-		return resumeWithRecordedResult(result), true
+		return n.keepResultIfComplete(w.itemResult(n, host, c, recorded))
 	}
 	return resumption{}, false
+}
+
+// keepResultIfComplete lets a task keep its recorded result. If outputs that other tasks use are lost, it leaves the general
+// rules to decide whether the task must produce them again.
+func (n *node) keepResultIfComplete(result HostResult) (_ resumption, decided bool) {
+	if n.outputsUsed() && result.Outputs == cty.NilVal {
+		return resumption{result: result}, false
+	}
+	return resumeWithRecordedResult(result), true
 }
 
 // resumeWithRecordedResult is the decision that a task keeps its result, and is not planned again.

@@ -10,13 +10,14 @@ import (
 //
 // The planner takes two steps for each task n on each host:
 //
-//  1. evidenceOf searches p.changed, the possible changes so far, for a cause: one that may affect what the task reads.
-//  2. If there is a cause, makeConditional marks the task's plan hp.
+//  1. evidenceOf stores the task's footprint (what it reads, writes and deletes) in the task's plan hp. It then searches
+//     p.changed, the possible changes so far, for a cause: a change that may affect what the task reads.
+//  2. If there is a cause, makeConditional marks hp. If the task deletes an object that does not exist yet, it also adds
+//     that deletion to hp, because an approval covers only the deletions that the plan shows.
 
-// evidenceOf returns the inputs of certainty.Decide for c, which is the task as evaluated for the host s. It also stores in
-// hp the task's footprint, which says what the task reads and writes.
+// evidenceOf returns the inputs of certainty.Decide for c, which is the task as evaluated for the host s.
 func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certainty.Evidence {
-	hasUnknownPart := c.unknown != ""
+	hasUnknownPart := c.unknown != "" // That part is either the task's `when` condition, or else its arguments.
 	evidence := certainty.Evidence{UnknownArguments: hasUnknownPart && !c.unknownCondition, UnknownCondition: c.unknownCondition}
 	if !p.plan.Conditional { // The plans of older versions mark no conditions.
 		return evidence
@@ -26,7 +27,7 @@ func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certain
 		hp.whatItReads = n.readerOf(s.machines[0].Name, hp.footprint)
 	}
 	evidence.Cause = p.findEarlierCause(n, s.name, hp.whatItReads)
-	// makeConditional needs to know what the task deletes. Only general-purpose modules declare that in their footprint.
+	// The footprint of a general-purpose module, such as file, already has the deletion. For others, the arguments show it.
 	if evidence.Cause != nil && c.args != nil && !n.usesGeneralModule() {
 		hp.footprint.Deletion = n.deletionOf(n.task.Module.Args().Encode(c.args))
 	}
@@ -55,8 +56,8 @@ func (p *planner) comesBefore(n *node, host string) func(*certainty.Change) bool
 		if !sameTask && !sameRollingBlock {
 			return c.Task < n.index
 		}
-		// Here the hosts have no fixed order, so the changes for other hosts are left to markConcurrent. They do count for a
-		// delegated task, because several hosts may share its delegate.
+		// Within one task or rolling block, pve2 may come before or after pve1, so only the host's own changes are known to be
+		// earlier. markConcurrent deals with the others. A delegated task counts them all, since hosts may share the delegate.
 		isForThisHost := c.Subject == host
 		return c.Task <= n.index && (isForThisHost || n.isDelegated())
 	}
@@ -72,9 +73,8 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 	if len(hp.Changes) > 0 {
 		return
 	}
-	p.rateUnchangedResult(n, hp, cause)
-	// The object to delete may exist by then, and an approval covers only the deletions that the plan shows.
-	if deletes := hp.footprint.Deletion != ""; deletes {
+	p.rateUnchangedResult(n, hp, cause) // This notes how doubtful the prediction "no changes" is.
+	if hp.footprint.Deletion != "" {
 		hp.Condition = "if it exists after task " + earlier.task.Name
 		hp.Changes = announceDeletion(hp)
 	}

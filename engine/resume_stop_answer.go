@@ -8,11 +8,13 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// When a run fails or is cancelled, it repeats its read-only tasks (reads), so that a resume can tell whether their outputs
-// (answers) have changed since. This file stores those answers on the controller. There are two hashes of an answer:
+// A read-only task (a read) prints a version number, and the run fails later. A resume must know whether somebody has changed
+// that version meanwhile. So a stopping run repeats its reads, and this file stores each output (answer) in up to three forms:
 //
-//   - The digest uses a key of this controller, so it is safe even for a secret. A resume on this controller compares it.
-//   - The checksum goes into the journal, for a resume on another controller. A possible secret has none.
+//	form             stored               purpose                             if the answer may be secret
+//	the outputs      on this controller   to know the old value               omitted
+//	a keyed digest   on this controller   to compare it on this controller    stored
+//	a checksum       in the journal       to compare it on any controller     omitted
 
 // storedAnswer is the answer of a read when the run stopped. An answer that may be secret has no Outputs.
 type storedAnswer struct {
@@ -55,7 +57,8 @@ func answerText(n *node, outputs cty.Value) string {
 	return string(data)
 }
 
-// storedKey names a record of the given kind, such as "answer", in the controller's store of outputs.
+// storedKey returns a key for the controller's store of outputs: the kind of record, such as "answer", followed by the
+// task, the host and the item.
 func (n *node) storedKey(kind string, work progress.Work) string {
-	return kind + n.outputsKey(approvedKey{work.Step, work.Host, work.Item})
+	return kind + n.outputsKey(taskHostItem{work.Step, work.Host, work.Item})
 }

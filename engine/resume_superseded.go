@@ -20,6 +20,7 @@ type supersession struct {
 	assumedCause *certainty.Change
 }
 
+// findSupersession judges a finished call. The search s holds that call, what it reads, and the run's history.
 func (w *pastWork) findSupersession(pc pastCall) supersession {
 	if pc.awaitsItsOnlyRun() || !pc.recorded.IsDone() {
 		return supersession{}
@@ -57,9 +58,14 @@ func (s laterChangeSearch) judgeCommandOrRead() supersession {
 	return supersession{supersedes: s.usesChangedFacts() || (s.call.runs() && s.findLaterWork() != nil)}
 }
 
-// judgeDeclaredState handles a task that declares a state, such as a file's content. If possible, such a task is planned again,
-// so that it restores what a person has broken since the run stopped. It is skipped if later work has set the same state.
-// If later work only may have affected it, isSafeToRestore decides.
+// judgeDeclaredState handles a task that declares a state, such as a file's content. Planning it again restores what a person
+// has broken since the run stopped, but might also revert the run's later work. The verdict depends on that later work:
+//
+//	the later work                              the task is
+//	has changed host facts that the task uses   skipped, unless it is safe to restore the state
+//	has set the same state                      skipped
+//	may have affected it, as a command may      skipped, unless it is safe to restore the state
+//	is unrelated                                planned again
 func (s laterChangeSearch) judgeDeclaredState() supersession {
 	mayRestore := s.isSafeToRestore()
 	if !mayRestore && s.usesChangedFacts() {
@@ -100,12 +106,12 @@ func (s laterChangeSearch) isSafeToRestore() bool {
 	}
 }
 
-// mustBePreserved is true of every change, except that of a failed command which the resume is sure to run again. The command's
-// next attempt needs the state that its first attempt had.
+// mustBePreserved reports whether a resume must not revert a later change. There is one exception: a failed command that is
+// sure to run again. If that command has damaged its input file, for example, its next attempt needs the file restored.
 func (s laterChangeSearch) mustBePreserved(change *certainty.Change) bool {
 	n, host := s.past.book.nodes[change.Task], change.Subject
 	_, recorded := s.past.hostAndProgressOf(n, host)
-	if recorded.IsDone() || recorded.HasMade(progress.AnyItem) || !n.usesGeneralModule() {
+	if recorded.IsDone() || recorded.HasMade(progress.AnyItem) || !n.usesGeneralModule() { // It is not a failed command.
 		return true
 	}
 	args, _ := n.argumentsOf(Scope{Host: s.past.book.host(host)})

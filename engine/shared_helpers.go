@@ -10,7 +10,11 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// This file names the states and operations of the engine's main types that many files use. task_traits.go has those of a task.
+// Several fields and methods of the engine have short names that say little where they are used. This file gives them
+// descriptive names, so that a caller can write t.mayWrite() instead of t.acts. Both forms do the same. task_traits.go has
+// such names for the properties of a task.
+//
+// A book is a runbook prepared for one run, a node is one of its tasks, and a target is what a task's module works with.
 
 // noStep and noHost are the step and the host of an event or check that concerns none in particular.
 const (
@@ -18,11 +22,11 @@ const (
 	noHost = ""
 )
 
-// These are map keys. Both name a task by its path.
-type (
-	taskOnHost   = event.Owed
-	taskHostItem = approvedKey
-)
+// taskOnHost is a map key that consists of a task's path and a host.
+type taskOnHost = event.Owed
+
+// taskHostItem is a map key that consists of a task's path, a host and a for_each key.
+type taskHostItem = approvedKey
 
 // withoutQuestions omits the changes that only ask a person something.
 func withoutQuestions(changes []module.Change) []module.Change { return acts(changes) }
@@ -49,7 +53,7 @@ func (b *book) drainTaskOf(block *Rolling) *node {
 
 // tasksForEachHost lists the tasks of a rolling block, without those that run between hosts.
 func (b *book) tasksForEachHost(block *Rolling) []*node {
-	return b.under(&Parallel{Steps: block.Steps})
+	return b.under(&Parallel{Steps: block.Steps}) // The Parallel only groups the steps, so that under can list their tasks.
 }
 
 // runCheckBlocks returns an error unless the task's own check blocks allow its changes.
@@ -66,7 +70,7 @@ func (t *target) mayWrite() bool { return t.acts }
 // currentCall returns the evaluated task whose changes the target makes, or nil.
 func (t *target) currentCall() *call { return t.asked }
 
-// dropCachedReads concerns only the hosts that the target has used.
+// dropCachedReads empties the read cache of each host that the target has used.
 func (t *target) dropCachedReads() { t.lookAgain() }
 
 func (e *Engine) dropAllCachedReads() { e.links.forget(everyHost) }
@@ -84,9 +88,8 @@ func (r *run) failureOrStop() error { return r.blocked() }
 
 // limitFinalReads returns the context for reads that only serve the run's summary. An interrupt or a timeout ends it.
 func (r *run) limitFinalReads(ctx context.Context) (context.Context, func()) {
-	const timeout = crossOffWithin
 	ctx, stopWatching := r.stopper.waiting(ctx)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, crossOffWithin) // two minutes
 	return ctx, func() {
 		cancel()
 		stopWatching()

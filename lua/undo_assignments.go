@@ -17,9 +17,14 @@ import (
 //
 // The undo has a slot for each variable and table field: slot.value is what the undo gets, and slot.read() is what the script
 // has now. A slot that is new or was empty at the registration is tracked, which means that assignments are copied to it.
-// Any other slot is frozen. The functions below explain the exceptions to this rule.
+// Any other slot is frozen.
 //
-// c.changeMade says that the script has changed a host since the registration.
+// An empty value such as false or 0 may itself be the value to restore, and a script may reuse a variable for its next piece
+// of work. So a tracked slot is protected in three cases:
+//
+//  1. The script has overwritten a frozen slot too, and so seems to have moved on (seemsToReuseVariables).
+//  2. The script has set the empty value on purpose (markFirstChange).
+//  3. The script has registered the same function again, which makes this undo superseded (freezeSupersededSlots).
 
 // applyAssignments copies the script's assignments to the slots, and updates the undo's record. It returns the slots whose
 // assignments it has ignored. It runs before each call that reads (beforeRead) or changes a host, and at the script's end.
@@ -32,8 +37,9 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 			continue
 		}
 		isEmptied := !isEmpty(entry.value) && isEmpty(entry.read())
+		keepsOldValue := !entry.tracked || (reusesVariables && c.mayNeedOldValue(entry))
 		switch {
-		case !entry.tracked, reusesVariables && c.mayNeedOldValue(entry):
+		case keepsOldValue:
 			ignored = append(ignored, entry)
 		case beforeRead && isEmptied:
 			// `stopped = {}` may prepare the next undo.call, so it is not copied until the script changes a host or ends.
@@ -64,6 +70,16 @@ func (c *undoCapture) addNewFields() {
 	}
 }
 
+// copyAssignment gives the undo the current value of a slot.
+func (c *undoCapture) copyAssignment(entry *slot) {
+	entry.value = entry.read()
+	entry.updated = true
+	laterValuesAreForNewerUndo := c.superseded && c.changeMade // case 3, and the script has changed a host since the registration
+	entry.tracked = !laterValuesAreForNewerUndo
+	c.outdated = true // refreshRecord must store the slots again
+	c.session.undos.updatedIDs[c.id] = true
+}
+
 // seemsToReuseVariables reports whether the script has overwritten a frozen slot:
 //
 //	id, old = 100, 0       -- id is frozen, but old is tracked, because 0 counts as empty
@@ -81,18 +97,8 @@ func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
 	if isNewField := !entry.isVariable && isEmpty(entry.value); isNewField {
 		return false // stopped[id] = true overwrites nothing
 	}
-	hasInitialValue := !entry.updated
-	return c.changeMade || !hasInitialValue // the empty initial value matters only once there is a change to revert
-}
-
-// copyAssignment gives the undo the current value of a slot.
-func (c *undoCapture) copyAssignment(entry *slot) {
-	entry.value = entry.read()
-	entry.updated = true
-	laterValuesAreForNewerUndo := c.superseded && c.changeMade // superseded: the script has registered the function again
-	entry.tracked = !laterValuesAreForNewerUndo
-	c.outdated = true // for refreshRecord
-	c.session.undos.updatedIDs[c.id] = true
+	// A value that was copied earlier always matters. The empty initial value matters once there is a change to revert.
+	return c.changeMade || entry.updated
 }
 
 // markFirstChange is called before the script's first change after the registration. It freezes each local variable that

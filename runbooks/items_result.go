@@ -13,8 +13,13 @@ import (
 //	for_each = { a = "pve1", b = "pve2" }
 //	hosts    = each.value
 //
-// Later expressions still expect a single result, task.NAME, so this file merges the results of those tasks. A taskShape
-// describes the block, and its parts describe the engine tasks.
+// Later expressions still expect a single result, task.NAME, so this file merges the results of those tasks in two steps:
+//
+//  1. resultsOfParts collects the result of each engine task, as the current host sees it.
+//  2. joinResults merges them attribute by attribute. For example, `changed` is true if any item has changed.
+//
+// The block has a taskShape, whose parts are the taskShapes of the engine tasks. A part's flag items says that its result
+// has the attribute `items` of a for_each.
 
 // engineTasks returns the shapes of the engine tasks that were built from one task block.
 func (s *taskShape) engineTasks() []*taskShape {
@@ -51,7 +56,7 @@ func (s *taskShape) resultsOfParts(current engine.Scope, usage resultUsage, with
 	return results
 }
 
-// asSkipped gives the result of an item that ran on other hosts the status "skipped", and removes its outputs.
+// asSkipped is called on a part that ran on other hosts. It gives the result the status "skipped", and removes its outputs.
 func (s *taskShape) asSkipped(result cty.Value, current engine.Scope, usage resultUsage) cty.Value {
 	attrs := result.AsValueMap()
 	addStatus(attrs, engine.HostResult{Status: event.Skipped})
@@ -70,8 +75,7 @@ func (s *taskShape) asSkipped(result cty.Value, current engine.Scope, usage resu
 // joinResults makes one result of several, as the engine does for the items of one task.
 func joinResults(results []cty.Value) cty.Value { return mergeObjects(results, joinAttribute) }
 
-// joinAttribute merges the values that one attribute has in several results. For a module's output, the last value that
-// is not null wins.
+// joinAttribute merges the values that one attribute has in several results.
 func joinAttribute(name string, values []cty.Value) cty.Value {
 	last := values[len(values)-1]
 	switch {
@@ -81,14 +85,14 @@ func joinAttribute(name string, values []cty.Value) cty.Value {
 		return cty.BoolVal(slices.ContainsFunc(values, cty.True.RawEquals))
 	case name == "status":
 		return slices.MinFunc(values, func(a, b cty.Value) int { return statusRank(a) - statusRank(b) })
-	case name == "results":
+	case name == "results": // a whole result for each host
 		return mergeObjects(values, func(_ string, ofHost []cty.Value) cty.Value { return joinResults(ofHost) })
-	case name == "items" && last.Type().IsObjectType() && !last.IsMarked():
+	case name == "items" && last.Type().IsObjectType() && !last.IsMarked(): // by for_each key; a secret is marked
 		return mergeObjects(values, func(_ string, ofKey []cty.Value) cty.Value { return ofKey[0] })
 	}
-	for _, v := range values {
-		if !v.IsNull() {
-			last = v
+	for _, output := range slices.Backward(values) { // Anything else is an output of the module. The last one that is set wins.
+		if !output.IsNull() {
+			return output
 		}
 	}
 	return last
@@ -99,6 +103,7 @@ func statusRank(status cty.Value) int {
 	return slices.Index([]event.Status{event.Changed, event.OK, event.Skipped}, event.Status(status.AsString()))
 }
 
+// mergeObjects returns an object with the attributes of all objects. merge combines the values of each attribute.
 func mergeObjects(objects []cty.Value, merge func(name string, values []cty.Value) cty.Value) cty.Value {
 	byName := map[string][]cty.Value{}
 	for _, object := range objects {

@@ -15,20 +15,21 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
-// The approval of a scheduled run covers the settings that the approver has seen, and many of those are outside the
-// schedule block. This file fingerprints them, so that the scheduler notices a change. A sourceWalk follows the
-// references from the schedule's runbook, and collects the content of each block, value and file that it reaches in
-// w.found, by name.
+// Somebody approves tonight's scheduled upgrade, and a colleague then edits a default argument of its runbook. The approval
+// covers only the settings that the approver has seen, so the scheduler must notice the edit. This file fingerprints them.
+//
+// A sourceWalk collects the settings in its map found, under names such as "cluster.prod". Its reach methods add one
+// declaration of the site, with everything that the declaration refers to. Each entry then gets its own fingerprint.
 
 // ScheduleSettings fingerprints everything outside a schedule block that determines what its run does: the runbook and all
 // that it refers to, the defaults in effect, and the accepted problems. The result does not depend on secrets.
 // The files and environment variables of hooks are included only if the document was loaded for the schedule's runbook.
 func (d *Document) ScheduleSettings(s Schedule) map[string]string {
-	parts := d.declarationsByName()
-	for name, nodes := range parts { // defaults count by value, and only if they apply to this run
-		parts[name] = slices.DeleteFunc(nodes, isDefaultsBlock)
+	declarations := d.declarationsByName()
+	for name, nodes := range declarations { // Omit the defaults blocks. addDefaults adds only the values that apply to this run.
+		declarations[name] = slices.DeleteFunc(nodes, isDefaultsBlock)
 	}
-	w := d.newSourceWalk(parts)
+	w := d.newSourceWalk(declarations)
 	w.reach("cluster." + s.Cluster)
 	w.reachRun(d.buildForSchedule(s))
 	w.addDefaults(s)
@@ -65,12 +66,12 @@ func isDefaultsBlock(node hclsyntax.Node) bool {
 	return ok && b.Type == "defaults"
 }
 
-// addDefaults adds the defaults and the inherited guest policies of each runbook that the walk has reached.
+// addDefaults adds the default arguments of each runbook that the walk has reached. Some built-in runbooks, such as
+// rolling_reboot, also inherit guest policies from the defaults and the schedules of rolling_upgrade.
 func (w *sourceWalk) addDefaults(s Schedule) {
 	defaults := w.doc.defaults.overlaidWith(w.doc.clusterDefaults[s.Cluster])
 	for _, runbook := range w.runbooks {
-		values := map[string]given{} // each with the place where it is written
-		maps.Copy(values, defaults.inheritedBy(runbook))
+		values := defaults.inheritedBy(runbook)
 		maps.Copy(values, defaults[runbook])
 		for name, g := range values {
 			overrides := func(argument string) bool { return strings.HasPrefix(argument, name+"=") }
@@ -97,19 +98,25 @@ func (w *sourceWalk) addScheduledPolicies(cluster string) {
 	w.found[name] = fmt.Appendf(nil, "%q", slices.Sorted(slices.Values(arguments)))
 }
 
-// stableValue encodes a default. A value that depends on a secret or on the clock is represented by its sources.
+// stableValue encodes the value of a default. A value that depends on a secret or on the clock may differ between two loads
+// of the same site, so its source text is used instead.
 func (w *sourceWalk) stableValue(g given) []byte {
-	sources := w.doc.newSourceWalk(w.parts)
+	source := w.sourceWithReferences(g)
+	usesSecret := !g.value.IsWhollyKnown() || g.value.ContainsMarked() // an unread secret is unknown
+	usesClock := bytes.Contains(source, []byte("timestamp"))           // the HCL function
+	if usesSecret || usesClock {
+		return source
+	}
+	return canonical(g.value)
+}
+
+// sourceWithReferences returns the text of a default's expression, followed by everything that the expression refers to.
+func (w *sourceWalk) sourceWithReferences(g given) []byte {
+	references := w.doc.newSourceWalk(w.parts)
 	// Only the place of the expression is known, so parse it again. The parentheses let it span lines.
 	text := fmt.Appendf(nil, "(%s\n)", w.doc.text(g.at))
 	if expr, problems := hclsyntax.ParseExpression(text, g.at.Filename, hcl.InitialPos); !problems.HasErrors() {
-		sources.reachReferences(expr)
+		references.reachReferences(expr)
 	}
-	withSources := fmt.Appendf(text, "%s", sources.found)              // fmt sorts the map by key
-	usesSecret := !g.value.IsWhollyKnown() || g.value.ContainsMarked() // an unread secret is unknown
-	usesClock := bytes.Contains(withSources, []byte("timestamp"))      // the HCL function
-	if usesSecret || usesClock {
-		return withSources
-	}
-	return canonical(g.value)
+	return fmt.Appendf(text, "%s", references.found) // fmt sorts the map by key
 }

@@ -6,8 +6,13 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Before a Lua runbook is resumed, a review decides which of its recorded calls run again. This file has the questions
-// about a call that all parts of the review share. r.predictedResume is an execution of the script that changes nothing.
+// A Lua runbook has written a file, run a command, and failed. Before it is resumed, a review decides which of these calls
+// run again. This file looks up facts about one such call, a pastCall, in two sources:
+//
+//   - The journal, r.past, has the call's position in time, and its scope: the step or parallel item that made it.
+//   - A dry run executes the present script without changing anything. It supplies r.descriptions and r.predictedResume.
+//
+// A call's address identifies it in both sources.
 
 // describe returns the call's function, arguments and machine, or the zero value if the script no longer makes the call.
 func (r *reviewer) describe(c *pastCall) Description { return r.descriptions[c.address()] }
@@ -18,25 +23,28 @@ func (r *reviewer) isStillMade(c *pastCall) bool {
 	return described
 }
 
-// callsAfter lists the calls that followed c. It omits the other items of the same parallel, which do not depend on c.
+// callsAfter lists the calls that followed c. If c is in an item of parallel(), it omits the calls of other items, which do
+// not depend on c.
 func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
-	item := r.past.itemAround(c.Scope)
-	return lists.Filter(r.recordedCalls, func(later *pastCall) bool {
-		if later.position <= c.position {
+	const outsideParallel = ""
+	ownItem := r.past.itemAround(c.Scope)
+	return lists.Filter(r.recordedCalls, func(other *pastCall) bool {
+		if other.position <= c.position {
 			return false
 		}
-		if item == "" { // c is not in a parallel
+		if ownItem == outsideParallel {
 			return true
 		}
-		other := r.past.itemAround(later.Scope)
-		return other == "" || other == item
+		otherItem := r.past.itemAround(other.Scope)
+		return otherItem == outsideParallel || otherItem == ownItem
 	})
 }
 
-// isFinishedChange reports whether a call has changed a machine or a server, and no earlier event has reverted it.
+// isFinishedChange reports whether a call has changed a machine or a server, and still counts as done. A call that the
+// journal has invalidated must run again, unless its step is completed.
 func (r *reviewer) isFinishedChange(c *pastCall) bool {
-	holds := !c.invalidated || r.isInCompletedStep(c) // a completed step repeats none of its calls
-	return c.Kind == ChangeDone && !c.isMessage() && holds
+	countsAsDone := !c.invalidated || r.isInCompletedStep(c)
+	return c.Kind == ChangeDone && !c.isMessage() && countsAsDone
 }
 
 // isInCompletedStep reports whether the resume is predicted to reach the call inside a step that stays completed.
