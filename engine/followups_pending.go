@@ -14,8 +14,12 @@ import (
 //   - A change says "the config file has changed". The other notes refer to it by its Token.
 //   - An item completion says "the restart has succeeded", for one host and one for_each item.
 //   - A finish says "when the run ended, the restart had nothing left to do on this host". A skipped task gets one too.
+//
+// The restart is pending on a host if it has no finish there, and one of its items has no completion and may meet its condition.
+// A followUpOn is such a pair of a task (node) and a host. For a task that runs once for all hosts, the host is onAllHosts.
 
-// markPendingHosts records the hosts on which the follow-up task n may run, and on which of them it is pending.
+// markPendingHosts records the hosts on which the follow-up task n may run (d.hostsByTask), and on which of them it is
+// pending (d.pending). Tasks and hosts that the command line excludes are never pending.
 func (d *dueFollowUps) markPendingHosts(n *node) {
 	assumed := d.assumedScope(n) // No task has run yet, so the results are assumed from the notes.
 	d.hostsByTask[n] = lists.Filter(d.book.possibleHosts(n, assumed), func(host string) bool { return len(d.changesFor(n, host)) > 0 })
@@ -44,6 +48,7 @@ func (d *dueFollowUps) markIfPending(f followUpOn, assumed Scope) {
 	}
 }
 
+// hasWorkLeft applies the rule at the top of this file, with its exceptions.
 func (d *dueFollowUps) hasWorkLeft(f followUpOn, changes []followup.Note, assumed Scope) bool {
 	// In a block of "stop, convert, start", a second stop needs a second start, whatever the notes say about the first start.
 	notesOutdated := d.hasBlockRerunSince(f)
@@ -62,8 +67,8 @@ func (d *dueFollowUps) hasWorkLeft(f followUpOn, changes []followup.Note, assume
 // isItemCompletion tells an item completion from a finish. d.completions holds both.
 func isItemCompletion(note followup.Note) bool { return note.FinishedTask == "" }
 
-// hasBlockRerunSince reports whether an earlier task of a follow-up's block, other than a read, has run again since the
-// follow-up last ended. The notes of a later process have a higher Sequence.
+// hasBlockRerunSince reports whether an earlier task of a follow-up's group, other than a read, has run again since the follow-up
+// last ended. A group is a block, a rolling block or a called runbook. The notes of a later process have a higher Sequence.
 func (d *dueFollowUps) hasBlockRerunSince(f followUpOn) bool {
 	last := 0
 	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.node, onAllHosts}]) {

@@ -12,29 +12,27 @@ import (
 //  1. An interrupted run has left the task undone.
 //  2. The task returns the host to service, and finds something that an earlier run has left to clean up.
 
-// planItemUnlessIdle plans an item, unless it is a supporting task on an idle host and neither exception applies.
+// planItemUnlessIdle plans one item of task n for the host s, or skips the item by the rule above.
 func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, item *Item) HostPlan {
-	idleHost := p.idle[s.name] // nil if the host has work
-	if idleHost == nil || !n.isInRollingBlock() || !n.isSupportingTask() {
+	whyIdle := p.idle[s.name] // It has the reason as a text and as a code, and is nil if the host has work.
+	isNeedless := whyIdle != nil && n.isInRollingBlock() && n.isSupportingTask()
+	if !isNeedless || p.wasLeftUndoneOn(n, s.name) { // Exception 1.
 		return p.planItem(ctx, n, s, item)
 	}
-	if p.wasLeftUndoneOn(n, s.name) { // exception 1
-		return p.planItem(ctx, n, s, item)
-	}
-	reason, reasonCode := idleHost.idle, idleHost.idleCode
-	skipped := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: reason, Code: reasonCode}
+	skipped := HostPlan{Host: s.name, Item: cmp.Or(item, &Item{}).Key, Skipped: whyIdle.idle, Code: whyIdle.idleCode}
 	skipped.result = new(p.b.past.resultOf(n, s.name)) // In a resumed run, the task keeps the result that it had.
 
 	blockTasks, _ := p.b.partsOf(n.block)
-	if slices.Contains(blockTasks.returnToService(), n) {
-		planned := p.planItem(ctx, n, s, item)
-		if planned.needsCleanUp() { // exception 2
-			return planned
-		}
-		// From what the skipped task would have changed, the run can tell which pending undos are no longer needed.
-		wouldChange, isKnown := allOf([]HostPlan{planned})
-		skipped.spared, skipped.looked = wouldChange, isKnown
+	if !slices.Contains(blockTasks.returnToService(), n) {
+		return skipped
 	}
+	planned := p.planItem(ctx, n, s, item)
+	if planned.needsCleanUp() { // Exception 2.
+		return planned
+	}
+	// The task stays skipped, but its plan tells the run which pending undos are no longer needed. So keep the changes that
+	// it would have made (spared), and whether it could be planned at all (looked).
+	skipped.spared, skipped.looked = allOf([]HostPlan{planned})
 	return skipped
 }
 

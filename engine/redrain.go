@@ -10,27 +10,32 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
+// Suppose that a rolling block has drained pve1, and that somebody starts a guest there before the upgrade begins. The upgrade
+// task then refuses with a NeedsDrainError. Instead of failing, the run repeats the block's drain task, and retries the upgrade.
+//
+// The type node is a task. It runs for host, and its module acts on machines. The outcome o belongs to the upgrade task, and
+// also receives the changes of the repeated drain.
+
 // maxRedrains limits how often a host is drained again, in case somebody keeps starting guests on it.
 const maxRedrains = 3
 
-// attemptWithRedrain calls run.attempt. If the task needs a drained host, and somebody has started or migrated a guest
-// there since the drain, it runs the block's drain task again with the same policies, and retries.
-func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, machines []inventory.Host, item *Item, o *outcome) error {
+// attemptWithRedrain attempts task n, and drains the host again if the task asks for that.
+func (r *run) attemptWithRedrain(ctx context.Context, n *node, host string, machines []inventory.Host, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
-		err := n.rewriteAdvice(r.attempt(ctx, n, subject, machines, item, o))
+		err := n.rewriteAdvice(r.attempt(ctx, n, host, machines, item, o))
 		refusal, needsDrain := errors.AsType[*watch.NeedsDrainError](err)
 		if !needsDrain || !n.isInRollingBlock() || redrains == maxRedrains {
 			return err
 		}
 		drainTask := r.b.drainTaskOf(n.block)
-		if drainTask == nil || drainTask.index > n.index {
+		if drainTask == nil || drainTask.index > n.index { // No drain precedes the task.
 			return err
 		}
-		changed, drainErr := r.redrain(ctx, drainTask, subject, machines, o)
+		changed, drainErr := r.redrain(ctx, drainTask, host, machines, o)
 		if drainErr != nil {
 			return errors.Join(err, drainTask.rewriteAdvice(drainErr))
 		}
-		if emptiedItself := refusal.EmptyAgain; !changed && !emptiedItself { // A retry would meet the same guests.
+		if guestsLeftOnTheirOwn := refusal.EmptyAgain; !changed && !guestsLeftOnTheirOwn { // A retry would meet the same guests.
 			return err
 		}
 		o.notDone = nil // The next attempt plans these changes again.
@@ -39,7 +44,7 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, subject string, m
 
 // redrain plans and applies the drain task n again.
 func (r *run) redrain(ctx context.Context, n *node, host string, machines []inventory.Host, o *outcome) (changed bool, err error) {
-	withoutTimeout := ctx
+	withoutTimeout := ctx // The cleanup after a failure must work even if the drain has timed out.
 	ctx, cancel := n.timeout(ctx)
 	defer cancel()
 	c, err := r.evaluate(ctx, n, host, nil)
@@ -47,8 +52,9 @@ func (r *run) redrain(ctx context.Context, n *node, host string, machines []inve
 		return false, err
 	}
 	block := r.blockOf(n.block, host)
+	// The module gets one target for planning, and another for applying its changes.
 	readOnly := &target{e: r.e, b: r.b, n: n, hosts: machines, run: r, block: block, key: taskHostItem{n.task.Path, host, c.item}}
-	writable := &target{e: r.e, b: r.b, n: n, hosts: machines, run: r, block: block, acts: true, asked: c} // It may write, for call c.
+	writable := &target{e: r.e, b: r.b, n: n, hosts: machines, run: r, block: block, acts: true, asked: c}
 	r.e.dropAllCachedReads()
 	changes, err := n.plan(ctx, readOnly, c)
 	if err != nil || len(changes) == 0 {
@@ -64,7 +70,8 @@ func (r *run) applyExtraDrainChanges(
 	ctx, withoutTimeout context.Context, c *call, readOnly, writable *target, changes []module.Change, o *outcome,
 ) error {
 	n, host := readOnly.n, readOnly.key.host
-	// Check for incidents first. After one, the host will not be upgraded, so no guest must be shut down for it.
+	// The block may be watching its upgraded hosts for incidents.
+	// After an incident, this host will not be upgraded, so no guest must be shut down for it.
 	if w := r.watchOf(n.block); w != nil {
 		if err := r.checkWatchBeforeChange(ctx, w, host); err != nil {
 			return err

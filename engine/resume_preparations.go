@@ -19,15 +19,15 @@ import (
 //  2. All three tasks have finished, and then the user has edited the copy.
 //  3. The copy has failed, and the run has continued to the unmount, as with keep_going.
 //
-// The type node is a task. LastChange is the position of a task's last change in the journal, so a higher one is more recent.
+// The type node is a task, and "command" is always the mount. Time is measured in two ways. A position, such as a task's
+// LastChange, is an index into the journal. A stop is an end of the run: stop 1 precedes the first resume, stop 2 the second.
+//
+// The user must be asked only once about each failure or edit. So the search for each situation returns a label that identifies
+// what it has found, such as "2" for a block that failed at stop 2. The label is "" if the situation does not apply.
 
-// addPreparation adds to facts whether the command is in one of these situations. Each situation has a label that identifies
-// its failure or edit, and is "" if there is none. The user is asked only once for each label.
+// addPreparation adds to facts whether the command is in one of these situations.
 func (w *pastWork) addPreparation(facts *callHistory, command pastCall) {
-	if !w.mayAsk(command.node) || !command.isFinishedCommand() {
-		return
-	}
-	if w.isDecidedByGuard(command) {
+	if !w.mayAsk(command.node) || !command.isFinishedCommand() || w.isDecidedByGuard(command) {
 		return
 	}
 	if w.mayBeReverted(command.node, command.host) { // The cleanup of the command's own block has run, which has its own rule.
@@ -49,8 +49,7 @@ func (w *pastWork) isDecidedByGuard(command pastCall) bool {
 	return footprintOf(command.call.args).HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
 }
 
-// failedBlockAfter looks for a later block that has failed since the command ran (situation 1). A run that is resumed can stop
-// several times. The stops are numbered, and the label is the number of the last stop with such a block.
+// failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The label is the last such stop.
 func (w *pastWork) failedBlockAfter(command pastCall) (label string) {
 	latest := 0
 	for taskOfFailedBlock, stopNumber := range w.awaitsRetry {
@@ -59,13 +58,14 @@ func (w *pastWork) failedBlockAfter(command pastCall) (label string) {
 			latest = max(latest, stopNumber)
 		}
 	}
-	if latest <= w.StopsBefore(command.recorded.LastChange) {
+	if latest <= w.StopsBefore(command.recorded.LastChange) { // No block has failed, or the command has run again since.
 		return ""
 	}
 	return strconv.Itoa(latest)
 }
 
 // isInLaterBlockThan reports whether n follows the command, and the block that handles n's failure is not the command's block.
+// handlingBlocks are the enclosingBlocks without those outside the task's rolling block or built-in runbook.
 func (n *node) isInLaterBlockThan(command *node) bool {
 	return n.index > command.index && n.handlingBlocks.Outermost() != command.enclosingBlocks.Outermost()
 }

@@ -24,12 +24,11 @@ type externalChange struct {
 	oldValue, newValue string
 	// repeatsRead says that the read or check is made again after the choice.
 	repeatsRead bool
-	// keepsOld says that the choice to continue uses the old value, because the run itself may have overwritten it.
-	keepsOld bool
-	// oldLost says that the old value is not available, so both choices use the new one.
-	oldLost bool
-	// overwritten says that the old value is lost because the run itself has replaced it, so the resume must refuse.
-	overwritten bool
+
+	// The choice to continue normally uses the new value. These are the special cases.
+	keepsOld    bool // The run itself may have overwritten the old value, so continuing uses the recorded one.
+	oldLost     bool // The old value is not available, so both choices use the new one.
+	overwritten bool // The old value is not available, and the run itself has replaced it, so the resume must refuse.
 }
 
 // askAboutExternalChange returns the question, or the result of the user's choice. If the change does not matter, it returns
@@ -41,19 +40,16 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 	reasonToAsk := decisionWithoutChoice(facts).Reason
 	label := w.labelOfExternalChange(pc, change)
 	decision := w.decideWithChoice(pc, facts, questionLabels{reasonToAsk: label}) // This also records a new choice.
-	if changeMatters := decision.Reason != resume.Finished; changeMatters {
-		return p.resumptionAfterChange(pc, decision, change)
+	if raisesNoQuestion := decision.Reason == resume.Finished; raisesNoQuestion { // The call simply counts as finished.
+		userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice
+		if !userHasChosen || !change.repeatsRead {
+			return fromJournal
+		}
+		// The user's choice about another read extends to this one. Suppose that a task runs if "installed && enabled", and that
+		// both reads have become true. The user was asked only about "enabled", but the run needs the new "installed" too.
+		decision.Reason = resume.AnswerChanged
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: label})
 	}
-
-	userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice
-	if !userHasChosen || !change.repeatsRead {
-		return fromJournal
-	}
-	// This read has changed, but raises no question of its own. It may still matter together with the read that did.
-	// Suppose that a task runs if "installed && enabled", and that both reads have become true. The user was asked only about
-	// "enabled", but the run needs the new value of "installed" too. So a choice is recorded for this read as well.
-	decision.Reason = resume.AnswerChanged
-	w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: label})
 	return p.resumptionAfterChange(pc, decision, change)
 }
 

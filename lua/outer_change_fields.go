@@ -11,9 +11,15 @@ import (
 // handles the fields of tables. For `t.list[1] = 0`, field finds the tables that t.list may be, and setField reports a change
 // if one of them existed before the step. Where the search cannot follow a value, it reports a change too, to be safe.
 //
-// referents is a set of possible values. Those of type lua.LValue or unknownOuter are from outside the step.
-// c.held has what the step may assign to each field, and c.hold adds to it. Besides a real name, a field's name can be
-// computedSlot for t[k], keysSlot for the table's keys, or metatableSlot for its metatable.
+// The step is not executed, so each expression has a set of possible values, its referents. A referent of type lua.LValue or
+// unknownOuter is from outside the step. t.list may be any of these:
+//
+//  1. the value that the field had before the step (initialField);
+//  2. a value that the step assigns to the field (assignedField), which c.hold has noted in c.held;
+//  3. either of these in a table from which t inherits through __index (field).
+//
+// Three special names are treated like fields: computedSlot is t[k] with an unknown k, keysSlot stands for the keys of t,
+// and metatableSlot for its metatable.
 
 // setField notes the assignment table[name] = value, and reports it if the table may be from outside.
 func (c *changeSearch) setField(tables referents, name string, values referents) {
@@ -33,17 +39,19 @@ func (c *changeSearch) setField(tables referents, name string, values referents)
 
 // field returns what table[name] may be, including what the tables inherit through __index.
 func (c *changeSearch) field(tables referents, name string) referents {
-	tables = unionOf(tables) // a copy, to which the loop adds the __index tables until there are no more
+	tables = unionOf(tables) // This makes a copy.
 	values := c.addedStringFields(name)
-	for known := 0; known < len(tables); {
-		known = len(tables)
+	// Each round adds the tables from which the present ones inherit. The loop ends when a round has added none.
+	for countBefore := 0; countBefore < len(tables); {
+		countBefore = len(tables)
 		for table := range maps.Clone(tables) {
 			one := referents{table: true}
 			maps.Copy(values, c.rawField(one, name))
 			if t, isOuter := table.(*lua.LTable); isOuter && t.RawGetString(name) != lua.LNil {
 				continue // Lua uses __index only for missing fields.
 			}
-			maps.Copy(tables, c.rawField(c.rawField(one, metatableSlot), "__index"))
+			metatables := c.rawField(one, metatableSlot)
+			maps.Copy(tables, c.rawField(metatables, "__index"))
 		}
 	}
 	return values
@@ -108,7 +116,7 @@ func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 	values := referents{}
 	switch name {
 	case metatableSlot:
-		c.outerValue(t) // This checks the metamethods, also those of _G.
+		c.outerValue(t) // Only its check of the metamethods is needed here, which thus covers _G too.
 		return c.outerValue(t.Metatable)
 	case keysSlot:
 		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })

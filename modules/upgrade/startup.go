@@ -11,22 +11,20 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// A guest's option "startup" sets its place in the start order, and a delay after its start. Proxmox VE follows it when
-// a node boots or shuts down (the tasks startall and stopall). This file keeps the same order when a drain (type
-// emptying) shuts guests down, and when the return to service (type filling) starts them. Startup.Lead is pxrun's
-// addition, which puts an infrastructure guest ("server") before the guests that need it. A server takes the Rank of
-// its first client, and starts Lead places ahead of it. For other guests, Rank is the configured Order, or last.
+// Suppose that a database VM has "startup: order=1,up=30", and a web VM has "order=2". When their node boots, Proxmox VE's
+// task startall starts the database, waits 30 seconds, and starts the web VM. Its task stopall stops them in reverse.
+// This file keeps that order when a drain (type emptying) stops guests, and when the return to service (type filling) starts them.
+//
+// pxrun adds one rule: a "server", such as a VM that provides a storage, starts before the guests that need it. If the database
+// needs a server, that server gets Startup.Rank 1 and Startup.Lead 1, which means "one place ahead of order 1".
+// Ordinary guests have a Lead of 0.
 
 // isSmallCluster reports whether the site is a single node, two without a QDevice, or two of which one is a spare (a node
 // that the run skips because it is off). There, most guests stop instead of migrating, as in a plain reboot. So pxrun
 // keeps the order of startall even for guests without the option.
 func (w *world) isSmallCluster() bool {
 	hasSpare := len(w.Names()) == 2 && len(w.spares) == 1
-	if len(w.Names()) == 1 || hasSpare {
-		return true
-	}
-	twoWithoutQDevice := w.ballot().Pair()
-	return twoWithoutQDevice
+	return len(w.Names()) == 1 || hasSpare || w.ballot().Pair() // Pair means two nodes without a QDevice.
 }
 
 // startupGroup returns a Change.Group that only guests with the same startup order share, so that only these are

@@ -8,25 +8,25 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
-// listRefresher returns the object that refreshes apt's package lists during planning, so that an upgrade finds the
-// newest versions. It returns nil unless a person is starting an upgrade whose versions are still open. A resume, a
-// saved plan and the tested versions of another cluster have fixed them already.
+// A person who starts an upgrade expects the newest versions, so pxrun refreshes apt's package lists while it plans that
+// upgrade. A mere `pxrun plan` changes nothing, not even those lists.
+
+// listRefresher returns the object that refreshes the lists, or nil if they must stay as they are.
 func (s *session) listRefresher() *packages.Refresher {
 	r := s.req
-	// A mere `pxrun plan` changes nothing, not even the lists. It has no journal, and no apply follows it.
-	startedByPerson := r.beforeApply || (s.hasJournal && !r.unattended())
+	isManualRun := s.hasJournal && !r.unattended() // Only a run has a journal.
+	willBeApplied := isManualRun || r.beforeApply  // See PlanManyToApply.
+	// A resume, a saved plan, and the packages that another cluster has tested each determine the versions already.
 	versionsFixed := s.past != nil || r.Saved != nil || r.Tested != nil
-	if !startedByPerson || versionsFixed || r.Rehearsal {
-		return nil
-	}
-	upgrades := slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool {
-		name := t.Module.Spec().Name
-		return name == "upgrade" || name == "packages_download"
-	})
-	if !upgrades {
+	if !willBeApplied || versionsFixed || r.Rehearsal || !slices.ContainsFunc(s.book.Tasks(), needsNewestPackages) {
 		return nil
 	}
 	return &packages.Refresher{Warn: s.warn}
+}
+
+func needsNewestPackages(t *engine.Task) bool {
+	name := t.Module.Spec().Name
+	return name == "upgrade" || name == "packages_download"
 }
 
 // PlanManyToApply is PlanMany for a command that goes on to apply the plans, which may therefore refresh the package lists.

@@ -8,25 +8,21 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 )
 
-// handleDueRun handles the scheduled run of one due time. A zero due time starts nothing, and only takes over an
-// abandoned run.
-//
-// All controllers do this at about the same time, and Schedule.Decide tells each from the shared board what to do.
-// Most decisions end the call. It only loops, for about pollLimit, while another process has the claim or the board is
-// unreachable. The result's action is Done if the due time needs no more work, and otherwise the timer's next tick
-// continues.
+// Suppose that a run is due at 02:00, and that three controllers notice this at about the same time. Each reads the shared
+// board. The first one claims the run and starts it. If its claim later expires, one of the others takes the run over.
+
+// handleDueRun polls the board until this controller has nothing more to do for now. The result's action is Done if the due
+// time needs no more work. Otherwise the timer's next tick continues. A zero due time only takes over an abandoned run.
 func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Decision, error) {
-	done, later := schedule.Decision{Action: schedule.Done}, schedule.Decision{Action: schedule.Wait}
-	// A claim also expires if its holder is alive but cannot write the board, for example without quorum. So the holder gets
-	// a chance to renew it: a takeover needs two successful reads in a row, unless the holder has given the claim up.
-	successfulReads := 0
+	later := schedule.Decision{Action: schedule.Wait}
+	previousReadSucceeded := false
 	began := w.controller.Now()
 	for {
 		decision, err := w.decideOnBoard(ctx, due)
 		if err != nil {
 			switch w.handleUnreachableBoard(ctx, due, err) {
 			case boardGiveUp:
-				return done, err
+				return schedule.Decision{Action: schedule.Done}, err
 			case boardRetryNextTick:
 				return later, err
 			case boardRetrySoon:
@@ -34,39 +30,19 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 					return later, err
 				}
 			}
-			successfulReads = 0
+			previousReadSucceeded = false
 			continue
 		}
-		successfulReads++
-		w.failingSince = time.Time{} // the board is reachable
+		w.failingSince = time.Time{} // The board is reachable.
 
 		pause := pollInterval
-		switch decision.Action {
-		case schedule.Done, schedule.Wait:
-			return decision, nil
-		case schedule.Drop: // the run is recorded as skipped or missed
-			return done, nil
-		case schedule.Ask: // the schedule needs a person's approval for each run, which was just requested
-			w.outbox.ReportUnreadable() // warns of notify blocks that get no message, because their secret cannot be read
-			return decision, nil
-		case schedule.Start: // this process has the claim
-			w.outbox.ReportUnreadable()
-			return later, w.runClaim(ctx, decision.Claim) // the next tick reads on the board whether the run has an outcome
-		case schedule.Watch: // another process's claim may expire soon
-		case schedule.Recover: // another process's claim has expired
-			if successfulReads < 2 && !decision.Claim.HandedOver {
-				pause = schedule.RenewEvery
-				break
-			}
-			claim, err := w.takeOver(ctx, decision.Claim)
-			if claim != nil {
-				return later, w.runClaim(ctx, *claim)
-			}
-			if err != nil {
-				return later, err
-			}
-			// The run is still alive, has ended, or went to another controller. The next decision shows which.
+		if claimExpired := decision.Action == schedule.Recover; claimExpired && !previousReadSucceeded && !decision.Claim.HandedOver {
+			// The holder has not given its claim up, and may merely have been unable to write the board. Give it time to renew.
+			pause = schedule.RenewEvery
+		} else if result, endsPolling, err := w.actOnDecision(ctx, decision); endsPolling {
+			return result, err
 		}
+		previousReadSucceeded = true
 
 		if w.controller.Now().Sub(began) > pollLimit {
 			return later, nil
@@ -75,6 +51,32 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 			return later, err
 		}
 	}
+}
+
+// actOnDecision carries out one decision. Even after a run it returns Wait, because the next tick reads the outcome on the board.
+func (w *worker) actOnDecision(ctx context.Context, decision schedule.Decision) (result schedule.Decision, endsPolling bool, err error) {
+	later := schedule.Decision{Action: schedule.Wait}
+	switch decision.Action {
+	case schedule.Done, schedule.Wait:
+		return decision, true, nil
+	case schedule.Drop: // The run is recorded as skipped or missed.
+		return schedule.Decision{Action: schedule.Done}, true, nil
+	case schedule.Ask: // The run needs a person's approval, which was just requested.
+		w.outbox.ReportUnreadable() // This warns of notify blocks whose secret cannot be read.
+		return decision, true, nil
+	case schedule.Start: // This process has the claim.
+		w.outbox.ReportUnreadable()
+		return later, true, w.runClaim(ctx, decision.Claim)
+	case schedule.Recover: // Another process's claim has expired.
+		claim, err := w.takeOver(ctx, decision.Claim)
+		if claim != nil {
+			return later, true, w.runClaim(ctx, *claim)
+		}
+		// Without an error, the run is still alive, has ended, or went to another controller. The next decision shows which.
+		return later, err != nil, err
+	case schedule.Watch: // Another process's claim may expire soon.
+	}
+	return later, false, nil
 }
 
 // decideOnBoard calls Schedule.Decide, which may take the claim, in one update of the board. The same update stores

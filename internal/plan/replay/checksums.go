@@ -8,17 +8,21 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Suppose that a Lua runbook reads a password file and fails later. Its resume must know whether the file has changed, and
-// whether the run itself changed it. So the read is repeated when the run stops, and again at the resume. But its result, or
-// "answer", is secret and is not stored, so checksums are compared instead. The same goes for an answer that is stored on
-// another controller.
+// Suppose that a Lua runbook reads a password file and fails later. The result of a read is its "answer", and there are three:
 //
-// An ordinary checksum goes into the journal. The checksum of a secret goes into a private file on the controller.
+//  1. The first answer is the one that the script got.
+//  2. The read is repeated when the run stops. If this answer differs, the run itself may have changed the file.
+//  3. The read is repeated at the resume. If this answer differs from the second, somebody else has changed the file.
+//
+// A secret answer is never stored. Other data from a host stays in a private file on the controller, which another controller
+// cannot read. So answers are compared by their checksums. An ordinary checksum goes into the journal, and the checksum of a
+// secret goes into the private file.
 
 // entryAtStop builds the record of the answer that a call gave when the run stopped.
 func (r *reviewer) entryAtStop(c *pastCall, answer Answer) pendingEntry {
-	hasHostData := !isStateVerdict(answer.Value) // A verdict is merely "in effect" or "not in effect".
-	e := pendingEntry{Entry: c.amendment(AnswerAtStop, answer.Value), private: hasHostData}
+	// Only a verdict, which is merely "in effect" or "not in effect", may enter the journal.
+	belongsInPrivateFile := !isStateVerdict(answer.Value)
+	e := pendingEntry{Entry: c.amendment(AnswerAtStop, answer.Value), private: belongsInPrivateFile}
 	if answer.Secret {
 		e.Value = ""
 	}
@@ -26,18 +30,14 @@ func (r *reviewer) entryAtStop(c *pastCall, answer Answer) pendingEntry {
 		return e
 	}
 	checksum := r.log.checksumOf(answer.ChecksumText)
-	if checksumMayEnterJournal(c, answer) {
+	firstChecksumIsInJournal := c.Checksum != ""
+	if firstChecksumIsInJournal && !answer.Secret && !secret.InText(answer.Text) {
 		e.Checksum = checksum
 	} else {
 		e.privateChecksum = checksum
 	}
 	e.DiffersFromFirst = r.answerChangedBeforeStop(c, checksum)
 	return e
-}
-
-// checksumMayEnterJournal reports whether the journal has the checksum of the call's first answer, and the new answer has no secret.
-func checksumMayEnterJournal(c *pastCall, answer Answer) bool {
-	return c.Checksum != "" && !answer.Secret && !secret.InText(answer.Text)
 }
 
 // answerChangedBeforeStop compares the answer at the stop with the first answer: by checksum if possible, and otherwise by value.

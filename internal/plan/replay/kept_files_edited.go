@@ -13,29 +13,31 @@ import (
 //  2. The script is unedited, or the write has the arguments that it had originally or in the last resume. The file stays kept.
 //  3. An earlier call has a new result, which may explain the new arguments. The user is asked again.
 //  4. Only the edit explains the new arguments. The file is released.
+//
+// A call's address depends on its arguments, so an edit gives the write a new address. r.descriptions has an entry for each
+// address that the present script calls. A recorded call without such an entry counts as removed from the script.
 
 // releaseEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
 func (r *reviewer) releaseEditedFiles(dry *dryRun) {
 	for _, c := range r.recordedCalls {
-		if !c.keepsFile {
-			continue
-		}
-		if r.hasEditedSources(c) {
+		addressInLastResume := address{c.Scope, c.skippedKey}
+		description, isAsInLastResume := r.descriptions[addressInLastResume]
+		switch {
+		case !c.keepsFile: // The call is not the write of a kept file.
+		case r.hasEditedSources(c): // Rule 1.
 			r.releaseFile(c)
-		} else if lacksOriginalWrite := r.cfg.Edited && !r.isStillMade(c); lacksOriginalWrite {
+		case !r.cfg.Edited || r.isStillMade(c): // Rule 2, with the original arguments.
+		case isAsInLastResume: // Rule 2. The write must not count as removed.
+			r.descriptions[c.address()] = description
+		default:
 			r.reviewKeptWrite(c, dry)
 		}
 	}
 }
 
-// reviewKeptWrite applies rules 2 to 4 to a write that has lost its original arguments. r.descriptions has the calls that the
-// script makes now, by address. An address depends on the call's arguments.
+// reviewKeptWrite applies rule 3 or 4 to a write with new arguments. dry.visits lists the calls of the present script in order,
+// each with the recorded call that has supplied its result.
 func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
-	inLastResume := address{c.Scope, c.skippedKey}
-	if description, unchangedSince := r.descriptions[inLastResume]; unchangedSince {
-		r.descriptions[c.address()] = description // the rest of the review must not regard the write as removed
-		return
-	}
 	i := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
 	if i < 0 {
 		return // the dry run has not reached the write, but the real run may, so the file stays kept
