@@ -9,10 +9,14 @@ import (
 
 // Suppose that the task "backup" has run a command, and the user renames the task to "save" before resuming. The journal has
 // nothing about "save", so the command looks new and would run twice. Reordering a loop that includes another runbook also
-// renames tasks. This file recognises such a command by its identity, which is the digest of its arguments.
+// renames tasks. This file suspects a rename if all of these hold:
+//
+//  1. The runbook was edited, and "save" would run a command of the user that has neither creates nor unless.
+//  2. The journal does not have that command for "save". Commands are compared by identity, the digest of their arguments.
+//  3. The journal has the command for another task, "backup", on the same host.
+//  4. The runbook no longer has the command in "backup". Otherwise "save" is a copy of that task.
 
-// mayBeRenamed reports whether another task has run the command of pc, and no longer has that command. It ignores a command
-// that is guarded by creates or unless.
+// mayBeRenamed checks these conditions for pc, which is a task (node) evaluated for one host and item.
 func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
 		return false
@@ -30,7 +34,7 @@ func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 	return false
 }
 
-// mayStillHaveCommand reports whether a task of the edited runbook has the command, or has arguments that are not known.
+// mayStillHaveCommand is the opposite of condition 4. A call that is skipped or cannot be evaluated may have any command.
 func (w *pastWork) mayStillHaveCommand(step, host, commandIdentity string) bool {
 	n := w.book.byPath(step)
 	return n != nil && slices.ContainsFunc(w.callsOf(n, host, nil), func(pc pastCall) bool {

@@ -12,25 +12,28 @@ import (
 //	undo.define("start", function() start(require("lib").stopped) end)
 //
 // The function may run later in another process. There, require recreates the module's functions, but not the data that the
-// run has put into `stopped`. So the original run stores each module's data in the undo's record, and the other process puts
-// the data back. record.Modules is a flat list: name, data, name, data, and so on.
+// run has put into `stopped`. This file carries that data over in three steps:
+//
+//  1. When the original run loads a module, noteModule notes which of its values come from merely loading it.
+//  2. When that run records the undo, encodeModule stores the module's data. record.Modules is a flat list: name, data, name, …
+//  3. In the other process, restoreModules puts the data back before it calls the undo function.
 
-// noteModule is called after require has loaded a module, in both processes.
+// noteModule is called after require has loaded a module.
 func (s *session) noteModule(l *lua.LState, name string) error {
-	if restoreHasBegun := s.undos.isRunningUndo() && s.undos.invocation.restorer != nil; restoreHasBegun {
-		return s.restoreModule(name)
+	if missedRestore := s.undos.isRunningUndo() && s.undos.invocation.restorer != nil; missedRestore {
+		return s.restoreModule(name) // The undo function itself has loaded the module, after step 3.
 	}
 	s.undos.modules = append(s.undos.modules, name)
 	s.markModuleRecreatable(l, name)
 	return nil
 }
 
-// markModuleRecreatable notes, for each undo function, the functions, secrets and strings of a freshly loaded module.
-// Another process gets these values by loading the module itself.
+// markModuleRecreatable is step 1. Functions and secrets cannot be stored, so each undo function has a map of the values that
+// another process can recreate. The values of a freshly loaded module are added to these maps.
 func (s *session) markModuleRecreatable(l *lua.LState, name string) {
 	for undoName, recreatable := range s.undos.recreatable {
-		valuesByPath := s.scanUndoVariables(l, undoName).preamble // all such values that the undo function can reach now
-		for path, v := range valuesByPath {
+		reachable := s.scanUndoVariables(l, undoName).preamble // functions, secrets and strings, by path
+		for path, v := range reachable {
 			if strings.HasPrefix(path, modulePath(name)) {
 				recreatable[path] = v
 			}
@@ -46,15 +49,14 @@ func (c *undoCapture) hasUnrecordedModule() bool {
 	return c.usesRequire && len(c.record.Modules)/2 < len(c.session.undos.modules)
 }
 
-// encodeModule adds a module's current data to the record.
+// encodeModule is step 2. It adds a module's current data to the record.
 func (c *undoCapture) encodeModule(name string) error {
 	stored, err := c.encoder.encode(modulePath(name), c.session.loaded[name])
 	c.record.Modules = append(c.record.Modules, name, stored)
 	return err
 }
 
-// restoreModules restores the modules just before the undo function is called. It keeps the decoder, so that noteModule can
-// restore a module that is only loaded during that call.
+// restoreModules is step 3. It keeps the decoder as invocation.restorer, for the modules that are loaded later.
 func (s *session) restoreModules(d *decoder) error {
 	invocation := s.undos.invocation
 	invocation.restorer = d

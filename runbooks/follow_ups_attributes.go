@@ -7,22 +7,27 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A task that tests task.conf.changed is a follow-up of conf, and one that tests task.conf.failed handles its failure
-// (see follow_ups.go). This file recognizes such tests in the syntax. The receiver lists the attributes that reveal one
-// of the two outcomes: {changed, any_changed, status} or {failed, any_failed, status}.
+// A task with `when = task.conf.changed` is a follow-up of conf, and one with `when = task.conf.failed` handles its failure.
+// Such a test of an outcome can also be indirect:
 //
-// A reference to a task's result (a taskUse) is a test if the outcome isContainedIn it, and either isReadBy the expression
-// or isReadInBinding.
+//	when = anytrue([for item in task.conf.items : item.changed])
+//
+// An expression therefore counts as a test if it meets two separate conditions, which this file recognizes in the syntax:
+//
+//  1. It refers to a part of conf's result that contains the outcome, here task.conf.items.
+//  2. It reads an attribute that reveals the outcome, from any value, here item.changed.
+//
+// An outcome is given as the list of those attributes: {changed, any_changed, status} or {failed, any_failed, status}.
 
 func (outcome statusAttributes) isChange() bool { return slices.Equal(outcome, changeAttributes) }
 
-// isContainedIn reports whether the value of a reference task.NAME.ATTR contains the outcome.
+// isContainedIn checks condition 1 for a reference task.NAME.ATTR.
 func (outcome statusAttributes) isContainedIn(t taskUse) bool {
-	wholeResult := t.attr == ""
-	return wholeResult || t.attr == "results" || t.attr == "items" || slices.Contains(outcome, t.attr)
+	hasWholeResults := t.attr == "" || t.attr == "results" || t.attr == "items"
+	return hasWholeResults || slices.Contains(outcome, t.attr)
 }
 
-// isReadBy reports whether an expression reads one of the attributes from any value, including a loop variable.
+// isReadBy checks condition 2.
 func (outcome statusAttributes) isReadBy(expr hclsyntax.Expression) bool {
 	return slices.ContainsFunc(syntaxNodesIn(expr), outcome.isReadByNode)
 }
@@ -32,7 +37,8 @@ func (outcome statusAttributes) isReadByNode(n hclsyntax.Node) bool {
 	case *hclsyntax.LiteralValueExpr: // as in lookup(task.conf, "changed", false)
 		mainAttribute := outcome[0] // a string such as "status" is too common to count
 		return n.Val.RawEquals(cty.StringVal(mainAttribute))
-	case *hclsyntax.ObjectConsExpr: // a possible read makes a follow-up, but is not enough to treat a failure as handled
+	case *hclsyntax.ObjectConsExpr:
+		// A template that gets the whole result may or may not read the outcome. That counts for a change, but not for a failure.
 		return outcome.isChange() && slices.ContainsFunc(n.Items, passesWholeResult)
 	default:
 		return slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(outcome, name) })
@@ -45,8 +51,8 @@ func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
 	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
 }
 
-// isReadInBinding reports whether the test is inside a local value or an argument through which the task is
-// referenced. binding.collectUses has applied isReadBy there, and stored the answers in t.
+// isReadInBinding checks condition 2 for a reference that is inside a local value or an argument, as in `when = local.conf_changed`.
+// That value's expression has been searched before, and t has the answers.
 func (outcome statusAttributes) isReadInBinding(t taskUse) bool {
 	if outcome.isChange() {
 		return t.asksChange

@@ -10,11 +10,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 )
 
-// A saved plan is valid only for the inputs from which it was made: files, variables, arguments and the environment. This
-// file collects them. Package checkout keeps their fingerprints in a recorder, which travels in the context.
+// Suppose that a plan is saved with $REGION set to "eu", and applied with "us". The plan is then stale, although no file has
+// changed. This file supplies two kinds of evidence by which pxrun can name such a difference:
+//
+//   - Document.Inputs has keyed hashes of the arguments and the environment. Comparing them needs the same key.
+//   - A checkout.Reads, if the context has one, is told of every file and value that the loader reads, so that another
+//     checkout of the site can be compared with this one.
 
-// Inputs fingerprints the values that shaped a document but are not in its files: the runbook's arguments, as "--arg NAME",
-// and the environment variables that env() found, as "$NAME". key is the HMAC key, as for Digest. The result is never nil.
+// Inputs returns an HMAC of each runbook argument, as "--arg NAME", and of each environment variable that env() has found, as
+// "$NAME". The result is never nil.
 func (d *Document) Inputs(key []byte) map[string]string {
 	prints := make(map[string]string, len(d.inputs))
 	for name, sum := range d.inputs {
@@ -25,20 +29,20 @@ func (d *Document) Inputs(key []byte) map[string]string {
 	return prints
 }
 
-// recordReads registers the site's files, and all files and inputs that are read later, with the context's checkout
-// recorder. A saved plan uses that record to detect changed inputs.
+// recordReads gives the site's source files to the checkout.Reads, and subscribes it to all later reads.
 func (l *loader) recordReads() {
 	reads := checkout.Of(l.ctx)
 	for _, name := range l.src.order {
 		path := l.src.open(name)
 		reads.File(path, l.src.files[name].Bytes)
 	}
-	files, values := l.around.seen, l.around.inputs // each calls its hook `also` on every later read
-	files.also = reads.File
-	values.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
+	// These two sets grow while expressions are evaluated. Each passes its new entries to its callback `also`.
+	filesRead, argumentsAndEnvironment := l.around.seen, l.around.inputs
+	filesRead.also = reads.File
+	argumentsAndEnvironment.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
 }
 
-// recordVariable registers a variable's value with the same recorder, if the context has one.
+// recordVariable gives a variable's value to the checkout.Reads.
 func (l *loader) recordVariable(v *Variable) {
 	reads := checkout.Of(l.ctx)
 	if reads == nil {
@@ -46,7 +50,7 @@ func (l *loader) recordVariable(v *Variable) {
 	}
 	kind := checkout.Public
 	if v.Sensitive || secret.Is(v.Value) {
-		kind = checkout.Private // its fingerprint is too short to identify the value
+		kind = checkout.Private // Store a hash that is too short to reveal the value.
 	}
 	reads.Value("var."+v.Name, kind, canonical(v.Value))
 }

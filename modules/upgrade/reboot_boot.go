@@ -12,24 +12,23 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// Before the modules reboot and handover let a node go down, gates.NextBoot checks that it would come up again. A plan
-// makes this check before the upgrade is installed, so it must also say which kernels, drivers and boot loaders will
-// have arrived by then. A boot.Ahead holds that prediction.
+// Before a node goes down, gates.NextBoot checks that it would come up again. Suppose that a plan upgrades a node and then
+// reboots it. The check must then consider the new kernel, which is not installed yet. This file predicts such packages from the
+// changes that earlier tasks have planned, and gives the prediction (a boot.Ahead) to the check.
 
-// planNextBoot refuses the plan if the node would not boot correctly. While a rolling block runs, this check is
-// postponed until just before the node goes down. repin means that the task repairs the boot loader's default.
+// planNextBoot refuses the plan if the node would not boot correctly. repin means that the calling task repairs the boot loader's
+// default before the reboot.
 func planNextBoot(ctx context.Context, t module.Target, host string, acceptedWarnings map[string]string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
-	checkedLater := module.Performing(t) && t.Block() != nil
-	if earlier.Will(forecast.RepairsBoot) || checkedLater {
+	checkedLater := module.Performing(t) && t.Block() != nil // A running rolling block checks just before the node goes down.
+	if checkedByEarlierTask := earlier.Will(forecast.RepairsBoot); checkedByEarlierTask || checkedLater {
 		return nil
 	}
 	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
-	if ahead.Packages && rollbacks.Tolerates(t).NoVersionTest {
-		// This is a rollback, which returns to a kernel that has already run with its drivers.
-		ahead.Drivers = true // skips the check for missing DKMS modules
-		ahead.Unsure = false // no unknown kernel can arrive
+	if rollsPackagesBack := ahead.Packages && rollbacks.Tolerates(t).NoVersionTest; rollsPackagesBack {
+		ahead.Drivers = true // The old kernel has already run with its drivers, so skip the check for missing DKMS modules.
+		ahead.Unsure = false // No unknown kernel can arrive.
 	}
 	return gates.NextBoot(ctx, t, host, acceptedWarnings, ahead)
 }
@@ -42,14 +41,14 @@ func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 			continue
 		}
 		if isInstallation(c) && !hasKnownVersions(c) {
-			ahead.Unsure = true
+			ahead.Unsure = true // Newer package lists may add a kernel.
 		}
 		for name := range versions {
 			ahead.Grub = ahead.Grub || strings.HasPrefix(name, "grub-")
 			ahead.Kernel = ahead.Kernel || kernelPackage.MatchString(name)
 			ahead.Drivers = ahead.Drivers || driverPackage.MatchString(name)
 			if m := imagePackage.FindStringSubmatch(name); m != nil {
-				ahead.Image = newest(ahead.Image, m[1]) // the exact version, which a kernel's metapackage does not give
+				ahead.Image = newest(ahead.Image, m[1]) // a kernel release, such as 6.8.12-4-pve
 			}
 		}
 		if _, arrive := versions["proxmox-headers-"+ahead.Image]; arrive {
@@ -60,7 +59,7 @@ func plannedBootChanges(earlier forecast.Earlier) (ahead boot.Ahead) {
 }
 
 var (
-	kernelPackage = lazy.Compile(`^(proxmox|pve)-kernel-[0-9]`)
-	imagePackage  = lazy.Compile(`^proxmox-kernel-([0-9].*-pve)(?:-signed)?$`)
-	driverPackage = lazy.Compile(`^(proxmox|pve)-headers-|-dkms$`)
+	kernelPackage = lazy.Compile(`^(proxmox|pve)-kernel-[0-9]`)                // includes metapackages: proxmox-kernel-6.8
+	imagePackage  = lazy.Compile(`^proxmox-kernel-([0-9].*-pve)(?:-signed)?$`) // proxmox-kernel-6.8.12-4-pve-signed
+	driverPackage = lazy.Compile(`^(proxmox|pve)-headers-|-dkms$`)             // proxmox-headers-6.8, r8168-dkms
 )

@@ -10,28 +10,27 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// recoverWithin is how long Ceph's recovery is waited for.
+// Suppose that a run reboots a Ceph node, and crashes or is cancelled before Ceph has recovered. The run would have waited for
+// the recovery, so its resume does that too. The wait lasts at most recoverWithin, and ends once the reboot is older than
+// restartWithin. Running out of time is not an error.
+
 const recoverWithin = 5 * time.Minute
 
-// awaitCeph makes a resume wait for Ceph to recover from a reboot, as the run would have done without the
-// interruption. A failed run has already waited.
+// awaitCeph waits if the past run has begun or completed the reboot of a cluster node. It reads Ceph on the first such node.
 func (s *session) awaitCeph(ctx context.Context, past event.History) error {
-	if past.Ended && past.Status != event.Cancelled {
+	if endedByItself := past.Ended && past.Status != event.Cancelled; endedByItself {
 		return nil
 	}
-	for _, u := range append(interruptedChanges(past), past.Rebooted...) {
-		if h, known := s.doc.Site.Host(u.Change.Host); known && h.Cluster != "" && u.Change.Action == module.Reboot {
-			rebootDeadline := u.Since.Add(restartWithin)
-			limit := min(recoverWithin, rebootDeadline.Sub(s.c.Now())) // negative after an old reboot, which means no wait
-			// awaitNode polls until describeCephRecovery returns "", or the limit is reached.
-			return s.awaitNode(ctx, h, limit, "was rebooting", u.Since, s.describeCephRecovery)
+	for _, begun := range append(interruptedChanges(past), past.Rebooted...) {
+		if host, known := s.doc.Site.Host(begun.Change.Host); known && host.Cluster != "" && begun.Change.Action == module.Reboot {
+			limit := min(recoverWithin, begun.Since.Add(restartWithin).Sub(s.c.Now()))
+			return s.awaitNode(ctx, host, limit, "was rebooting", begun.Since, s.describeCephRecovery)
 		}
 	}
 	return nil
 }
 
-// describeCephRecovery returns a message while placement groups are not clean. It returns "" if they are clean or
-// cannot be read.
+// describeCephRecovery returns the reason to keep waiting, or "" if the placement groups are clean or cannot be read.
 func (s *session) describeCephRecovery(ctx context.Context, h inventory.Host) string {
 	conn, err := s.net.Open(ctx, h)
 	if err != nil {

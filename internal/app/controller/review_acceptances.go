@@ -16,10 +16,16 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// An acceptance is an "accept" block of the site, which lets runs continue despite one named problem. A forgotten
-// acceptance would hide a future fault. The periodic review therefore notifies the user when an acceptance expires or
-// its problem is gone. The results are schedule.Conditions, such as "the problem is gone". A condition's News is
-// sent when its Holds changes, except that a flapping condition must first be stable for the period Calm.
+// Suppose that a site has an "accept" block (an acceptance) for a failed disk, and the disk is then replaced. The forgotten
+// block would hide the next failure. The periodic review of a cluster therefore notifies the user in four cases:
+//
+//  1. The acceptance expires soon.
+//  2. It has expired.
+//  3. Its problem is gone.
+//  4. Its problem was gone, and is back.
+//
+// Each case is a schedule.Condition: a named statement, whose text (News) is sent only when its truth (Holds) changes.
+// Cases 3 and 4 are the same statement, once true and once false.
 
 // acceptanceQuietPeriod suppresses notifications about a problem that comes and goes. It exceeds the cycle of a server
 // that runs once a month.
@@ -55,8 +61,7 @@ func (v review) staleAcceptances(ctx context.Context) (conditions []schedule.Con
 		if known {
 			conditions = append(conditions, c)
 		}
-		stale := known && c.Holds
-		if !stale && a.Expired(v.c.Now().AddDate(0, 0, expiryNoticeDays)) {
+		if expiredOrGone := known && c.Holds; !expiredOrGone && a.Expired(v.c.Now().AddDate(0, 0, expiryNoticeDays)) {
 			conditions = append(conditions, expiryNotice(a))
 		}
 	}
@@ -71,8 +76,7 @@ func expiryNotice(a checks.Acceptance) schedule.Condition {
 	}
 }
 
-// judgeAcceptance returns the condition "the acceptance has expired" if that holds, and otherwise "its problem is gone".
-// known is false if the cluster's status cannot decide that.
+// judgeAcceptance returns the condition for case 2, 3 or 4. known is false if the status of the clusters proves none of them.
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
 	if a.Expired(v.c.Now()) {
 		news := staleAcceptanceNews(health.StaleAcceptance{Acceptance: a, Expired: true})
@@ -81,22 +85,26 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 	if a.Intermittent || !a.SeenByStatus() { // absence proves nothing if the problem comes and goes, or is not looked for
 		return schedule.Condition{}, false
 	}
-	gone := fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason))) // another reason is another acceptance
 	cluster, mayExist := lists.Find(clustersOf(v.doc.Site, a), func(cluster string) bool { return !v.isGone(ctx, a.Name, cluster) })
 	if !mayExist {
-		news := staleAcceptanceNews(health.StaleAcceptance{Acceptance: a})
-		return schedule.Condition{Name: gone, Holds: true, News: news, Calm: acceptanceQuietPeriod}, true
+		return problemGoneCondition(a, true, staleAcceptanceNews(health.StaleAcceptance{Acceptance: a})), true
 	}
+	// Not being provably gone is not enough for case 4: the cluster's status must show the problem.
 	report := v.report(ctx, cluster)
 	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
 	if !present || len(report.OutOfService) > 0 { // a run causes problems while it restarts a node
 		return schedule.Condition{}, false
 	}
-	// This text is sent only if the problem was gone before.
 	news := fmt.Sprintf("the problem %s is back, and is still accepted (%s)\n%s\n"+
 		"To do: if this is a new fault, fix it and remove the \"accept\" block at %s.\n"+
 		"You will not be notified again if the problem keeps recurring.", f.Problem().Name(), a.Reason, f.Saw, a.Place)
-	return schedule.Condition{Name: gone, Holds: false, News: news, Calm: acceptanceQuietPeriod}, true
+	return problemGoneCondition(a, false, news), true
+}
+
+// problemGoneCondition is the statement of cases 3 and 4. An acceptance with an edited reason counts as a new one.
+func problemGoneCondition(a checks.Acceptance, isGone bool, news string) schedule.Condition {
+	name := fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason)))
+	return schedule.Condition{Name: name, Holds: isGone, News: news, Calm: acceptanceQuietPeriod}
 }
 
 func staleAcceptanceNews(stale health.StaleAcceptance) string {

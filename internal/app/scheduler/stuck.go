@@ -4,33 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Normally, the process that a tick starts for a schedule reports a missed run. If the tick cannot start processes,
-// for example because the disk is full, nobody would hear of it. The tick then reports the missed runs itself.
+// Suppose that an upgrade may start between 02:00 and 04:00 (its window), but the controller's disk is full. The tick, which
+// checks the schedules every minute, then cannot start the process that would run the upgrade or report it as missed. So the
+// tick itself reports the run when the window ends.
+//
+// Such a tick cannot remember what it has reported, so all ticks from 04:00 to 04:10 post the same message on the board, whose
+// outbox sends it once. If the board is unreachable too, only the tick at 04:00 reports.
 
-// stuckFor is the period after the end of a run's window during which every tick reports the run, since a tick that cannot
-// write files cannot remember having done so. The board's outbox recognises the repeated message, and sends it once. If
-// the board is unreachable too, only the first tick reports.
+// stuckFor is how long after the end of its window a run is reported.
 const stuckFor = 10 * time.Minute
 
-// reportStuck reports the scheduled runs whose time window has just ended, unless another controller has run them.
-// cause is why the tick cannot start processes.
+// reportStuck reports the scheduled runs whose window has just ended. cause is why the tick cannot start processes.
 func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	now := s.controller.Now()
-	justEnded := func(sch schedule.Schedule) (due time.Time, ok bool) {
-		// With a window of 2 hours, the tick at 04:05 looks for a run that was due from 01:55 to 02:05.
-		windowLength := sch.LatestStart(now).Sub(now)
-		due = sch.Next(now.Add(-stuckFor - windowLength))
-		return due, sch.Enabled && !due.IsZero() && !now.Before(sch.LatestStart(due))
-	}
 	all, _ := s.Schedules() // only an unknown name is an error
-	all = slices.DeleteFunc(all, func(sch schedule.Schedule) bool { _, ok := justEnded(sch); return !ok })
-	if len(all) == 0 {
+	justEnded := lists.Filter(all, func(sch schedule.Schedule) bool {
+		due := earliestReportableRun(sch, now)
+		return sch.Enabled && !due.IsZero() && !now.Before(sch.LatestStart(due))
+	})
+	if len(justEnded) == 0 {
 		return nil
 	}
 	connected, err := OpenOrOffline(ctx, s.controller, s.siteRequest)
@@ -38,16 +36,15 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 		return err
 	}
 	reason := s.controller.Secrets.Redact(fmt.Sprintf("%s cannot start the run: %v", s.controller.Owner, cause))
-	for _, sch := range all {
-		due, _ := justEnded(sch)
+	for _, sch := range justEnded {
+		due := earliestReportableRun(sch, now)
 		w := connected.newWorker(sch, nil)
-		err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-			w.reportUnstartable(b, due, now, reason, post)
+		boardErr := w.updateAndNotify(ctx, func(b *schedule.Board, updatedAt time.Time, post postFunc) error {
+			w.reportUnstartable(b, due, updatedAt, reason, post)
 			return nil
 		})
-		firstTickAfterWindow := now.Sub(sch.LatestStart(due)) < tickEvery
-		if err != nil && firstTickAfterWindow {
-			w.reportUnknown(due, errors.Join(cause, err))
+		if firstTickAfterWindow := now.Sub(sch.LatestStart(due)) < tickEvery; boardErr != nil && firstTickAfterWindow {
+			w.reportUnknown(due, errors.Join(cause, boardErr))
 		}
 		w.outbox.Flush(ctx)
 		w.board.Close()
@@ -55,7 +52,14 @@ func (s *Scheduler) reportStuck(ctx context.Context, cause error) error {
 	return connected.Close()
 }
 
-// reportUnstartable reports a scheduled run past its window that this controller cannot start. It takes no claim.
+// earliestReportableRun returns the due time of the first run that is not too old to report. In the example, the tick at 04:05
+// gets the first run after 01:55.
+func earliestReportableRun(sch schedule.Schedule, now time.Time) time.Time {
+	windowLength := sch.LatestStart(now).Sub(now)
+	return sch.Next(now.Add(-stuckFor - windowLength))
+}
+
+// reportUnstartable posts the message about a run, unless another controller has finished the run or is working on it.
 func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason string, post postFunc) {
 	e := b.Entry(w.sch.Name)
 	hasOutcome := !due.After(e.Settled)
@@ -63,8 +67,7 @@ func (w *worker) reportUnstartable(b *schedule.Board, due, now time.Time, reason
 		return
 	}
 	e.Obstacle = &schedule.Obstacle{Due: due, Reason: reason}
-	mayStillRun := e.Claim != nil || !w.sch.TooLate(due, now) // by a takeover, or by catching up
-	if mayStillRun {
+	if mayStillRun := e.Claim != nil || !w.sch.TooLate(due, now); mayStillRun { // by a takeover, or by catching up
 		post(w.lateMessage(due, reason))
 		return
 	}

@@ -8,22 +8,22 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
+// A third-party module gives its advice as plain text, such as "set force = true, or use a longer wait". To show the attributes
+// as flags, pxrun needs a permit.Advice: the same text, with "force = true" and "wait" marked as settings.
+
 const (
 	adviceString = `"(?:[^"\\]|\\.)*"`
-	adviceValue  = adviceString + `|[\[{](?:` + adviceString + `|[^"\]}])*[\]}]|\w+`
+	// adviceValue is a string, a [list] or {map} that is not nested, or a single word.
+	adviceValue = adviceString + `|[\[{](?:` + adviceString + `|[^"\]}])*[\]}]|\w+`
+	// adviceAttribute is "NAME", "longer NAME" or "NAME = VALUE". It captures NAME.
+	adviceAttribute = `(?:(?:longer|lower|higher) )?([\w./-]*\w)(?: = (?:` + adviceValue + `))?`
 )
 
-// adviceWord matches a quoted string, a flag such as `--arg force`, or a possible attribute such as `longer wait` or
-// `wait = 1`. Only the last captures a name. The first two keep the words in them from being taken for attributes.
-var adviceWord = lazy.Compile(adviceString +
-	`|--arg \w+|(?:(?:longer|lower|higher) )?([\w./-]*\w)(?: = (?:` + adviceValue + `))?`)
+// adviceWord also matches quoted strings and flags, so that the words in them are not taken for attributes.
+var adviceWord = lazy.Compile(adviceString + `|--arg \w+|` + adviceAttribute)
 
-// plainValue captures shutdown in both `"shutdown"` and `{ "100" = "shutdown" }`.
-var plainValue = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
-
-// ParseForeignAdvice finds the attributes in a third-party module's advice, such as "set force = true", so that pxrun can
-// show them as flags. A name with an underscore always counts. A plain word such as "wait" counts only in "wait = 1" or
-// "a longer wait". The result is a guess, so no safety check may depend on it.
+// ParseForeignAdvice marks the attributes in a text. A name with an underscore always counts. A plain word such as "wait" counts
+// only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
 func ParseForeignAdvice(text string) (parsed permit.Advice) {
 	parsedUpTo := 0
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
@@ -39,12 +39,15 @@ func ParseForeignAdvice(text string) (parsed permit.Advice) {
 		if value, hasValue := strings.CutPrefix(text[nameEnd:end], " = "); hasValue {
 			setting = permit.Assignment(name, value, plainValueOf(value))
 		}
-		parsed = permit.Join("", parsed, setting.Prefixed(text[parsedUpTo:nameStart]))
+		parsed = permit.Join("", parsed, setting.Prefixed(text[parsedUpTo:nameStart])) // Keep the words between settings.
 		parsedUpTo = end
 	}
 	return parsed.Then(text[parsedUpTo:])
 }
 
+var plainValue = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
+
+// plainValueOf strips the HCL syntax from a value: both `"shutdown"` and `{ "100" = "shutdown" }` give shutdown. Other forms give "".
 func plainValueOf(value string) string {
 	if match := plainValue.FindStringSubmatch(value); match != nil {
 		return match[1]
