@@ -9,9 +9,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// This file estimates the remaining time and work for the progress display. No decision depends on the estimates.
+// The progress display shows how long a run will still take. If a rolling block has two hosts left, for example, that is the
+// time for both hosts, the soak between them, and all steps after the block. No decision depends on these estimates.
+//
+// Throughout, 0 means unknown, and the type node is a task.
 
-// estimate is the time for a block with its soaks; 0 is unknown.
 func (b BlockPlan) estimate() time.Duration {
 	if b.Impact.Takes == 0 || len(b.Order) == 0 {
 		return 0
@@ -34,8 +36,8 @@ func (t TaskPlan) estimate() (longest time.Duration) {
 	return longest
 }
 
-// estimateFromCourse estimates the time for the rest of n's rolling block, and for all later tasks. The course c is the planned
-// order of the block's remaining hosts.
+// estimateFromCourse returns the run's remaining time while task n is in a rolling block. c is the plan for the hosts that
+// the block has left.
 func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
 	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak}
 	rest.TrialTime = n.block.canaryTestTime(c.Order, c.Trials)
@@ -45,7 +47,7 @@ func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
 	return rest.estimate() + r.estimateOutsideOwnBlock(n)
 }
 
-// estimateFromTask is the time for a task and all later work. It is 0 for a task of a rolling block.
+// estimateFromTask returns the run's remaining time at the start of a task that is not in a rolling block.
 func (r *run) estimateFromTask(n *node) time.Duration {
 	if n.isInRollingBlock() {
 		return 0
@@ -53,20 +55,19 @@ func (r *run) estimateFromTask(n *node) time.Duration {
 	return r.estimateOutsideOwnBlock(n)
 }
 
-// estimateOutsideOwnBlock adds up the plan from a task on, without that task's own rolling block. Most tasks have no estimate,
-// so the sum is 0 unless the run has a block with one.
+// estimateOutsideOwnBlock adds up the tasks and rolling blocks from a task on, except for that task's own block.
 func (r *run) estimateOutsideOwnBlock(from *node) (sum time.Duration) {
-	blocks := map[string]time.Duration{}
-	for _, b := range r.courses { // the approved plans of the rolling blocks
-		if b.estimate() > 0 {
-			blocks[b.Name] = b.estimate()
+	uncountedBlocks := map[string]time.Duration{}
+	for _, approvedBlock := range r.courses {
+		if takes := approvedBlock.estimate(); takes > 0 {
+			uncountedBlocks[approvedBlock.Name] = takes
 		}
 	}
-	if r.plan == nil || len(blocks) == 0 {
-		return 0
+	if r.plan == nil || len(uncountedBlocks) == 0 {
+		return 0 // Most single tasks have no estimate, so their sum alone says little.
 	}
 	if from.block != nil {
-		delete(blocks, from.block.Name)
+		delete(uncountedBlocks, from.block.Name)
 	}
 	first := slices.IndexFunc(r.plan.Tasks, func(t TaskPlan) bool { return t.Step == from.task.Path })
 	if first < 0 {
@@ -76,8 +77,8 @@ func (r *run) estimateOutsideOwnBlock(from *node) (sum time.Duration) {
 		if t.Block == "" {
 			sum += t.estimate()
 		}
-		sum += blocks[t.Block]
-		delete(blocks, t.Block) // A block counts once, at its first task.
+		sum += uncountedBlocks[t.Block] // The first task of a block adds the time of the whole block.
+		delete(uncountedBlocks, t.Block)
 	}
 	return sum
 }
@@ -89,8 +90,8 @@ func (g *rolling) phases() *[]progress.Phase {
 		return nil
 	}
 	phases := []progress.Phase{}
-	r, block := g.r, g.b
-	for _, n := range r.b.tasksForEachHost(block) {
+	runbook, block := g.r.b, g.b
+	for _, n := range runbook.tasksForEachHost(block) {
 		if !n.isHookTask() && n.isSelectedForRun() {
 			phases = append(phases, progress.Phase{Step: n.task.Path, Module: n.spec.Name})
 		}

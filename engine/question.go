@@ -9,24 +9,25 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A task can ask a person two kinds of question while it makes its changes. Approve asks one that the runbook has worded, as in
-// a pause task. Confirm asks a module's own safety question, such as whether a new host key is the right one.
+// A task may have to ask a person, for example whether a new host key is the right one. The run then pauses: it emits
+// event.Paused, and waits in the callback Config.Consent until somebody answers. If that callback is nil, nobody can answer.
+// Nothing is asked during a plan, when mayWrite is false.
 //
-// run.attend lets one question be open at a time, and ends the wait at an interrupt or after answerDays days.
+// Every wait goes through run.attend, which admits one question at a time, and gives up at an interrupt or after answerDays days.
 
-// Approve asks directly (Config.Approve), or else by pausing the run until somebody answers (Config.Consent).
+// Approve asks a question that the runbook has worded, as in a pause task. It returns nil for a yes.
 func (t *target) Approve(ctx context.Context, question string) error {
 	cfg := t.e.cfg
-	if t.mayWrite() && cfg.Approve != nil {
+	if answersWithoutPause := cfg.Approve != nil; t.mayWrite() && answersWithoutPause {
 		return t.run.attend(ctx, answerDays, func(waiting context.Context) error { return cfg.Approve(waiting, question) })
 	}
 	if !t.mayWrite() || cfg.Consent == nil {
 		return fmt.Errorf("no terminal to ask this question: %s", question)
 	}
-	return t.run.askConfirmation(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true}) // Prompt: the runbook's own words
+	return t.run.askConfirmation(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true})
 }
 
-// Confirm always asks by pausing the run.
+// Confirm asks a module's own safety question, as in the example. It returns nil for a yes.
 func (t *target) Confirm(ctx context.Context, host, question string) error {
 	if !t.mayWrite() {
 		return module.ErrUnattended
@@ -34,8 +35,7 @@ func (t *target) Confirm(ctx context.Context, host, question string) error {
 	return t.run.askConfirmation(ctx, PausePoint{Host: host, Question: question})
 }
 
-// askConfirmation waits until a person answers a question. Answers given to an earlier process of the run do not
-// count.
+// askConfirmation pauses the run until a person answers. Answers from before a resume do not count.
 func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	e := r.e
 	switch {
@@ -45,19 +45,22 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 	case e.cfg.Consent == nil:
 		return module.ErrUnattended
 	}
-	defer e.links.anew() // hours may have passed, so cached reads are outdated
-	return r.attend(ctx, answerDays, func(waiting context.Context) error {
-		now := e.cfg.Clock.Now()
-		until := capAt(now.Add(answerDays*24*time.Hour), e.cfg.BeginBy) // the deadline that the question shows
-		if !now.Before(until) {
-			return ErrUnansweredInWindow
-		}
-		if until.Equal(e.cfg.BeginBy) { // The run's window closes before the usual time for an answer is over.
-			var cancel context.CancelFunc
-			waiting, cancel = context.WithTimeoutCause(waiting, until.Sub(now), ErrUnansweredInWindow)
-			defer cancel()
-		}
-		paused := event.Paused{Reason: at.Question, Confirm: true, Until: until} // Confirm: the answer does not start a host
-		return e.ask(waiting, at, paused, func(body event.Body) { e.tell(ctx, noStep, at.Host, body) })
-	})
+	defer e.links.anew() // Drop the cached reads, because hours may have passed.
+	return r.attend(ctx, answerDays, func(waiting context.Context) error { return e.askBeforeWindowEnds(ctx, waiting, at) })
+}
+
+// askBeforeWindowEnds shortens the wait if the run's maintenance window ends first. Events use ctx, which outlasts waiting.
+func (e *Engine) askBeforeWindowEnds(ctx, waiting context.Context, at PausePoint) error {
+	now, windowEnd := e.cfg.Clock.Now(), e.cfg.BeginBy
+	deadline := capAt(now.Add(answerDays*24*time.Hour), windowEnd) // A run without a window has no cap.
+	if !now.Before(deadline) {
+		return ErrUnansweredInWindow
+	}
+	if deadline.Equal(windowEnd) {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeoutCause(waiting, deadline.Sub(now), ErrUnansweredInWindow)
+		defer cancel()
+	}
+	paused := event.Paused{Reason: at.Question, Confirm: true, Until: deadline}
+	return e.ask(waiting, at, paused, func(body event.Body) { e.tell(ctx, noStep, at.Host, body) })
 }

@@ -14,15 +14,15 @@ import (
 
 // Suppose that a runbook reads a setting as 10, lowers it to 1, and fails before it restores the 10. The output of the read, its
 // answer, is stored only on the controller that ran it. If another controller resumed the run and simply read again, it would
-// get 1 and "restore" that. To prevent this, the journal has a checksum of the original answer.
+// get 1 and "restore" that. This file prevents that, by comparing the new answer with a hash of the original one:
 //
-// In this file, read is such a read-only command for one host and item, and read.recorded is its entry in the journal.
+//   - An ordinary answer has a checksum in the journal.
+//   - A secret answer has none, because many people can read the journal. It has a keyed digest on its controller instead.
+//
+// The parameter read is always a read-only command for one host and item, and read.recorded is its entry in the journal.
 
-// recoverLostAnswer reads again if the original answer is lost and may have been altered. There are three results:
-//
-//   - The zero value lets the resume continue.
-//   - AnswerChanged makes the resume ask the user.
-//   - overwritten, in addition, makes the resume refuse, as it must in the example.
+// recoverLostAnswer reads again if the original answer is lost and the run may have altered it. It returns the zero value if
+// the resume can simply continue.
 func (w *pastWork) recoverLostAnswer(ctx context.Context, read pastCall, fromJournal resumption) externalChange {
 	isLost := read.isRead() && fromJournal.result.Outputs == cty.NilVal
 	if !isLost || !w.expectsOriginalAnswer(read, fromJournal.decision.Reason) || w.isHandledAsSecret(read) {
@@ -68,8 +68,7 @@ func (w *pastWork) isHandledAsSecret(read pastCall) bool {
 	return w.originalAnswerDigest(read) != "" && !footprintOf(read.call.args).Volatile
 }
 
-// originalAnswerDigest returns the substitute for the checksum of a secret answer, or "". Many people can read the journal, so a
-// secret has no checksum there. The controller that has read the secret keeps a keyed digest instead.
+// originalAnswerDigest returns the digest of a secret answer, or "" if this controller has none.
 func (w *pastWork) originalAnswerDigest(read pastCall) string {
 	return w.engine.loadStored(read.node, read.node.storageKey(read.host, read.call.item)).Answer
 }
@@ -90,7 +89,8 @@ func (w *pastWork) isOriginalAnswer(read pastCall, present cty.Value) bool {
 		w.engine.checksumOf(read.node, present) == read.recorded.Checksums[read.call.item]
 }
 
-// describeDifferentAnswer prepares the question about a read that now fails, or is not known to give its original answer.
+// describeDifferentAnswer makes the resume ask the user about a read that now fails, or is not known to give its original answer.
+// In the case of the example it also sets overwritten, which makes the resume refuse instead.
 func (w *pastWork) describeDifferentAnswer(ctx context.Context, read pastCall, now checkResult) externalChange {
 	lostAnswer := cty.NilVal
 	found := externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(read, lostAnswer)}

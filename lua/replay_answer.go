@@ -15,10 +15,14 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// Before a resume, package replay compares what a script's reads returned in the first attempt with what they return
-// now, and tries the script on those results in dry runs. This file converts a result to the replay.Answer
-// that it needs. Results are in the JSON of stored.go, where a table has "items" (its list) and "pairs" (alternating
-// keys and values).
+// Suppose that a script has read "abc" from a file, and has failed later. Its resume reads the file again, and compares the two
+// results. This file converts each result to a replay.Answer, which holds it in several forms:
+//
+//	Value                          JSON, for the comparison
+//	Text                           abc, for the user
+//	WithOtherText, WithLongerText  JSON of "0" and "abc1"; a dry run with these shows which later calls depend on the result
+//
+// In the JSON, a Lua table has "items" (its list) and "pairs" (alternating keys and values). A binary string has "bytes".
 
 // encodeAnswer builds an answer from the values or the failure of a call that was just made.
 func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value, failure error) replay.Answer {
@@ -32,9 +36,9 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 	if stored.Values, err = (&encoder{s: s}).encodeAll(s.pushAll(l, name, values)); err != nil {
 		return replay.Answer{}
 	}
-	text := stored.text()
-	answer := s.answerFromStored(l, args, text)
-	answer.ChecksumText = text
+	encoded := stored.text()
+	answer := s.answerFromStored(l, args, encoded)
+	answer.ChecksumText = encoded // Only a result that was just read gets a checksum.
 	// A command's exit status is an answer. Any other failure, such as a lost connection, says nothing about the host.
 	_, exited := errors.AsType[*exitError](failure)
 	answer.DoNotRecord = failure != nil && !exited
@@ -47,18 +51,17 @@ type exitError struct{ error }
 // Unwrap gives the failure.
 func (e *exitError) Unwrap() error { return e.error }
 
-// answerFromStored builds an answer from the JSON of storedResults. The answer includes two variants, with which a dry
-// run can test whether the script depends on the result: the result "abc" has the variants "0" and "abc1".
+// answerFromStored builds an answer from the JSON of storedResults. Invalid JSON gives the zero value, an unknown answer.
 func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a replay.Answer) {
 	var stored storedResults
 	if json.Unmarshal([]byte(text), &stored) != nil {
 		return a
 	}
-	a.Value = stored.textWithStrings(func(text string) string { return text }) // encoded in the same way as the variants
+	a.Value = stored.textWithStrings(func(text string) string { return text })
 	a.WithOtherText = stored.textWithStrings(func(string) string { return "0" })
 	a.WithLongerText = stored.textWithStrings(func(text string) string { return text + "1" })
 	if len(stored.Values) == 1 {
-		a.SingleString, _ = stored.Values[0].(string) // only a result that is a single string has this
+		a.SingleString, _ = stored.Values[0].(string)
 	}
 	a.Failed = stored.Error != ""
 	// The strings are also checked one by one, because their encoding in JSON can hide a secret.

@@ -7,28 +7,28 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, which first runs the script's preamble (the code before the first call that may access a host or a
-// server) to recreate functions and secrets. This file then overwrites the function's other variables with the values
-// from the original run. The record lists globals and upvalues (the outer locals of a closure) as alternating names and
-// values.
+// Suppose that a script reads a setting into the local variable `before`, and registers an undo function that writes `before`
+// back. If the run crashes, another process must call that function. It rebuilds the function in two steps:
+//
+//  1. It runs the script's preamble, the code before the first access to a host or server. That recreates functions and secrets.
+//  2. This file restores the rest from the original run's record: the globals, the upvalues (the outer locals of a function,
+//     such as `before`), and the clock. The record lists variables as alternating names and values.
 
 // restoreVariables sets the variables that a function uses to their recorded values.
 func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoRecord) error {
 	d := s.newRestorer(l)
-	// Decoding a function sets its upvalues in place; see newRestorer.
-	if _, err := d.decode(record.Function, f); err != nil {
+	if _, err := d.decode(record.Function, f); err != nil { // This sets the upvalues of f.
 		return err
 	}
 	globals := s.state.G.Global
 	for i := 0; i+1 < len(record.Globals); i += 2 {
 		name, _ := record.Globals[i].(string)
-		old := globals.RawGetString(name)
-		value, err := d.decode(record.Globals[i+1], old)
+		fromPreamble := globals.RawGetString(name)
+		value, err := d.decode(record.Globals[i+1], fromPreamble)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if !s.isLibrary(old) {
+		if !s.isLibrary(fromPreamble) {
 			globals.RawSetString(name, value)
 			s.undos.invocation.restored[s.globalKey(name)] = true
 		}
@@ -39,48 +39,43 @@ func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoR
 	return s.refuseUnrecorded(l)
 }
 
-// newRestorer makes a decoder that takes code and secrets from the preamble that has just run.
-// old is the value that the preamble has put in the same place. The hook handles three stored forms:
-//
-//	{"private": INDEX}   a possible secret, which is kept in a file on the controller
-//	{"upvalues": [...]}  a function: old, with these upvalues
-//	{"preamble": true}   old itself
-//
-// classifyRestoredText notes strings that differ from old, since a node could have forged them.
+// newRestorer returns a decoder whose decode method takes a recorded value, and the preamble's value of the same variable.
+// A node could have forged the record, so classifyRestoredText notes each string in which the two differ.
 func (s *session) newRestorer(l *lua.LState) *decoder {
 	d := &decoder{s: s, l: l, compare: s.undos.invocation.classifyRestoredText}
-	d.decodeHook = func(stored map[string]any, old lua.LValue) (lua.LValue, bool, error) {
-		if index, isPrivate := stored["private"].(float64); isPrivate {
-			v, err := decodePrivate(d, int(index), old)
-			return v, true, err
-		}
-		upvalues, isFunction := stored["upvalues"].([]any)
-		if !isFunction && stored["preamble"] == nil {
-			return nil, false, nil // ordinary data
-		}
-		if !isFunction {
-			return old, true, nil
-		}
-		if f, isStillFunction := old.(*lua.LFunction); isStillFunction && !f.IsG {
-			return f, true, restoreUpvalues(d, f, upvalues)
-		}
-		// An edit has removed the function from the script. That fails only if it is still used.
-		// Any upvalues are decoded and discarded, because other variables may refer to the tables in them.
-		withoutUpvalues := &lua.LFunction{Proto: &lua.FunctionProto{}}
-		return old, true, restoreUpvalues(d, withoutUpvalues, upvalues)
-	}
+	d.decodeHook = d.decodeUndoPlaceholder
 	return d
 }
 
+// decodeUndoPlaceholder decodes the objects that stand in the record for secrets and code. It does not handle ordinary data.
+func (d *decoder) decodeUndoPlaceholder(stored map[string]any, fromPreamble lua.LValue) (v lua.LValue, handled bool, err error) {
+	if index, isInPrivateFile := stored["private"].(float64); isInPrivateFile { // a possible secret, kept on the controller
+		v, err = decodePrivate(d, int(index), fromPreamble)
+		return v, true, err
+	}
+	if upvalues, isFunction := stored["upvalues"].([]any); isFunction {
+		f, isStillFunction := fromPreamble.(*lua.LFunction)
+		if !isStillFunction || f.IsG { // An edit has removed the Lua function, so a dummy receives its upvalues.
+			f = &lua.LFunction{Proto: &lua.FunctionProto{}}
+		}
+		return fromPreamble, true, restoreUpvalues(d, f, upvalues)
+	}
+	if stored["preamble"] != nil {
+		return fromPreamble, true, nil
+	}
+	return nil, false, nil
+}
+
+// restoreUpvalues sets the upvalues of f. It decodes even those that f no longer has, because other variables may share their tables.
 func restoreUpvalues(d *decoder, f *lua.LFunction, stored []any) error {
 	for i := 0; i+1 < len(stored); i += 2 {
 		name, _ := stored[i].(string)
 		index := slices.Index(f.Proto.DbgUpvalues, name)
-		old := lua.LValue(lua.LNil)
+		fromPreamble := lua.LValue(lua.LNil)
 		if index >= 0 {
-			old = f.Upvalues[index].Value()
+			fromPreamble = f.Upvalues[index].Value()
 		}
-		value, err := d.decode(stored[i+1], old) // also without the variable: others may share its tables
+		value, err := d.decode(stored[i+1], fromPreamble)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}

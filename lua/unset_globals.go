@@ -13,6 +13,50 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
+// In Lua, a misspelt variable is not an error: print(cuont) reads a global that nobody has set, and prints nil. This file finds
+// such reads without running the script, and suggests "count".
+
+const maxUnsetGlobals = 50 // warnings for one script
+
+// UnsetGlobals warns of globals that are read but never assigned, in the script and the files that it requires. The globals
+// of api and those named in given count as assigned.
+func (s *Script) UnsetGlobals(api *API, given ...string) (warnings diag.List) {
+	idle := newSession(context.Background(), s, Call{API: api, Limits: DefaultLimits()}) // It only lists pxrun's globals.
+	defer idle.meter.cancel(context.Canceled)
+	// A script that has its own variable "text", for example, does not get pxrun's global of that name.
+	isHiddenByScript := func(name string) bool { return slices.Contains(s.assigns, name) }
+	assigned := slices.Concat(slices.DeleteFunc(idle.globalNames(), isHiddenByScript), given)
+
+	files, hasUnreadFile := s.withRequired()
+	computesNames := false // as in _G[name] = 1
+	var stringLiterals []string
+	for _, f := range files {
+		assigned = append(assigned, f.globals.defined...)
+		stringLiterals = append(stringLiterals, f.globals.literals...)
+		computesNames = computesNames || f.globals.dynamic
+	}
+	slices.Sort(assigned)
+	assigned = slices.Compact(assigned)
+	for _, f := range files {
+		for _, read := range f.globals.firstReads {
+			if _, isAssigned := slices.BinarySearch(assigned, read.name); isAssigned {
+				continue
+			}
+			suggestion := diag.DidYouMean(read.name, slices.Concat(assigned, f.globals.locals))
+			looksMisspelt := suggestion != "" && !slices.Contains(stringLiterals, read.name)
+			if mayMissAssignments := hasUnreadFile || computesNames; mayMissAssignments && !looksMisspelt {
+				continue
+			}
+			text := fmt.Sprintf("The global %q is never assigned, so it is nil.%s", read.name, f.unsetGlobalHint(read.name, suggestion))
+			warnings = append(warnings, diag.Warning("Undefined global", text, f.wordAt(read.line, read.name))...)
+			if len(warnings) == maxUnsetGlobals {
+				return warnings
+			}
+		}
+	}
+	return warnings
+}
+
 // providedTo has hints for the globals that only some kinds of script get.
 var providedTo = map[string]string{
 	"checking": " It is defined only in runbooks.",
@@ -22,62 +66,20 @@ var providedTo = map[string]string{
 	"arg":      " Use args for the script's arguments, and three dots (...) for a function's arguments.",
 }
 
-// UnsetGlobals warns of globals that are read but never assigned, in the script and the files that it requires. The globals
-// of api and those named in given count as assigned. Nothing is executed.
-func (s *Script) UnsetGlobals(api *API, given ...string) diag.List {
-	// A session that runs nothing supplies the names of the built-in globals.
-	empty := newSession(context.Background(), s, Call{API: api, Limits: DefaultLimits()})
-	defer empty.meter.cancel(context.Canceled)
-	// A built-in global whose name the script uses for its own variable starts as nil (see commonNames).
-	known := slices.DeleteFunc(empty.globalNames(), func(name string) bool { return slices.Contains(s.assigns, name) })
-	known = append(known, given...)
-	files, incomplete := s.withRequired()
-	var literals []string // strings in the source, which may name a global through _G[name]
-	for _, f := range files {
-		known, literals = append(known, f.globals.defined...), append(literals, f.globals.literals...)
-		incomplete = incomplete || f.globals.dynamic // the file computes names
-	}
-	slices.Sort(known)
-	known = slices.Compact(known)
-	var warnings diag.List
-	for _, f := range files {
-		for _, read := range f.globals.firstReads {
-			if _, set := slices.BinarySearch(known, read.name); set {
-				continue
-			}
-			similar := diag.DidYouMean(read.name, slices.Concat(known, f.globals.locals))
-			// Where names are computed, any global may be set. Only what looks like a misspelling is reported then.
-			if incomplete && (similar == "" || slices.Contains(literals, read.name)) {
-				continue
-			}
-			hint := f.unsetGlobalHint(read.name, similar)
-			warnings = append(warnings, diag.Warning("Undefined global",
-				fmt.Sprintf("The global %q is never assigned, so it is nil.%s", read.name, hint), f.wordAt(read.line, read.name))...)
-			if len(warnings) == maxUnsetGlobals {
-				return warnings
-			}
-		}
-	}
-	return warnings
-}
-
-// unsetGlobalHint returns the most specific advice for an undefined global. similar suggests another spelling, or is "".
-func (s *Script) unsetGlobalHint(name, similar string) string {
+// unsetGlobalHint returns the most specific advice for an undefined global. otherSpelling may be "".
+func (s *Script) unsetGlobalHint(name, otherSpelling string) string {
+	likelyMistake := otherSpelling
 	if slices.Contains(s.globals.locals, name) {
-		similar = " The local variable with this name is not visible here: declare it earlier, or outside its block."
-	}
-	if similar == "" && slices.Contains(s.globals.updated, name) {
-		similar = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", name)
+		likelyMistake = " The local variable with this name is not visible here: declare it earlier, or outside its block."
+	} else if otherSpelling == "" && slices.Contains(s.globals.updated, name) {
+		likelyMistake = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", name)
 	}
 	libraryReplacement := elsewhere[name] // for standard Lua libraries that scripts do not have
-	return cmp.Or(libraryReplacement, providedTo[name], similar, fmt.Sprintf(" If that is intended, write _G.%s.", name))
+	return cmp.Or(libraryReplacement, providedTo[name], likelyMistake, fmt.Sprintf(" If that is intended, write _G.%s.", name))
 }
 
-// maxUnsetGlobals is how many globals are reported for one script.
-const maxUnsetGlobals = 50
-
-// withRequired lists the script and the files that it requires by a literal name. Incomplete says that one could not be read.
-func (s *Script) withRequired() (files []*Script, incomplete bool) {
+// withRequired lists the script and the files that it requires by a literal name.
+func (s *Script) withRequired() (files []*Script, hasUnreadFile bool) {
 	files = []*Script{s}
 	seen := map[string]bool{}
 	for i := 0; i < len(files); i++ {
@@ -89,11 +91,11 @@ func (s *Script) withRequired() (files []*Script, incomplete bool) {
 			if required := s.runtime.required(name); required != nil {
 				files = append(files, required)
 			} else {
-				incomplete = true
+				hasUnreadFile = true
 			}
 		}
 	}
-	return files, incomplete
+	return files, hasUnreadFile
 }
 
 // required compiles a module; nil if that fails, which require reports when it is called.

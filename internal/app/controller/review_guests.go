@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -19,13 +20,12 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// A guest policy says what a drain does with a guest, such as "shut down VM 101". Proxmox VE reuses IDs, so the policy
-// could later hit a different guest. The periodic review records which guest has each ID, and notifies the user of a
-// change. `pxrun status` shows the same problems (addGuestPolicyRead), and the readiness check warns of needless
-// policies (addPolicyReview).
+// Suppose that a guest policy tells a drain to shut down VM 101. Somebody deletes that VM, and a new VM gets the same ID. The
+// policy would now hit the wrong guest. pxrun therefore records each policy's owner, the guest for which it was meant.
+//
+// This file reports outdated policies in three places: the periodic review of a cluster, `pxrun status` and the readiness check.
 
-// trackPolicyGuests records which guest each policy is for. It returns a condition that holds for each policy whose guest
-// is gone or replaced; its News is sent once. The conditions are valid even if the record cannot be saved.
+// trackPolicyGuests updates the record of the owners for the periodic review. Its result is valid even if saving has failed.
 func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, error) {
 	entries := v.doc.GuestPolicies(v.req.Cluster)
 	file := board.File[guestpolicy.Owners]{Store: v.store, Name: guest.PolicyOwnersFile}
@@ -42,11 +42,15 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 	state := guestpolicy.Parse(answer.Stdout, ids)
 	accepted := v.c.AcceptedProblems(v.doc, v.req)
 	saveErr := file.Update(ctx, func(stored *guestpolicy.Owners) {
-		state.Recorded = *stored                // another controller may have written since the read above
-		*stored = state.Next(entries, accepted) // adds the guests of new policies, and accepted replacements
-		state.Recorded = *stored                // the findings below compare with the new record
+		state.Recorded = *stored                       // Another controller may have written since the read above.
+		state.Recorded = state.Next(entries, accepted) // Add the owners of new policies, and accepted replacements.
+		*stored = state.Recorded
 	})
-	var conditions []schedule.Condition
+	return policyOwnerConditions(state, entries, accepted), saveErr
+}
+
+// policyOwnerConditions says which owners are gone or replaced. The user gets a condition's News once, when it begins to hold.
+func policyOwnerConditions(state guestpolicy.State, entries []guestrule.Entry, accepted checks.Policy) (conditions []schedule.Condition) {
 	for _, f := range state.Findings(entries) {
 		name := f.Problem().Name()
 		if !accepted.Allows(f.Problem()) {
@@ -54,11 +58,11 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 		}
 	}
 	for id, found := range state.Present { // has the zero value for an ID without a guest
-		if exists := found.ID == id; exists { // clear the condition, so that the next deletion is notified
+		if exists := found.ID == id; exists { // "The guest is gone" does not hold, so a later deletion is news again.
 			conditions = append(conditions, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
 		}
 	}
-	return conditions, saveErr
+	return conditions
 }
 
 func policyIDs(entries []guestrule.Entry) (ids []int) {
@@ -68,8 +72,8 @@ func policyIDs(entries []guestrule.Entry) (ids []int) {
 	return ids
 }
 
-// addGuestPolicyRead adds a read of the guests that have policies to the lookout's batch of commands. After the batch
-// has run, the returned function gives the findings.
+// addGuestPolicyRead lets `pxrun status` check the owners. lookout holds the commands that status will run on the nodes.
+// After they have run, the returned function gives the findings from the first node that has answered.
 func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) func(nodes []string) []pve.Finding {
 	index := len(lookout.ExtraReads)
 	if len(entries) > 0 {

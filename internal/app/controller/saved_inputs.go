@@ -11,28 +11,30 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// The inputs of a saved plan are the arguments, variables and environment with which it was created. This file shows
-// them to the user, without sensitive values, and checks that they are the same when the plan is applied.
+// Suppose that a plan is saved with one time window as its argument, and applied with another. The planned changes are the same,
+// but the run is not the one that was reviewed. This file therefore shows and checks a saved plan's inputs: its arguments,
+// variables and environment. What can be checked depends on the release of pxrun that has saved the plan:
+//
+//  1. A current plan has a manifest of its files and inputs, which any copy (checkout) of the site can verify.
+//  2. An older plan has only digests of its inputs, made with this controller's secret key.
+//  3. The oldest plans have neither.
 
-// checkInputs shows what a saved plan was made with, and refuses other arguments or another environment. Comparing the changes would not
-// find that: an argument such as the time window alters no change.
+// checkInputs shows the flags of a saved plan, and refuses the plan if its inputs differ now.
 func (s *session) checkInputs(saved SavedPlan) error {
-	c := s.c
 	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
-		c.View.Info(strings.TrimSuffix(line, "\n"))
+		s.c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
-	if saved.hasManifest() { // fingerprints of its inputs, with which any copy (checkout) of the site can be compared
-		if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir { // the site is not in the working directory
-			c.View.Info("Using the site in " + at.Root)
-		}
-		const afterPlanning = false // this process has only loaded the site so far
-		return s.checkCheckout(afterPlanning)
+	if !saved.hasManifest() {
+		return s.checkInputDigests(saved)
 	}
-	return s.checkInputDigests(saved)
+	if at, err := s.checkoutPlace(); err == nil && at.Root != at.Dir { // the site is not in the working directory
+		s.c.View.Info("Using the site in " + at.Root)
+	}
+	const afterPlanning = false // The files that planning reads are compared later, in a second call.
+	return s.checkCheckout(afterPlanning)
 }
 
-// checkInputDigests checks a plan that has no manifest of its files. Such a plan has only digests of its inputs, which
-// need the key in this state folder. The oldest plans have no digests either.
+// checkInputDigests handles cases 2 and 3.
 func (s *session) checkInputDigests(saved SavedPlan) error {
 	c := s.c
 	if saved.Inputs == nil {

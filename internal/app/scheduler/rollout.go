@@ -12,9 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// A schedule block with waves expands to one schedule per cluster, called a family. The progress of its upgrade has no
-// central store: each cluster has its own board. This file reads these boards into a schedule.Rollout, which has one
-// Member per cluster, in the order of the waves.
+// Suppose that a schedule block upgrades the cluster "test" first, and "prod" in a second wave. The block is called a family,
+// and has one member for each cluster. Each update passes through all waves in one numbered round.
+//
+// No central store says how far a round has come. This file reads each cluster's own board, and lists the members in a Rollout.
 
 // Families lists the schedule blocks that upgrade in waves.
 func (s *Scheduler) Families() (names []string) {
@@ -61,8 +62,7 @@ func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule)
 	})
 }
 
-// readMember reads the state of the worker's schedule from its board, and corrects it if a person has resumed the last
-// run. If the board cannot be read, Member.ReadError has the reason.
+// readMember reads the progress of the worker's cluster. If that fails, Member.ReadError has the reason.
 func (w *worker) readMember(ctx context.Context) schedule.Member {
 	m := schedule.Member{Schedule: w.sch, Now: w.controller.Now()}
 	b, now, err := w.board.Read(ctx)
@@ -70,20 +70,21 @@ func (w *worker) readMember(ctx context.Context) schedule.Member {
 		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
 		return m
 	}
-	e := b.Entry(w.sch.Name) // the corrections below change only this copy, not the stored board
-	record := w.readUnfinishedRun(ctx, w.sch, e, now)
-	if o, ok := w.resumedOutcomeWithVersions(ctx, record); ok {
-		e.Amend(o)
-	} else if record != nil && record.State == journal.Running { // show it as claimed, although a manual resume has no claim
-		e.Take(schedule.Claim{Firing: schedule.Firing{Run: record.ID}}, now, schedule.Holder{Controller: record.LastBy()})
+	// The board does not know of a manual `pxrun resume`, so correct this copy of its entry from the run's own record.
+	entry := b.Entry(w.sch.Name)
+	run := w.readUnfinishedRun(ctx, w.sch, entry, now)
+	if outcome, resumeHasEnded := w.resumedOutcomeWithVersions(ctx, run); resumeHasEnded {
+		entry.Amend(outcome)
+	} else if run != nil && run.State == journal.Running { // An entry shows a running upgrade as a claim.
+		entry.Take(schedule.Claim{Firing: schedule.Firing{Run: run.ID}}, now, schedule.Holder{Controller: run.LastBy()})
 	}
-	m.Entry, m.Round, m.Now = *e, b.Round(w.sch.Name), now
+	m.Entry, m.Round, m.Now = *entry, b.Round(w.sch.Name), now
 	m.Approved = b.Approved(w.sch.Name)
 	return m
 }
 
-// readBegunRounds finds out which round an unreachable cluster has begun (Member.BegunRound), because the update may be why
-// it is down. Each cluster records that number in the first wave's soak records before it starts.
+// readBegunRounds finds out whether an unreachable cluster has begun the update, which may be why it is down. Before "prod"
+// starts, it writes the round's number to a record on "test". That record can still be read when "prod" is down.
 func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	anyUnreachable := slices.ContainsFunc(r, func(m schedule.Member) bool { return m.ReadError != "" })
 	first, found := lists.Find(r, func(m schedule.Member) bool { return r.InFirstWave(m) && m.ReadError == "" })
@@ -93,8 +94,8 @@ func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	w := s.newWorker(first.Schedule, nil)
 	defer w.board.Close()
 	record, err := w.soakStore().Read(ctx)
-	if err != nil || record.Began[first.Cluster] < first.Round.Number { // older releases do not record this
-		return
+	if err != nil || record.Began[first.Cluster] < first.Round.Number {
+		return // A record that lacks even its own cluster's round is incomplete. Older releases of pxrun did not write the numbers.
 	}
 	for i, m := range r {
 		r[i].BegunRound = new(record.Began[m.Cluster])

@@ -10,12 +10,11 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// An incident is a failure after an update, which stops the upgrade unless the user accepts it by name. Earlier
-// releases took those names in the argument accept_incidents, and named some incidents differently:
-// "redundancy:pve1:md0" is now "raid:pve1:md0". This file keeps the argument and the former names working.
+// An incident is a failure after an update. It stops the upgrade unless the user accepts it by name. This file keeps two things
+// working that a site may still have from earlier releases of pxrun:
 //
-// Those releases reported one incident, NAME@TIME, for each lost part, such as a disk. Today one incident covers them all,
-// and its name ends in their number, as in "+2".
+//  1. The argument accept_incidents, which took the names before --accept did.
+//  2. The former names. For example, "redundancy:pve1:md0" is now "raid:pve1:md0".
 
 // WithIncidents returns a policy that also excuses the incidents in the old argument accept_incidents.
 func (p Policy) WithIncidents(names []string) Policy {
@@ -24,27 +23,18 @@ func (p Policy) WithIncidents(names []string) Policy {
 	return p.withRule(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
 }
 
-// isIncidentIn reports whether names contains the incident's name, or patterns that together match all its former
-// names.
+// isIncidentIn reports whether names accepts an incident. Two lost disks are one incident today, but used to be two, and p.Former
+// then has both former names. The user must give either the present name, or all the former ones.
 func isIncidentIn(names []string, p Problem) bool {
-	if len(p.Former) == 0 { // only incidents have former names
-		return false
+	isIncident := len(p.Former) > 0
+	matchesPresentName := func(name string) bool {
+		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p)) // covers matches as --accept does
 	}
-	for _, name := range names {
-		isFormerName := strings.HasPrefix(name, formerRedundancy)   // it stands for only one lost part
-		if name == p.Name() || (!isFormerName && covers(name, p)) { // covers matches as --accept does
-			return true
-		}
-	}
-	for _, former := range p.Former { // one name for each lost part, such as a disk
-		if !matchesFormerName(names, former) {
-			return false
-		}
-	}
-	return true
+	isMissing := func(former string) bool { return !matchesFormerName(names, former) }
+	return isIncident && (slices.ContainsFunc(names, matchesPresentName) || !slices.ContainsFunc(p.Former, isMissing))
 }
 
-// matchesFormerName reports whether a pattern matches NAME@TIME, with or without the time.
+// matchesFormerName reports whether a pattern matches former, which has the form NAME@TIME. The pattern may omit the time.
 func matchesFormerName(patterns []string, former string) bool {
 	untimed, _, _ := strings.Cut(former, "@")
 	return slices.ContainsFunc(patterns, func(pattern string) bool {

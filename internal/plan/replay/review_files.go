@@ -8,12 +8,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// After a Lua runbook has failed, a person may repair a file that the script has written. A resume could write that
-// file again, for example because the step starts over. This file makes the resume ask first, if all of these hold:
-//  1. The content that the call declares is no longer on the host: its present "answer" is NotInEffect.
-//  2. The user has neither accepted that already, nor edited the call.
-//  3. Either somebody else is known to have changed the file, or the resume may write it again and nothing that the run
-//     did explains the difference.
+// Suppose that a Lua script writes app.conf and then fails, and that a person repairs app.conf by hand. If the resume repeated
+// the write, it would destroy the repair. This file finds such files and puts them in doubt, so that the resume asks first.
+//
+// A write is checked against the host when the run stops, and again at the resume. The result of a check is called an answer.
+// It is NotInEffect if the file differs from what the call writes.
 
 // reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
 func (r *reviewer) reviewFiles() {
@@ -31,25 +30,24 @@ func (r *reviewer) putFileInDoubt(c *pastCall) {
 	*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true} // with only these facts, resume.Decide asks
 }
 
-// isFileInDoubt tests the three conditions.
+// isFileInDoubt reports whether c has written a file that somebody else seems to have changed.
 func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 	if !r.describe(c).writesFile() || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
 	facts := r.factsOf(c)
 	if c.keepsFile || facts.Edited || r.hasEditedSources(c) {
-		return false
+		return false // The user has already decided, by keeping the file or by editing the call.
 	}
 	if facts.WorkReverted {
-		return true // reviewAnswers has already found that somebody else made the change
+		return true // An earlier part of the review has found that somebody else made the change.
 	}
-	predicted := r.predictedResume.reached[c.address()] // nil if the prediction of the resume did not get to the call
-	mayRunAgain := predicted == nil || (!predicted.replayed && !predicted.inCompletedStep)
-	return mayRunAgain && r.shouldBeInEffect(c)
+	inDryRun := r.predictedResume.reached[c.address()] // It is nil if the dry run of the resume did not reach the call.
+	resumeSkipsWrite := inDryRun != nil && (inDryRun.replayed || inDryRun.inCompletedStep)
+	return !resumeSkipsWrite && r.shouldBeInEffect(c)
 }
 
-// shouldBeInEffect reports whether the run has left a file as the call declares it. That requires that no change or undo
-// may have affected the file since it was last seen in that state.
+// shouldBeInEffect reports whether the run itself has left the file as c wrote it, and so cannot explain a difference.
 func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 	if r.answerAtStop(c) == NotInEffect {
 		return false
@@ -59,7 +57,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 }
 
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
-// A call's Subject is a file, a whole machine, or Anything if that is not known.
+// A Subject is what a call acts on: one file, a whole machine, or Anything if that is not known.
 func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind == UndoRan {
 		return true // an undo may change anything
