@@ -10,6 +10,38 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
+// After a rolling block has upgraded pve1, it can wait for some time before it upgrades pve2. This wait is the soak of pve1.
+// Meanwhile a soakMonitor checks the cluster for incidents, such as a crashed guest. The first incident ends all soaks of the block.
+
+// soakHost lets a host soak, and then runs the tasks that the block has between hosts. ok is false only if one of these tasks
+// fails. unfinished means that the soak or a task was cut short, so that a resume has to do the rest.
+func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.Trial) (ok, unfinished bool) {
+	r, block := g.r, g.b
+	// Keep checking during the tasks between hosts too: one of them may wait for a guest that has just crashed.
+	stopChecks := g.monitor.start(ctx)
+	defer stopChecks()
+
+	// beginSoak records the start, and endSoak waits until the time is up. A canary that is tested with the guests of the next
+	// host does not wait here: that host is drained first, and the test then waits for the rest of the soak.
+	if block.Soak > 0 {
+		g.beginSoak(ctx, host)
+	}
+	if !block.overlapsSoak(canaryTest) {
+		g.endSoak(ctx, host)
+	}
+	if unfinished = r.failureOrStop() != nil || g.monitor.incident() != nil; unfinished {
+		return true, unfinished
+	}
+	ok = r.steps(ctx, block.Between, []string{host})
+
+	// The block itself checks when it starts a host and when it ends. If neither is about to happen, check once more now.
+	hosts := r.blockOf(block, host)
+	if inProgress, notStarted := hosts.Away, hosts.Later; len(inProgress) > 0 && len(notStarted) == 0 {
+		g.monitor.poll(ctx)
+	}
+	return ok, r.cutShort(block, host)
+}
+
 const (
 	// pollEvery leaves time to confirm a fault and to send its notification within two minutes.
 	pollEvery = 45 * time.Second
@@ -17,22 +49,20 @@ const (
 	rehearsedPolls = 20
 )
 
-// soakMonitor checks a rolling block for incidents, such as crashed guests, during a soak: the time for which an
-// upgraded host is watched before the next host starts. Overlapping soaks share the checks. The first incident ends
-// all soaks of the block.
+// soakMonitor runs the checks of one rolling block in the background. Hosts that soak at the same time share one goroutine.
 type soakMonitor struct {
 	run   *run
-	watch *blockWatch // nil if there is nothing to check
+	watch *blockWatch // It makes the check, and is nil if there is nothing to check.
 	every time.Duration
-	// healthy is cancelled by trip at the first incident, with the incident's refusal as the cause.
-	healthy context.Context
-	trip    context.CancelCauseFunc
 
-	mu sync.Mutex
-	// One goroutine, poller, runs the checks while users > 0. users counts the calls of start that have not been stopped.
-	users  int
-	cancel context.CancelFunc
-	poller conc.WaitGroup
+	// reportIncident cancels untilIncident, with the incident as the cause.
+	untilIncident  context.Context
+	reportIncident context.CancelCauseFunc
+
+	mu           sync.Mutex
+	activeStarts int // The poller runs while some call of start has not been stopped.
+	cancelPoller context.CancelFunc
+	poller       conc.WaitGroup
 }
 
 func newSoakMonitor(r *run, b *Rolling, w *blockWatch) *soakMonitor {
@@ -43,12 +73,12 @@ func newSoakMonitor(r *run, b *Rolling, w *blockWatch) *soakMonitor {
 	if r.e.cfg.Rehearsal {
 		m.every = max(pollEvery, b.Soak/rehearsedPolls)
 	}
-	m.healthy, m.trip = context.WithCancelCause(context.Background())
+	m.untilIncident, m.reportIncident = context.WithCancelCause(context.Background())
 	return m
 }
 
 // incident is the refusal that has ended the soaks; nil if there is none.
-func (m *soakMonitor) incident() error { return context.Cause(m.healthy) }
+func (m *soakMonitor) incident() error { return context.Cause(m.untilIncident) }
 
 // start keeps the checks running until stop is called. stop may be called more than once.
 func (m *soakMonitor) start(ctx context.Context) (stop func()) {
@@ -57,9 +87,9 @@ func (m *soakMonitor) start(ctx context.Context) (stop func()) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.users++
-	if m.users == 1 {
-		ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx)) // other soaks may outlast the caller
+	m.activeStarts++
+	if m.activeStarts == 1 {
+		ctx, m.cancelPoller = context.WithCancel(context.WithoutCancel(ctx)) // other soaks may outlast the caller
 		m.poller.Go(func() {
 			for m.incident() == nil && m.run.e.cfg.Clock.Sleep(ctx, m.every) == nil {
 				m.poll(ctx)
@@ -72,9 +102,9 @@ func (m *soakMonitor) start(ctx context.Context) (stop func()) {
 func (m *soakMonitor) stop() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.users--
-	if m.users == 0 {
-		m.cancel()
+	m.activeStarts--
+	if m.activeStarts == 0 {
+		m.cancelPoller()
 		m.poller.Wait()
 	}
 }
@@ -89,7 +119,7 @@ func (m *soakMonitor) poll(ctx context.Context) {
 	err := w.runCheck(ctx, m.run.watchTarget(w, noHost), func(t module.Target) error { return w.Poll(ctx, t) })
 	if refused := refusals(err); len(refused) > 0 {
 		m.run.e.tell(ctx, noStep, noHost, event.Warning{Text: "the soak ends early because of the incident " + refused[0].Problem})
-		m.trip(err)
+		m.reportIncident(err)
 	}
 }
 
@@ -101,35 +131,7 @@ func (m *soakMonitor) sleep(ctx context.Context, d time.Duration) error {
 	defer stop()
 	waiting, cancel := context.WithCancelCause(waiting)
 	defer cancel(nil)
-	unregister := context.AfterFunc(m.healthy, func() { cancel(m.incident()) })
+	unregister := context.AfterFunc(m.untilIncident, func() { cancel(m.incident()) })
 	defer unregister()
 	return cause(waiting, m.run.e.cfg.Clock.Sleep(waiting, d))
-}
-
-// soakHost runs after the work on a host, if more hosts follow. It lets the host soak, and then runs the block's tasks
-// between hosts. ok is false if one of those fails. unfinished says that it was cut short, so a resume has to do the rest.
-func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.Trial) (ok, unfinished bool) {
-	r, block := g.r, g.b
-	// Keep checking during the tasks between hosts too: one of them may wait for a guest that has just crashed.
-	stopChecks := g.monitor.start(ctx)
-	defer stopChecks()
-	if block.Soak > 0 {
-		g.beginSoak(ctx, host) // This only records the start.
-	}
-	// If the next host is drained during this soak, its canary test waits for the rest of the soak (activeCanaryTest.await).
-	if !block.overlapsSoak(canaryTest) {
-		g.endSoak(ctx, host) // This waits until the soak is over.
-	}
-	if cutShort := r.failureOrStop() != nil || g.monitor.incident() != nil; cutShort {
-		return true, true // The work on this host has succeeded. The block reports the incident or failure itself.
-	}
-	ok = r.steps(ctx, block.Between, []string{host})
-	blockState := r.blockOf(block, host)
-	othersInProgress, notStarted := blockState.Away, blockState.Later
-	// The next check normally comes soon, with the start of a host or the end of the block. Here it would have to wait until
-	// the last hosts have finished.
-	if len(othersInProgress) > 0 && len(notStarted) == 0 {
-		g.monitor.poll(ctx)
-	}
-	return ok, r.cutShort(block, host)
 }

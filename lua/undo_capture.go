@@ -9,16 +9,21 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, so captureUndo records the variables that it uses: its globals and its upvalues (the outer locals of
-// a closure). Functions and secrets are not recorded. They are recreated by running the script's preamble (the code
-// before the first call that may access a host or a server) again.
+// A script can register a Lua function that reverts a change:
 //
-//	undo.define("start", function() guest:start() end)  -- names the function, in the preamble
-//	undo.call("start")                                  -- registers it, and records the variable guest
+//	local stopped = {}
+//	undo.define("start", function() start_all(stopped) end)
+//	undo.call("start")
 //
-// This file has the data structures. undo_encode.go fills them, and undo_tracking.go updates them after the
-// registration.
+// After a crash, another process must run this undo function, and needs its variables. It gets them from two sources:
+//
+//   - Data, such as the table stopped, comes from an undoRecord in the journal.
+//   - Functions and secrets, such as start_all, are never stored. The process recreates them by running the script's preamble,
+//     which is the code before the first call that may access a host or a server.
+//
+// The record is made from an undoCapture, a copy of the variables in memory. The copy has one slot for each global, upvalue
+// (an outer local, such as stopped) and table field. undo_encode.go walks the variables and encodes the slots, and
+// undo_tracking.go updates the slots after later assignments.
 
 // captureUndo records what a function needs at the time of its registration.
 func (s *session) captureUndo(l *lua.LState, name string) (*undoCapture, error) {
@@ -36,35 +41,7 @@ func (s *session) captureUndo(l *lua.LState, name string) (*undoCapture, error) 
 	return c, nil
 }
 
-// undoRecord is what a function of undo.define needs from its run.
-type undoRecord struct {
-	// Function has the function's upvalues. Globals alternates names and values.
-	Function any   `json:"function,omitempty"`
-	Globals  []any `json:"globals,omitempty"`
-	// Modules alternates the names and values of the loaded modules, if the function uses require.
-	Modules []any `json:"modules,omitempty"`
-	// A string that may be secret is encoded as {"private": INDEX}. Private names its file on the controller, by INDEX.
-	Private map[int]string `json:"private,omitempty"`
-	// Lookups are the results of var and hosts by their arguments, and the fields of hosts.
-	Lookups map[string]any `json:"lookups,omitempty"`
-	Seed    string         `json:"seed"` // of the script's random numbers
-	// Readings are the times that the preamble has read, and Now the script's time at the registration.
-	Readings []float64 `json:"readings,omitempty"`
-	Now      float64   `json:"now"`
-}
-
-// storedFunction alternates the names and values of a function's upvalues.
-type storedFunction struct {
-	Upvalues []any `json:"upvalues"`
-}
-
-// fromPreamble stands for a value that the preamble makes again.
-var fromPreamble = map[string]bool{"preamble": true}
-
-// maxUndoRecord bounds a record, in bytes.
-const maxUndoRecord = 256 << 10
-
-// undoCapture is the record of one undo, together with the places that its values come from.
+// undoCapture is the copy of one undo function's variables, and the record that is encoded from it.
 type undoCapture struct {
 	session *session
 	thread  *lua.LState
@@ -73,9 +50,9 @@ type undoCapture struct {
 	name    string // the name given to undo.define
 	trackingState
 
-	// preamble has the functions, secrets and strings that existed when the preamble ended, by paths such as "config.token".
+	// preamble has the functions, secrets and strings that the preamble recreates, by paths such as "config.token".
 	preamble map[string]lua.LValue
-	// scanOnly says that the capture only serves to fill preamble and slots.
+	// scanOnly is set by scanUndoVariables. encodeVariables then fills the map above, and the record is discarded.
 	scanOnly bool
 	slots    map[slotKey]*slot
 	tables   map[*lua.LTable]*capturedTable
@@ -89,42 +66,8 @@ type reachedValues struct {
 	usedSlots   []*slot
 	usedTables  []*capturedTable
 	usesRequire bool
-	// postponed encodes the values that were assigned after the registration: see step 4 in undo_encode.go.
+	// postponed queues the encoding of updated slots, which must come last.
 	postponed []func() error
-}
-
-// slotKey identifies an upvalue, or else a field of a table. A global variable is such a field.
-type slotKey struct {
-	upvalue *lua.Upvalue
-	table   *lua.LTable
-	key     lua.LValue
-}
-
-func (k slotKey) read() lua.LValue {
-	if k.upvalue != nil {
-		return k.upvalue.Value()
-	}
-	return k.table.RawGet(k.key)
-}
-
-// slot is a variable or a field, with the value that the undo gets.
-type slot struct {
-	slotKey
-	path       string
-	value      lua.LValue
-	isVariable bool
-	// tracked means that later assignments by the script are copied to value. updated means that this has happened.
-	tracked, updated bool
-	warned           bool
-}
-
-// capturedTable is a table that the undo function can reach, with a slot for each field.
-type capturedTable struct {
-	table *lua.LTable
-	// shell is an empty table from which the encoder takes the identity and the metatable. The contents come from fields.
-	shell  *lua.LTable
-	guest  map[string]Value // the guest that the table represents, or nil
-	fields []*slot
 }
 
 func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *undoCapture {
@@ -150,6 +93,31 @@ func (s *session) notePreamble(l *lua.LState) {
 	}
 }
 
+// slotKey identifies an upvalue, or else a field of a table. A global variable is such a field.
+type slotKey struct {
+	upvalue *lua.Upvalue
+	table   *lua.LTable
+	key     lua.LValue
+}
+
+func (k slotKey) read() lua.LValue {
+	if k.upvalue != nil {
+		return k.upvalue.Value()
+	}
+	return k.table.RawGet(k.key)
+}
+
+// slot is the undo's own copy of a variable or a field.
+type slot struct {
+	slotKey           // It locates the script's original.
+	path       string // An example is "config.token".
+	value      lua.LValue
+	isVariable bool // It is a global or an upvalue, and not a field of an ordinary table.
+	// tracked means that later assignments by the script are copied to value. updated means that this has happened.
+	tracked, updated bool
+	warned           bool // The user has had a warning about this slot.
+}
+
 func (s *session) globalKey(name string) slotKey {
 	return slotKey{table: s.state.G.Global, key: lua.LString(name)}
 }
@@ -167,6 +135,16 @@ func (c *undoCapture) slotAt(key slotKey) *slot {
 	return c.slots[key]
 }
 
+// capturedTable is a table that the undo function can reach, with a slot for each field.
+type capturedTable struct {
+	table *lua.LTable
+	// The script may change table later. So the encoder gets shell, an empty stand-in, and the contents come from fields.
+	shell  *lua.LTable
+	guest  map[string]Value // the guest that the table represents, or nil
+	fields []*slot
+}
+
+// captureTable returns the copy of a table, which it makes on the first call.
 func (c *undoCapture) captureTable(t *lua.LTable) *capturedTable {
 	if c.tables[t] != nil {
 		return c.tables[t]
@@ -184,13 +162,42 @@ func (c *undoCapture) captureTable(t *lua.LTable) *capturedTable {
 	return captured
 }
 
-// variablesText is the variables' share of the undo's ID. It is "" if the function uses none.
+// undoRecord is the JSON in the journal. Besides the variables, it has the inputs that let the preamble run as it did before.
+type undoRecord struct {
+	// Function has the function's upvalues. Globals alternates names and values.
+	Function any   `json:"function,omitempty"`
+	Globals  []any `json:"globals,omitempty"`
+	// Modules alternates the names and values of the loaded modules, if the function uses require.
+	Modules []any `json:"modules,omitempty"`
+	// A string that may be secret is encoded as {"private": INDEX}. Private names its file on the controller, by INDEX.
+	Private map[int]string `json:"private,omitempty"`
+	// Lookups are the results of var and hosts by their arguments, and the fields of hosts.
+	Lookups map[string]any `json:"lookups,omitempty"`
+	Seed    string         `json:"seed"` // of the script's random numbers
+	// Readings are the times that the preamble has read, and Now the script's time at the registration.
+	Readings []float64 `json:"readings,omitempty"`
+	Now      float64   `json:"now"`
+}
+
+// storedFunction alternates the names and values of a function's upvalues.
+type storedFunction struct {
+	Upvalues []any `json:"upvalues"`
+}
+
+// fromPreamble is stored in place of a value that the preamble recreates.
+var fromPreamble = map[string]bool{"preamble": true}
+
+// maxUndoRecord bounds a record, in bytes.
+const maxUndoRecord = 256 << 10
+
+// variablesText returns the text that is hashed into the undo's ID, so that the same function with other variables is another
+// undo. It is "" if the function uses no variables.
 func (c *undoCapture) variablesText() string {
 	if len(c.usedSlots) == 0 {
 		return ""
 	}
 	parts := append([]any{c.record.Function, c.record.Globals}, c.record.Modules...)
-	if len(c.record.Private) > 0 { // the same index means another text in another run
+	if len(c.record.Private) > 0 { // The parts have only the indexes of such strings. The seed tells different runs apart.
 		parts = append(parts, c.record.Seed)
 	}
 	data, _ := json.Marshal(parts) //nolint:errchkjson // the encoder has checked the values

@@ -12,9 +12,13 @@ import (
 //	when     = can(self.vars.disks)
 //	for_each = self.vars.disks
 //
-// This file suppresses the error on such hosts, and validates the items of the other hosts.
+// On a host without the variable disks, this for_each fails. skipInvalidItems suppresses that error. Since the items differ
+// between hosts, dryRunEachHost validates the task separately for each host.
+//
+// Evaluating t.Items or t.When gives a value, errors, or an engine.Unknown, which means that the value is not known yet.
 
 // skipInvalidItems wraps t.Items so that an error in for_each is ignored on hosts where the task's condition is false.
+// conditionUses lists what that condition refers to.
 func skipInvalidItems(t *engine.Task, conditionUses uses) {
 	evaluate := t.Items
 	if evaluate == nil {
@@ -25,48 +29,48 @@ func skipInvalidItems(t *engine.Task, conditionUses uses) {
 		if !diags.HasErrors() || current.Host == nil || t.When == nil {
 			return items, unknown, diags
 		}
-		// There are no items, so evaluate the condition without one. There are three outcomes:
-		//   - It holds, fails, or needs an item: the error stands.
-		//   - It awaits facts or results: the items are undecided too.
-		//   - It is false: the host has no items.
+		// for_each has failed, so the condition must be evaluated without an item.
 		current.Item = nil
 		holds, undecided, problems := t.When(current)
+		// A condition that refers to `each`, and lacks nothing else, can never be decided.
 		needsItem := undecided != nil && conditionUses.each && !conditionUses.awaitsRun(current)
 		if holds || needsItem || problems.HasErrors() {
-			return nil, nil, diags
+			return nil, nil, diags // The error in for_each stands.
 		}
+		// Either the condition is false, and the host has no items, or the run will decide.
 		return nil, undecided, nil
 	}
 }
 
-// awaitsRun reports whether facts or results are still missing.
+// awaitsRun reports whether an expression uses facts or results that are not available yet.
 func (u uses) awaitsRun(current engine.Scope) bool {
 	return (u.facts && !hasFacts(current.Facts)) || slices.ContainsFunc(u.tasks, func(t taskUse) bool { return !t.known(current) })
 }
 
-// dryRunEachHost validates a task's arguments at load time, host by host, because its for_each depends on the host. It
-// stops at the first host with an error.
+// dryRunEachHost evaluates a task's condition and arguments while the site is loaded, only to report their errors. It stops at
+// the first host with an error.
 func (bu *builder) dryRunEachHost(t *engine.Task, a *arguments, when condition, hosts []string) {
-	var undecided []string
-	checked := false
+	var hostsWithUnknownItems []string
+	anyHostHasItems := false
 	for _, name := range hosts {
 		host, _ := bu.l.site.Host(name)
 		items, unknown, diags := t.Items(engine.Scope{Host: &host})
-		first := len(bu.l.diags)
+		reportedBefore := len(bu.l.diags) // Both report and dryRunItems append to this list.
 		bu.l.report(diags)
 		if unknown != nil {
-			undecided = append(undecided, name)
+			hostsWithUnknownItems = append(hostsWithUnknownItems, name)
 		}
 		if len(items) > 0 {
-			checked = true
+			anyHostHasItems = true
 			bu.dryRunItems(a, when, []string{name}, items)
 		}
-		ofHost := annotateErrors(bu.l.diags[first:], name) // adds the host's name in place
-		if ofHost.HasErrors() {
+		// Add "This applies to pve1." to the errors that this host has caused.
+		if ofHost := annotateErrors(bu.l.diags[reportedBefore:], name); ofHost.HasErrors() {
 			return
 		}
 	}
-	if !checked || len(undecided) > 0 { // even without hosts or items, the rest of the arguments can be validated
-		bu.dryRunItems(a, when, undecided, nil)
+	// Where there was no item to try, validate at least the arguments that need none.
+	if !anyHostHasItems || len(hostsWithUnknownItems) > 0 {
+		bu.dryRunItems(a, when, hostsWithUnknownItems, nil)
 	}
 }

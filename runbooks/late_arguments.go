@@ -10,12 +10,17 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// A task that calls a runbook can pass an argument that depends on the host or on a task's result, such as `disk =
-// self.vars.disk`. Such a late argument has no value while the site is loaded. It becomes a binding, an expression that
-// is evaluated on use, and its type and validation rules are checked then.
+// Suppose that a task calls a runbook with the argument `disk = self.vars.disk`. The value depends on the host, so it is not
+// known while the site is loaded. Such an argument is late, as is one that uses a task's result. It takes three steps:
+//
+//  1. In the caller, readCallArgument keeps the expression as a binding, which is evaluated on use.
+//  2. In the called runbook, bindLateArguments makes that binding available as arg.disk.
+//  3. When the binding is evaluated, lateArgument.convert checks the value against the runbook's declaration of disk.
+//
+// A Variable is such a declaration, and a given is a value with the place where it was set. cty.DynamicVal is an unknown value.
 
-// readCallArgument reads one argument from the calling task. sc lists what that task may refer to. ok is false if the
-// argument keeps its default.
+// readCallArgument reads one argument, late or not, from the calling task. sc lists what that task may refer to. ok is false if
+// the argument counts as omitted.
 func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, sc scope) (passed given, ok bool) {
 	attr := content.Attributes[declared.Name]
 	if attr == nil {
@@ -24,12 +29,14 @@ func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent
 	allowsExtraAttributes := refersToObject(attr.Expr) // a host, for example, has more than the argument's type lists
 	passed = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: allowsExtraAttributes}
 	if bu.env.usesOf(attr.Expr.Variables()).constant() {
-		passed.value, _, ok = bu.attributes(content).value(attr.Name)
+		passed.value, _, ok = bu.attributes(content).value(attr.Name) // ok is false for a null or unknown value.
 		// During validation, `disk = arg.disk` has an unknown value. That must not be reported as a missing argument.
-		required := declared.Default == cty.NilVal
-		return passed, ok || (required && !passed.value.IsKnown())
+		isRequiredButUnknown := declared.Default == cty.NilVal && !ok && !passed.value.IsKnown()
+		return passed, ok || isRequiredButUnknown
 	}
-	sc.self = true // the argument is late, and may refer to the current host
+
+	// The argument is late. Only the names in its expression can be checked now, and self is one of the valid names.
+	sc.self = true
 	diags := bu.l.check(attr.Expr, sc)
 	bu.l.report(diags)
 	if !diags.HasErrors() {
@@ -39,8 +46,7 @@ func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent
 	return passed, true
 }
 
-// bindLateArguments makes the arguments that depend on the host or on a result known to the runbook's expressions.
-// defaults come from the site's defaults block, and apply where an argument evaluates to null.
+// bindLateArguments is step 2. defaults come from the site's defaults block, and replace the defaults of the declarations.
 func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[string]given) {
 	for _, v := range declared {
 		passed := values[v.Name]
@@ -59,20 +65,20 @@ func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[
 	}
 }
 
-// lateArgument applies the declaration of an argument to the value of each host.
+// lateArgument keeps what step 3 needs after the site has been loaded.
 type lateArgument struct {
 	declared  Variable
-	passed    given // where the calling task sets the argument
-	functions map[string]function.Function
-	hidden    *hiddenTexts // collects sensitive values, to mask them in output
+	passed    given                        // where the calling task sets the argument
+	functions map[string]function.Function // for the declaration's validation rules
+	hidden    *hiddenTexts                 // collects sensitive values, to mask them in output
 	libraries libraries
 }
 
-// convert converts and validates one value of the argument. It changes only its copy of the receiver, so it is safe for
-// concurrent use.
+// convert returns the value in the declared type, or the default in place of null. The receiver must be a copy: accept stores
+// its result in the Variable, and several hosts may be evaluated at once.
 func (a lateArgument) convert(value cty.Value) (cty.Value, diag.List) {
 	v := &a.declared
-	// A library's runbook may read the files whose paths the site passes to it.
+	// If the value has the path of a file, and the called runbook is from a library, allow that library to read the file.
 	a.libraries.grantPaths(v, given{value: value, at: a.passed.at})
 	if value.IsNull() {
 		if v.Default == cty.NilVal {
@@ -82,7 +88,7 @@ func (a lateArgument) convert(value cty.Value) (cty.Value, diag.List) {
 		value = v.Default
 	}
 	hasRules := v.typ != cty.DynamicPseudoType || len(v.checks) > 0
-	if hasRules && !value.IsWhollyKnown() { // no part of it may be used before the whole is checked
+	if hasRules && !value.IsWhollyKnown() { // The rules cannot be checked yet, so withhold the known parts too.
 		unknown := cty.DynamicVal.WithSameMarks(value)
 		if v.Sensitive {
 			unknown = unknown.Mark(secret.Mark)
@@ -90,7 +96,7 @@ func (a lateArgument) convert(value cty.Value) (cty.Value, diag.List) {
 		return unknown, nil
 	}
 	a.passed.value = value
-	if diags := v.accept(a.passed, a.functions); diags.HasErrors() { // on success, it sets v.Value
+	if diags := v.accept(a.passed, a.functions); diags.HasErrors() {
 		return cty.DynamicVal, diags
 	}
 	if v.Sensitive {

@@ -14,58 +14,56 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// This file performs the rollback that the module downgrade has planned. It also blocks the versions that it removes
-// (package rejected), so that the next upgrade does not install them again.
+// Suppose that an upgrade has broken a node, and the user rolls it back. This file performs that rollback in four steps:
+//
+//  1. Read what must be rolled back, and check that the cluster can tolerate the installation.
+//  2. Block the bad versions (package rejected), so that the next upgrade leaves them out, and install the old ones.
+//  3. Bring the node's services back, including pmxcfs, the file system of /etc/pve.
+//  4. Choose the kernel of the next boot.
 //
 // module.Untouched marks an error that occurred before any package changed, so that the node can return to service.
 
-// apply blocks the new versions, installs the old versions in a background job, and sets the kernel of the next boot.
 func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
 	plan, err := a.prepare(ctx, t)
 	if err != nil {
 		return err
 	}
+	// The upgrade may have set up the boot loader to try its new kernel once, and to fall back to the old one.
 	if err := removeLeftoverFallback(ctx, t, host); err != nil {
 		return err
 	}
-	pmxcfsWasWritable, err := plan.beginInstall(ctx, t)
+	pmxcfsWasWritable, err := plan.readPmxcfsAndForgetReboot(ctx, t)
 	if err != nil {
 		return module.Untouched(err)
 	}
+
+	// Step 2.
+	remaining := plan
 	if !plan.IsEmpty() {
-		plan.recordRestoring(t)
+		plan.recordRestoring(t) // The journal notes which upgrades are rolled back.
 		if err := rejected.Record(ctx, t, host, plan.Rejected()); err != nil {
 			return module.Untouched(err)
 		}
-		if plan, err = plan.install(ctx, t); err != nil {
+		if remaining, err = plan.install(ctx, t); err != nil {
 			return err
 		}
 	}
+
+	// Step 3. backAgain waits until pmxcfs is writable, if it was before.
 	startDaemons(ctx, t, host)
-	if pmxcfsWasWritable { // the packages have restarted the cluster services
-		if err := awaitWritablePmxcfs(ctx, t); err != nil {
-			return err
-		}
+	if err := backAgain(ctx, t, pmxcfsWasWritable); err != nil {
+		return err
 	}
-	if plan.Kernel != "" { // pin the old kernel
-		return rejected.BlockKernelsAndPin(ctx, t, host, plan.Kernel, plan.BadKernel)
+
+	// Step 4.
+	if goodKernel := remaining.Kernel; goodKernel != "" {
+		return rejected.BlockKernelsAndPin(ctx, t, host, goodKernel, remaining.BadKernel)
 	}
-	return rejected.UpdatePins(ctx, t, host)
+	return rejected.UpdatePins(ctx, t, host) // This only brings apt and the boot loader in line with the blocked versions.
 }
 
-// beginInstall reports whether /etc/pve is writable. Through beforeInstall, it also deletes pxrun's note of an earlier
-// reboot, which does not cover the packages that follow. If the rollback only removes a kernel after its reboot, the
-// note must stay, or that reboot would count as an incident.
-func (plan rollback) beginInstall(ctx context.Context, t module.Target) (writable bool, _ error) {
-	switchesKernel := plan.Kernel != "" && plan.Kernel != plan.state.Boot.Running
-	if !switchesKernel && len(plan.Packages.Installs) == 0 {
-		return pmxcfsWritable(ctx, t)
-	}
-	return beforeInstall(ctx, t, plan.state)
-}
-
-// prepare waits for an installation that is still running, and checks the gates.
+// prepare is step 1. If an installation is still running, it waits for that and then reads the node again.
 func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, error) {
 	plan, err := a.readRollback(ctx, t)
 	if err != nil {
@@ -95,7 +93,17 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	return plan, nil
 }
 
-// install runs the background job and verifies its result. It returns the remaining part of the rollback.
+// readPmxcfsAndForgetReboot reports whether pmxcfs is writable. It also deletes the note that this run has rebooted the node,
+// because that reboot does not count for the packages that follow. A rollback that only removes packages keeps the note.
+func (plan rollback) readPmxcfsAndForgetReboot(ctx context.Context, t module.Target) (writable bool, _ error) {
+	switchesKernel := plan.Kernel != "" && plan.Kernel != plan.state.Boot.Running
+	if !switchesKernel && len(plan.Packages.Installs) == 0 {
+		return pmxcfsWritable(ctx, t) // Without the note, the run's own reboot would count as an incident.
+	}
+	return beforeInstall(ctx, t, plan.state) // This both reads and deletes.
+}
+
+// install runs apt in a background job. It then plans the rollback again from the node's new state, and returns what remains.
 func (plan rollback) install(ctx context.Context, t module.Target) (rollback, error) {
 	host := t.Host().Name
 	c := plan.RestoreCommand()

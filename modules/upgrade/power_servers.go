@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/power"
@@ -15,11 +16,14 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// A "server" is a guest or a node that provides something to the cluster itself, such as an NFS storage, DNS or the
-// QDevice's vote. What it provides is its "role". When a whole cluster stops and starts, servers must stop last and
-// start first. They can only be detected while they run, so the stop saves their roles in the shutdown record.
+// Suppose that VM 100 provides the NFS storage on which other guests have their disks. When the whole cluster is shut down,
+// VM 100 must stop last, and later start first. Such a guest or node is a server, and what it provides is its role. Other roles
+// are DNS and the QDevice's vote.
+//
+// To find the servers, each node is asked at which addresses it reaches these services (infra.Location). That works only while
+// the servers run, so the stop saves their roles in its shutdown record, for the start.
 
-// readPowerViewWithServers calls readPowerView, and meanwhile asks the nodes where their servers are.
+// readPowerViewWithServers reads the cluster's state and locates its servers, in parallel. v.up lists the reachable nodes.
 func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []string, timeout time.Duration) *powerView {
 	var locations []infra.Location
 	var coverage infra.Coverage // how completely each node has answered
@@ -36,41 +40,48 @@ func readPowerViewWithServers(ctx context.Context, t module.Target, nodes []stri
 		t.Warn("", "infrastructure guests may stop before the guests that depend on them: "+locateErr.Error())
 	}
 	v.orderServers(t, locations)
-	for _, node := range v.unreachableNodes { // such a node has its own problem
+	for _, node := range v.unreachableNodes { // Do not report these nodes a second time, for their missing answers.
 		delete(coverage, node)
 	}
 	v.servers.Coverage = coverage
 	return v
 }
 
-// orderServers makes servers start before the guests that depend on them. A server is detected, declared in the site,
-// or listed in the shutdown record.
+// orderServers sets v.servers, and makes the servers start before the guests that depend on them.
 func (v *powerView) orderServers(t module.Target, locations []infra.Location) {
-	// The cluster's guest status is some seconds old, so the detection uses a copy with the processes that were just read.
-	currentSite := *v.site
-	currentSite.Nodes = map[string]*guest.Node{}
-	for _, node := range v.up {
-		currentSite.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
-	}
-	for _, g := range v.guestsWhere(v.runs) {
-		if n := currentSite.Nodes[g.Node]; n != nil {
-			n.Running[g.ID] = g.Kind
-		}
-	}
-	roles := gates.ServerRoles(t, &currentSite, locations) // what guests provide
-	exports := infra.FindExports(v.site, locations)        // what nodes provide
+	// Begin with the servers that are detected now, or that the user has declared.
+	rolesOfGuests := gates.ServerRoles(t, v.siteWithCurrentProcesses(), locations)
+	rolesOfNodes := infra.FindExports(v.site, locations)
+
+	// Add the servers that a stop has saved (serverRoleEntries).
 	for _, entry := range v.record.Pending(power.Serves) {
 		server, role, _ := strings.Cut(entry, "=") // the server is a guest's ID or a node's name
 		if id, err := strconv.Atoi(server); err == nil {
-			roles.Add(id, infra.Role(role))
+			rolesOfGuests.Add(id, infra.Role(role))
 		} else if slices.Contains(v.up, server) {
-			exports.Restore(v.site, server, infra.Role(role))
+			rolesOfNodes.Restore(v.site, server, infra.Role(role))
 		}
 	}
-	v.servers = infra.New(v.site, roles)
-	v.servers.Exports = exports
+	v.servers = infra.New(v.site, rolesOfGuests)
+	v.servers.Exports = rolesOfNodes
 	v.servers.ManualLogins = infra.FindManualLogins(v.site, locations) // remote disks, such as iSCSI, that a boot does not reconnect
 	v.servers.AdjustStartOrder()
+}
+
+// siteWithCurrentProcesses returns a copy of v.site that shows which guests have a process now. The status that the cluster
+// itself reports is some seconds old.
+func (v *powerView) siteWithCurrentProcesses() *guest.Site {
+	site := *v.site
+	site.Nodes = map[string]*guest.Node{}
+	for _, node := range v.up {
+		site.Nodes[node] = &guest.Node{Running: map[int]guest.Kind{}}
+	}
+	for _, g := range v.guestsWhere(v.runs) {
+		if n := site.Nodes[g.Node]; n != nil {
+			n.Running[g.ID] = g.Kind
+		}
+	}
+	return &site
 }
 
 // serverRoleEntries returns the shutdown record's entries for servers, in the form "server=role". orderServers reads them
@@ -89,8 +100,8 @@ func (v *powerView) serverRoleEntries() (names []string) {
 	return names
 }
 
-// lastGuests returns the IDs of the guests that must stay up until pxrun has finished, and of the servers that these
-// need.
+// lastGuests returns the IDs of the guests that stay up until pxrun has finished, because the run needs them or the user has
+// listed them. servers are the guests on which those depend in turn.
 func (s *clusterStop) lastGuests() (last, servers []int) {
 	for _, g := range s.guestsWhere(s.runs) {
 		neededVote := len(s.unreachableNodes) > 0 && s.servers.Has(g.ID, infra.QDevice)
@@ -104,22 +115,21 @@ func (s *clusterStop) lastGuests() (last, servers []int) {
 	return last, servers
 }
 
-// serverVerdicts reports the servers that cluster_start could not start, because their dependencies are circular.
-// It also reports the guests whose disks need a manual login (as to an iSCSI target), or whose servers are unknown.
+// serverVerdicts reports three kinds of guests that might not come back after the stop. Package infra calls each such problem
+// a harm, and collects harms in an Outage.
 func (s *clusterStop) serverVerdicts() (all []gates.Verdict) {
+	// 1. Servers whose dependencies are circular.
 	for _, g := range s.servers.Guests() {
 		if s.runs(g) && s.servers.Circular(g) {
 			all = append(all, gates.HarmVerdict(s.servers.Cycle(g)))
 		}
 	}
-	var empty infra.Outage // each With method returns a copy, to which it has added the harms that it finds
+	// 2. Guests with a disk on an iSCSI or NVMe target to which their node does not log in at boot.
 	for _, node := range s.up {
-		for _, harm := range s.servers.WithLostLogins(empty, node, s.servers.RunsOn).Harms {
-			all = append(all, gates.HarmVerdict(harm))
-		}
+		lostLogins := s.servers.WithLostLogins(infra.Outage{}, node, s.servers.RunsOn)
+		all = append(all, lists.Map(lostLogins.Harms, gates.HarmVerdict)...)
 	}
-	for _, harm := range s.servers.WithPossibleGuestClients(empty, s.runs).Harms {
-		all = append(all, gates.HarmVerdict(harm))
-	}
-	return all
+	// 3. Guests with a disk whose server could not be located, and may be another guest.
+	unlocated := s.servers.WithPossibleGuestClients(infra.Outage{}, s.runs)
+	return append(all, lists.Map(unlocated.Harms, gates.HarmVerdict)...)
 }
