@@ -10,12 +10,12 @@ import (
 )
 
 // Take a restart with "when = task.conf.changed". Only the run knows that result for certain. The plan could list the restart
-// as deferred, which means "planned during the run", but the user would then approve it unseen. So the planner guesses. Besides
-// the certain results, it keeps the likely results (p.likely), which assume that every planned change is made.
+// as deferred, which means "planned during the run", but the user would then approve it unseen. So the planner guesses the
+// restart's changes, and shows them with a caveat that says what it has assumed.
 //
-// Four parts of a task can use an unknown result. planLikelyChanges handles the condition and the arguments, guessItems the
-// for_each, and guessHosts the hosts. A node is a task, a subject is the host for which the task is planned, and a call is the
-// task evaluated for one host and item.
+// Expressions can be evaluated in two scopes. In the certain scope, task.conf.changed is unknown. In the likely scope (p.likely),
+// every planned change counts as made, so it is true. planLikelyChanges guesses a task's condition and arguments, guessItems its
+// for_each, and guessHosts its hosts. A call is a task (node) evaluated for one host (subject) and item.
 
 // showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
 func (p *planner) showsLikelyChanges() bool {
@@ -23,51 +23,43 @@ func (p *planner) showsLikelyChanges() bool {
 }
 
 // planLikelyChanges plans a call that uses an unknown result. It returns either the guessed changes or a deferred plan.
-func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, scope Scope, c *call) HostPlan {
+func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, certain Scope, c *call) HostPlan {
 	n := t.n
-	// c.unknown says why the call cannot be evaluated. s.assumption is set if the host or the item is itself a guess.
+	// c.unknown says why the call cannot be evaluated. s.assumption is the caveat of a guessed host or item, or "".
 	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
 	if !p.showsLikelyChanges() {
 		return deferred
 	}
+	assumed := assumedCall{call: c, caveat: s.assumption, guessesArguments: s.assumption != ""}
 
-	// First assume only that the task runs. If the arguments are still unknown, assume the likely results too.
-	assumed := assumeTaskRuns(n, s, scope, c)
-	likely := p.likelyScope(n, s, scope.Item)
+	// 1. If the condition is unknown, assume that it is true.
+	if c.unknownCondition {
+		assumed.caveat = n.conditionText()
+		assumed.call = n.evaluate(certain, nil) // nil leaves out the condition.
+	}
+	// 2. If the arguments are unknown, evaluate them in the likely scope.
+	likely := p.likelyScope(n, s, certain.Item)
 	if !assumed.call.known() {
 		deferred.Deferred = cmp.Or(explainUnknownArguments(n, c, assumed.call), deferred.Deferred)
-		assumed = assumed.withLikelyArguments(n, likely)
+		assumed.caveat = cmp.Or(assumed.caveat, n.describeAssumption())
+		assumed.call = n.evaluate(likely, nil)
+		assumed.guessesArguments = true
 	}
+	// 3. If they are unknown even there, defer the task. The plan still says whether it deletes something.
 	if !assumed.call.known() {
-		return p.withDeletion(n, scope, deferred) // No guess is possible, but a deletion is still announced.
+		return p.withDeletion(n, certain, deferred)
 	}
-
+	// 4. Ask the module for the changes, and show them if the guess is good enough.
 	guess := HostPlan{Host: s.name, Item: c.item, Condition: assumed.caveat}
 	p.planGuess(ctx, t, s, assumed, &guess)
-	return p.chooseGuessOrDeferral(n, s, scope, likely, guess, deferred)
+	return p.chooseGuessOrDeferral(n, s, certain, likely, guess, deferred)
 }
 
 // assumedCall is a call that was evaluated under an assumption.
 type assumedCall struct {
-	call *call
-	// caveat states the assumption in the plan, as in "based on the expected result of ...".
-	caveat string
-	// guessesArguments is false if only the task's condition was assumed.
-	guessesArguments bool
-}
-
-// assumeTaskRuns takes an unknown condition as true.
-func assumeTaskRuns(n *node, s *subject, scope Scope, c *call) assumedCall {
-	assumed := assumedCall{call: c, caveat: s.assumption, guessesArguments: s.assumption != ""}
-	if c.unknownCondition {
-		assumed.caveat = n.conditionText()
-		assumed.call = n.evaluate(scope, nil) // nil leaves out the condition.
-	}
-	return assumed
-}
-
-func (a assumedCall) withLikelyArguments(n *node, likely Scope) assumedCall {
-	return assumedCall{caveat: cmp.Or(a.caveat, n.describeAssumption()), call: n.evaluate(likely, nil), guessesArguments: true}
+	call             *call
+	caveat           string // for example, "based on the expected result of ..."
+	guessesArguments bool   // false if only the task's condition was assumed
 }
 
 // explainUnknownArguments says why a task's arguments are unknown. In a rescue section, it also says why the task may not run.
@@ -83,18 +75,14 @@ func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed 
 	earlierChange := p.evidenceOf(t.n, s, assumed.call, guess).Cause
 	guess.guessed = true
 	guess.argumentsUnknown = assumed.guessesArguments
-	t.markForGuess()
+	t.sheet = nil // A task that may never run is exempt from the check for conflicts with other tasks.
+	t.late = nil  // It is also exempt from the checks that modules postpone until all tasks are planned.
 	// The assumed call has all its arguments, so to planCall it is merely a task that may not run.
 	p.planCall(ctx, t, assumed.call, certainty.Evidence{UnknownCondition: true, Cause: earlierChange}, guess)
 	guess.Condition = assumed.caveat // planCall may have replaced it.
 }
 
-// markForGuess exempts a task that may never run from two kinds of checks.
-func (t *target) markForGuess() {
-	t.sheet = nil // the check for conflicts with other tasks
-	t.late = nil  // the checks that modules postpone until all tasks are planned
-}
-
+// isForGuess recognises the target of planGuess by its missing sheet.
 func (t *target) isForGuess() bool { return t.sheet == nil }
 
 // likelyScope returns what a task's expressions see for a host and item if every planned change is made.

@@ -43,7 +43,7 @@ func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, f
 	if finding != fileChanged {
 		return finding
 	}
-	// Question 3.
+	// Question 3. A file that already has the new content counts as untouched, because writing it loses nothing.
 	if isNewContentKnown := pc.call.runs(); isNewContentKnown {
 		return w.compareFileWith(ctx, pc)
 	}
@@ -60,16 +60,12 @@ func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 		isCertainlyUsersEdit := w.runbookEdited && !w.book.argumentsUseResults(pc.node)
 		return !isCertainlyUsersEdit
 	case resume.Failed:
-		return w.hasSucceededInFailedBlock(pc)
+		// When a failed block starts over, the resume drops the records of all its calls, so even the successful ones look failed.
+		// But if the run has checked the call's file when it stopped, the call must have run.
+		return pc.hasNoRecord() && w.wasCheckedAtStop(pc)
 	default:
 		return false
 	}
-}
-
-// hasSucceededInFailedBlock recognises a call that only looks failed. When a failed block starts over, the resume drops the
-// records of all its calls. But if the run has checked the call's file when it stopped, the call must have run.
-func (w *pastWork) hasSucceededInFailedBlock(pc pastCall) bool {
-	return pc.hasNoRecord() && w.wasCheckedAtStop(pc)
 }
 
 // wasCheckedAtStop reports whether the run has looked at the call's file when it stopped. A killed run has not.
@@ -77,27 +73,23 @@ func (w *pastWork) wasCheckedAtStop(pc pastCall) bool {
 	return w.stateAtStop(pc.node, pc.work()) != stateUndetermined
 }
 
-// findChangeOfFile compares the file with what the run has left. Normally that is what the call has written. But a later task of
-// the run may have edited the file. Then only the fingerprint can tell, a digest of the file that the run took when it stopped.
+// findChangeOfFile answers question 2. It compares the file with one of two things:
+//   - The content that the call wrote. This is right only if no later task of the run has edited the file.
+//   - The fingerprint, a digest of the file that the run took when it stopped. A killed run has taken none.
 func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
 	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // An earlier resume has already found the change.
 		return fileChanged
 	}
-	toleratesFalseAlarm := w.toleratesFalseFileAlarm(pc, decision)
-	original, found := w.originalCall(pc) // This is the call with the arguments that it had in the run.
-	if !found {
-		return w.compareFingerprint(ctx, pc)
-	}
-	if toleratesFalseAlarm || w.shouldBeInEffect(original) { // The latter says that no later task has edited the file.
+	// Without a fingerprint, use the written content even if a later task may have edited it, provided that the user can be
+	// asked. A needless question is better than a lost repair.
+	canAskAboutCall := decision.Reason == resume.Finished && pc.call.runs() && w.mayAsk(pc.node)
+	prefersToAsk := canAskAboutCall && !w.wasCheckedAtStop(pc)
+
+	original, isContentKnown := w.originalCall(pc) // This is the call with the arguments that it had in the run.
+	if isContentKnown && (prefersToAsk || w.shouldBeInEffect(original)) {
 		return w.compareFileWith(ctx, original)
 	}
 	return w.compareFingerprint(ctx, pc)
-}
-
-// toleratesFalseFileAlarm is true if a finished call has no fingerprint, and the user can be asked. A later task's edit may then
-// be mistaken for a repair, because a needless question is better than a lost repair.
-func (w *pastWork) toleratesFalseFileAlarm(pc pastCall, decision resume.Decision) bool {
-	return decision.Reason == resume.Finished && pc.call.runs() && w.mayAsk(pc.node) && !w.wasCheckedAtStop(pc)
 }
 
 // compareFileWith plans a call. If the plan is empty (Intact), the file is as the call declares it.

@@ -11,15 +11,15 @@ import (
 // Suppose that a run has executed `make-backup`, and has failed two tasks later. Should the resume execute the command again?
 // The host cannot tell. For commands, files and the other general-purpose modules, the resume therefore looks at the journal.
 //
-// It does so for each call (pc), which is a task evaluated for one host and item. historyOf collects facts about the call, such
-// as "finished" or "edited". The table in package resume turns the facts into a decision: an action, and the reason that the
-// plan shows. Where the table is in doubt, the user makes a choice between continuing and starting over.
+// Each call (pc), which is a task evaluated for one host and item, goes through three stages:
 //
-// The outcome is a resumption. repeatCall builds one that plans the call as in a new run. skipCall builds one that leaves the
-// call out, and gives later tasks its recorded result.
+//  1. Facts: what the journal says about the call, such as "finished" or "edited".
+//  2. Decision: the action and reason that the plan shows, from the table in package resume. In doubt, the user makes a choice.
+//  3. Resumption: what the engine does. skipCall leaves the call out, and gives later tasks its recorded result. repeatCall
+//     plans the call as in a new run, which changes nothing if, for example, a file is already correct.
 
-// resumeGeneral says how to resume a call. It handles three exceptions, and leaves all other calls to the table. fresh has the
-// tasks that make new changes during this resume.
+// resumeGeneral handles three exceptions, and leaves all other calls to the table. fresh has the tasks that make new changes
+// during this resume.
 func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	// The user has already chosen to run this very call again.
 	if choice := w.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
@@ -37,18 +37,18 @@ func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
 	return w.resumeByTable(pc, facts, fresh)
 }
 
-// resumeWithOtherArguments handles two differences in arguments that are not edits of the call:
-//   - The arguments use the output of a read-only command, and that command has given a new answer.
-//   - The call's item has moved, as "b" does when for_each changes from ["a", "b"] to ["b"].
+// resumeWithOtherArguments handles a call whose arguments differ although the user has not edited the call itself.
 func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (_ resumption, applies bool) {
 	// After a new change by an earlier task, or after the cleanup of its block, the call is due whatever its arguments are.
 	if facts.FollowsChange || facts.CleanedUp {
 		return resumption{}, false
 	}
+	// The call is "install VERSION", and the read-only command that supplies VERSION now prints v2 instead of v1.
 	choice, usesNewAnswer := w.choiceAboutUsedRead(pc.node, pc.host, pc.recorded.LastChange)
 	if usesNewAnswer && facts.Finished && w.isSameItemWithOtherArguments(pc) {
 		return w.resumeWithNewAnswer(pc, choice), true
 	}
+	// The for_each has changed from ["a", "b"] to ["b"]. Item 0 looks edited, but "b" has already run as item 1.
 	if facts.Edited {
 		if result, hasMoved := w.resultOfMovedItem(pc); hasMoved {
 			return resumption{decision: listedAsFinished(), skipped: true, result: result}, true
@@ -61,25 +61,22 @@ func (w *pastWork) isSameItemWithOtherArguments(pc pastCall) bool {
 	return pc.call.known() && !w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same
 }
 
-// resumeWithNewAnswer handles a finished call whose arguments use a new answer. The user's choice about that answer applies to
-// the call too, but only if running the call could change the host a second time. Any other call simply runs.
+// resumeWithNewAnswer lets the user's choice about the new output (v2) decide whether the call changes the host a second time.
 func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
 	_, hasRecordedArguments := pc.recorded.Identities[pc.call.item] // They are recorded even if there was nothing to change.
 	hasRun := hasRecordedArguments || pc.recorded.HasMade(pc.call.item)
 	changesHost := pc.node.affectsLaterTasks() && !pc.isRead()
-	if couldChangeHostTwice := changesHost && hasRun; !couldChangeHostTwice {
+	switch {
+	case !changesHost || !hasRun: // No second change is possible, so the call runs without being announced as a repeat.
 		return w.repeatCall(pc, listedAsFinished())
-	}
-	if choice.Action == resume.Skip {
+	case choice.Action == resume.Skip:
 		return w.skipCall(pc, choice.Decision)
 	}
 	return w.repeatCall(pc, choice.Decision)
 }
 
 // listedAsFinished is the decision that the plan shows for ordinary finished work.
-func listedAsFinished() resume.Decision {
-	return decisionWithoutChoice(resume.History{Finished: true})
-}
+func listedAsFinished() resume.Decision { return decisionWithoutChoice(resume.History{Finished: true}) }
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
 func (w *pastWork) resumeByTable(pc pastCall, facts callHistory, fresh *freshChanges) resumption {
@@ -92,12 +89,12 @@ func (w *pastWork) resumeByTable(pc pastCall, facts callHistory, fresh *freshCha
 		return w.skipCall(pc, decision)
 	}
 	r := w.resumeFromRecord(pc, facts.History, decision, fresh)
-	r.decision = cmp.Or(r.decision, decision)
+	r.decision = cmp.Or(r.decision, decision) // The table's decision is the default.
 	return r
 }
 
-// resumeFromRecord reuses what a call has done so far, unless that record is out of date. It has to look at the facts again,
-// because the table says "retry" for every unfinished call, even for an edited one.
+// resumeFromRecord keeps the progress that the journal has for a call, unless that record is out of date. The decision does not
+// tell which: it is "retry" both for an unfinished call that can continue, and for an edited one that must begin anew.
 func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision resume.Decision, fresh *freshChanges) resumption {
 	// An edit, or a choice to start over, makes every record out of date.
 	followsEdit := w.runbookEdited && facts.FollowsChange

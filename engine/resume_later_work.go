@@ -2,11 +2,9 @@ package engine
 
 import "github.com/pxrun/pxrun/internal/plan/certainty"
 
-// A resume must not repeat "stop the service" if the run has later started that service (resume_superseded.go). This file finds
-// such later work: the changes that the run has made after one finished call, and that may affect what the call reads.
-//
-// In a certainty.Change, Task is the index of the task in the runbook. The task has run for the host Subject, and has made the
-// change on Host. The two hosts differ if the task is delegated.
+// Suppose that a run has stopped a service, and has started it again in a later task. A resume that planned the finished "stop"
+// again would stop the service a second time. To prevent that, resume_superseded.go asks this file for the later work of a
+// call (a task on one host and item): the run's changes that came after the call, and may affect what the call reads.
 
 // laterChangeSearch searches for the later work of one finished call.
 type laterChangeSearch struct {
@@ -33,44 +31,32 @@ func (s laterChangeSearch) usesChangedFacts() bool {
 	return s.node.task.NeedsFacts && s.node.changeOfFacts(s.host, s.past.possibleChanges.Affecting, s.countsAsLaterWork) != nil
 }
 
-// countsAsLaterWork is generally true of a change by a task further down in the runbook.
+// countsAsLaterWork is true of a change by a task further down in the runbook, apart from four special cases. The first that
+// applies decides. change.Task is the index of the task, which has run for the host change.Subject. A delegated task makes its
+// change on another machine, change.Host.
 func (s laterChangeSearch) countsAsLaterWork(change *certainty.Change) bool {
-	switch {
-	case change.Task == s.node.index:
-		return s.mayBeLaterCallOfSameTask(change)
-	case s.isCleanupBeforeRetry(change):
+	isForOtherHost := change.Subject != s.host
+
+	// 1. The call's own task may change the machine again: for another host that shares a delegate, or for another for_each item.
+	if change.Task == s.node.index {
+		if isForOtherHost {
+			return s.node.isDelegated()
+		}
+		return s.node.task.Items != nil
+	}
+	// 2. In "install, test, roll back if the test fails", the resume retries the test. It has to install again first, so the
+	// rollback does not count.
+	if s.declaresState && s.past.revertsForRetry(s.node, change) {
 		return false
-	case s.isOnOtherHostOfBlock(change):
+	}
+	// 3. A rolling block has finished the call's host. Even the block's first task on the next host comes after the call.
+	if s.hostFinished && isForOtherHost && s.past.book.nodes[change.Task].block == s.node.block {
 		return true
-	case s.isAwayFromFailedHost(change):
+	}
+	// 4. The call's host has failed, and the run has continued on other machines. That work does not count, because somebody may
+	// have repaired the failed host, which must therefore be read again.
+	if s.past.failedHosts[s.host] && isForOtherHost && change.Host != s.node.actsOn(s.past.book, s.host).Name {
 		return false
 	}
 	return change.Task > s.node.index
-}
-
-// mayBeLaterCallOfSameTask covers a task that changes one machine several times: for several hosts that share a delegate, or
-// for several for_each items.
-func (s laterChangeSearch) mayBeLaterCallOfSameTask(change *certainty.Change) bool {
-	if change.Subject != s.host {
-		return s.node.isDelegated()
-	}
-	return s.node.task.Items != nil
-}
-
-// isCleanupBeforeRetry covers "install, test, roll back if the test fails". The resume retries the test, so the rollback must
-// not keep the installation from running again.
-func (s laterChangeSearch) isCleanupBeforeRetry(change *certainty.Change) bool {
-	return s.declaresState && s.past.revertsForRetry(s.node, change)
-}
-
-// isOnOtherHostOfBlock covers a rolling block that has finished the call's host. Even its first task on the next host comes
-// after the call.
-func (s laterChangeSearch) isOnOtherHostOfBlock(change *certainty.Change) bool {
-	return s.hostFinished && change.Subject != s.host && s.past.book.nodes[change.Task].block == s.node.block
-}
-
-// isAwayFromFailedHost covers a run that has continued on other hosts after the call's host failed. Somebody may have repaired
-// the failed host, so the work elsewhere must not keep it from being read again.
-func (s laterChangeSearch) isAwayFromFailedHost(change *certainty.Change) bool {
-	return s.past.failedHosts[s.host] && change.Subject != s.host && change.Host != s.node.actsOn(s.past.book, s.host).Name
 }

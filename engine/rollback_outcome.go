@@ -23,25 +23,25 @@ func (k *rollback) recordEnd(ctx context.Context, failure error) {
 	if k.run.stopped() != nil || ctx.Err() != nil {
 		return // An interrupted rollback has no outcome yet. A resume continues it.
 	}
-	report := k.run.e.rollbacks.read().Last
-	isIncomplete := failure != nil && !k.allHostsDone && k.anyHostHadWork(report.Hosts)
+	report := k.run.e.rollbacks.read().Last // The latest progress report names the hosts to roll back.
+	failedOnHosts := failure != nil && k.hasUnfinishedHosts(report.Hosts)
 	if failure == nil {
 		failure = k.checkHealth(ctx)
 	}
 	switch {
-	case isIncomplete:
-		report.State, report.Problem = rollbacks.Failed, k.describeProblem(failure)
-	case failure != nil:
-		report.State, report.Problem = rollbacks.DoneWithProblems, k.describeProblem(failure)
-	default:
+	case failure == nil:
 		report.State, report.Problem = rollbacks.Healthy, ""
+	case failedOnHosts:
+		report.State, report.Problem = rollbacks.Failed, k.describeProblem(failure)
+	default:
+		report.State, report.Problem = rollbacks.DoneWithProblems, k.describeProblem(failure)
 	}
 	k.run.e.reportRollback(ctx, report)
 }
 
-// anyHostHadWork reports whether there was anything to roll back. The plan lists the hosts without work as Idle.
-func (k *rollback) anyHostHadWork(hosts []string) bool {
-	return slices.ContainsFunc(k.run.plan.Blocks, func(b BlockPlan) bool { return len(b.Idle) < len(hosts) })
+// hasUnfinishedHosts is false if all hosts are done, or if the plan lists them all as idle, with nothing to roll back.
+func (k *rollback) hasUnfinishedHosts(hosts []string) bool {
+	return !k.allHostsDone && slices.ContainsFunc(k.run.plan.Blocks, func(b BlockPlan) bool { return len(b.Idle) < len(hosts) })
 }
 
 // describeProblem prefers a task's own error, which is more precise than the run's.
@@ -54,11 +54,11 @@ func (k *rollback) describeProblem(failure error) string {
 func (k *rollback) checkHealth(ctx context.Context) error {
 	r := k.run
 	if p, found := lists.Find(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
-		temporaryChange := p.Left()
-		return errors.New("left in place: " + temporaryChange.Describe())
+		return errors.New("left in place: " + p.Left().Describe())
 	}
+	// A rolling block may have a watch, which looks for incidents. The first watch suffices, because it is given all hosts.
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
-		if w := r.e.newBlockWatch(r.b, block, r.b.hosts, nil); w != nil { // One watch covers all hosts of the run.
+		if w := r.e.newBlockWatch(r.b, block, r.b.hosts, nil); w != nil {
 			r.e.dropAllCachedReads()
 			findOpenIncidents := func(t module.Target) error { return w.Remaining(ctx, t) }
 			return w.runCheck(ctx, &target{e: r.e, b: r.b}, findOpenIncidents)

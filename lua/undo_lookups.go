@@ -7,12 +7,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// An undo function is a Lua function that a script registers with undo.call to revert a change. It may run later in
-// another process, after the site was edited, and must still see the values of its original run. So the lookups in the
-// site are recorded with it: the results of var() and hosts(), and the fields of hosts.
+// Suppose that a script registers an undo function that calls var("proxy"). The undo may run days later in another process,
+// after the variable was edited, and must still get the original proxy. The undo's record therefore stores the script's lookups
+// in the site: the results of var() and hosts(), and the fields of hosts.
 //
 // In the original run, noteLookup collects the calls and captureLookups stores their results. When the undo runs,
-// replayLookup and replayField return them. Secrets are not stored, and come from the current site.
+// replayLookup and replayField return them. A secret is stored as a placeholder, which is then filled from the current site.
 
 // lookup is a call of var() or hosts().
 type lookup struct {
@@ -54,14 +54,14 @@ func (s *session) addLiteralLookups() {
 	}
 }
 
-// captureLookups stores the results of the lookups in the undo's record, except for failures and possible secrets.
+// captureLookups fills the undo's record. It repeats each noted call to get its result, and leaves out those that fail.
 func (c *undoCapture) captureLookups() {
 	s := c.session
 	if !s.undos.hasLiteralLookups {
 		s.undos.hasLiteralLookups = true
 		s.addLiteralLookups()
 	}
-	c.recordedLookups = len(s.undos.lookups)
+	c.recordedLookups = len(s.undos.lookups) // This count later shows whether the script has made further lookups.
 	c.record.Lookups = map[string]any{}
 	for key, call := range s.undos.lookups {
 		if values, err := call.f.Call(s.meter.ctx, call.args); err == nil {
@@ -69,6 +69,7 @@ func (c *undoCapture) captureLookups() {
 			c.addLookup(key, name, values[0])
 		}
 	}
+	// The undo may use any host, so each field that its code mentions is stored for all hosts.
 	for _, field := range hostClass().Fields {
 		if field.Name == "name" || !c.codeMentions(field.Name) {
 			continue
@@ -79,31 +80,31 @@ func (c *undoCapture) captureLookups() {
 	}
 }
 
-// codeMentions reports whether the function, or one that it can call, has a name in its code.
+// codeMentions reports whether the undo function, or one that it can call, has a name in its code.
 func (c *undoCapture) codeMentions(name string) bool {
-	var names func(p *lua.FunctionProto) bool
-	names = func(p *lua.FunctionProto) bool {
-		return slices.Contains(p.Constants, lua.LValue(lua.LString(name))) || slices.ContainsFunc(p.FunctionPrototypes, names)
+	var mentions func(p *lua.FunctionProto) bool
+	mentions = func(p *lua.FunctionProto) bool {
+		return slices.Contains(p.Constants, lua.LValue(lua.LString(name))) || slices.ContainsFunc(p.FunctionPrototypes, mentions)
 	}
 	for f := range c.functions {
-		if names(f.Proto) {
+		if mentions(f.Proto) {
 			return true
 		}
 	}
 	return false
 }
 
-// addLookup converts one result to Lua and records it. A marker replaces each secret in it.
+// addLookup records one result. name is that of the variable or field, and helps to recognise a secret.
 func (c *undoCapture) addLookup(key, name string, result Value) {
 	value, err := c.session.lua(c.thread, result)
 	if err != nil {
 		return
 	}
-	e := &encoder{s: c.session, encodeHook: func(path string, v lua.LValue) (any, bool, error) {
+	secretPlaceholder := fromPreamble // It tells the decoder to use the current value.
+	e := &encoder{s: c.session, encodeHook: func(path string, v lua.LValue) (replacement any, replace bool, _ error) {
 		text, isText := v.(lua.LString)
-		hidden := isText && (c.session.isSecretText(string(text)) || looksSecret(path, string(text)))
-		marker, useMarker := fromPreamble, hidden || isSecret(v)
-		return marker, useMarker, nil
+		isSecretString := isText && (c.session.isSecretText(string(text)) || looksSecret(path, string(text)))
+		return secretPlaceholder, isSecretString || isSecret(v), nil
 	}}
 	if stored, err := e.encode(name, value); err == nil {
 		c.record.Lookups[key] = stored
@@ -124,10 +125,9 @@ func (s *session) replayField(l *lua.LState, o Object, name string, now lua.LVal
 	return value
 }
 
-// replayLookup gives a running undo the recorded result of a call. It reports false without one.
+// replayLookup pushes the recorded result of a call onto the Lua stack. It returns false if there is none.
 func (s *session) replayLookup(l *lua.LState, f *Func, args []Value) bool {
-	invocation := s.undos.invocation
-	stored, known := invocation.record.Lookups[lookupKey(f.Name, args)]
+	stored, known := s.undos.invocation.record.Lookups[lookupKey(f.Name, args)]
 	if !known {
 		return false
 	}

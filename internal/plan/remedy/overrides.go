@@ -7,13 +7,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
-// A refusal may name several ways to override it, as in "set this task attribute, or else pass --accept NAME". Each of
-// these alternatives is a list of permit.Setting values. The remedy, a command that gets past the refusal, uses one of them:
+// Suppose that a refusal says: set guests = { "105" = "shutdown" } in the task, or else pass --accept NAME. These are two
+// alternatives, and each is a list of settings. A remedy is a command line that gets past the refusal with one of them.
 //
-//  1. FirstOfferable picks the alternative. Package runbooks calls it, and translates task attributes into the runbook
-//     arguments that set them. It stores those in Refusal.Choices, and marks the picked ones as Preferred.
-//  2. Preferred returns these arguments, for the command's --arg flags.
-//  3. NamesToAccept returns the values for its --accept flags.
+// Package runbooks picks the alternative with FirstOfferable. It translates task attributes into runbook arguments, which it
+// stores in Refusal.Choices. The remedy takes its --arg flags from there (Preferred). A name for --accept is not a runbook
+// argument, so NamesToAccept has to find the alternative again.
 
 // FirstOfferable returns the first alternative that a command line can express and a remedy may suggest, or nil. settable
 // says whether a runbook argument can set a task attribute.
@@ -50,21 +49,17 @@ func Preferred(r *module.Refusal) []module.Choice {
 
 // NamesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
 func NamesToAccept(r *module.Refusal) (names []string) {
-	for _, s := range offeredAlternative(r) {
+	if r.Override == "" { // The refusal offers no override.
+		return nil
+	}
+	override, _ := r.Permission.(permit.Advice) // This is the text r.Override in structured form.
+	// The runbook is not known here. Assume that it can set task attributes if it has supplied arguments for this refusal.
+	hasArguments := len(Preferred(r)) > 0
+	settable := func(string) bool { return hasArguments }
+	for _, s := range FirstOfferable(override.Settings(), settable) {
 		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.PlainValue) {
 			names = append(names, s.PlainValue)
 		}
 	}
 	return names
-}
-
-// offeredAlternative repeats the pick of step 1, but from the refusal alone. Without the runbook, it assumes that task
-// attributes can be set if, and only if, the refusal has preferred arguments.
-func offeredAlternative(r *module.Refusal) []permit.Setting {
-	if r.Override == "" {
-		return nil
-	}
-	override, _ := r.Permission.(permit.Advice) // the settings behind the text r.Override, even if that was reworded since
-	canSetAttributes := len(Preferred(r)) > 0
-	return FirstOfferable(override.Settings(), func(string) bool { return canSetAttributes })
 }

@@ -2,11 +2,11 @@ package replay
 
 import "errors"
 
-// The Lua interpreter uses these methods during a dry run: an execution of a script that changes nothing, and shows the
-// review of a resume which calls the script would make.
+// Suppose that a Lua script has read "v1" from a file and then failed, and that the file now says "v2". Before the resume, a
+// review finds out whether that matters. It does so with dry runs: executions of the script that change nothing.
 //
-// The interpreter announces each call with Visit. If the review needs the call's present answer, which is the result
-// that the host would give now, the interpreter fetches it with a Probe and stores it with SetAnswer.
+// The interpreter announces each call of a dry run with Visit. If the review needs the call's present answer ("v2"), the
+// interpreter fetches it with a Probe, and stores it with SetAnswer or SetAdjustedAnswer. KnownAnswer returns what SetAnswer stored.
 
 // IsDryRun reports whether the pass is a dry run.
 func (l *Log) IsDryRun() bool { return l.dryRun != nil }
@@ -62,6 +62,14 @@ func (c *Call) SetAnswer(a Answer) {
 	c.scope.dryRun.hostAnswers[c.Digest] = a
 }
 
+// SetAdjustedAnswer stores a present answer that leaves out the run's own changes. If the run has stopped guest 100 and a person
+// has stopped guest 101, the adjusted list of guests shows only 101 as stopped.
+func (c *Call) SetAdjustedAnswer(a Answer) {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	c.scope.dryRun.adjustedAnswers[c.visit.address] = a
+}
+
 // SetSourceDigest stores the digest of the task's arguments and source files, which reveals an edited template.
 func (c *Call) SetSourceDigest(digest string) {
 	c.scope.mu.Lock()
@@ -69,41 +77,29 @@ func (c *Call) SetSourceDigest(digest string) {
 	c.scope.dryRun.sourceDigests[c.Digest] = digest
 }
 
-// SetAdjustedAnswer stores a present answer that leaves out the run's own changes. An example is the call's recorded list
-// of guests, updated with what other people have changed.
-func (c *Call) SetAdjustedAnswer(a Answer) {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	c.scope.dryRun.adjustedAnswers[c.visit.address] = a
-}
-
 // ErrDryRunEnded ends a dry run that cannot show anything more.
 var ErrDryRunEnded = errors.New("the trial has ended")
 
-// A dry run that exceeds these limits on unrecorded calls is probably in a waiting loop.
-const (
-	maxDryRunRepeats       = 500
-	maxDryRunDistinctCalls = maxPending
-)
-
-// KnownAnswer returns the present answer to a read that a dry run does not replay, or "". The only possible error is
-// ErrDryRunEnded.
+// KnownAnswer returns the stored answer to a read that the dry run does not replay, or "". It also counts the read, and returns
+// ErrDryRunEnded if the script must not continue.
 func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	dry := c.scope.dryRun
 	dry.repeats[c.Digest]++
-	// In a parallel, an unrecorded call is not the end of the record, because other items may still have recorded calls.
-	beyondRecord := dry.endsWithRecord && c.recordedCall() == nil && !inParallel
-	seemsEndless := dry.repeats[c.Digest] > maxDryRunRepeats || len(dry.repeats) > maxDryRunDistinctCalls
-	if beyondRecord || seemsEndless {
+	// Some dry runs are only about the recorded calls. In a parallel, other items may still have such calls.
+	isPastRecordedCalls := dry.endsWithRecord && c.recordedCall() == nil && !inParallel
+	// A script may wait in a loop for the effect of a change, which a dry run never makes.
+	const maxRepeatsOfRead, maxDistinctReads = 500, maxPending
+	seemsEndless := dry.repeats[c.Digest] > maxRepeatsOfRead || len(dry.repeats) > maxDistinctReads
+	if isPastRecordedCalls || seemsEndless {
 		return "", ErrDryRunEnded
 	}
-	// A verdict such as "this file content is still in effect" is only for the review. A script cannot receive it.
-	if value := dry.hostAnswers[c.Digest].Value; !isStateVerdict(value) {
-		return value, nil
+	answer := dry.hostAnswers[c.Digest].Value
+	if isStateVerdict(answer) { // A verdict such as "this file content is still in effect" is for the review, not for the script.
+		return "", nil
 	}
-	return "", nil
+	return answer, nil
 }
 
 // NoteOutputUsed records that the script has read the output of a replayed command.

@@ -1,32 +1,32 @@
 package replay
 
-// Suppose that a Lua script reads a setting, overwrites it, and fails before it has restored the setting. At the resume, the
-// read gives another result, or "answer". But the script must restore the first answer, and not the present one. This file
-// recognises reads that may have saved a value in this way.
+// A resume may find that a read of a Lua script gives another result, or "answer", than it did at first. The script may still
+// need the first answer if the run itself has overwritten the value. This file recognises two such cases:
+//
+//  1. The script reads a limit of 100, lowers it to 10, and is killed. The resume must restore 100, and not 10.
+//  2. The script reads the version v1, runs "backup v1", installs v2, and fails. Even if somebody has installed v3 since, the
+//     backup is still named v1.
 
-// mayBeSavedValue reports whether the script may still need the first answer of the read c. dry is an execution of the script
-// with the present answer, which has changed nothing.
-func (r *reviewer) mayBeSavedValue(c *pastCall, dry *dryRun) bool {
-	if dry.failed() {
-		return false // The script rejects the present answer, and keeping the first one would hide that.
+// mayBeSavedValue reports whether one of the cases applies. withPresentAnswer is an execution of the script that has made no
+// changes, and in which the read has returned its present answer.
+func (r *reviewer) mayBeSavedValue(read *pastCall, withPresentAnswer *dryRun) bool {
+	switch {
+	case withPresentAnswer.failed(): // The script rejects the present answer, and keeping the first one would hide that.
+		return false
+	case r.hasAdjustedAnswer(read): // The present answer leaves out the run's own changes, so the difference is somebody else's.
+		return false
+	case !r.hasAnswerAtStop(read): // Case 1. The run has not recorded what it left, so any later change may be the cause.
+		return r.sharesMachineWithAny(read, r.laterChangesAffecting(read))
 	}
-	if r.hasAdjustedAnswer(c) {
-		return false // The present answer was computed without the run's own changes, so the difference is somebody else's.
-	}
-	// A run repeats its reads when it stops, which shows whether it has changed their answers itself. Without that record,
-	// any later change that the run has made on the same machine may have overwritten the value.
-	if !r.hasAnswerAtStop(c) {
-		return r.sharesMachineWithAny(c, r.laterChangesAffecting(c))
-	}
-	changedDuringRun := r.alsoShowsOwnChanges(c)
-	return changedDuringRun && r.finishedCommandUsedAnswer(dry)
+	// Case 2. The run has repeated the read when it stopped, and has recorded v2.
+	changedDuringRun := r.alsoShowsOwnChanges(read)
+	return changedDuringRun && r.finishedCommandUsedAnswer(withPresentAnswer)
 }
 
-// finishedCommandUsedAnswer reports whether a finished command would get other arguments from the present answer. It has
-// then used the first answer, for example as a date in a name.
-func (r *reviewer) finishedCommandUsedAnswer(dry *dryRun) bool {
-	for at := range r.replacedIn(dry) {
-		if r.descriptions[at].IsCommand {
+// finishedCommandUsedAnswer reports whether a new command, such as "backup v3", would take the place of a finished one.
+func (r *reviewer) finishedCommandUsedAnswer(withPresentAnswer *dryRun) bool {
+	for newCall := range r.replacedIn(withPresentAnswer) {
+		if r.descriptions[newCall].IsCommand {
 			return true
 		}
 	}
