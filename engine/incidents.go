@@ -8,40 +8,76 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
-// An incident is a failure after an upgrade, such as a crashed guest. It must stop the upgrade of the other hosts. A module
-// detects incidents through a watch.Watch. This file creates that watch for a rolling block, and asks it just before a drained
-// host is changed. incidents_course.go asks it before each host starts, soak.go between hosts, and incidents_end.go at the end.
+// Suppose that a guest crashes on the freshly upgraded pve1 while pve2 is being drained. That is an incident, and pve2 must not be
+// upgraded. So a rolling block has a watch, which detects incidents. This file creates the watch, and asks it at two points:
+//
+//  1. before the first change on a host after its drain;
+//  2. before every installation of packages.
+//
+// The checks before a host's drain are in incidents_course.go. The type node is a task.
 
-// blockWatch watches a rolling block for incidents. The module of the block's drain task provides the watch, and an incident is
-// reported as a refusal of that task.
+// blockWatch is the watch of one rolling block. The module of the block's drain task provides it, and an incident is reported as a
+// refusal of that task.
 type blockWatch struct {
 	watch.Watch
 	drainTask *node
 	hosts     []string
-	// hostsInWork has the hosts whose work has begun.
-	hostsInWork sync.Map
+	// checkedAfterDrain is the set of the hosts that have passed point 1.
+	checkedAfterDrain sync.Map
 }
 
-// newBlockWatch creates the incident watch for a rolling block. It returns nil if the block is not watched.
+// newBlockWatch gives the drain task's arguments for each host to its module, which creates the watch. It returns nil if the module
+// offers no watch, or if the block has no work to watch.
 func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results map[string]TaskResult) *blockWatch {
-	n, drainModule := b.roller(block)
+	drainTask, drainModule := b.roller(block)
 	watcher, canWatch := drainModule.(watch.Keeper)
-	_, hasWorkBesidesDrain := b.partsOf(block)
-	if !canWatch || !hasWorkBesidesDrain || len(hosts) == 0 {
+	if _, hasWorkBesidesDrain := b.partsOf(block); !canWatch || !hasWorkBesidesDrain || len(hosts) == 0 {
 		return nil
 	}
 	var args []any
 	for _, host := range hosts {
-		c := n.callOf(e.scope(b, n, b.host(host), nil, results))
-		if c.runs() { // Invalid arguments are reported when the order of the hosts is planned.
-			args = append(args, c.args)
+		// Invalid arguments are left out. They are reported when the order of the hosts is planned.
+		if drain := drainTask.callOf(e.scope(b, drainTask, b.host(host), nil, results)); drain.runs() {
+			args = append(args, drain.args)
 		}
 	}
-	w := watcher.Watch(&target{e: e, b: b, n: n, hosts: b.inventory(hosts)}, args)
+	w := watcher.Watch(&target{e: e, b: b, n: drainTask, hosts: b.inventory(hosts)}, args)
 	if w == nil {
 		return nil
 	}
-	return &blockWatch{Watch: w, drainTask: n, hosts: hosts}
+	return &blockWatch{Watch: w, drainTask: drainTask, hosts: hosts}
+}
+
+// checkIncidentsBeforeWork is called before task n makes its changes, and asks the watch at the two points. Supporting tasks (the
+// drain, hooks and the return to service) are exempt, and so are changes that only check something (questions).
+func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string, changes []module.Change) error {
+	if !n.isInRollingBlock() || n.isSupportingTask() || len(withoutQuestions(changes)) == 0 {
+		return nil
+	}
+	w := r.watchOf(n.block)
+	if w == nil {
+		return nil
+	}
+	_, wasChecked := w.checkedAfterDrain.Load(host)
+	isFirstAfterDrain := !wasChecked && n.index > w.drainTask.index
+	if installsPackages := n.spec.PinsPackages; !isFirstAfterDrain && !installsPackages {
+		return nil
+	}
+	err := r.checkWatchBeforeChange(ctx, w, host)
+	if err == nil && isFirstAfterDrain {
+		w.checkedAfterDrain.Store(host, true)
+	}
+	return err
+}
+
+func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host string) error {
+	return w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
+}
+
+// watchTarget returns the target on which the watch runs for one host. It may write (acts), so that the watch can
+// store its record.
+func (r *run) watchTarget(w *blockWatch, host string) *target {
+	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.drainTask.block, host)}
 }
 
 // runCheck calls a method of the watch on behalf of the drain task.
@@ -52,40 +88,7 @@ func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.
 	return cause(ctx, err)                                                // A cancellation gets its reason.
 }
 
-// watchTarget returns the target on which the watch runs for one host. It may write (acts), so that the watch can
-// store its record.
-func (r *run) watchTarget(w *blockWatch, host string) *target {
-	return &target{e: r.e, b: r.b, run: r, acts: true, block: r.blockOf(w.drainTask.block, host)}
-}
-
-// checkIncidentsBeforeWork checks for incidents before the first change after a host's drain, and before any package
-// installation.
-func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string, changes []module.Change) error {
-	if !n.isInRollingBlock() || n.isSupportingTask() || len(withoutQuestions(changes)) == 0 {
-		return nil
-	}
-	w := r.watchOf(n.block)
-	if w == nil {
-		return nil
-	}
-	_, begun := w.hostsInWork.Load(host)
-	isFirstAfterDrain := !begun && n.index > w.drainTask.index
-	installsPackages := n.spec.PinsPackages
-	if !isFirstAfterDrain && !installsPackages {
-		return nil
-	}
-	err := r.checkWatchBeforeChange(ctx, w, host)
-	if err == nil && isFirstAfterDrain {
-		w.hostsInWork.Store(host, true)
-	}
-	return err
-}
-
-func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host string) error {
-	return w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
-}
-
-// BlockWatch implements watch.Watched.
+// BlockWatch implements watch.Watched, through which a module gets the watch of its task's block.
 func (t *target) BlockWatch() watch.Watch {
 	if t.isPlanning() {
 		return nil

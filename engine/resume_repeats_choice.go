@@ -8,42 +8,20 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Suppose that a run has taken a backup with a command, and has failed later. Before the resume, the user adds a task above that
-// command, or renames the command's task. Either edit could take the backup a second time, so the resume asks first.
+// Suppose that a run has taken a backup with a command, and has failed later. Before the resume, the user edits the runbook. Two
+// edits could take the backup a second time, so the resume asks first:
 //
-// Both questions go through decideWithChoice. It takes the facts that cause the doubt, and returns the user's choice, or the
-// action resume.Ask if there is none yet. It also takes a label: a stored choice is reused only while the label stays the same.
+//  1. The user renames the command's task, so that the command looks new.
+//  2. The user adds a task above the command, and the command may have to follow that task's change.
 //
-// A pastCall is the command for one host and item, together with its entry in the journal.
+// A pastCall is the command for one host and item, together with its entry in the journal. decideWithChoice asks a question about
+// it, and stores the user's choice under a label. The user is asked again if that label changes.
 
-// askWhetherToRepeat asks about a finished command that may have to follow added or restored work (resume.MayFollow).
-func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
-	doubt := resume.History{Finished: true, MayFollow: true}
-	return w.decideWithChoice(pc, doubt, questionLabels{resume.MayFollow: w.labelOfThisResume()})
-}
-
-// decideOnRenamedCommand asks about a command that has run under another task name. It uses the question for a command that
-// may have been edited (resume.EditUnknown). The choice holds until the command's arguments change. If an earlier task's change
-// is a further reason to repeat the command, the choice holds only for this resume.
-func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
-	label := w.labelOfThisResume()
-	if !facts.FollowsChange {
-		label = w.argumentsDigest(pc)
-	}
-	doubt := resume.History{Finished: true, EditUnknown: true}
-	return w.decideWithChoice(pc, doubt, questionLabels{resume.EditUnknown: label})
-}
-
-// labelOfThisResume returns a label that changes when the run stops again.
-func (w *pastWork) labelOfThisResume() string {
-	stopsSoFar := w.StopsBefore(positionOfThisProcess) // That position is after the end of the journal.
-	return strconv.Itoa(stopsSoFar)
-}
-
-// preventUnwantedRepeat overrides the ordinary rules of a resume for a renamed command, and for one that the user has declined
-// to repeat. For any other command, applies is false.
+// preventUnwantedRepeat precedes the ordinary rules of a resume. It asks question 1, and obeys a no to question 2. If applies is
+// false, the ordinary rules decide.
 func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ resume.Decision, applies bool) {
-	if isRepeatedAnyway := facts.CleanedUp || w.callStartsOver(pc); isRepeatedAnyway {
+	// A repeat is wanted if a block's cleanup may have reverted the command, or if the user has chosen to start over.
+	if facts.CleanedUp || w.callStartsOver(pc) {
 		return resume.Decision{}, false
 	}
 	if w.mayBeRenamed(pc) {
@@ -56,8 +34,30 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 	return resume.Decision{}, false
 }
 
-// userDeclinedRepeat reports whether the user has answered askWhetherToRepeat with no for task n. It looks only at one resume:
-// the one to which the given position in the journal belongs.
+// decideOnRenamedCommand asks question 1, whose code is EditUnknown. The choice holds until the command's arguments change. If
+// the command also follows an earlier task's change, the choice holds only for this resume.
+func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
+	label := w.labelOfThisResume()
+	if !facts.FollowsChange {
+		label = w.argumentsDigest(pc)
+	}
+	doubt := resume.History{Finished: true, EditUnknown: true}
+	return w.decideWithChoice(pc, doubt, questionLabels{resume.EditUnknown: label})
+}
+
+// askWhetherToRepeat asks question 2, whose code is MayFollow. The choice holds only for this resume.
+func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
+	doubt := resume.History{Finished: true, MayFollow: true}
+	return w.decideWithChoice(pc, doubt, questionLabels{resume.MayFollow: w.labelOfThisResume()})
+}
+
+// labelOfThisResume returns the number of this resume. StopsBefore gives that number for any position in the journal, by counting
+// how often the run had stopped until then.
+func (w *pastWork) labelOfThisResume() string {
+	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
+}
+
+// userDeclinedRepeat reports whether the user has said no to question 2 for task n, during the resume that position belongs to.
 func (w *pastWork) userDeclinedRepeat(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow

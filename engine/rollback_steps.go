@@ -11,36 +11,38 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
-// When a rolling upgrade has decided to roll back its failed hosts (rollback.go), this file plans and performs the block's
-// rollback steps. They form a runbook and a run of their own, which share the engine, journal and lease of the upgrade.
+// Suppose that a rolling upgrade has failed on pve2, and rollback.go has decided to reinstall the old packages there. This file
+// carries that decision out, in a second run that shares the engine, journal and lease of the upgrade's run:
 //
-// Every run has a helper of the type rollback. Engine.rollbacks has what both runs share, above all the rollback's latest report.
+//  1. It makes a runbook of the rolling block's rollback steps, and limits the engine to pve2.
+//  2. It plans that runbook. Nobody is asked for approval, because the upgrade's plan has announced the rollback.
+//  3. It runs the steps, and records how they have ended.
+//
+// The decision and its outcome are kept in a report, which Engine.rollbacks.read returns as Last.
 
-// performSteps performs the rollback that was started, if any. The upgrade's plan has announced it, so nobody is asked.
+// performSteps performs the rollback that was decided, if any.
 func (k *rollback) performSteps(ctx context.Context) {
-	r := k.run
-	if r.b.isRollback() || r.stopped() != nil {
+	upgrade := k.run
+	if upgrade.b.isRollback() || upgrade.stopped() != nil { // A rollback is not itself rolled back.
 		return
 	}
-	runbook := r.e.switchToRollback()
+	runbook := upgrade.e.switchToRollback()
 	if runbook == nil {
 		return
 	}
-	rollbackRun, err := k.planSteps(ctx, runbook)
+	second, err := k.planSecondRun(ctx, runbook)
 	if err != nil {
-		k.recordRefusal(ctx, rollbackRun, err)
+		k.recordRefusal(ctx, second, err)
 		return
 	}
-	k.secondRun = rollbackRun
-	r.e.approvePackages(ctx, rollbackRun.b) // Pin the planned versions.
-	rollbackRun.steps(ctx, runbook.Steps, nil)
-	rollbackRun.undos.resolveRunbookUndos(ctx)
-	failure := rollbackRun.failureOrStop()
-	rollbackRun.rollback.recordEnd(ctx, failure)
+	k.secondRun = second                     // The upgrade's summary will include its steps.
+	upgrade.e.approvePackages(ctx, second.b) // Pin the planned versions.
+	second.steps(ctx, runbook.Steps, nil)
+	second.undos.resolveRunbookUndos(ctx)
+	second.rollback.recordEnd(ctx, second.failureOrStop())
 }
 
-// switchToRollback reconfigures the engine for the rollback that the run has begun, and returns the rollback's
-// runbook, which the field rescue marks as such. It returns nil if no rollback is in progress.
+// switchToRollback is step 1. It returns nil if no rollback is in progress. The field rescue marks the runbook as a rollback.
 func (e *Engine) switchToRollback() *Runbook {
 	last, runbook := e.rollbacks.read().Last, e.rollbacks.upgrade
 	block, found := lists.Find(RollingBlocks(runbook.Steps), func(b *Rolling) bool { return b.Name == last.Block })
@@ -53,8 +55,7 @@ func (e *Engine) switchToRollback() *Runbook {
 	}
 	// The upgrade's selection, saved plan and window do not apply to its rollback.
 	e.cfg.Limit = last.Hosts
-	e.cfg.Tags = nil
-	e.cfg.SkipTags = nil
+	e.cfg.Tags, e.cfg.SkipTags = nil, nil
 	e.saved = nil
 	e.cfg.BeginBy = time.Time{}
 	return &Runbook{
@@ -62,57 +63,51 @@ func (e *Engine) switchToRollback() *Runbook {
 	}
 }
 
-// planSteps plans the rollback, and returns the run that will perform it. If the plan is blocked, it returns that run with
-// the error.
-func (k *rollback) planSteps(ctx context.Context, runbook *Runbook) (*run, error) {
-	r := k.run
-	e, history := r.e, r.e.rollbacks.read()
-	cannotRollBack := func(host string) bool { return !history.Installs[host].WayBack }
-	if host, found := lists.Find(history.Last.Hosts, cannotRollBack); found {
-		return nil, errors.New("no update on " + host + " can be rolled back")
+// planSecondRun is step 2. If the plan is blocked, it returns both the run and an error, so that the refusals can be read.
+func (k *rollback) planSecondRun(ctx context.Context, runbook *Runbook) (*run, error) {
+	upgrade, e := k.run, k.run.e
+	history := e.rollbacks.read()
+	for _, host := range history.Last.Hosts {
+		if canRollBack := history.Installs[host].WayBack; !canRollBack {
+			return nil, errors.New("no update on " + host + " can be rolled back")
+		}
 	}
 	b, problems := e.readBook(runbook)
 	if problems.HasErrors() {
 		return nil, problems
 	}
-	b.excludeOfflineNodes(r.b.offline)
+	b.excludeOfflineNodes(upgrade.b.offline)
 
-	// Connect again, also to hosts that were unreachable, and plan on fresh reads. crew is the pool of workers.
-	e.links.anew()
+	e.links.anew() // Forget the cached reads, and which hosts were unreachable.
 	e.reach(ctx, b)
-	p := &planner{e: e, b: b, told: causes{}, crew: r.crew, quiet: true} // told collects the reported problems.
-	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: runbook.Name, Cluster: r.plan.Cluster}
+	p := &planner{e: e, b: b, told: causes{}, crew: upgrade.crew, quiet: true}
+	p.plan = &Plan{Format: PlanFormat, Created: e.cfg.Clock.Now(), Runbook: runbook.Name, Cluster: upgrade.plan.Cluster}
 	p.steps(ctx, runbook.Steps, nil, nil)
 	if p.problems.HasErrors() {
 		return nil, p.problems
 	}
-
-	// Config.Review prints the plan. Its result is not needed, because nobody is asked.
-	if e.cfg.Review != nil && r.interruption(ctx) == nil && p.plan.Blocked() == nil {
-		_, _ = e.cfg.Review(p.plan) // a terminal that is gone must not keep a node out of service
+	if printPlan := e.cfg.Review; printPlan != nil && upgrade.interruption(ctx) == nil && p.plan.Blocked() == nil {
+		_, _ = printPlan(p.plan) // A terminal that is gone must not keep a node out of service.
 	}
 
-	rollbackRun := e.newRun(b, r.stopper, r.state)
-	rollbackRun.plan = p.plan
-	rollbackRun.approved = approve(p.plan)
-	rollbackRun.crew = r.crew
-	rollbackRun.lease = r.lease
-	rollbackRun.courses = p.plan.Blocks // the approved order of the hosts
-	return rollbackRun, cmp.Or(r.interruption(ctx), p.plan.Blocked())
+	// The second run starts with an approved plan, and with the upgrade's pool of workers (crew) and lease.
+	second := e.newRun(b, upgrade.stopper, upgrade.state)
+	second.plan, second.approved = p.plan, approve(p.plan)
+	second.crew, second.lease = upgrade.crew, upgrade.lease
+	second.courses = p.plan.Blocks // the approved order of the hosts
+	return second, cmp.Or(upgrade.interruption(ctx), p.plan.Blocked())
 }
 
-// recordRefusal records that the rollback could not be planned, with the first override that its refusals suggest.
-// rollbackRun is nil if there is no plan.
-func (k *rollback) recordRefusal(ctx context.Context, rollbackRun *run, err error) {
+// recordRefusal writes to the report why step 2 has failed, and how the user can override that. second is nil if there is no plan.
+func (k *rollback) recordRefusal(ctx context.Context, second *run, err error) {
 	report := k.run.e.rollbacks.read().Last
 	if k.run.interruption(ctx) != nil {
 		return // The rollback stays started, so that a resume performs it.
 	}
-	report.State = rollbacks.Refused
-	report.Problem = endReason(err)
-	if rollbackRun != nil {
-		refused := rollbackRun.summary(rollbackRun.plan, nil).Refused
-		report.Override = cmp.Or(lists.Map(refused, func(one *module.Refusal) string { return one.Override })...)
+	report.State, report.Problem = rollbacks.Refused, endReason(err)
+	if second != nil {
+		refusals := second.summary(second.plan, nil).Refused
+		report.Override = cmp.Or(lists.Map(refusals, func(r *module.Refusal) string { return r.Override })...)
 	}
 	k.run.e.reportRollback(ctx, report)
 }

@@ -7,12 +7,18 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
-// Suppose that a hook has taken a host out of a load balancer, and has registered an undo that puts the host back. To decide
-// whether that undo runs, undo_rules.go needs two answers, which this file supplies:
+// Suppose that a before hook takes a host out of a load balancer, and registers an undo that puts the host back. Normally the
+// matching after hook puts the host back, and the undo is dropped. If the undo is still pending, undo_rules.go decides whether
+// it may run. This file collects two facts for that decision:
 //
-//  1. Has an after hook yet to run? An after hook drops the undo when it runs, so for a pending undo it is enough that one exists.
-//  2. Are later changes still in place? They may be the work that the hook has prepared, such as an upgrade, or other temporary
-//     changes, such as a drain.
+//  1. Whether there is a matching after hook. It cannot have run yet, or the undo would not be pending.
+//  2. Whether later changes are still in place, such as an upgrade of the host, or a drain whose own undo has not run.
+//
+// Where to look for both depends on what the undo's temporary change was made for:
+//
+//	one task                     a task's own hook has registered the undo
+//	the work on one host         a task in a rolling block has registered it, as a part of the block's hook or by itself
+//	the whole run                anything else has registered it
 
 // factsOf collects the facts about the undo p. n is the task that registered it, or nil for a runbook's own script.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
@@ -21,25 +27,24 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	origin := p.Undo.Origin
 	f := undoFacts{kind: origin.Kind, always: origin.Always}
 	switch {
-	case n != nil && origin.Hook != "": // The undo comes from a task's hook, and lasts for that task.
+	case n != nil && origin.Hook != "": // for one task
 		lastChange := u.lastChangeOfTask[taskOnHost{Step: n.task.Path, Host: n.actingHost(origin.Host)}]
 		f.afterHookPending = origin.Hook == string(module.Before) && n.task.After != nil
-		f.hasLaterChanges = p.mayPrecedeChange(lastChange) || u.waitsForUndoOnHost(p)
-	case n != nil && n.isInRollingBlock(): // The undo lasts for the block's work on one host.
-		lastChange := u.lastBlockWork[origin.Host]
+		f.hasLaterChanges = u.hasLaterChangesOnHost(p, lastChange)
+	case n != nil && n.isInRollingBlock(): // for the work on one host
 		f.afterHookPending = n.matchingAfterHook() != nil
-		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected)
-		f.hasLaterChanges = p.mayPrecedeChange(lastChange) || u.waitsForUndoOnHost(p)
-	default: // The undo lasts for the whole run.
+		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected) // by an option such as --tags
+		f.hasLaterChanges = u.hasLaterChangesOnHost(p, u.lastBlockWork[origin.Host])
+	default: // for the whole run
 		f.hasLaterChanges = u.waitsForUndoInRun(p)
 	}
 	return f
 }
 
-// mayPrecedeChange reports whether p may be older than the change with the given number. A process numbers only its own changes,
-// so it must assume that changes have followed an undo from an earlier process.
-func (p pendingUndo) mayPrecedeChange(number int) bool {
-	return p.predatesThisProcess() || p.changeNumber < number
+// hasLaterChangesOnHost gives fact 2 for one host. A process numbers its changes from 1, and lastChange is the latest one of the
+// task or block. An undo from an earlier process has no number, so changes are assumed to have followed it.
+func (u *undos) hasLaterChangesOnHost(p pendingUndo, lastChange int) bool {
+	return p.predatesThisProcess() || p.changeNumber < lastChange || u.waitsForUndoOnHost(p)
 }
 
 // waitsForUndoOnHost reports whether another undo for p's host must run before p. Undos run newest first.

@@ -7,19 +7,16 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count memory and to avoid
-// bugs of that compiler. This file handles assignments. For example, `a, b = b, a` becomes `do local v0, v1 = b, a; b =
-// v1; a = v0 end`.
+// pxrun rewrites each assignment of a script before gopher-lua compiles it, for two reasons:
 //
-// r.inRegister reports whether an expression is a local variable of the current function. In `t[n] = g()`, Lua reads
-// such a t or n late: after it has called g. The parameter f is the enclosing block, which sums up the memory cost of
-// its statements. Generated variables have names in parentheses, which no script can use.
+//  1. A new table field must count against the memory limit. So `t[k] = v` becomes a call of a helper: set(t, k, v).
+//  2. gopher-lua miscompiles some assignments. They are split into simple steps, with temporary variables. For example,
+//     `a, b = b, a` becomes `do local v0, v1 = b, a; b = v1; a = v0 end`.
 //
-// A new node takes its line number from an existing node, pos: declaration(pos, names, values...), variable(name, pos),
-// call(helper, pos, args...), doBlock(pos, statements...) and at(node, pos). single(e) is Lua's (e): exactly one value.
+// The result must keep Lua's order of evaluation, which has one oddity. In `t[k] = g()`, Lua normally reads t and k before it
+// calls g. But if they are local variables of the current function (r.inRegister), it reads them late, after the call.
 
-// assign rewrites an assignment in the syntax tree, so that it is evaluated in Lua 5.1's order and new table fields
-// count against the memory limit. Where gopher-lua would miscompile the assignment, it uses temporary variables.
+// assign rewrites the expressions on both sides of an assignment, and then the assignment itself. f is the enclosing block.
 func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
 	r.exprs(s.Lhs, f)
 	r.exprs(s.Rhs, f)
@@ -54,47 +51,57 @@ func isConstant(e ast.Expr) bool {
 	return constant
 }
 
-// assignInSteps evaluates tables, keys and values from left to right, and then assigns from right to left, as Lua does.
+// assignInSteps evaluates the left side, then the right side, and finally assigns from right to left, as Lua does. The names of
+// the temporary variables are in parentheses, so that no script can use them.
 func (r *rewriter) assignInSteps(s *ast.AssignStmt) ast.Stmt {
 	if len(s.Lhs) > maxLocals {
 		r.err = errTooManyTargets
 		return s
 	}
-	var steps []ast.Stmt
+	steps := r.saveTablesAndKeys(s.Lhs)
+	var values []string
+	for i := range s.Lhs {
+		values = append(values, "(value "+strconv.Itoa(i)+")")
+	}
+	steps = append(steps, declaration(s, values, s.Rhs...)) // local v0, v1 = …
+	for i, target := range slices.Backward(s.Lhs) {
+		steps = append(steps, assignment(target, variable(values[i], target))) // target = vi
+	}
+	return doBlock(s, steps...)
+}
+
+// saveTablesAndKeys evaluates the parts of the targets that Lua reads early. For the target `f().x`, it returns the statement
+// `local p0 = f()`, and changes the target to `p0.x`.
+func (r *rewriter) saveTablesAndKeys(targets []ast.Expr) (steps []ast.Stmt) {
 	moveToTemporary := func(e *ast.Expr) {
 		name := "(place " + strconv.Itoa(len(steps)) + ")"
 		steps = append(steps, declaration(*e, []string{name}, *e))
 		*e = variable(name, *e)
 	}
-	var late []*ast.Expr // tables and keys that are local variables
-	var values []string
-	for i, target := range s.Lhs {
-		values = append(values, "(value "+strconv.Itoa(i)+")")
+	var readLate []*ast.Expr
+	for _, target := range targets {
 		switch target := target.(type) {
 		case *ast.AttrGetExpr:
 			for _, part := range []*ast.Expr{&target.Object, &target.Key} {
 				if r.inRegister(*part) {
-					late = append(late, part)
+					readLate = append(readLate, part)
 				} else if !isConstant(*part) {
 					moveToTemporary(part)
 				}
 			}
 		case *ast.IdentExpr:
-			for _, part := range late {
+			// In `t[i], i = …`, i is assigned first, but t[i] must use the old i. So this local is read early after all.
+			for _, part := range readLate {
 				if isName(*part, target.Value) {
-					moveToTemporary(part) // `t[i], i = …` uses the old i
+					moveToTemporary(part)
 				}
 			}
 		}
 	}
-	steps = append(steps, declaration(s, values, s.Rhs...))
-	for i, target := range slices.Backward(s.Lhs) {
-		steps = append(steps, assignment(target, variable(values[i], target)))
-	}
-	return doBlock(s, steps...)
+	return steps
 }
 
-// assignment builds a statement that sets one variable or field. A field is set by a helper that counts its memory.
+// assignment builds `set(t, k, (value))` for a field, and `target = value` for a variable. Both get the target's line number.
 func assignment(target, value ast.Expr) ast.Stmt {
 	if field, ok := target.(*ast.AttrGetExpr); ok {
 		return at(&ast.FuncCallStmt{Expr: call(setName, target, field.Object, field.Key, single(value))}, target)

@@ -8,54 +8,56 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A for_each item that was skipped or has failed may lack outputs, which would break `[for i in task.a.items : i.stdout]`.
-// So task.NAME.items includes such an item only if the reading expression can handle it. Any one of these suffices:
+// Suppose that the task "a" runs a command for three items, and one of them is skipped or fails. That item may have no stdout,
+// which would break `[for i in task.a.items : i.stdout]`. So task.a.items leaves the item out, unless the expression that reads it
+// can handle such an item. This file decides whether it can.
 //
-//  1. The expression looks items up by key, and never uses the whole collection.
-//  2. It reads the items' outcome, but none of their outputs.
-//  3. The item has failed, and the expression checks for failures.
-//  4. The item has failed but has all outputs, and the expression is not another task's for_each. That task would act
-//     on the item as if it had succeeded.
-//
-// usage.names has the attributes that the expression reads, and outputs names the outputs of the task's module.
+// A resultUsage describes the expression: its field names is the set of attributes that the expression reads. The parameter
+// outputs lists the outputs of the task's module, such as stdout.
 
-// seesAllItems applies rules 1 and 2: it reports whether the expression gets all skipped and failed items.
+// seesAllItems reports whether the expression gets all skipped and failed items. Two kinds of expression do:
+//
+//	task.a.items["x"].stdout              asks for an item by its key
+//	[for i in task.a.items : i.changed]   reads only how the items have ended
 func (usage resultUsage) seesAllItems(outputs []string) bool {
-	readsOutcome := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
-	takesOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
 	onlyByKey := !usage.usesWholeCollection
-	return onlyByKey || (readsOutcome && !takesOutputs)
+	readsOutcome := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
+	readsOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
+	return onlyByKey || (readsOutcome && !readsOutputs)
 }
 
-// seesFailedItem applies rules 3 and 4 to a failed item with these attributes.
-func (usage resultUsage) seesFailedItem(attrs map[string]cty.Value, outputs []string) bool {
-	readsItemStatus := usage.names["status"] && !slices.Contains(outputs, "status") // a module's own "status" reveals no failure
-	if readsItemStatus || usage.names["failed"] || usage.names["exit"] {
-		return true
+// seesFailedItem reports whether any other expression gets a failed item. It does if it checks for failures, or if the item has
+// all outputs anyway. The outputs are not enough for another task's for_each, which would act on the item as if it had succeeded.
+func (usage resultUsage) seesFailedItem(item map[string]cty.Value, outputs []string) bool {
+	hasAllOutputs := len(outputs) > 0
+	for _, name := range outputs {
+		_, has := item[name]
+		hasAllOutputs = hasAllOutputs && has
 	}
-	isMissing := func(name string) bool {
-		_, has := attrs[name]
-		return !has
-	}
-	hasOutputs := len(outputs) > 0 && !slices.ContainsFunc(outputs, isMissing)
-	return hasOutputs && !usage.isForEach
+	return usage.checksForFailures(outputs) || (hasAllOutputs && !usage.isForEach)
 }
 
-// forItemsOf marks usage as that of a task's for_each. If the task's body reads each.value.ATTR, the rules above treat ATTR
-// as read by the for_each itself.
+// checksForFailures reports whether the expression has a test such as `if !i.failed` or `if i.exit == 0`.
+func (usage resultUsage) checksForFailures(outputs []string) bool {
+	moduleHasOwnStatus := slices.Contains(outputs, "status") // Then i.status is that output, and reveals no failure.
+	return usage.names["failed"] || usage.names["exit"] || (usage.names["status"] && !moduleHasOwnStatus)
+}
+
+// forItemsOf completes the usage of `for_each = task.a.items`. That expression reads no attributes itself, but the body of its
+// task does, as in `when = each.value.failed`. So those attributes are added.
 func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
 	usage.isForEach = true
 	body, isSyntax := task.(*hclsyntax.Body)
 	if !isSyntax || usage.names == nil {
 		return usage
 	}
-	for _, t := range bodyVariables(body) {
-		if !isEach(t) || len(t) < 3 {
-			continue
-		}
-		// A body that tests only each.value.changed cannot tell a failed item from an unchanged one, so it must not get it by rule 2.
-		if name, _ := step(t, 2); name != "changed" { // the ATTR of each.value.ATTR
-			usage.names[name] = true
+	const attributeIndex = 2 // of "failed" in each.value.failed
+	for _, reference := range bodyVariables(body) {
+		if isEach(reference) && len(reference) > attributeIndex {
+			// "changed" would let the task see all items, although it cannot tell a failed item from an unchanged one.
+			if attribute, _ := step(reference, attributeIndex); attribute != "changed" {
+				usage.names[attribute] = true
+			}
 		}
 	}
 	return usage

@@ -10,72 +10,76 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// lossReporter wraps the module guests_running, so that stopped guests are reported even if the run ends before that
-// task. A node failure that stops guests usually ends the run too.
+// Suppose that pve3 crashes during an upgrade, and takes VM 100 down. The module guests_running would report that, but the crash
+// usually ends the run before that task. This file reports such guests when a run ends early.
+//
+// The run keeps a history of each guest that it has seen running. The history says on which node and since when the guest last
+// ran, and whether it was still running when that node last answered.
+
+// lossReporter adds ReportEarlyEnd to the module guests_running.
 type lossReporter struct{ module.Module }
 
-// ReportEarlyEnd warns about the guests that were running earlier in the run and are now down.
+// ReportEarlyEnd warns about the guests that have been down during the run, and about those that still are.
 func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 	if len(guestHistories(t)) == 0 {
 		return
 	}
-	w, err := readWholeCluster(ctx, t) // reading the cluster also updates the histories
+	w, err := readWholeCluster(ctx, t) // This also updates the histories.
 	if err != nil {
 		t.Warn("", "cannot verify that all guests still run: the cluster state cannot be read (check: pxrun status)")
 		return
 	}
 	histories := guestHistories(t)
-	readDrainRecords := sync.OnceValue(func() *ledger { // what the run's drains have done with each guest
-		b := readBaseline(ctx, t)
-		return &b.ledger
-	})
+	readDrainRecords := sync.OnceValue(func() *ledger { return new(readBaseline(ctx, t).ledger) })
 	for _, g := range w.Guests {
 		history := histories[g.ID]
-		if history == nil { // the guest was never seen running
+		if history == nil {
 			continue
 		}
-		for _, o := range history.outages {
+		for _, pastOutage := range history.outages {
 			// A guest that a drain has left on its node is expected to go down with the reboot.
 			if entry, _ := readDrainRecords().Find(g.SID()); !entry.StaysOnDrainedNode() {
-				t.Warn(o.node, o.describe(g))
+				t.Warn(pastOutage.node, pastOutage.describe(g))
 			}
 		}
 		w.reportIfDown(ctx, t, g, history)
 	}
 }
 
-// reportIfDown warns about a guest that no longer runs, and records its downtime. It skips a guest that somebody has
-// stopped on purpose. h says where the run last saw the guest running.
-func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest, h *guestHistory) {
-	down := module.Downtime{Guest: g.String(), How: "stopped", Least: true} // Least: the downtime has not ended
-	n := w.Nodes[h.node]
-	unreachable := n == nil || n.Err != nil
+// reportIfDown warns about a guest that no longer runs, and records its downtime. g.Node is where the guest is now, which
+// differs from last.node after a migration. If stoppedOnPurpose cannot read who has stopped the guest, the guest is reported.
+func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest, last *guestHistory) {
+	stillDown := module.Downtime{Guest: g.String(), How: "stopped", Least: true}
+	unreachable := w.Nodes[last.node] == nil || w.Nodes[last.node].Err != nil
 	switch {
-	case h.running && !w.Online(h.node) && unreachable: // its node has failed, and is still down
-		t.Warn(h.node, fmt.Sprintf("%s last ran on %s, which is offline", g, h.node))
-		t.Record(h.node, down)
-	case h.lostWithNode: // it ran until its node failed, so nobody can have stopped it there before a migration
-		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, h.since); !onPurpose { // in doubt it is reported
-			t.Warn(h.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)",
-				g, h.node, g.Kind.Tool(), g.ID, g.Node))
-			t.Record(h.node, down)
+	case last.running && !w.Online(last.node) && unreachable: // The node has failed, and cannot tell us about the guest.
+		t.Warn(last.node, fmt.Sprintf("%s last ran on %s, which is offline", g, last.node))
+		t.Record(last.node, stillDown)
+	case last.lostWithNode: // The guest is known to have gone down with the node, and has not run since.
+		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since); !onPurpose {
+			t.Warn(last.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)",
+				g, last.node, g.Kind.Tool(), g.ID, g.Node))
+			t.Record(last.node, stillDown)
 		}
-	case !h.running && g.Lock == "": // it may have been stopped on h.node, and then migrated
-		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node); !onPurpose {
+	case last.running: // All is well.
+	case g.Lock == "": // Only the guest has stopped. Somebody may have stopped it on either of the two nodes.
+		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since, last.node); !onPurpose {
 			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
 				g, g.Node, g.Kind.Tool(), g.ID))
-			t.Record(g.Node, down)
+			t.Record(g.Node, stillDown)
 		}
-	case !h.running: // it is locked
+	default:
 		t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
-		// A backup restarts a guest that it has shut down, but not a guest that has crashed.
-		onPurpose, _ := stoppedOnPurpose(ctx, t, g, h.since, h.node)
-		wasShutDown := onPurpose || isShutDownByBackup(ctx, t, g)
-		backupWillRestartIt := g.Lock == "backup" && wasShutDown
-		if !backupWillRestartIt {
-			t.Record(g.Node, down)
+		if !backupWillRestartGuest(ctx, t, g, last) {
+			t.Record(g.Node, stillDown)
 		}
 	}
+}
+
+// backupWillRestartGuest is true for a guest that was shut down for its backup, but not for one that has crashed during it.
+func backupWillRestartGuest(ctx context.Context, t module.Target, g guest.Guest, last *guestHistory) bool {
+	onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since, last.node)
+	return (onPurpose || isShutDownByBackup(ctx, t, g)) && g.Lock == "backup"
 }
 
 func (o outage) describe(g guest.Guest) string {

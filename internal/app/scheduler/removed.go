@@ -17,19 +17,21 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// If a schedule is removed from the site while it has a run, and that run's controller dies, nobody would look at its
-// claim again, although a node may still be out of service. An internal job, the sweep, finds and reports such claims.
+// Suppose that the schedule "nightly" is removed from the site during its run, and that run's controller then dies. Nobody would
+// look at the run's claim on the board again, although a node may still be out of service. An internal job, the sweep, reports it.
 //
-// Each job has a cursor, a local file NAME.json with its progress. A sweep is requested when a tick finds the cursor
-// of a schedule that the site no longer has, or when a worker sees such a schedule's claim on the board.
+// Each schedule or internal job has a cursor, a local file NAME.json with its progress. A sweep is due while its cursor exists:
+//
+//  1. A tick finds nightly.json without a schedule, and replaces it by the sweep's cursor. A worker that sees the claim on the
+//     board creates that cursor too.
+//  2. The sweep records and reports the dead run.
+//  3. When a sweep finds no such claim any more, it deletes its cursor.
 
-// sweepPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
+// sweepPrefix begins the names of the sweeps. The site's own schedules cannot have an @ in their names.
 const sweepPrefix = "removed@"
 
 func isSweep(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, sweepPrefix) }
 
-// sweepJob returns the internal job that cleans up a cluster's claims of schedules that were renamed, removed or moved
-// to another cluster. The job is due as long as its cursor file exists.
 func sweepJob(cluster string) schedule.Schedule {
 	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
 }
@@ -49,17 +51,24 @@ func (s *Scheduler) hasSchedule(name, cluster string) bool {
 	return slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == name && d.Cluster == cluster })
 }
 
-// updateSweeps replaces the cursors of removed schedules by sweeps, and lists all that are due. It connects to nothing.
+// updateSweeps performs step 1, and returns the sweeps that are due. It connects to nothing.
 func (s *Scheduler) updateSweeps(dir string, now time.Time) ([]schedule.Schedule, error) {
+	err := s.replaceRemovedCursors(dir, now)
+	return slices.DeleteFunc(s.sweepJobs(), func(sweep schedule.Schedule) bool {
+		_, noCursor := os.Stat(filepath.Join(dir, sweep.Name+".json"))
+		return noCursor != nil || len(s.hosts(sweep.Cluster)) == 0
+	}), err
+}
+
+func (s *Scheduler) replaceRemovedCursors(dir string, now time.Time) error {
 	files, err := os.ReadDir(dir)
 	for _, file := range files {
 		name, isCursor := strings.CutSuffix(file.Name(), ".json")
-		if !isCursor || strings.Contains(name, "@") { // only internal jobs have an @ in their names
+		if isInternalJob := strings.Contains(name, "@"); !isCursor || isInternalJob {
 			continue
 		}
 		var c cursor
-		path := filepath.Join(dir, file.Name())
-		text, _ := os.ReadFile(path) // loadOrCreateCursor reports it if the schedule exists
+		text, _ := os.ReadFile(filepath.Join(dir, file.Name())) // loadOrCreateCursor reports the error if the schedule exists.
 		if json.Unmarshal(text, &c) != nil || s.hasSchedule(name, c.cluster()) {
 			continue
 		}
@@ -69,22 +78,10 @@ func (s *Scheduler) updateSweeps(dir string, now time.Time) ([]schedule.Schedule
 		}
 		err = errors.Join(err, sweepErr)
 	}
-	return slices.DeleteFunc(s.sweepJobs(), func(sch schedule.Schedule) bool {
-		_, statErr := os.Stat(filepath.Join(dir, sch.Name+".json"))
-		requested := statErr == nil
-		return !requested || len(s.hosts(sch.Cluster)) == 0
-	}), err
+	return err
 }
 
-// removedClaims names the schedules that have a claim on the worker's board, but are not in the site.
-func (w *worker) removedClaims(b *schedule.Board) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Schedules)), func(name string) bool {
-		return b.Entry(name).Claim == nil || w.hasSchedule(name, w.sch.Cluster)
-	})
-}
-
-// sweepRemovedClaims records and reports the dead runs of removed schedules. It does not resume them, because the site
-// no longer declares them. The job stays due while such a claim exists.
+// sweepRemovedClaims performs steps 2 and 3.
 func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	defer func() {
 		if w.outbox.Due() {
@@ -95,29 +92,40 @@ func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	names := w.removedClaims(b)
-	for _, name := range names {
+	removed := w.removedClaims(b)
+	for _, name := range removed {
 		if claim := b.Entry(name).Claim; claim.Abandoned(now) {
-			gone := *w // acts for the removed schedule; with a removalReason, takeOver only records the outcome
-			gone.sch.Name, gone.removalReason = name, "the site of "+w.controller.Owner+" does not have this schedule any more"
-			_, takeoverErr := gone.takeOver(ctx, *claim)
-			err = errors.Join(err, takeoverErr)
+			err = errors.Join(err, w.reportRunOfRemoved(ctx, name, *claim))
 		}
 	}
-	// Hosts without a cluster use their board only while they have a schedule. Once the last one is removed, a flush no longer
-	// sees the messages on that board.
-	boardIsUnused := w.outbox.Shared == nil
-	mayHaveMessages := len(b.Outbox.Waiting) > 0 || len(names) > 0 // takeOver may have just posted some
-	if boardIsUnused && mayHaveMessages {
+	boardMayHaveMessages := len(b.Outbox.Waiting) > 0 || len(removed) > 0
+	if flushIgnoresBoard := w.outbox.Shared == nil; flushIgnoresBoard && boardMayHaveMessages {
 		err = errors.Join(err, w.collectMessages(ctx))
 	}
-	if err != nil || len(names) > 0 {
+	if err != nil || len(removed) > 0 {
 		return err
 	}
 	return removeCursor(dir, w.sch.Name)
 }
 
-// collectMessages moves the board's messages to this machine's local outbox.
+// removedClaims names the schedules that have a claim on the worker's board, but are not in the site.
+func (w *worker) removedClaims(b *schedule.Board) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Schedules)), func(name string) bool {
+		return b.Entry(name).Claim == nil || w.hasSchedule(name, w.sch.Cluster)
+	})
+}
+
+// reportRunOfRemoved lets a copy of the worker take the dead run over in the removed schedule's name. Because of the
+// removalReason, the copy does not resume the run. It only records the outcome, and posts a message.
+func (w *worker) reportRunOfRemoved(ctx context.Context, name string, claim schedule.Claim) error {
+	standIn := *w
+	standIn.sch.Name, standIn.removalReason = name, "the site of "+w.controller.Owner+" does not have this schedule any more"
+	_, err := standIn.takeOver(ctx, claim)
+	return err
+}
+
+// collectMessages moves the board's messages to this machine's local outbox. Hosts without a cluster need that: once their last
+// schedule is removed, a flush no longer reads their board.
 func (w *worker) collectMessages(ctx context.Context) error {
 	var items []outbox.Item
 	err := w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {
