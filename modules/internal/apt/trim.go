@@ -9,12 +9,15 @@ import (
 
 // trimLists is a script that reduces the large lists of a stock to the packages in dpkg's status file and in "$@". Each
 // call of apt takes about a second for Debian's whole index. The whole lists are kept for restoreLists.
+// awk splits only the first line of each entry, which takes half the time of splitting the entry.
 func trimLists(dir, status string) string {
 	return `for f in $(find ` + dir + `/lists -name '*_Packages' -size +1M); do
 	mkdir -p ` + dir + `/whole
 	mv "$f" ` + dir + `/whole/
 	printf 'Package: %s\n\n' "$@" |
-		LC_ALL=C awk -v RS= -v ORS='\n\n' '!list { keep[$2]; next } $1 != "Package:" || $2 in keep' \
+		LC_ALL=C awk -v RS= -v ORS='\n\n' '!list { keep[$2]; next }
+			{ split(substr($0, 1, index($0, "\n")), first) }
+			first[1] != "Package:" || first[2] in keep' \
 			- ` + status + ` list=1 "` + dir + `/whole/${f##*/}" >"$f"
 done
 `
