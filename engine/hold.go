@@ -81,6 +81,15 @@ func (r *run) confirm(ctx context.Context, host string) error {
 	return cause(ctx, err)
 }
 
+// hasLostLease reports whether the target's run was stopped by the loss of its lease.
+func (t *target) hasLostLease() bool {
+	if t.run == nil {
+		return false
+	}
+	_, lost := errors.AsType[*LostLeaseError](t.run.stopped())
+	return lost
+}
+
 // yield gives back the lease that a killed process of this run may have left, for nobody else will before it runs out.
 func (r *run) yield(ctx, work context.Context) error {
 	if r.e.cfg.Past == nil {

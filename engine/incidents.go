@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -71,6 +72,11 @@ func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string
 }
 
 func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host string) error {
+	// After a takeover, the watch would mistake the other controller's work for incidents. If the lease merely cannot be
+	// confirmed, the watch still runs: it reports a silent host, and the lease is confirmed again before the change.
+	if lost, ok := errors.AsType[*LostLeaseError](r.confirm(ctx, host)); ok {
+		return lost
+	}
 	return w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
 }
 
@@ -86,6 +92,13 @@ func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.
 	err := guard(w.drainTask.spec.Name, func() error { return check(t) }) // A panic becomes an error.
 	err = w.drainTask.rewriteAdvice(err)                                  // The advice names the runbook's arguments, instead of the task's.
 	return cause(ctx, err)                                                // A cancellation gets its reason.
+}
+
+// isAlertWithoutLease reports whether a record is an alert of a run that has lost its lease. Such an alert may describe the
+// work of the controller that has taken over, for example a reboot.
+func (t *target) isAlertWithoutLease(r module.Record) bool {
+	_, isAlert := r.(watch.Alert)
+	return isAlert && t.hasLostLease()
 }
 
 // BlockWatch implements watch.Watched, through which a module gets the watch of its task's block.

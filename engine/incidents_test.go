@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,6 +22,8 @@ type watcher struct {
 	finish      []string
 	suspects    map[string]string
 	remaining   error
+
+	beforeChange func(context.Context, module.Target) error // replaces the look before a change; may be nil
 }
 
 func (w *watcher) look() error {
@@ -47,7 +51,10 @@ func (w *watcher) BeforeHost(context.Context, module.Target) ([]string, error) {
 	return w.finish, w.look()
 }
 
-func (w *watcher) BeforeChange(context.Context, module.Target, string) error {
+func (w *watcher) BeforeChange(ctx context.Context, t module.Target, _ string) error {
+	if w.beforeChange != nil {
+		return w.beforeChange(ctx, t)
+	}
 	if len(w.finish) > 0 {
 		return nil
 	}
@@ -85,6 +92,75 @@ func TestNoHostIsWorkedOnAfterAnIncident(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARunStopsWatchingWhenItLosesItsLease(t *testing.T) {
+	for name, c := range map[string]struct{ lostAfter, looks int }{
+		"before the check": {lostAfter: 0, looks: 0},
+		"during the check": {lostAfter: 1, looks: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newTurns(1)
+				lease := &losingLease{lost: make(chan struct{})}
+				lease.isTaken = func() bool { return c.lostAfter == 0 && len(f.turns()) > 0 }
+				looks := 0
+				waitForFault := func(ctx context.Context, target module.Target) error {
+					for range 5 {
+						if looks == c.lostAfter {
+							close(lease.lost)
+							synctest.Wait()
+						}
+						looks++
+						target.Record("", watch.Alert{Names: []string{"unread:h00"}, MayPass: true})
+						if err := target.Sleep(ctx, time.Minute); err != nil {
+							return err
+						}
+					}
+					return nil
+				}
+				b := f.upgrade(backwards, nil)
+				drain := b.Steps[0].(*engine.Task)
+				drain.Module = watchedRoller{drain.Module.(module.Roller), &watcher{from: 99, beforeChange: waitForFault}}
+				g := f.engine(t, func(c *engine.Config) { c.Locker = lease })
+				_, err := g.apply(t, f.runbook(b))
+				require.ErrorIs(t, err, errTakenOver)
+				require.Equal(t, c.looks, looks)
+				require.Len(t, bodies[watch.Alert](g.rec), c.lostAfter)
+				require.Equal(t, []string{"h00 out=1"}, f.turns())
+			})
+		})
+	}
+}
+
+var errTakenOver = errors.New("taken over")
+
+// losingLease fails its renewal when lost is closed, and its confirmation when isTaken says so.
+type losingLease struct {
+	lost    chan struct{}
+	isTaken func() bool
+}
+
+func (l *losingLease) Acquire(context.Context, engine.Owner, *inventory.Cluster, []inventory.Host, engine.Connect) (engine.Lease, error) {
+	return l, nil
+}
+
+func (l *losingLease) Release(context.Context) error { return nil }
+
+func (l *losingLease) Keep(ctx context.Context) error {
+	select {
+	case <-l.lost:
+		return &engine.LostLeaseError{Cause: errTakenOver}
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+func (l *losingLease) Confirm(context.Context, string) error {
+	if l.isTaken() {
+		return &engine.LostLeaseError{Cause: errTakenOver}
+	}
+	return nil
 }
 
 func TestAnIncidentEndsASoak(t *testing.T) {

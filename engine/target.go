@@ -182,6 +182,9 @@ func (t *target) Record(host string, r module.Record) {
 	if reading, ok := r.(module.Reading); ok && reading.Override == assumedExcuse {
 		return
 	}
+	if t.isAlertWithoutLease(r) {
+		return
+	}
 	if report, ok := r.(gueststart.Report); ok {
 		if t.n.task.Sensitive && report.Cause != "" {
 			report.Cause = "the task is sensitive, so its output is hidden"
@@ -223,6 +226,9 @@ func (t *target) keepError() error {
 }
 
 func (t *target) Sleep(ctx context.Context, d time.Duration) error {
+	if t.hasLostLease() { // No change can follow the wait.
+		return t.run.stopped()
+	}
 	ctx, stop := t.waiting(ctx)
 	defer stop()
 	defer t.lookAgain()

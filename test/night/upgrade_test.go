@@ -52,6 +52,16 @@ func (n *night) untilPhase(phase string) {
 	}
 }
 
+// untilInside delays a program on pve1 at the point that a fault selects, and lets time pass until the middle of that delay.
+func (n *night) untilInside(point lab.Fault) {
+	n.t.Helper()
+	point.Kind, point.Target, point.Value = "slow", "pve1", "4s"
+	index := len(n.labs[0].Faults())
+	n.fault(point)
+	n.until(func() bool { return n.labs[0].Faults()[index].Hits > 0 })
+	n.pass(time.Second)
+}
+
 func TestScenarioThreeControllersUpgradeOnceAndNobodyIsWokenForAGoodNight(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.upgradeNightly(`window = "4h"`)
@@ -113,12 +123,21 @@ func TestScenarioATakeoverAfterTheWindowFinishesTheNodeAndBeginsNoOther(t *testi
 }
 
 func TestScenarioAControllerThatReturnsAfterATakeoverBeginsNothingMore(t *testing.T) {
-	for phase, away := range map[string]time.Duration{"drain": 150 * time.Second, "install": 9 * time.Minute, "reboot": 3 * time.Minute} {
+	for phase, away := range map[string]time.Duration{
+		"drain": 150 * time.Second, "migration": 150 * time.Second, "install": 9 * time.Minute, "reboot": 3 * time.Minute,
+	} {
 		t.Run(phase, func(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
 				n.upgradeNightly(`window = "4h"`)
 				n.servers("ann", "bob")
-				n.untilPhase(phase)
+				switch phase {
+				case "drain":
+					n.untilInside(lab.Fault{Match: `^mv .*/rolling\.json$`})
+				case "migration": // the controller waits for the job, and learns of the takeover when it returns
+					n.untilInside(lab.Fault{Phase: "migrate:locked"})
+				default:
+					n.untilPhase(phase)
+				}
 				first := n.runner()
 				first.Cut(subnet)
 				n.pass(away)
