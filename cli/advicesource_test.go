@@ -232,7 +232,7 @@ func (s *goSource) text(e ast.Expr, unknown func(ast.Expr)) string {
 	return unknownPart
 }
 
-// anyPermission stands for wherever a permit.Advice goes: each is advice.
+// anyPermission stands for wherever a permit.Permission goes: each is advice.
 var anyPermission = types.NewVar(token.NoPos, nil, "override", nil)
 
 // permitStep is the function or method of the package permit by which a call makes a permission, or "".

@@ -17,7 +17,7 @@ import (
 //
 // A fix removes a problem, and an override continues despite it. A task (node) can translate them in two ways:
 //
-//   - AdviseFix and AdviseOverride get a whole refusal, with its advice in structured form (permit.Advice). The tasks of
+//   - AdviseFix and AdviseOverride get a whole refusal, with its advice in structured form (permit.Permission). The tasks of
 //     built-in runbooks have these.
 //   - Advise gets plain text. Only a Go program that builds its own tasks sets it.
 //
@@ -89,7 +89,7 @@ func (n *node) rewriteRefusal(r *module.Refusal) {
 }
 
 // rewriteText returns the runbook's wording of advice that is not part of a refusal.
-func (n *node) rewriteText(advice permit.Advice) string {
+func (n *node) rewriteText(advice permit.Permission) string {
 	if n.task.Advise != nil {
 		return n.task.Advise(advice.String())
 	}
@@ -118,7 +118,7 @@ func (n *node) rewriteTableAdvice(s *module.Showing) {
 		return
 	}
 	// A cell has only text. The table's data may have the structured advice from which that text was made.
-	values := map[string]permit.Advice{}
+	values := map[string]permit.Permission{}
 	if data, ok := s.Data.(permit.Tabulated); ok {
 		for _, advice := range data.AdviceInTables() {
 			values[advice.String()] = advice

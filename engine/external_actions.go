@@ -96,7 +96,7 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 	}
 	began := r.e.cfg.Clock.Now()
 	err := send(ctx)
-	wasNeverSent := a.HadNoEffect(err)
+	wasNeverSent := a.NeverLeft(err)
 	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(began), Outside: a.Kind, Untouched: wasNeverSent}
 	if err != nil {
 		done.Error = n.conceal(err).Error()

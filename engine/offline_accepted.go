@@ -51,7 +51,7 @@ func (b *book) nodesAllowedOffline(cluster *inventory.Cluster, acceptances check
 	usesAllNodes := isOwnCluster && slices.ContainsFunc(b.selectedTasks(), (*node).isClusterWide)
 	return lists.Filter(cluster.Nodes, func(name string) bool {
 		isUsed := usesAllNodes || slices.Contains(b.hosts, name)
-		return isUsed && acceptances.AllowsHypothetical(offlineNode{name: name}.problem())
+		return isUsed && acceptances.WouldAllow(offlineNode{name: name}.problem())
 	})
 }
 

@@ -99,7 +99,7 @@ func (b *book) addSetbacksToReport(report *salvage.Report) {
 		}
 	}
 	if hasSkippedWork {
-		report.Again = salvage.NextStep{Text: "fix the cause or correct the site's files, then run", Command: b.rerunCommand()}
+		report.Again = salvage.Way{Text: "fix the cause or correct the site's files, then run", Command: b.rerunCommand()}
 	}
 }
 

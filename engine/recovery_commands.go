@@ -23,13 +23,13 @@ import (
 //	step 2:   "use another storage"  pxrun apply … --arg b=3
 
 // commandsForRefusal returns the next steps for a refusal of task n.
-func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (steps []salvage.NextStep) {
+func (b *book) commandsForRefusal(n *node, refusal *module.Refusal) (steps []salvage.Way) {
 	choices := []module.Choice{{Text: refusal.Fix}}
 	if n.task.Choices != nil {
 		choices = n.task.Choices(refusal)
 	}
 	for _, option := range groupRecoveryChoices(choices, refusal) {
-		steps = append(steps, salvage.NextStep{Text: option.text, Command: b.rerunCommand(option.settings...)})
+		steps = append(steps, salvage.Way{Text: option.text, Command: b.rerunCommand(option.settings...)})
 	}
 	return steps
 }

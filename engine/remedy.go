@@ -71,7 +71,7 @@ func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *r
 		}
 	}
 	in := e.invocation()
-	in.CommandLine = "" // Advise a resume, not a repetition of the command.
+	in.Again = "" // Advise a resume, not a repetition of the command.
 	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
 }
 

@@ -35,7 +35,7 @@ func runWithDeadLinks(t *testing.T, accepted ...string) (event.Summary, []event.
 	site, _ := w.site("lab")
 	g := w.engine(t, func(c *engine.Config) {
 		c.Accepted = checks.FromFlags(accepted)
-		c.Invocation = remedy.Invocation{CommandLine: "again", Resume: "resume", Accept: accepted}
+		c.Invocation = remedy.Invocation{Again: "again", Resume: "resume", Accept: accepted}
 	})
 	probes := func(task *engine.Task) { task.Module = m }
 	_, _ = g.apply(t, &engine.Runbook{Name: "site", Site: site, Steps: []engine.Step{

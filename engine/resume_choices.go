@@ -29,7 +29,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, labels qu
 	}
 	label := labels[byFacts.Reason]
 
-	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Label: label}
+	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: label}
 	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // A changed answer needs a choice even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
 		return toContinue.Decision
@@ -37,7 +37,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, labels qu
 
 	chosen := resume.Decide(facts, w.engine.cfg.OnDoubt)
 	if chosen.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Label: label})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: label})
 	}
 	return chosen
 }
@@ -56,7 +56,7 @@ func (w *pastWork) wasChosenBefore(choice progress.Choice) bool {
 // positionOfThisProcess is the journal position given to choices made in this process. It is later than every recorded position.
 const positionOfThisProcess = math.MaxInt
 
-// questionLabels maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Label). A
+// questionLabels maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
 // recorded choice is reused only for the same occurrence.
 type questionLabels map[resume.Reason]string
 

@@ -88,5 +88,5 @@ func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
 const repeatedReadPrefix = "answer "
 
 func choiceRepeatsRead(c progress.Choice) bool {
-	return strings.HasPrefix(c.Label, repeatedReadPrefix)
+	return strings.HasPrefix(c.Occasion, repeatedReadPrefix)
 }

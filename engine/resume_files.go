@@ -30,7 +30,7 @@ const changedFilePrefix = "file "
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.engine.cfg.OnDoubt)
 	if decision.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: w.fileQuestionLabel(pc)})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.fileQuestionLabel(pc)})
 	}
 	return w.repeatOrSkipCall(pc, decision)
 }
@@ -55,7 +55,7 @@ func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
 // choiceToKeepFile finds the newest choice about the call's file, if that was to keep it and the run has not written it since.
 func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
-		if c.Work == pc.work() && strings.HasPrefix(c.Label, changedFilePrefix) {
+		if c.Work == pc.work() && strings.HasPrefix(c.Occasion, changedFilePrefix) {
 			isAfterLastWrite := c.Position > pc.recorded.MadeAt(pc.call.item) // Both are positions in the journal.
 			return c, c.Action == resume.Skip && isAfterLastWrite
 		}
@@ -67,7 +67,7 @@ func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool)
 func (w *pastWork) wasTaskEditedSince(choice progress.Choice, pc pastCall) bool {
 	comparison := identity.Unknown
 	if hasArguments := pc.call.runs(); hasArguments {
-		digest := strings.TrimPrefix(choice.Label, changedFilePrefix)
+		digest := strings.TrimPrefix(choice.Occasion, changedFilePrefix)
 		comparison = w.book.identities.Compare(digest, pc.call.args)
 	}
 	wasChosenJustNow := choice.Position == positionOfThisProcess

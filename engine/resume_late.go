@@ -61,7 +61,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 // recordLateDoubt keeps the next resume from retrying the refused call like any other failure. The label identifies the
 // question, and is stored with the user's choice.
 func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, label string) {
-	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Label: label}
+	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: label}
 	r.e.tell(ctx, "", "", progress.Chosen{LateDoubts: []progress.Choice{doubt}})
 }
 

@@ -48,7 +48,7 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 		// The user's choice about another read extends to this one. Suppose that a task runs if "installed && enabled", and that
 		// both reads have become true. The user was asked only about "enabled", but the run needs the new "installed" too.
 		decision.Reason = resume.AnswerChanged
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Label: label})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: label})
 	}
 	return p.resumptionAfterChange(pc, decision, change)
 }

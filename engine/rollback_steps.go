@@ -46,7 +46,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 func (e *Engine) switchToRollback() *Runbook {
 	last, runbook := e.rollbacks.read().Last, e.rollbacks.upgrade
 	block, found := lists.Find(RollingBlocks(runbook.Steps), func(b *Rolling) bool { return b.Name == last.Block })
-	startedAndNotRefused := last.State.ReplacesUpgrade()
+	startedAndNotRefused := last.State.Binds()
 	if !startedAndNotRefused || !found || len(block.Rollback) == 0 {
 		return nil
 	}

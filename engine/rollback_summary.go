@@ -29,9 +29,9 @@ func (k *rollback) completeSummary(s *event.Summary, status event.Status, err er
 	}
 
 	// The command is suggested after any failure that leaves upgraded hosts, even without an automatic rollback.
-	report.StillUpgraded = history.StillUpgraded()
+	report.Ahead = history.Ahead()
 	report.Flags = e.rollbackFlags()
-	suggestsCommand := isFailure(status) && len(report.StillUpgraded) > 0
+	suggestsCommand := isFailure(status) && len(report.Ahead) > 0
 	if triedRollback || suggestsCommand {
 		s.Rollback = &report
 	}

@@ -95,7 +95,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 				require.Equal(t, c.back, back)
 				report := cmp.Or(s.Rollback, &rollbacks.Report{})
 				require.Equal(t, c.state, report.State, report.Problem)
-				require.ElementsMatch(t, c.ahead, report.StillUpgraded)
+				require.ElementsMatch(t, c.ahead, report.Ahead)
 			})
 		})
 	}

@@ -84,7 +84,7 @@ func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
 		}
 	}
 	if back := done.Summary.Rollback; back != nil {
-		back.StillUpgraded = slices.DeleteFunc(back.StillUpgraded, func(host string) bool {
+		back.Ahead = slices.DeleteFunc(back.Ahead, func(host string) bool {
 			return nodes.Of(host).State == nodestate.RolledBack
 		})
 	}

@@ -56,8 +56,8 @@ func (a advice) choiceFor(s permit.Setting) module.Choice {
 	name := a.userArgumentFor(s.Attribute)
 	value := a.withCurrentElements(a.arguments[s.Attribute], s.Value) // A suggested list extends the argument's current list.
 	choice := module.Choice{Text: name, Kind: s.Attribute, Arguments: name + "=" + argumentValue(value)}
-	if remedy.IsGuestPolicy(s.PlainValue) {
-		choice.Kind = s.PlainValue
+	if remedy.IsGuestPolicy(s.Word) {
+		choice.Kind = s.Word
 	}
 	return choice
 }

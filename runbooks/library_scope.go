@@ -119,7 +119,7 @@ func (l *loader) readerFor(filename string) fileReader {
 // optionsFor returns the options with the functions that compile a Lua file.
 func (l *loader) optionsFor(script string) Options {
 	o := l.opts
-	if lib := l.libraries.all.Containing(script); lib != nil && o.InLibrary != nil {
+	if lib := l.libraries.all.Holding(script); lib != nil && o.InLibrary != nil {
 		compiler := o.InLibrary(lib.Root)
 		o.Scripted, o.Compile = compiler.Module, compiler.Runbook
 	}

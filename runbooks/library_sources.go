@@ -50,7 +50,7 @@ func (w *sourceWalk) reachLibraryOf(kind, label string) {
 // isCoveredByLibrary reports whether a file that was read needs no fingerprint of its own, because it belongs to a library
 // that has one, or that the runbook does not use. named says that the runbook has the file's name in its text.
 func (w *sourceWalk) isCoveredByLibrary(path string, named bool) bool {
-	lib := w.doc.Libraries.Containing(path)
+	lib := w.doc.Libraries.Holding(path)
 	if lib == nil {
 		return false
 	}

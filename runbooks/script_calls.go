@@ -85,7 +85,7 @@ func (l *loader) calledTasks(script scriptFile) []string {
 	if script.code == nil {
 		return nil
 	}
-	lib := l.libraries.all.Containing(script.code.Name) // nil for a script of the site, whose names Qualify leaves unchanged
+	lib := l.libraries.all.Holding(script.code.Name) // nil for a script of the site, whose names Qualify leaves unchanged
 	return valuesOf(calls.Tasks(script.uses), lib.Qualify)
 }
 
@@ -95,7 +95,7 @@ func (l *loader) restrictToLibrary(place calls.Place, s *Script) calls.Place {
 	if s.Code == nil {
 		return place
 	}
-	if lib := l.libraries.all.Containing(s.Code.Name); lib != nil {
+	if lib := l.libraries.all.Holding(s.Code.Name); lib != nil {
 		place.Secrets, place.Variables = calls.Names{}, calls.Names{}
 		place.Tasks = slices.Concat(l.opts.Modules.Names(), slices.Sorted(maps.Keys(lib.Tasks)), stockNames())
 		place.ArgumentsOf = func(task string) calls.Names { return l.argumentsInLua(lib.Qualify(task)) }

@@ -86,7 +86,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.Entries = slices.Clone(b.Entries)
 		for i := range b.Entries {
 			b.Entries[i].Value = redact(b.Entries[i].Value)
-			b.Entries[i].Subject = replay.Subject(redact(string(b.Entries[i].Subject)))
+			b.Entries[i].On = replay.Subject(redact(string(b.Entries[i].On)))
 		}
 		return b
 	case module.Moved:

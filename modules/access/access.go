@@ -100,7 +100,7 @@ func without(list, other string) []string {
 }
 
 // overridable names the override of a refusal. Other errors, and nil, stay as they are.
-func overridable(err error, override permit.Advice) error {
+func overridable(err error, override permit.Permission) error {
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok {
 		permit.Offer(refusal, override)
 	}

@@ -273,7 +273,7 @@ func mayWipe(m ceph.Match, word string) bool {
 }
 
 // permission is the word to write, after what the runbook has for another state of the disk.
-func permission(m ceph.Match, given string) permit.Advice {
+func permission(m ceph.Match, given string) permit.Permission {
 	condition := blockdev.Outdated(given) + "if you do not need the data on the disk: "
 	return permit.Set("wipe", m.Disk.Word()).Prefixed(condition).Then(" for this disk")
 }
@@ -312,7 +312,7 @@ func (w *world) suggest(host, device string) string {
 // refuseDisk says why a disk is left alone.
 func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 	want, fix := "an empty disk, or a disk with an OSD of this cluster", ""
-	var override permit.Advice
+	var override permit.Permission
 	switch m.Found {
 	case ceph.Carries:
 		if busy := m.Disk.Busy(); len(busy) > 0 {

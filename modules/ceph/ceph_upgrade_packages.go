@@ -128,7 +128,7 @@ func (in installer) objections(host string, s packages.State, about ...string) m
 	var out module.Refusals
 	for _, o := range s.Objections(in.limits).Only(about...) {
 		if o.About == "space" {
-			o.Override = permit.Advice{} // this module has no argument for it
+			o.Override = permit.Permission{} // this module has no argument for it
 		}
 		out = append(out, gates.RefuseObjection(host, in.gate, o))
 	}

@@ -127,7 +127,7 @@ type problem struct {
 	saw, want, look, cure string
 	warn                  bool
 	// advice is the part of cure that names an argument, if any.
-	advice permit.Advice
+	advice permit.Permission
 	// is names it. Without a Check, check, host and subject do.
 	is      checks.Problem
 	subject string

@@ -120,7 +120,7 @@ func (*replacing) configOf(g guest.Guest, node string) string {
 
 func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Change, module.Refusals) {
 	var why guest.Reason
-	var advice permit.Advice
+	var advice permit.Permission
 	var by string
 	for _, to := range r.targets(g) {
 		if rule := r.barring(site, g, to); rule != "" {

@@ -66,7 +66,7 @@ type report struct {
 // problem is something that the check found.
 type problem struct {
 	host, saw, want, look, fix string
-	override                   permit.Advice
+	override                   permit.Permission
 	warn                       bool
 }
 

@@ -36,7 +36,7 @@ func (w *rewiring) refuse(p checks.Diagnosis, look string) {
 }
 
 // allowing is the task's argument allow with one more name.
-func (w *rewiring) allowing(name string) permit.Advice {
+func (w *rewiring) allowing(name string) permit.Permission {
 	return permit.List("allow", append(slices.Clone(w.args.Allow), name)...)
 }
 

@@ -84,7 +84,7 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 type lack struct {
 	checks.Diagnosis
 	coming   string
-	redirect permit.Advice // the fix in a recovery, which can take another storage or bridge
+	redirect permit.Permission // the fix in a recovery, which can take another storage or bridge
 	// needs are what the path of an earlier change must bring to end it. Without any, that is anySetup.
 	needs []forecast.Need
 }

@@ -114,7 +114,7 @@ func (p *planning) best(nodes []string, n needs) (string, error) {
 // noNodeFits tells what each of several nodes lacks.
 func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.Refusal {
 	by := map[string][]string{}
-	var redirect permit.Advice
+	var redirect permit.Permission
 	for i, l := range lacks {
 		by[l.Saw] = append(by[l.Saw], nodes[i])
 		if redirect.IsZero() {

@@ -61,7 +61,7 @@ func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
 }
 
 // alone lets the run go on if a guest's change fails. other is a way on, besides trying again.
-func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Advice) {
+func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Permission) {
 	ledger, apply := salvage.Of(r.t), c.Apply
 	if ledger == nil {
 		return
@@ -111,7 +111,7 @@ func (c *candidate) asGuest() guest.Guest {
 }
 
 // older is the argument that takes the guest's next older backup, if it has one that its storage's key opens.
-func (c *candidate) older() (none permit.Advice) {
+func (c *candidate) older() (none permit.Permission) {
 	b := c.fallback
 	if source, _, _ := c.storage(storageOf(b)); b.Volume == "" || !b.OpensWith(source.Values["encryption-key"]) {
 		return none

@@ -193,7 +193,7 @@ func (p *planning) askWhich(saw string, among []lineage) *module.Refusal {
 	refusal := p.refuse(saw, "a backup that is known to belong to this cluster's guest",
 		"specify the correct backup, or add a task for the correct guest")
 	refusal.Look = "pvesm extractconfig " + among[0].newest.Volume
-	each := lists.Map(among, func(l lineage) permit.Advice {
+	each := lists.Map(among, func(l lineage) permit.Permission {
 		return permit.Map("backups", strconv.Itoa(p.ID), l.newest.Volume)
 	})
 	return permit.With(refusal, permit.Join(" or ", each...).Then(", if that is this cluster's guest"))

@@ -17,9 +17,9 @@ import (
 )
 
 // redirectAdvice tells how an argument of a recovery replaces a storage or a bridge. It is empty outside a recovery.
-func (p *planning) redirectAdvice(argument, missing string) permit.Advice {
+func (p *planning) redirectAdvice(argument, missing string) permit.Permission {
 	if p.restore == nil || !p.restore.recovery {
-		return permit.Advice{}
+		return permit.Permission{}
 	}
 	return permit.Map(argument, missing, "OTHER").Prefixed("declare it in the site, or map it to a replacement: ")
 }

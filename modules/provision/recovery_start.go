@@ -138,7 +138,7 @@ func (r *recovery) releasing(queue *moves.StartQueue, edits *postponedEdits, g g
 	l := r.of(g.ID).lifecycle
 	release := r.releaseAction(l, starts, restrained)
 	retry := module.Change{Apply: retryWhileLocked(g, r.releaseAction(l, false, restrained))}
-	r.alone(&retry, g, "its last config edit", permit.Advice{})
+	r.alone(&retry, g, "its last config edit", permit.Permission{})
 	c := module.Change{
 		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("complete the recovery of %s, which stays stopped", g),
 		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
@@ -162,7 +162,7 @@ func (r *recovery) releasing(queue *moves.StartQueue, edits *postponedEdits, g g
 		start.Delay = g.Startup.Up
 		c.Apply = start.Run
 	}
-	r.alone(&c, g, "its start", permit.Advice{})
+	r.alone(&c, g, "its start", permit.Permission{})
 	c.Apply = edits.after(c.Apply)
 	return c
 }

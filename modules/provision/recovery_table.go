@@ -68,7 +68,7 @@ func (r *recovery) table() (*salvage.Report, error) {
 	survivors := slices.ContainsFunc(r.guests.Guests, func(g guest.Guest) bool { return !slices.Contains(ids, g.ID) })
 	report.ByHand = r.chores(record != nil && !survivors)
 	if record != nil {
-		report.ByHand = append(report.ByHand, salvage.NextStep{
+		report.ByHand = append(report.ByHand, salvage.Way{
 			Text:    "check the guests. They are not backed up until you run",
 			Command: "pxrun apply recover_complete",
 		})
@@ -109,7 +109,7 @@ func (r *recovery) row(id int) salvage.Guest {
 	case g.Template:
 		row.Why = string(stopTemplate)
 	case !now.Running():
-		row.Next = []salvage.NextStep{{Text: r.beforeStart(g), Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}}
+		row.Next = []salvage.Way{{Text: r.beforeStart(g), Command: fmt.Sprint(g.Kind.Tool(), " start ", id), Node: g.Node}}
 	}
 	return row
 }
@@ -165,7 +165,7 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 }
 
 // chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.
-func (r *recovery) chores(rebuilt bool) (ways []salvage.NextStep) {
+func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
 	ledger, node := salvage.Of(r.t), r.guests.From
 	objects := ledger.Created()
 	if rebuilt {
@@ -184,10 +184,10 @@ func (r *recovery) chores(rebuilt bool) (ways []salvage.NextStep) {
 				continue
 			}
 		}
-		ways = lists.AppendNew(ways, salvage.NextStep{Text: chore.Text, Command: chore.Command, Node: node})
+		ways = lists.AppendNew(ways, salvage.Way{Text: chore.Text, Command: chore.Command, Node: node})
 	}
 	if rebuilt {
-		ways = append(ways, salvage.NextStep{
+		ways = append(ways, salvage.Way{
 			Text: "if you reinstalled the nodes, they have new certificates and host keys, and no two-factor authentication entries. " +
 				"In that case, register the second factors again, and update clients that pin a fingerprint",
 		})

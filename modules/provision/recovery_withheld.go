@@ -193,8 +193,8 @@ func (r *recovery) unchosen(g guest.Guest) checks.Diagnosis {
 }
 
 // choosing are the arguments that choose a guest, and change nothing for the others.
-func (r *recovery) choosing(id int) permit.Advice {
-	var parts []permit.Advice
+func (r *recovery) choosing(id int) permit.Permission {
+	var parts []permit.Permission
 	switch {
 	case r.terms.chooses():
 		parts = append(parts, permit.List("guests", lists.AppendNew(slices.Clone(r.terms.Guests), id)...))

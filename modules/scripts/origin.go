@@ -18,7 +18,7 @@ const ofSite origin = ""
 func InLibrary(root string) library.Compiler { return origin(root) }
 
 func originOf(script schema.Path, libraries library.Set) origin {
-	if lib := libraries.Containing(string(script)); lib != nil {
+	if lib := libraries.Holding(string(script)); lib != nil {
 		return origin(lib.Root)
 	}
 	return ofSite

@@ -301,7 +301,7 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	return nil
 }
 
-func (x *transition) allowHide(points ...string) permit.Advice {
+func (x *transition) allowHide(points ...string) permit.Permission {
 	return permit.List("allow_hide", lists.AppendNew(slices.Clone(x.args.AllowHide), points...)...)
 }
 

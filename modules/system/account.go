@@ -181,7 +181,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.
 func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []module.Change, coming string, err error) {
 	host := t.Host().Name
-	refuse := func(missing string, override permit.Advice) error {
+	refuse := func(missing string, override permit.Permission) error {
 		return permit.With(&module.Refusal{
 			Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
 			Fix: "correct the name, or create it with an earlier task",
@@ -193,7 +193,7 @@ func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []modul
 	if shell := s.facts["missing"]; shell != "" {
 		written := state{path: a.Shell, kind: "absent"}.afterPlanned(t, a.Shell).kind != "absent"
 		if coming = mayBring(t, shell); coming == "" && !written {
-			return nil, "", refuse(shell, permit.Advice{})
+			return nil, "", refuse(shell, permit.Permission{})
 		}
 	}
 	for _, group := range a.missingGroups(s) {

@@ -82,7 +82,7 @@ func (b blockArgs) guestsAllowedToStayDown(t module.Target, simulation rolling.P
 				continue
 			}
 			problem := pve.CannotStartProblem(problemSubject(guest.Guest{Kind: g.Kind, ID: g.ID}))
-			if ignored || policy.AllowsHypothetical(problem) {
+			if ignored || policy.WouldAllow(problem) {
 				ids = append(ids, g.ID)
 			}
 		}

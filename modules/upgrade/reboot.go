@@ -402,7 +402,7 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	o.Noout, o.QuorumLoss, o.Outage = drained.Noout, drained.QuorumLoss, drained.Outage
 	o.Stay = slices.Concat(drained.Stay, args.Guests)
 	if t.Block() == nil { // in a block, the drain decides which guests stay
-		o.StayOverride = func(sid string) permit.Advice {
+		o.StayOverride = func(sid string) permit.Permission {
 			return permit.List("guests", sid).Prefixed("list each guest that may be shut down with the node: ")
 		}
 	}

@@ -46,7 +46,7 @@ func (cache findingsCache) dropOtherLabs(id string) {
 
 // coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
 func (s *session) coversWholeRunbook() bool {
-	resumesRollback := s.past != nil && s.past.Rollback.Last.State.ReplacesUpgrade()
+	resumesRollback := s.past != nil && s.past.Rollback.Last.State.Binds()
 	return !resumesRollback && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 }
 

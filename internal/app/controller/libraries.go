@@ -23,7 +23,7 @@ func (s *session) libraryOf(script *runbooks.Script) *library.Library {
 	if script.Code == nil {
 		return nil
 	}
-	return s.doc.Libraries.Containing(script.Code.Name) // the library whose folder contains that file
+	return s.doc.Libraries.Holding(script.Code.Name) // the library whose folder contains that file
 }
 
 // resolveCall resolves the name that a script passes to task(). It returns the qualified name, and the modules and

@@ -76,11 +76,11 @@ func (s *session) addCommandsToInvocation(in *remedy.Invocation, command string,
 	in.Arguments = lists.Filter(userArguments, func(argument string) bool { return !s.sensitiveArgument(argument) })
 	switch command {
 	case "plan":
-		in.CommandLine = s.repeatCommand(sch.Name, userArguments)
+		in.Again = s.repeatCommand(sch.Name, userArguments)
 	case "apply", "run", "resume":
 		in.Resume = "pxrun resume " + s.run.ID() + s.c.Hint(s.req)
 		if isNewRun := s.past == nil; isNewRun {
-			in.CommandLine = s.repeatCommand(sch.Name, userArguments)
+			in.Again = s.repeatCommand(sch.Name, userArguments)
 		}
 	}
 }

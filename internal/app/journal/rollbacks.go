@@ -30,7 +30,7 @@ func (s *Store) indexRollbacks(id string, h event.History) error {
 			continue
 		}
 		r.Run = id
-		r.Finished = succeeded || h.Rollback.Last.State.IsRolledBack()
+		r.Finished = succeeded || h.Rollback.Last.State.Over()
 		if err := s.writeRollback(upgrade, r); err != nil {
 			return fmt.Errorf("journal: record the rollback of run %s: %w", upgrade, err)
 		}

@@ -311,7 +311,7 @@ func (r *Run) Close() error {
 func endOf(h event.History) *Ended {
 	end := &Ended{
 		At: h.Last, Status: h.Status, Changes: h.Changes, Began: h.Began, Hosts: len(h.Hosts), Duration: h.Duration,
-		RolledBack: h.Rollback.Last.State.IsRolledBack(), Upgraded: h.Rollback.StillUpgraded(),
+		RolledBack: h.Rollback.Last.State.Over(), Upgraded: h.Rollback.Ahead(),
 		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks,
 	}
 	if end.RolledBack {

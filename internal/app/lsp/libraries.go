@@ -34,7 +34,7 @@ func namesSeenFrom(doc *runbooks.Document, path string) editor.Names {
 	}
 	files := maps.Clone(doc.Files)
 	maps.DeleteFunc(files, func(name string, _ *hcl.File) bool {
-		return doc.Libraries.Containing(name) != doc.Libraries.Containing(path)
+		return doc.Libraries.Holding(name) != doc.Libraries.Holding(path)
 	})
 	own := editor.NamesIn(files)
 	names.Of["local"] = own.Of["local"]

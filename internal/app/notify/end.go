@@ -121,7 +121,7 @@ func (t *tracker) stopped(b event.RunDone, run summary.Run) ending {
 		}
 	}
 	action, command := t.next(b)
-	resume := rollbacks.Suggestion{Lead: strings.ToUpper(action[:1]) + action[1:] + ":", Command: command}
+	resume := rollbacks.Way{Lead: strings.ToUpper(action[:1]) + action[1:] + ":", Command: command}
 	switch {
 	case hasIncident(s) && len(s.Remedy.Offers()) > 0:
 		action = "roll back, or accept the incident"
@@ -130,7 +130,7 @@ func (t *tracker) stopped(b event.RunDone, run summary.Run) ending {
 		resume.Lead = "Or fix the cause, then run:"
 	}
 	ranked, ways := run.Next(s, t.id, t.SharedFlags, resume)
-	next := lists.Map(ways, rollbacks.Suggestion.String)
+	next := lists.Map(ways, rollbacks.Way.String)
 	if steps := remedy.LinesWith(summary.ForThisRun(ranked), next...); len(steps) > 0 {
 		next = steps[1:] // the numbered steps need no heading
 	}
@@ -201,7 +201,7 @@ func (t *tracker) situation(b event.RunDone) string {
 func (t *tracker) rolledBack(b event.RunDone, run summary.Run) ending {
 	back := b.Summary.Rollback
 	outcome := back.Outcome()
-	if len(t.down) > 0 && !back.State.IsRolledBack() {
+	if len(t.down) > 0 && !back.State.Over() {
 		outcome += "; node down: " + humanize.Few(t.down, 3)
 	} else if situation := state(b.Summary.Left); situation != "" {
 		outcome += "; " + situation
@@ -216,11 +216,11 @@ func (t *tracker) rolledBack(b event.RunDone, run summary.Run) ending {
 	if back.Override != "" {
 		lines = append(lines, "Override: "+back.Override)
 	}
-	if back.State.IsRolledBack() {
+	if back.State.Over() {
 		lines = append(lines, "Later upgrades will skip the versions that were rolled back.")
 	}
-	ways := back.Ways(t.id, t.SharedFlags, rollbacks.Suggestion{Command: "pxrun resume " + t.id + t.SharedFlags})
-	return ending{"failed: " + outcome, lines, lists.Map(ways, rollbacks.Suggestion.String)}
+	ways := back.Ways(t.id, t.SharedFlags, rollbacks.Way{Command: "pxrun resume " + t.id + t.SharedFlags})
+	return ending{"failed: " + outcome, lines, lists.Map(ways, rollbacks.Way.String)}
 }
 
 // fixes has one entry for each problem, with its name and its fix. It does not repeat what the causes or the remedy say.

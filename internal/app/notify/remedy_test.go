@@ -43,7 +43,7 @@ func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
 	incident := &module.Refusal{Gate: "any words", Code: reasons.Incident, Problem: "function:pve3:api", Fix: rollbacks.IncidentFix + ": " + rollbacks.Command}
 	s := event.Summary{Refused: module.Refusals{permit.With(incident, permit.Accept(incident.Problem))}}
 	s.Remedy = remedy.Merge(s.Refused, nil, remedy.Invocation{Resume: "pxrun resume R"})
-	for _, s.Rollback = range []*rollbacks.Report{nil, {StillUpgraded: []string{"pve3"}}} {
+	for _, s.Rollback = range []*rollbacks.Report{nil, {Ahead: []string{"pve3"}}} {
 		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})
 		box := Outbox{Now: time.Now, CommandFlags: " -i /site"}
 		body := box.Items(m, []Target{{}})[0].Body
@@ -64,7 +64,7 @@ func TestNoReleaseIsAdvisedAfterAnIncidentOrAFailedFunction(t *testing.T) {
 }
 
 func TestTheRollbackComesBeforeTheResumeOfABrokenNode(t *testing.T) {
-	s := event.Summary{Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident}}, Rollback: &rollbacks.Report{StillUpgraded: []string{"pve3"}}}
+	s := event.Summary{Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident}}, Rollback: &rollbacks.Report{Ahead: []string{"pve3"}}}
 	run := newTracker(Run{Command: "apply"})
 	run.began = true
 	before, after, _ := strings.Cut(run.ended(event.RunDone{Status: event.Failed, Summary: s}).Body, rollbacks.Command)

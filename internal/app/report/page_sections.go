@@ -200,7 +200,7 @@ func (p *Page) errorsSection() pageSection {
 	case p.Rollbacks.ByOthers(p.Run):
 		s.always = true
 		s.Notes = []string{pageClean("Afterwards, " + p.Rollbacks.Text(p.Run) + ".")}
-		for _, way := range p.Rollbacks.Ways(p.Run, p.Runbook, p.Cluster, p.update.StillUpgraded(), p.site+p.flags) {
+		for _, way := range p.Rollbacks.Ways(p.Run, p.Runbook, p.Cluster, p.update.Ahead(), p.site+p.flags) {
 			s.Commands = append(s.Commands, "# "+way.Lead, way.Command)
 		}
 	case p.rollback != nil:

@@ -136,16 +136,16 @@ func isIncident(r *module.Refusal) bool { return r.Code == reasons.Incident }
 
 // wayToResume accepts the run's incidents, since those stay open after their cause is fixed.
 // It is empty if the page has that command elsewhere.
-func (p *Page) wayToResume() rollbacks.Suggestion {
+func (p *Page) wayToResume() rollbacks.Way {
 	if p.HasIncident() && p.Remedy != nil && p.Remedy.Command != "" {
 		offers := p.Remedy.Offers()
 		if p.showsRemedy || len(offers) == 0 {
-			return rollbacks.Suggestion{}
+			return rollbacks.Way{}
 		}
 		risks := lists.Map(offers[len(offers)-1].Risks, func(risk string) string { return "Risk of " + risk + " " })
-		return rollbacks.Suggestion{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
+		return rollbacks.Way{Lead: strings.Join(risks, "") + acceptIncident, Command: p.Remedy.Command}
 	}
-	return rollbacks.Suggestion{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
+	return rollbacks.Way{Lead: "Fix the cause, then continue the run:", Command: "pxrun resume " + p.Run + p.flags}
 }
 
 func (p *Page) incidents() module.Refusals {

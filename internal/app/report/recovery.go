@@ -65,7 +65,7 @@ func problemSubject(p salvage.Problem) string {
 	return p.Subject + " on " + hostList(p.Hosts, 4)
 }
 
-func (t transcript) ways(indent string, all ...salvage.NextStep) (lines []string) {
+func (t transcript) ways(indent string, all ...salvage.Way) (lines []string) {
 	for _, way := range all {
 		if t.start.Command == rehearsal { // the command would reach the real cluster
 			if way.Command != "" && way.Node == "" {
@@ -86,7 +86,7 @@ func (p *Page) recoverySection() pageSection {
 	if p.recovery == nil {
 		return s
 	}
-	line := func(w salvage.NextStep) string { return strings.TrimSpace(w.Lead() + " " + w.Typed(p.site+p.flags)) }
+	line := func(w salvage.Way) string { return strings.TrimSpace(w.Lead() + " " + w.Typed(p.site+p.flags)) }
 	guests := pageTable{Columns: pageColumns("guest", "state", "node", "why", "next")}
 	for _, g := range p.recovery.Guests {
 		if len(g.Next) == 0 {

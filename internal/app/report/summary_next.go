@@ -83,7 +83,7 @@ func (t transcript) next(b event.RunDone) []string {
 	if t.start.Command == rehearsal {
 		b.Summary.Rollback = nil
 	}
-	resume := rollbacks.Suggestion{Lead: lead, Command: Look{Lab: t.Lab}.Advice(command)}
+	resume := rollbacks.Way{Lead: lead, Command: Look{Lab: t.Lab}.Advice(command)}
 	if t.start.Urgent {
 		resume.Command = t.Advice(command)
 	}
@@ -110,7 +110,7 @@ func releaseAgain(left []module.Undo) string {
 func hasAdvice(o remedy.Obstacle) bool { return o.Problem != "" || o.Fix != "" }
 
 // waysForward are the commands after a failure, within the remedy or on their own.
-func (t transcript) waysForward(s event.Summary, withRemedy bool, resume rollbacks.Suggestion) (lines []string) {
+func (t transcript) waysForward(s event.Summary, withRemedy bool, resume rollbacks.Way) (lines []string) {
 	r, ways := t.overall.Run().Next(s, t.run, t.Site+t.Flags, resume)
 	for i, way := range ways {
 		if way.Command != resume.Command {
@@ -134,7 +134,7 @@ func (t transcript) waysForward(s event.Summary, withRemedy bool, resume rollbac
 	if withRemedy && t.isScreen() && len(r.Offers()) == 0 { // a single step needs no number
 		return append(t.causeLines(r), lines...)
 	}
-	if all := t.remedyLines(r, lists.Map(ways, rollbacks.Suggestion.String)...); withRemedy && len(all) > 0 {
+	if all := t.remedyLines(r, lists.Map(ways, rollbacks.Way.String)...); withRemedy && len(all) > 0 {
 		return all[1:]
 	}
 	return lines

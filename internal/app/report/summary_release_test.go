@@ -28,7 +28,7 @@ func TestTheRollbackIsAdvisedAboveTheRelease(t *testing.T) {
 	run := transcript{tracker: newTracker()}
 	run.run = "R"
 	run.start.Command = "apply"
-	s := event.Summary{Left: []module.Undo{{}}, Rollback: &rollbacks.Report{StillUpgraded: []string{"pve1"}}}
+	s := event.Summary{Left: []module.Undo{{}}, Rollback: &rollbacks.Report{Ahead: []string{"pve1"}}}
 	lines := append(run.left(s), run.next(event.RunDone{Status: event.Failed, Summary: s})...)
 	above, below, _ := strings.Cut(strings.Join(lines, "\n"), rollbacks.Command)
 	assert.NotContains(t, above, "pxrun release")

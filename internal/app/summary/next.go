@@ -14,9 +14,9 @@ import (
 
 // Next is the remedy of a run that has stopped, and the commands that belong to its first step. The rollback is
 // among those commands, and so is resume, unless an incident would refuse it.
-func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Suggestion) (*remedy.Remedy, []rollbacks.Suggestion) {
+func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*remedy.Remedy, []rollbacks.Way) {
 	if slices.ContainsFunc(s.Refused, isIncident) && len(s.Remedy.Offers()) > 0 {
-		resume = rollbacks.Suggestion{}
+		resume = rollbacks.Way{}
 	}
 	ways := s.Rollback.Ways(run, flags, resume)
 	if r.RollbackFirst(s) {
@@ -28,16 +28,16 @@ func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Suggestio
 // RollbackFirst reports whether a rollback does less harm than a resume: after an incident, and if a guest is down
 // because it does not start on the upgraded node.
 func (r Run) RollbackFirst(s event.Summary) bool {
-	if s.Rollback == nil || s.Rollback.State != "" || len(s.Rollback.StillUpgraded) == 0 {
+	if s.Rollback == nil || s.Rollback.State != "" || len(s.Rollback.Ahead) == 0 {
 		return false
 	}
-	stuck := func(o Outage) bool { return o.Returning && slices.Contains(s.Rollback.StillUpgraded, o.Node) }
+	stuck := func(o Outage) bool { return o.Returning && slices.Contains(s.Rollback.Ahead, o.Node) }
 	return slices.ContainsFunc(s.Refused, isIncident) || slices.ContainsFunc(r.Down.Failed(), stuck)
 }
 
 // BesideRollback removes the general rollback command from a remedy if the run has its own.
 func BesideRollback(r *remedy.Remedy, back *rollbacks.Report) *remedy.Remedy {
-	if back == nil || len(back.StillUpgraded) == 0 {
+	if back == nil || len(back.Ahead) == 0 {
 		return r
 	}
 	return r.Map(rollbacks.WithoutCommand)

@@ -85,8 +85,8 @@ func TestASkippedNodeIsNotDone(t *testing.T) {
 
 func TestTheRollbackComesFirstForAGuestThatIsStuck(t *testing.T) {
 	first := func(run summary.Run) string {
-		s := event.Summary{Rollback: &rollbacks.Report{StillUpgraded: []string{"pve1"}}}
-		_, ways := run.Next(s, "R", "", rollbacks.Suggestion{Command: "resume"})
+		s := event.Summary{Rollback: &rollbacks.Report{Ahead: []string{"pve1"}}}
+		_, ways := run.Next(s, "R", "", rollbacks.Way{Command: "resume"})
 		require.Len(t, ways, 2)
 		return ways[0].Command
 	}

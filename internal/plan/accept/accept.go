@@ -34,7 +34,7 @@ func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
 	if p.Advisable() {
 		permit.Offer(r, permit.Accept(r.Problem))
 	} else if p.RisksOutage() {
-		permit.Offer(r, permit.Advice{})
+		permit.Offer(r, permit.Permission{})
 	}
 	return r
 }

@@ -10,9 +10,9 @@ type Diagnosis struct {
 	// Saw is what the check saw, and Want is what must hold. Look is the command that shows the cause, and Fix removes it.
 	Saw, Want, Look, Fix string
 	// Advice is Fix in structured form, if Fix names arguments of the task, as in "set a lower mtu".
-	Advice permit.Advice
+	Advice permit.Permission
 	// Override has the arguments, if any, that let the task continue although the cause remains, such as force = true.
-	Override permit.Advice
+	Override permit.Permission
 	// The module that made the check reads the next two fields itself; Refusal ignores them.
 	//
 	// Allow is the word, if any, that the user can add to the task's list `allow` to continue.

@@ -132,8 +132,8 @@ func (p Policy) Allows(problem Problem) bool {
 	return ok
 }
 
-// AllowsHypothetical is Allows for a problem that may not exist. It does not count an acceptance as used.
-func (p Policy) AllowsHypothetical(problem Problem) bool {
+// WouldAllow is Allows for a problem that may not exist. It does not count an acceptance as used.
+func (p Policy) WouldAllow(problem Problem) bool {
 	p.matched = nil
 	return p.Allows(problem)
 }

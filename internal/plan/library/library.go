@@ -74,8 +74,8 @@ func (l *Library) Excludes(path string) bool {
 // Set is the libraries of a site.
 type Set []*Library
 
-// Containing returns the innermost library that a file belongs to, or nil.
-func (s Set) Containing(path string) (found *Library) {
+// Holding returns the innermost library that a file belongs to, or nil.
+func (s Set) Holding(path string) (found *Library) {
 	if len(s) == 0 || !isLocalFile(path) {
 		return nil
 	}

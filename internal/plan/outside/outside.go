@@ -83,8 +83,8 @@ type LeftOutError struct{ Door Door }
 
 func (*LeftOutError) Error() string { return "a rehearsal does not contact external services" }
 
-// HadNoEffect reports whether an error proves that the action had no effect. A timeout does not prove that.
-func (a Action) HadNoEffect(err error) bool {
+// NeverLeft reports whether an error proves that the action had no effect. A timeout does not prove that.
+func (a Action) NeverLeft(err error) bool {
 	if a.Kind == File {
 		return err != nil
 	}

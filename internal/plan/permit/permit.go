@@ -14,9 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Advice is a sentence with the settings that it names. The zero value means no advice. It is comparable with ==, so that
+// Permission is a sentence with the settings that it names. The zero value means no advice. It is comparable with ==, so that
 // refusals that hold it stay comparable.
-type Advice struct {
+type Permission struct {
 	text string
 	last any // a link, or nil: == compares this by content, unlike a pointer or a slice
 }
@@ -32,9 +32,9 @@ type Setting struct {
 	Attribute string
 	// Value is HCL, or "" if the user must choose one.
 	Value string
-	// PlainValue is the value of a string, or that of the first entry of a map, without quotes. It identifies, for
+	// Word is the value of a string, or that of the first entry of a map, without quotes. It identifies, for
 	// example, the guest policy that is offered.
-	PlainValue string
+	Word string
 	// From and To are its place in the text.
 	From, To int
 	// Instead says that it begins an alternative to the settings before it.
@@ -47,18 +47,18 @@ type Entry struct{ Key, Value string }
 type scalar interface{ string | bool | int | int64 }
 
 // Set is `attribute = value`.
-func Set[V scalar](attribute string, value V) Advice {
+func Set[V scalar](attribute string, value V) Permission {
 	word, _ := any(value).(string)
 	return Assignment(attribute, hclLiteral(value), word)
 }
 
 // List is `attribute = [elements]`.
-func List[V scalar](attribute string, elements ...V) Advice {
+func List[V scalar](attribute string, elements ...V) Permission {
 	return Assignment(attribute, "["+strings.Join(lists.Map(elements, hclLiteral), ", ")+"]", "")
 }
 
 // Map is `attribute = { key = value }`, with further entries after it.
-func Map(attribute, key, value string, further ...Entry) Advice {
+func Map(attribute, key, value string, further ...Entry) Permission {
 	entries := lists.Map(append([]Entry{{key, value}}, further...), func(e Entry) string {
 		return hclLiteral(e.Key) + " = " + hclLiteral(e.Value)
 	})
@@ -66,28 +66,28 @@ func Map(attribute, key, value string, further ...Entry) Advice {
 }
 
 // Attribute names an attribute, and leaves its value to the user.
-func Attribute(name string) Advice {
-	return Advice{name, link{setting: Setting{Attribute: name, To: len(name)}}}
+func Attribute(name string) Permission {
+	return Permission{name, link{setting: Setting{Attribute: name, To: len(name)}}}
 }
 
-// AcceptFlag is the Attribute of a setting that accepts a problem. Its PlainValue is the problem's name.
+// AcceptFlag is the Attribute of a setting that accepts a problem. Its Word is the problem's name.
 const AcceptFlag = "--accept"
 
 // Accept is one --accept flag for each name.
-func Accept(names ...string) Advice {
-	return Join(" ", lists.Map(names, func(name string) Advice {
+func Accept(names ...string) Permission {
+	return Join(" ", lists.Map(names, func(name string) Permission {
 		text := AcceptFlag + " " + name
-		return Advice{text, link{setting: Setting{Attribute: AcceptFlag, Value: hclLiteral(name), PlainValue: name, To: len(text)}}}
+		return Permission{text, link{setting: Setting{Attribute: AcceptFlag, Value: hclLiteral(name), Word: name, To: len(text)}}}
 	})...)
 }
 
 // Text returns advice without settings, even if the words look like an assignment.
-func Text(words string) Advice { return Advice{text: words} }
+func Text(words string) Permission { return Permission{text: words} }
 
-// Assignment is `attribute = value` for a value that is already HCL. word becomes Setting.PlainValue.
-func Assignment(attribute, value, word string) Advice {
+// Assignment is `attribute = value` for a value that is already HCL. word becomes Setting.Word.
+func Assignment(attribute, value, word string) Permission {
 	text := attribute + " = " + value
-	return Advice{text, link{setting: Setting{Attribute: attribute, Value: value, PlainValue: word, To: len(text)}}}
+	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
 }
 
 // hclLiteral formats a value as HCL.
@@ -97,7 +97,7 @@ func hclLiteral[V scalar](value V) string {
 }
 
 // Join puts a separator between those parts that are not empty. A separator that ends in "or" makes them alternatives.
-func Join(separator string, parts ...Advice) (all Advice) {
+func Join(separator string, parts ...Permission) (all Permission) {
 	for _, part := range parts {
 		if all.text != "" && part.text != "" {
 			all.text += separator
@@ -116,13 +116,13 @@ func Join(separator string, parts ...Advice) (all Advice) {
 }
 
 // Prefixed puts words before p.
-func (p Advice) Prefixed(words string) Advice { return Join("", Text(words), p) }
+func (p Permission) Prefixed(words string) Permission { return Join("", Text(words), p) }
 
 // Then puts words behind p.
-func (p Advice) Then(words string) Advice { return Join("", p, Text(words)) }
+func (p Permission) Then(words string) Permission { return Join("", p, Text(words)) }
 
 // Settings are in the order of the text.
-func (p Advice) Settings() (all []Setting) {
+func (p Permission) Settings() (all []Setting) {
 	for l, ok := p.last.(link); ok; l, ok = l.earlier.(link) {
 		all = append(all, l.setting)
 	}
@@ -143,21 +143,21 @@ func Alternatives(settings []Setting) (groups [][]Setting) {
 }
 
 // Remark is the words after the last setting.
-func (p Advice) Remark() string {
+func (p Permission) Remark() string {
 	last, _ := p.last.(link)
 	return strings.TrimLeft(p.text[last.setting.To:], ",:; ")
 }
 
 // IsZero reports whether there is no advice.
-func (p Advice) IsZero() bool { return p.text == "" }
+func (p Permission) IsZero() bool { return p.text == "" }
 
-func (p Advice) String() string { return p.text }
+func (p Permission) String() string { return p.text }
 
 // MarshalText stores only the text.
-func (p Advice) MarshalText() ([]byte, error) { return []byte(p.text), nil }
+func (p Permission) MarshalText() ([]byte, error) { return []byte(p.text), nil }
 
 // UnmarshalText gives advice that can be shown, and has no settings.
-func (p *Advice) UnmarshalText(text []byte) error {
+func (p *Permission) UnmarshalText(text []byte) error {
 	*p = Text(string(text))
 	return nil
 }

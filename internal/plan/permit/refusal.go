@@ -6,15 +6,15 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A module.Refusal has two pieces of advice. Each is held both as text and as an Advice, which also knows the settings
+// A module.Refusal has two pieces of advice. Each is held both as text and as a Permission, which also knows the settings
 // (task arguments) that the text names. These functions keep the two fields consistent:
 //
-//	                                text       Advice
+//	                                text       Permission
 //	removes the cause               Fix        Advice
 //	continues despite the cause     Override   Permission
 
 // Offer makes p the override of a refusal. A module.Listed is a Refusal that has been added to a list.
-func Offer[R *module.Refusal | *module.Listed](refusal R, p Advice) {
+func Offer[R *module.Refusal | *module.Listed](refusal R, p Permission) {
 	r := (*module.Refusal)(refusal)
 	r.Override, r.Permission = p.text, p
 	if p.IsZero() {
@@ -23,30 +23,30 @@ func Offer[R *module.Refusal | *module.Listed](refusal R, p Advice) {
 }
 
 // With makes p the override of r, and returns r.
-func With(r *module.Refusal, p Advice) *module.Refusal {
+func With(r *module.Refusal, p Permission) *module.Refusal {
 	Offer(r, p)
 	return r
 }
 
 // OverrideOf returns the override of a refusal. If the override was set or later replaced as plain text, ok is false and p
 // holds only that text.
-func OverrideOf(r *module.Refusal) (p Advice, ok bool) {
-	if p, ok = r.Permission.(Advice); ok && p.text == r.Override {
+func OverrideOf(r *module.Refusal) (p Permission, ok bool) {
+	if p, ok = r.Permission.(Permission); ok && p.text == r.Override {
 		return p, true
 	}
 	return Text(r.Override), false
 }
 
 // WithFix makes p the fix of a refusal.
-func WithFix(r *module.Refusal, p Advice) *module.Refusal {
+func WithFix(r *module.Refusal, p Permission) *module.Refusal {
 	r.Fix, r.Advice = p.text, p
 	return r
 }
 
 // FixOf returns the fix of a refusal. The fix keeps its settings if a caller has added words before or after it. A fix
 // that was given as plain text, or was replaced, has no settings.
-func FixOf(r *module.Refusal) Advice {
-	p, _ := r.Advice.(Advice)
+func FixOf(r *module.Refusal) Permission {
+	p, _ := r.Advice.(Permission)
 	before, after, found := strings.Cut(r.Fix, p.text)
 	if !found {
 		return Text(r.Fix)
@@ -58,5 +58,5 @@ func FixOf(r *module.Refusal) Advice {
 // engine rewrites them like the advice of a refusal.
 type Tabulated interface {
 	// AdviceInTables returns the values of those cells.
-	AdviceInTables() []Advice
+	AdviceInTables() []Permission
 }

@@ -59,8 +59,8 @@ func (Checked) Kind() string { return "work_checked" }
 type Choice struct {
 	Work
 	resume.Decision
-	// Label distinguishes the doubt from a later one with the same reason.
-	Label string `json:"occasion,omitempty"`
+	// Occasion is a label that distinguishes the doubt from a later one with the same reason.
+	Occasion string `json:"occasion,omitempty"`
 	// Position is the number of the journal entry that has the choice. NewIndex sets it.
 	Position int `json:"-"`
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // A third-party module gives its advice as plain text, such as "set force = true, or use a longer wait". To show the attributes
-// as flags, pxrun needs a permit.Advice: the same text, with "force = true" and "wait" marked as settings.
+// as flags, pxrun needs a permit.Permission: the same text, with "force = true" and "wait" marked as settings.
 
 const (
 	adviceString = `"(?:[^"\\]|\\.)*"`
@@ -24,7 +24,7 @@ var adviceWord = lazy.Compile(adviceString + `|--arg \w+|` + adviceAttribute)
 
 // ParseForeignAdvice marks the attributes in a text. A name with an underscore always counts. A plain word such as "wait" counts
 // only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
-func ParseForeignAdvice(text string) (parsed permit.Advice) {
+func ParseForeignAdvice(text string) (parsed permit.Permission) {
 	parsedUpTo := 0
 	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
 		start, end, nameStart, nameEnd := at[0], at[1], at[2], at[3]

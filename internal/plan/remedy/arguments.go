@@ -35,7 +35,7 @@ func isUsableInRemedy(s permit.Setting) bool {
 		return false
 	}
 	if stock.Policy.Includes(s.Attribute) {
-		return IsGuestPolicy(s.PlainValue)
+		return IsGuestPolicy(s.Word)
 	}
 	return s.Value != "" && stock.Remedy.Includes(s.Attribute)
 }

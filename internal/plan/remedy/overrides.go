@@ -52,13 +52,13 @@ func NamesToAccept(r *module.Refusal) (names []string) {
 	if r.Override == "" { // The refusal offers no override.
 		return nil
 	}
-	override, _ := r.Permission.(permit.Advice) // This is the text r.Override in structured form.
+	override, _ := r.Permission.(permit.Permission) // This is the text r.Override in structured form.
 	// The runbook is not known here. Assume that it can set task attributes if it has supplied arguments for this refusal.
 	hasArguments := len(Preferred(r)) > 0
 	settable := func(string) bool { return hasArguments }
 	for _, s := range FirstOfferable(override.Settings(), settable) {
-		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.PlainValue) {
-			names = append(names, s.PlainValue)
+		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.Word) {
+			names = append(names, s.Word)
 		}
 	}
 	return names

@@ -29,7 +29,7 @@ func TestMergeKeepsWhatTheCommandHad(t *testing.T) {
 		offering("min_free_root", "min_free_root=100"), offering("min_free_root", "min_free_root=900"),
 		offering("hold", `hold=["a"]`), offering("hold", `hold=["b", "a"]`),
 	}, nil, remedy.Invocation{
-		CommandLine: "pxrun plan up", Accept: []string{"time:*"}, Arguments: []string{"soak=1m", "hold=a", "may_stop=7,8"},
+		Again: "pxrun plan up", Accept: []string{"time:*"}, Arguments: []string{"soak=1m", "hold=a", "may_stop=7,8"},
 		Runbook: "up", BuiltIn: true, Today: time.Date(2027, 1, 1, 12, 0, 0, 0, time.Local),
 	})
 	require.Equal(t, `pxrun plan up --arg soak=1m --accept 'time:*' --accept links:pve2:1 `+
@@ -55,7 +55,7 @@ func TestObstaclesAreListedOnce(t *testing.T) {
 
 func TestPreferTakesOneHarmlessAlternative(t *testing.T) {
 	stop, restart := permit.Set("policy", "shutdown"), permit.Set("containers", "restart_container")
-	for offer, want := range map[permit.Advice][]string{
+	for offer, want := range map[permit.Permission][]string{
 		permit.Join(", or ", restart, stop):                    {"containers"},
 		permit.Join(", ", restart, stop):                       {"containers", "policy"},
 		permit.Join("; or ", permit.Set("wipe", "disk"), stop): {"policy"},
@@ -97,7 +97,7 @@ func TestAnUnreadNodeLeadsToNoGuestPolicy(t *testing.T) {
 func TestTheFixComesFirstAndTheAcceptanceLast(t *testing.T) {
 	iso := offering("shutdown", `guests={ "101" = "shutdown" }`)
 	iso.Problem, iso.Fix = "guest:vm101", "eject"
-	in := remedy.Invocation{CommandLine: "again", BuiltIn: true, Risk: func(string) string { return "fenced" }}
+	in := remedy.Invocation{Again: "again", BuiltIn: true, Risk: func(string) string { return "fenced" }}
 	r := remedy.Merge(module.Refusals{named("links:pve3:1"), iso}, nil, in)
 	require.Len(t, r.Options, 2)
 	require.Empty(t, r.Options[0].Accept)
@@ -110,7 +110,7 @@ func TestNoRemedyAcceptsAnOutage(t *testing.T) {
 	const driver = "next_boot:pve1:dkms:r8125"
 	full := offering("min_free_root", "min_free_root=1")
 	full.Problem = "disk:pve1:/+critical"
-	r := remedy.Merge(module.Refusals{named(driver), full}, nil, remedy.Invocation{CommandLine: "again"})
+	r := remedy.Merge(module.Refusals{named(driver), full}, nil, remedy.Invocation{Again: "again"})
 	require.Len(t, r.Obstacles, 2)
 	require.Equal(t, &remedy.Remedy{Obstacles: r.Obstacles}, r)
 

@@ -28,9 +28,9 @@ import (
 // Invocation describes the command or schedule that started a plan or run. A remedy uses it to build a command line
 // and HCL that the user can copy.
 type Invocation struct {
-	// CommandLine is the original command line, without Accept and Arguments. Resume is the command that resumes the run, and is
-	// used if CommandLine is empty.
-	CommandLine, Resume string
+	// Again is the original command line, without Accept and Arguments. Resume is the command that resumes the run, and is
+	// used if Again is empty.
+	Again, Resume string
 	// Accept and Arguments are the values of --accept and --arg. Recorded are the names that a resumed run had already.
 	Accept, Arguments, Recorded []string
 	// Unmatched are the names in Accept that have covered no problem. The text for the site leaves them out.
@@ -86,8 +86,8 @@ func (in Invocation) buildOption(kind string, names []string, choices []module.C
 	overrides, ordinary := in.argumentsWith(mergeChoices(choices))
 	option.Arguments = overrides.assignments()
 	option.Flags = strings.TrimSpace(Flags(permit.AcceptFlag, option.Accept) + Flags("--arg", option.Arguments))
-	if in.CommandLine != "" {
-		option.Command = in.CommandLine + Flags("--arg", ordinary) + " " + option.Flags
+	if in.Again != "" {
+		option.Command = in.Again + Flags("--arg", ordinary) + " " + option.Flags
 	} else if in.Resume != "" {
 		option.Command = in.Resume + " " + option.Flags
 	}

@@ -10,13 +10,13 @@ import "strings"
 // A poll is the exception. A script that reads, sleeps and reads again waits for a new value, and has none to preserve.
 //
 // The type past holds the journal entries of the run's earlier processes, and a pastCall is the call at one position
-// among them. An entry's Subject is what it reads or changes, and its Scope is the part of the script that made
+// among them. An entry's subject (On) is what it reads or changes, and its Scope is the part of the script that made
 // the call.
 
 // runMayHaveOverwritten reports whether the run has begun a change, after a read, that may alter its answer.
 func (p *past) runMayHaveOverwritten(read *pastCall) bool {
 	for subject, last := range p.lastChange {
-		if last > read.position && subject.mayAlter(read.Subject) {
+		if last > read.position && subject.mayAlter(read.On) {
 			return true
 		}
 	}
@@ -67,12 +67,12 @@ func (p *past) repeatsEarlierPoll(read *pastCall) bool {
 	return false
 }
 
-// isSleep reports whether the entry is a read without a Subject, which is how a sleep is recorded.
-func (e Entry) isSleep() bool { return e.Kind == Read && e.Subject == "" }
+// isSleep reports whether the entry is a read without a subject, which is how a sleep is recorded.
+func (e Entry) isSleep() bool { return e.Kind == Read && e.On == "" }
 
 // followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {
-	hasSubject := read.Subject != "" // otherwise no change can affect it
+	hasSubject := read.On != "" // otherwise no change can affect it
 	for _, e := range p.entries[:read.position] {
 		if e.Kind == ChangeDone && !e.isMessage() && hasSubject {
 			return true

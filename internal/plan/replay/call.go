@@ -122,7 +122,7 @@ func (c *Call) BeginChange(ctx context.Context, imperative bool) error {
 func (c *Call) holdBackConditions() {
 	s := c.scope
 	isCondition := func(e pendingEntry) bool {
-		return e.mayBeCondition && e.Scope == s.name && !c.Changes.mayAlter(e.Subject)
+		return e.mayBeCondition && e.Scope == s.name && !c.Changes.mayAlter(e.On)
 	}
 	c.conditions = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
 	s.pending = slices.DeleteFunc(s.pending, isCondition)
@@ -147,5 +147,5 @@ func (c *Call) Fail() {
 }
 
 func (c *Call) entry(kind Kind, value string) Entry {
-	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, Subject: c.Changes}
+	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, On: c.Changes}
 }

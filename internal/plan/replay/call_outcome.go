@@ -73,7 +73,7 @@ func (c *Call) pendingRead(o Outcome) pendingEntry {
 
 func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	e := c.entry(kind, o.Value)
-	e.Subject = o.Read
+	e.On = o.Read
 	// Another controller will not have a private value, but can recognise it by the checksum.
 	if o.ChecksumText != "" && o.Read != "" && o.isPrivateRead() {
 		e.Checksum = c.scope.checksumOf(o.ChecksumText)

@@ -36,7 +36,7 @@ func (r *reviewer) entryAtStop(c *pastCall, answer Answer) pendingEntry {
 	} else {
 		e.privateChecksum = checksum
 	}
-	e.DiffersFromFirst = r.answerChangedBeforeStop(c, checksum)
+	e.Altered = r.answerChangedBeforeStop(c, checksum)
 	return e
 }
 

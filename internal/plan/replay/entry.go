@@ -99,21 +99,21 @@ type Entry struct {
 	File  string `json:"file,omitempty"`
 	// Checksum lets a controller without the File recognise the answer to a Read.
 	Checksum string `json:"checksum,omitempty"`
-	// DiffersFromFirst says that the answer in an AnswerAtStop differs from the first one. A secret answer has no Checksum to show that.
-	DiffersFromFirst bool `json:"altered,omitempty"`
+	// Altered says that the answer in an AnswerAtStop differs from the first one. A secret answer has no Checksum to show that.
+	Altered bool `json:"altered,omitempty"`
 	// SkippedKey, in a FileKept entry, is the Key that the write had when a resume skipped it.
 	SkippedKey string `json:"skipped_key,omitempty"`
 	// Tasks are the paths of the call's tasks, without the final number that tells repeated tasks apart.
 	Tasks []string `json:"tasks,omitempty"`
-	// Subject is what a Read has read, or what any other call may change.
-	Subject Subject `json:"on,omitempty"`
+	// On is what a Read has read, or what any other call may change.
+	On Subject `json:"on,omitempty"`
 	Use
 }
 
 func (e Entry) address() address { return address{e.Scope, e.Key} }
 
 // isMessage reports whether the call only sends a message or a report to people, and so changes no machine.
-func (e Entry) isMessage() bool { return e.Subject == Notification }
+func (e Entry) isMessage() bool { return e.On == Notification }
 
 // Use is what earlier releases have recorded about a script's use of an answer. No decision depends on it.
 type Use struct {

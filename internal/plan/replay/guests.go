@@ -52,7 +52,7 @@ type GuestChanges struct {
 
 // ChangesOfGuest returns what the earlier processes may have done to the guest with an ID.
 //
-// Each change in the journal has a Subject, which says what it acts on: "guest/100" for a method of that guest, a host
+// Each change in the journal has a subject (On), which says what it acts on: "guest/100" for a method of that guest, a host
 // for a command, and Anything for a task. lastChange maps each subject to the index of its last change in the journal.
 func (l *Log) ChangesOfGuest(id int) (changes GuestChanges) {
 	guest := Subject("guest/" + strconv.Itoa(id))

@@ -88,8 +88,8 @@ func (l *Log) movePrivateValues(e pendingEntry, private map[string]string) Entry
 		private[e.Scope+"\n"+e.Key+checksumSuffix] = e.privateChecksum
 		e.File = l.privateFile
 	}
-	if e.Subject != "" && l.IsSecret(string(e.Subject)) {
-		e.Subject = Anything // what the call works on, such as a file's path, would reveal the secret
+	if e.On != "" && l.IsSecret(string(e.On)) {
+		e.On = Anything // what the call works on, such as a file's path, would reveal the secret
 	}
 	return e.Entry
 }

@@ -93,11 +93,11 @@ func (p *past) addCall(position int, e Entry) {
 		p.clocks[e.Scope] = append(p.clocks[e.Scope], e.Value)
 	case ChangeBegun:
 		p.applyLegacyResume() // only affects a run that an older release has resumed
-		p.lastChange[e.Subject] = position
+		p.lastChange[e.On] = position
 		p.changeCounts[e.Scope]++
 	case ChangeDone, TaskFailed:
 		// The reads that led to a command are only written when it ends. The change must still count as later than those.
-		p.lastChange[e.Subject] = position
+		p.lastChange[e.On] = position
 	default:
 	}
 	p.callAt[position] = &pastCall{Entry: e, position: position}

@@ -57,6 +57,6 @@ func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
 		subject = r.machineOf(c)
 	}
 	return lists.Filter(r.recordedCalls, func(later *pastCall) bool {
-		return !later.onlyReads() && later.position > c.position && later.Subject.mayAlter(subject)
+		return !later.onlyReads() && later.position > c.position && later.On.mayAlter(subject)
 	})
 }

@@ -114,14 +114,14 @@ func (r *reviewer) isOwnChange(read *pastCall) bool {
 
 // showsLaterWrite reports whether the run has written the same file or guest after a read, and that write is still in effect.
 func (r *reviewer) showsLaterWrite(read *pastCall) bool {
-	if read.Subject == Anything { // it is not known which file or guest was read
+	if read.On == Anything { // it is not known which file or guest was read
 		return false
 	}
 	for _, write := range r.laterChangesAffecting(read) {
 		if r.hasAnswerAtStop(read) && write.position <= read.stopPosition {
 			continue // the answer has changed again since the run stopped, which a write before the stop cannot explain
 		}
-		if write.Subject == read.Subject && r.presentAnswer(write).Value == InEffect {
+		if write.On == read.On && r.presentAnswer(write).Value == InEffect {
 			return true
 		}
 	}

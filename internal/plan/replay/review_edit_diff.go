@@ -35,7 +35,7 @@ func (r *reviewer) changeBeforeEdit(newCall *visit, matchedUpTo int) *pastCall {
 	if old == nil || !r.wasEditedOrRemoved(old) {
 		return nil
 	}
-	newMachine, oldMachine := r.descriptions[newCall.address].Machine, old.Subject.machine()
+	newMachine, oldMachine := r.descriptions[newCall.address].Machine, old.On.machine()
 	if !newMachine.mayAlter(oldMachine) {
 		return nil
 	}

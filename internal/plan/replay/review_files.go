@@ -57,7 +57,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 }
 
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
-// A Subject is what a call acts on: one file, a whole machine, or Anything if that is not known.
+// An entry's subject (On) is what its call acts on: one file, a whole machine, or Anything if that is not known.
 func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind == UndoRan {
 		return true // an undo may change anything
@@ -67,9 +67,9 @@ func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
 	}
 	other := r.descriptions[e.address()]
 	if !other.writesFile() {
-		return e.Subject.mayAlter(cmp.Or(c.Subject, r.machineOf(c)))
+		return e.On.mayAlter(cmp.Or(c.On, r.machineOf(c)))
 	}
 	sameHostsAndPath := other.fileID() == r.describe(c).fileID()
-	sameSubject := e.Subject == c.Subject && e.Subject != Anything // the same file, even if the two calls name it in different ways
+	sameSubject := e.On == c.On && e.On != Anything // the same file, even if the two calls name it in different ways
 	return sameHostsAndPath || sameSubject
 }

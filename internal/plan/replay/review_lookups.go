@@ -69,8 +69,8 @@ func (r *reviewer) machineOf(c *pastCall) Subject {
 	if d, known := r.descriptions[c.address()]; known {
 		return d.Machine
 	}
-	if c.Subject == "" && c.Kind != Read { // older records have no subjects
+	if c.On == "" && c.Kind != Read { // older records have no subjects
 		return Anything
 	}
-	return c.Subject.machine()
+	return c.On.machine()
 }

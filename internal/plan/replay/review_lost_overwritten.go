@@ -41,7 +41,7 @@ func (r *reviewer) checksumsShowOwnChange(c *pastCall) bool {
 		return false
 	}
 	if first == "" {
-		return c.atStop.DiffersFromFirst // the controller of the run has made the comparison when the run stopped
+		return c.atStop.Altered // the controller of the run has made the comparison when the run stopped
 	}
 	return first != present
 }

@@ -53,7 +53,7 @@ func (r *reviewer) skipReplacements(withNewReads *dryRun) {
 // entries to r.decisions, the entries that the resume will append to the journal.
 func (r *reviewer) moveRecordTo(at address, old *pastCall) {
 	// 1. Copy the record. If the old result was private, that is, in a file on the controller, so is the copy.
-	copied := Entry{Kind: ChangeDone, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, Subject: old.Subject}
+	copied := Entry{Kind: ChangeDone, Scope: at.scope, Key: at.key, Value: r.log.valueOf(old.Entry), Tasks: old.Tasks, On: old.On}
 	storedOnController := old.File != ""
 	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: storedOnController})
 

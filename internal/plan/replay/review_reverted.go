@@ -34,7 +34,7 @@ func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
 		if r.hasAnswerAtStop(c) && later.position <= c.stopPosition {
 			return false // the state was still in effect after this change
 		}
-		sameSubject := later.Subject == c.Subject
+		sameSubject := later.On == c.On
 		return sameSubject && !r.describe(later).IsCommand
 	})
 }

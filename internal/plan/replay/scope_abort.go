@@ -68,7 +68,7 @@ func (s *Scope) hasReadThatMayExplainError() bool {
 // mayExplainError reports whether the entry is a read whose result may have made the script give up.
 func (e pendingEntry) mayExplainError() bool {
 	returnsText := e.mayBeCondition
-	concernsHostOrGuest := e.Subject != ""
+	concernsHostOrGuest := e.On != ""
 	return e.Kind == Read && (returnsText || concernsHostOrGuest || e.Value == TimedOut)
 }
 

@@ -121,19 +121,19 @@ func (r Rollback) text(upgrade string) string {
 
 // Ways returns the commands to suggest for an upgrade that was rolled back. flags are the command-line flags that
 // select the site.
-func (f Fate) Ways(upgrade, runbook, cluster string, upgraded []string, flags string) (ways []Suggestion) {
+func (f Fate) Ways(upgrade, runbook, cluster string, upgraded []string, flags string) (ways []Way) {
 	if run := f.Unfinished(); run != "" {
-		return []Suggestion{{"To see the progress of the rollback, and how to continue it:", "pxrun runs show " + run + flags}}
+		return []Way{{"To see the progress of the rollback, and how to continue it:", "pxrun runs show " + run + flags}}
 	}
 	if cluster != "" {
 		flags = " --cluster " + cluster + flags
 	}
 	if rest := f.Remaining(upgraded); len(rest) > 0 {
 		lead := "To roll back the rest of the update on " + strings.Join(rest, ", ") + ":"
-		ways = []Suggestion{{lead, Command + " --arg run=" + upgrade + flags}}
+		ways = []Way{{lead, Command + " --arg run=" + upgrade + flags}}
 	}
 	if runbook != UpgradeRunbook {
 		return ways
 	}
-	return append(ways, Suggestion{"A new upgrade skips the versions that were rolled back:", "pxrun apply " + runbook + flags})
+	return append(ways, Way{"A new upgrade skips the versions that were rolled back:", "pxrun apply " + runbook + flags})
 }

@@ -113,11 +113,11 @@ const (
 	Healthy State = "whole"
 )
 
-// ReplacesUpgrade reports whether a resume goes on with the rollback, and not with the upgrade.
-func (s State) ReplacesUpgrade() bool { return s != "" && s != Refused }
+// Binds reports whether a resume goes on with the rollback, and not with the upgrade.
+func (s State) Binds() bool { return s != "" && s != Refused }
 
-// IsRolledBack reports whether the nodes were rolled back.
-func (s State) IsRolledBack() bool { return s == DoneWithProblems || s == Healthy }
+// Over reports whether the nodes were rolled back.
+func (s State) Over() bool { return s == DoneWithProblems || s == Healthy }
 
 // Report is the event that describes a run's automatic rollback of failed nodes. The summary of a failed upgrade
 // contains the last Report.
@@ -131,8 +131,8 @@ type Report struct {
 	Problem string `json:"problem,omitempty"`
 	// Override tells the user how to continue if the rollback was refused.
 	Override string `json:"override,omitempty"`
-	// StillUpgraded lists the hosts that still have the run's upgrade and can be rolled back.
-	StillUpgraded []string `json:"ahead,omitempty"`
+	// Ahead lists the hosts that still have the run's upgrade and can be rolled back.
+	Ahead []string `json:"ahead,omitempty"`
 	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
 	Flags string `json:"flags,omitempty"`
 }
@@ -163,10 +163,10 @@ func (h History) With(host string, body any) History {
 	return h
 }
 
-// StillUpgraded returns the hosts that still have the run's upgrade and can be rolled back.
-func (h History) StillUpgraded() []string {
+// Ahead returns the hosts that still have the run's upgrade and can be rolled back.
+func (h History) Ahead() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.Installs)), func(host string) bool {
-		rolledBack := h.Last.State.IsRolledBack() && slices.Contains(h.Last.Hosts, host)
+		rolledBack := h.Last.State.Over() && slices.Contains(h.Last.Hosts, host)
 		oldVersionsArchived := h.Installs[host].WayBack
 		return rolledBack || !oldVersionsArchived
 	})

@@ -29,32 +29,32 @@ func (r *Report) Outcome() string {
 // LeftWhole reports whether the run's automatic rollback has left the cluster healthy. r may be nil.
 func (r *Report) LeftWhole() bool { return r != nil && r.State == Healthy }
 
-// Suggestion is a suggested command, with the sentence that introduces it.
-type Suggestion struct{ Lead, Command string }
+// Way is a suggested command, with the sentence that introduces it.
+type Way struct{ Lead, Command string }
 
-func (w Suggestion) String() string { return w.Lead + " " + w.Command }
+func (w Way) String() string { return w.Lead + " " + w.Command }
 
 // Ways returns the commands to suggest after a failed run. resume is the usual suggestion, or empty if a resume would
 // be refused. flags are the command-line flags that select the site. r may be nil.
-func (r *Report) Ways(run, flags string, resume Suggestion) []Suggestion {
-	suggestions := []Suggestion{resume}
+func (r *Report) Ways(run, flags string, resume Way) []Way {
+	suggestions := []Way{resume}
 	if r != nil {
-		suggestions = []Suggestion{r.suggestNextStep(flags, resume), r.suggestRollback(run, flags)}
+		suggestions = []Way{r.suggestNextStep(flags, resume), r.suggestRollback(run, flags)}
 	}
-	return slices.DeleteFunc(suggestions, func(s Suggestion) bool { return s.Command == "" })
+	return slices.DeleteFunc(suggestions, func(s Way) bool { return s.Command == "" })
 }
 
 // suggestNextStep says how to continue from where the run has stopped. It is empty if nothing needs to be done.
-func (r *Report) suggestNextStep(flags string, resume Suggestion) Suggestion {
+func (r *Report) suggestNextStep(flags string, resume Way) Way {
 	switch r.State {
 	case Started, Failed:
-		return Suggestion{"To finish the rollback, fix the cause of the failure, then run:", resume.Command}
+		return Way{"To finish the rollback, fix the cause of the failure, then run:", resume.Command}
 	case Refused:
-		return Suggestion{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}
+		return Way{"To continue the upgrade, fix the cause of the failure, then run:", resume.Command}
 	case DoneWithProblems:
-		return Suggestion{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}
+		return Way{"To see the remaining problems:", strings.TrimSpace("pxrun status " + strings.TrimSpace(flags))}
 	case Healthy:
-		return Suggestion{}
+		return Way{}
 	default: // the run has not tried a rollback
 		return resume
 	}
@@ -62,21 +62,21 @@ func (r *Report) suggestNextStep(flags string, resume Suggestion) Suggestion {
 
 // suggestRollback says how to roll back the hosts that still have the update. It is empty if there are none, or if the
 // run's own rollback is unfinished.
-func (r *Report) suggestRollback(run, flags string) Suggestion {
-	hosts := strings.Join(r.StillUpgraded, ", ")
+func (r *Report) suggestRollback(run, flags string) Way {
+	hosts := strings.Join(r.Ahead, ", ")
 	if hosts == "" {
-		return Suggestion{}
+		return Way{}
 	}
 	command := Command + " --arg run=" + run + r.Flags + flags
 	switch r.State {
 	case Started, Failed:
-		return Suggestion{}
+		return Way{}
 	case Refused:
-		return Suggestion{"To roll back the update on " + hosts + ", fix the cause of the refusal, then run:", command}
+		return Way{"To roll back the update on " + hosts + ", fix the cause of the refusal, then run:", command}
 	case DoneWithProblems, Healthy:
-		return Suggestion{"The update is still installed on " + hosts + ". To roll it back there too:", command}
+		return Way{"The update is still installed on " + hosts + ". To roll it back there too:", command}
 	default:
-		return Suggestion{"If the update is the cause, roll it back on " + hosts + ":", command}
+		return Way{"If the update is the cause, roll it back on " + hosts + ":", command}
 	}
 }
 

@@ -15,14 +15,14 @@ func TestTheWaysOn(t *testing.T) {
 		want   []string
 	}{
 		"no upgrade":           {nil, []string{"resume"}},
-		"a way back":           {&Report{StillUpgraded: ahead}, []string{"resume", back}},
+		"a way back":           {&Report{Ahead: ahead}, []string{"resume", back}},
 		"none":                 {&Report{State: Refused}, []string{"resume"}},
-		"half way back":        {&Report{State: Failed, StillUpgraded: ahead}, []string{"resume"}},
+		"half way back":        {&Report{State: Failed, Ahead: ahead}, []string{"resume"}},
 		"all are back":         {&Report{State: Healthy}, nil},
-		"an earlier node":      {&Report{State: Healthy, StillUpgraded: ahead}, []string{back}},
+		"an earlier node":      {&Report{State: Healthy, Ahead: ahead}, []string{back}},
 		"something else fails": {&Report{State: DoneWithProblems}, []string{"pxrun status -i s"}},
 	} {
-		ways := tt.report.Ways("R", " -i s", Suggestion{Command: "resume"})
-		require.ElementsMatch(t, tt.want, lists.Map(ways, func(w Suggestion) string { return w.Command }), name)
+		ways := tt.report.Ways("R", " -i s", Way{Command: "resume"})
+		require.ElementsMatch(t, tt.want, lists.Map(ways, func(w Way) string { return w.Command }), name)
 	}
 }

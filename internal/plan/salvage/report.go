@@ -15,9 +15,9 @@ type Report struct {
 	Unread string `json:"unread,omitempty"`
 	// LeftOut are the tasks, nodes and storages that the run skipped. Again is the command that retries them.
 	LeftOut []Problem `json:"left_out,omitempty"`
-	Again   NextStep  `json:"again,omitzero"`
+	Again   Way       `json:"again,omitzero"`
 	// ByHand lists the remaining manual steps.
-	ByHand []NextStep `json:"by_hand,omitempty"`
+	ByHand []Way `json:"by_hand,omitempty"`
 }
 
 // State is what has become of a guest.
@@ -38,11 +38,11 @@ var States = []State{Running, Stopped, Unknown, Missing}
 type Guest struct {
 	ID int `json:"id"`
 	// Name is how messages call it: "vm 210 (db)".
-	Name  string     `json:"name"`
-	State State      `json:"state"`
-	Node  string     `json:"node,omitempty"`
-	Why   string     `json:"why,omitempty"`
-	Next  []NextStep `json:"next,omitempty"`
+	Name  string `json:"name"`
+	State State  `json:"state"`
+	Node  string `json:"node,omitempty"`
+	Why   string `json:"why,omitempty"`
+	Next  []Way  `json:"next,omitempty"`
 	// Refusal provides the fix and the override from which the engine builds Next.
 	Refusal *module.Refusal `json:"-"`
 }
@@ -54,8 +54,8 @@ type Problem struct {
 	Why     string   `json:"why"`
 }
 
-// NextStep is a next step for the user, usually with a command.
-type NextStep struct {
+// Way is a next step for the user, usually with a command.
+type Way struct {
 	Text    string `json:"text"`
 	Command string `json:"command,omitempty"`
 	// Node is where the command is typed; "" for a command of pxrun.
@@ -63,7 +63,7 @@ type NextStep struct {
 }
 
 // Typed returns the command as the user must type it. flags select the site, and are appended to a pxrun command.
-func (w NextStep) Typed(flags string) string {
+func (w Way) Typed(flags string) string {
 	if w.Node != "" || w.Command == "" {
 		return w.Command
 	}
@@ -71,7 +71,7 @@ func (w NextStep) Typed(flags string) string {
 }
 
 // Lead is the text before the command.
-func (w NextStep) Lead() string {
+func (w Way) Lead() string {
 	switch {
 	case w.Command == "":
 		return w.Text
@@ -104,8 +104,8 @@ func (r *Report) Counts() (counts []string) {
 
 // Map returns the report with its stored texts passed through a function, such as a redactor.
 func (r Report) Map(text func(string) string) Report {
-	way := func(w NextStep) NextStep { return NextStep{text(w.Text), text(w.Command), w.Node} }
-	ways := func(all []NextStep) (mapped []NextStep) {
+	way := func(w Way) Way { return Way{text(w.Text), text(w.Command), w.Node} }
+	ways := func(all []Way) (mapped []Way) {
 		for _, w := range all {
 			mapped = append(mapped, way(w))
 		}

@@ -68,7 +68,7 @@ type Reason struct {
 	// Repair, if set, is Fix for those who do not choose the target.
 	Repair string
 	// Override is the argument that permits it.
-	Override permit.Advice
+	Override permit.Permission
 	// Ignorable says that Options.Ignore can lift it.
 	Ignorable bool
 	// Drive, if set, is the CD drive whose medium is the cause. Ejecting the medium removes the reason.

@@ -11,9 +11,9 @@ import (
 // ha-manager status has the same limit.
 const writesWithin = 30 * time.Second
 
-// WhyArmed says why a node may reset itself when it loses quorum; "" if none would. The master and every agent that is
+// Armed says why a node may reset itself when it loses quorum; "" if none would. The master and every agent that is
 // not idle hold a watchdog, and keep it for some minutes after the last resource is removed.
-func (s *State) WhyArmed() string {
+func (s *State) Armed() string {
 	if s == nil || len(s.Unread) > 0 {
 		return "the HA state cannot be read"
 	}
@@ -31,11 +31,11 @@ func (s *State) WhyArmed() string {
 	return ""
 }
 
-// Disarm is the remedy for what WhyArmed reports on two nodes.
+// Disarm is the remedy for what Armed reports on two nodes.
 const Disarm = "set up a QDevice. Alternatively, remove all HA resources (ha-manager remove) and wait until ha-manager status " +
 	"shows the master and both agents as idle"
 
-// ArmedOn is WhyArmed for one node. A disarmed stack, and a node without HA guests that is not the master, reset nothing.
+// ArmedOn is Armed for one node. A disarmed stack, and a node without HA guests that is not the master, reset nothing.
 func (s *State) ArmedOn(node string) string {
 	lrm, m := s.LRMs[node], s.Manager
 	switch {

@@ -32,7 +32,7 @@ type Finding struct {
 	// Advice says what the admin can do about it.
 	Advice string
 	// AdviceValue repeats Advice as a value, if Advice names an argument.
-	AdviceValue permit.Advice
+	AdviceValue permit.Permission
 	// Repair is set for a Fixable finding.
 	Repair *Repair
 	// OfBoot says that it comes from the survey of the next boot.

@@ -9,13 +9,13 @@ import (
 )
 
 func (b *Block) offerOnlyShutdown() {
-	b.Override, b.moveBy, b.stayBy = permit.Advice{}, "", Shutdown
+	b.Override, b.moveBy, b.stayBy = permit.Permission{}, "", Shutdown
 }
 
 // offeredMove is the policy by which a block's first override would move its guest, or "".
 func (b Block) offeredMove() Policy {
 	if settings := b.Override.Settings(); len(settings) > 0 {
-		if p := Policy(settings[0].PlainValue); p == MigrateWithDisks || p == RestartContainer {
+		if p := Policy(settings[0].Word); p == MigrateWithDisks || p == RestartContainer {
 			return p
 		}
 	}
@@ -44,9 +44,9 @@ func (l *leaving) advise(b *Block) {
 }
 
 // wayBy says how the guest gets a policy. On a node that does not come back, nothing would start it again.
-func (l *leaving) wayBy(p Policy) permit.Advice {
+func (l *leaving) wayBy(p Policy) permit.Permission {
 	if p == "" {
-		return permit.Advice{}
+		return permit.Permission{}
 	}
 	own := policyFor([]int{l.plan.ID}, p, l.named)
 	switch {
@@ -69,7 +69,7 @@ func (l *leaving) wayBy(p Policy) permit.Advice {
 
 // policyFor is the argument guests with a policy for at least one guest. It keeps the policies that others already
 // have: pasted, it replaces the whole map.
-func policyFor(ids []int, p Policy, named map[int]Policy) permit.Advice {
+func policyFor(ids []int, p Policy, named map[int]Policy) permit.Permission {
 	var further []permit.Entry
 	for _, id := range ids[1:] {
 		further = append(further, permit.Entry{Key: strconv.Itoa(id), Value: string(p)})

@@ -27,7 +27,7 @@ func TestOfferedPoliciesPassTogether(t *testing.T) {
 		offered := map[int]Policy{}
 		for _, b := range p.Blocks {
 			if b.Guest != "" {
-				offered[b.id] = Policy(b.Override.Settings()[0].PlainValue)
+				offered[b.id] = Policy(b.Override.Settings()[0].Word)
 			}
 		}
 		require.ElementsMatch(t, c.want, []Policy{offered[100], offered[101]}, name)

@@ -46,14 +46,14 @@ func merged(group []Block) Block {
 }
 
 // ignoringAll is the zero value unless ignore_options lifts every block.
-func ignoringAll(group []Block) permit.Advice {
+func ignoringAll(group []Block) permit.Permission {
 	const attribute = "ignore_options"
 	var words []string
 	for _, b := range group {
 		s, found := lists.Find(b.Override.Settings(), func(s permit.Setting) bool { return s.Attribute == attribute })
 		var more []string
 		if !found || json.Unmarshal([]byte(s.Value), &more) != nil {
-			return permit.Advice{}
+			return permit.Permission{}
 		}
 		words = lists.AppendNew(words, more...)
 	}

@@ -42,7 +42,7 @@ func firstPolicy(t *testing.T, p Proof) Policy {
 	for _, b := range ByGuest(p.Blocks) {
 		if settings := b.Override.Settings(); len(settings) > 0 {
 			require.Equal(t, "guests", settings[0].Attribute)
-			return Policy(settings[0].PlainValue)
+			return Policy(settings[0].Word)
 		}
 	}
 	return ""

@@ -61,7 +61,7 @@ func (r *resident) withOffers(b Block, all []Block) Block {
 	case b.Code == guest.InHAError, b.Code == guest.HADisarmed:
 		return b // a shutdown needs the HA manager too
 	case !bound && b.weight() == needsFix:
-		b.Override, b.moveBy, b.stayBy = permit.Advice{}, "", ""
+		b.Override, b.moveBy, b.stayBy = permit.Permission{}, "", ""
 	case !offered, bound && b.weight() != needsStop:
 		b.offerOnlyShutdown()
 	}

@@ -185,14 +185,14 @@ type Block struct {
 	// Problem is the name of the problem, where it does not follow from the fields above. See Name.
 	Problem string `json:"problem,omitempty"`
 	// Code is guest.Code for what keeps a guest from moving.
-	Code     guest.Code    `json:"code,omitempty"`
-	Saw      string        `json:"saw"`
-	Want     string        `json:"want"`
-	Look     string        `json:"look,omitempty"`
-	Fix      string        `json:"fix,omitempty"` // a remedy
-	Override permit.Advice `json:"override,omitzero"`
+	Code     guest.Code        `json:"code,omitempty"`
+	Saw      string            `json:"saw"`
+	Want     string            `json:"want"`
+	Look     string            `json:"look,omitempty"`
+	Fix      string            `json:"fix,omitempty"` // a remedy
+	Override permit.Permission `json:"override,omitzero"`
 	// Advice repeats Fix as a value, if Fix names arguments of the task.
-	Advice permit.Advice `json:"-"`
+	Advice permit.Permission `json:"-"`
 	// ShortBytes and ShortVotes are how much is missing.
 	ShortBytes int64 `json:"short_bytes,omitempty"`
 	ShortVotes int   `json:"short_votes,omitempty"`
@@ -200,7 +200,7 @@ type Block struct {
 	// moveBy and stayBy are the policies for its guest that lift it, until leaving.block adds them to Override.
 	moveBy, stayBy Policy
 	// stay is the part of Override that keeps the guest on its node.
-	stay permit.Advice
+	stay permit.Permission
 	// id is the ID of Guest.
 	id int
 	// stops are the guests that Override stops, in a block that concerns several guests.

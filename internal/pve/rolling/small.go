@@ -100,7 +100,7 @@ func BlocksOf(plans []Plan) (out []Block) {
 
 // lacksPartner completes the block for one of two nodes without a QDevice that stays up; nil if the loss of quorum is allowed.
 func (m *sim) lacksPartner(b *Block) *Block {
-	if why := m.s.Site.HA.WhyArmed(); why != "" {
+	if why := m.s.Site.HA.Armed(); why != "" {
 		b.Saw += "; " + why + ", so the other node could fence itself"
 		if m.s.Ballot.Pair() {
 			b.Look, b.Fix = "ha-manager status", ha.Disarm

@@ -303,7 +303,7 @@ func (p Proof) Obstacles() Table {
 }
 
 // AdviceInTables implements permit.Tabulated for the table of Obstacles.
-func (p Proof) AdviceInTables() (all []permit.Advice) {
+func (p Proof) AdviceInTables() (all []permit.Permission) {
 	for _, b := range p.Blocks {
 		all = append(all, b.Advice, b.Override)
 	}

@@ -23,5 +23,5 @@ func OfferedStops(blocks []Block) (ids []int) {
 func (b *Block) withholdStop(failure checks.Diagnosis) {
 	b.Saw += "; " + failure.Saw
 	b.Fix = failure.Fix
-	b.Override, b.stay, b.stops = permit.Advice{}, permit.Advice{}, nil
+	b.Override, b.stay, b.stops = permit.Permission{}, permit.Permission{}, nil
 }

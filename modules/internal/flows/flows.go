@@ -44,7 +44,7 @@ func (g Gate) Read(ctx context.Context, t module.Target) Gate {
 	return g
 }
 
-func (g Gate) allows(flow string) (allowed bool, argument string, override permit.Advice) {
+func (g Gate) allows(flow string) (allowed bool, argument string, override permit.Permission) {
 	argument = "allow_closed"
 	if g.InAllow {
 		argument, flow = "allow", "closed:"+flow

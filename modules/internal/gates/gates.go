@@ -58,7 +58,7 @@ type Options struct {
 	Empty bool
 	Stay  []string
 	// StayOverride, if the module has one, gives the override that adds a guest to Stay.
-	StayOverride func(sid string) permit.Advice
+	StayOverride func(sid string) permit.Permission
 	// Coming counts guests that the HA manager brings, or may bring, as running on the node, with Empty: for what takes it down.
 	Coming bool
 	// Noout are the hosts of the CRUSH map for which this run has set noout.
@@ -86,7 +86,7 @@ type Verdict struct {
 	module.Reading
 	// Fix is a remedy. Override is the argument that would let the gate pass; Reading.Override is the one that did.
 	Look, Fix string
-	Override  permit.Advice
+	Override  permit.Permission
 	// Lasting says that waiting will not open it.
 	Lasting bool
 	// recheck says that Lasting counts only from the second reading on: what was seen may be about to end.

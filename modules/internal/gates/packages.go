@@ -11,7 +11,7 @@ import (
 // RefuseObjection refuses an installation. No acceptance lifts that: its override is a choice of packages or a limit.
 func RefuseObjection(host, gate string, o packages.Objection) *module.Refusal {
 	if objectionProblem(host, o).RisksOutage() {
-		o.Override = permit.Advice{}
+		o.Override = permit.Permission{}
 	}
 	r := o.Refusal(host, gate)
 	r.Problem = objectionProblem(host, o).Name()

@@ -43,7 +43,7 @@ func (f Facts) fencingWithoutDevice() []Verdict {
 		return nil
 	}
 	ballot := pve.BallotOf(f.conf(), func(name string) bool { return name == f.own() }, false)
-	armed := f.HA.WhyArmed()
+	armed := f.HA.Armed()
 	if ballot.Device == 0 || ballot.Quorate() || armed == "" {
 		return nil
 	}

@@ -183,7 +183,7 @@ func (f Facts) quorum(o Options) (Verdict, *module.Votes) {
 	}
 	noDevice := conf.Device == nil || o.Outage.Arbiter != ""
 	if o.QuorumLoss && len(conf.Nodes) == 2 && noDevice && len(q.Members) == 2 && len(o.Away) == 0 {
-		why := f.HA.WhyArmed()
+		why := f.HA.Armed()
 		if why == "" {
 			return overridden(v, "allow_quorum_loss = true"), votes
 		}

@@ -76,7 +76,7 @@ func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
 	}, override(names))
 }
 
-func override(logins []string) permit.Advice { return permit.List("allow_lost_logins", logins...) }
+func override(logins []string) permit.Permission { return permit.List("allow_lost_logins", logins...) }
 
 // askScript has sshd check the configuration in the file $1, which may be standard input, and print its settings for each of the
 // connections that follow.

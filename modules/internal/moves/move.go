@@ -132,7 +132,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 	if refusals := m.Refused(); len(refusals) > 0 {
 		for _, r := range refusals { // the reasons name arguments of migrate, which a drain lacks
 			r.Fix = "the guest or its target has changed: create a new plan, or resume the run"
-			permit.Offer(r, permit.Advice{})
+			permit.Offer(r, permit.Permission{})
 		}
 		return refusals
 	}

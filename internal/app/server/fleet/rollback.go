@@ -14,10 +14,10 @@ func (f *Fleet) canRollBack(run Run, update rollbacks.History) bool {
 	switch {
 	case !book.BuiltIn, run.State == journal.Running, run.Command == "rehearse", run.OldLab:
 		return false
-	case run.Rollbacks.Unfinished() != "", own.ReplacesUpgrade() && !own.IsRolledBack() && len(run.Rollbacks) == 0:
+	case run.Rollbacks.Unfinished() != "", own.Binds() && !own.Over() && len(run.Rollbacks) == 0:
 		return false
 	}
-	return len(run.Rollbacks.Remaining(update.StillUpgraded())) > 0
+	return len(run.Rollbacks.Remaining(update.Ahead())) > 0
 }
 
 // PlanRollback starts to plan the rollback of a run's update, with that run's policies and accepted problems.

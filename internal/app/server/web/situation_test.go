@@ -31,7 +31,7 @@ func (w *world) addStoppedUpgrade(lab string) (id string) {
 	run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Refused:  module.Refusals{{Gate: watch.Gate, Code: reasons.Incident, Saw: "pve3: vm 101 crashed (2026-03-01 02:14:07 UTC)", Fix: "pxrun apply rollback"}},
 		Remedy:   &remedy.Remedy{Accept: []string{"crash:pve3:vm101"}},
-		Rollback: &rollbacks.Report{StillUpgraded: []string{"pve3"}},
+		Rollback: &rollbacks.Report{Ahead: []string{"pve3"}},
 		Nodes:    nodestate.Nodes{{Name: "pve1", State: nodestate.InService}, {Name: "pve3", State: nodestate.Upgraded}},
 	}})
 	run.Kill()
