@@ -2,11 +2,12 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/lease"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -46,8 +47,8 @@ func connectUnlessLeased(planning context.Context, cancel context.CancelCauseFun
 // other errors.
 func cancelIfLeased(ctx context.Context, cancel context.CancelCauseFunc, connect engine.Connect, host string) {
 	holder, err := lease.New(lease.Config{}).Holder(ctx, host, connect)
-	if parseErr := forms.EssentialUnreadIn(err).Err(); parseErr != nil {
-		cancel(fmt.Errorf("cannot read the lease on %s: %w", host, parseErr))
+	if refusal, isUnread := errors.AsType[*module.Refusal](err); isUnread {
+		cancel(fmt.Errorf("cannot read the lease on %s: %w", host, refusal))
 	} else if holder != nil {
 		cancel(runningError{holder.Owner.Run})
 	}
