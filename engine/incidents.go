@@ -89,6 +89,7 @@ func (r *run) watchTarget(w *blockWatch, host string) *target {
 // runCheck calls a method of the watch on behalf of the drain task.
 func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.Target) error) error {
 	t.n, t.hosts = w.drainTask, t.b.inventory(w.hosts)
+	t.watchesIncidents = true
 	err := guard(w.drainTask.spec.Name, func() error { return check(t) }) // A panic becomes an error.
 	err = w.drainTask.rewriteAdvice(err)                                  // The advice names the runbook's arguments, instead of the task's.
 	return cause(ctx, err)                                                // A cancellation gets its reason.

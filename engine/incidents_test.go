@@ -133,6 +133,31 @@ func TestARunStopsWatchingWhenItLosesItsLease(t *testing.T) {
 	}
 }
 
+// A restart that ended at its pause would leave the guest stopped.
+func TestAChangeOutlastsItsPausesWhenTheLeaseIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lease := &losingLease{lost: make(chan struct{}), isTaken: func() bool { return false }}
+		finished := false
+		restart := func(ctx context.Context, target module.Target) error {
+			close(lease.lost)
+			synctest.Wait()
+			err := target.Sleep(ctx, time.Second)
+			finished = err == nil
+			return err
+		}
+		m := module.Define(module.Spec{Name: "restart", Summary: "pauses"}, module.Funcs[kv, kvOut]{
+			Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {
+				return []module.Change{{ID: "restart", Action: module.Run, Imperative: true, Apply: restart}}, nil
+			},
+		})
+		w := newWorld("a")
+		book := w.runbook(task("one", kv{}, func(t *engine.Task) { t.Module = m }), task("two", kv{Key: "y", Value: "1"}))
+		_, err := w.engine(t, func(c *engine.Config) { c.Locker = lease }).apply(t, book)
+		require.ErrorIs(t, err, errTakenOver)
+		require.True(t, finished)
+	})
+}
+
 var errTakenOver = errors.New("taken over")
 
 // losingLease fails its renewal when lost is closed, and its confirmation when isTaken says so.

@@ -32,6 +32,8 @@ type target struct {
 	output *commandOutput
 	// needsHook says that the last plan holds only if the task's before hook creates something.
 	needsHook bool
+	// watchesIncidents says that the target serves a check for incidents, and not a change.
+	watchesIncidents bool
 
 	e       *Engine
 	b       *book
@@ -226,7 +228,7 @@ func (t *target) keepError() error {
 }
 
 func (t *target) Sleep(ctx context.Context, d time.Duration) error {
-	if t.hasLostLease() { // No change can follow the wait.
+	if t.watchesIncidents && t.hasLostLease() { // A change must still finish: it may have to start a guest again.
 		return t.run.stopped()
 	}
 	ctx, stop := t.waiting(ctx)
