@@ -306,6 +306,7 @@ func redactUndo(u module.Undo, redact func(string) string) module.Undo {
 	u.ByHand, u.Guest = redact(u.ByHand), redactMove(u.Guest, redact)
 	u.Command.Argv = redactAll(u.Command.Argv, redact)
 	u.Command.Script = redact(u.Command.Script)
+	u.Command.EmptyIf = redact(u.Command.EmptyIf)
 	u.Command.Stdin = []byte(redact(string(u.Command.Stdin)))
 	u.Command.Request = redactRequest(u.Command.Request, redact)
 	if u.Origin != nil {
