@@ -36,13 +36,12 @@ settle "$top/pxrun" && printf '%s\n' "$folder/${1##*/}"`)
 // overwrittenFile is a file whose content a change replaces, edits or removes.
 type overwrittenFile struct {
 	path string
+	// size is the sum of all files if the path is a directory.
 	size int64
 	// shared says that other hosts may see the same file.
 	shared bool
 	// hasBackup says that the task saves its own copy.
 	hasBackup bool
-	// isTree says that the path is a directory. size is then the sum of its files.
-	isTree bool
 }
 
 // needsResumeCopy reports whether an earlier attempt of the run has begun a change of the file. The ID of such a change
@@ -155,11 +154,8 @@ func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) er
 		return nil
 	}
 	if f.size > maxResumeCopy {
-		fix := "Move the file away, or set backup = true"
-		if f.isTree {
-			fix = "Move the directory away, or remove it yourself"
-		}
-		return fmt.Errorf("%s is unchanged, because it may have manual changes and is too large for an automatic copy. %s", f.path, fix)
+		return fmt.Errorf("%s is unchanged, because it may have manual changes and is too large for an automatic copy. "+
+			"Move it away or make the change yourself, then resume again", f.path)
 	}
 	r, err := run(ctx, t, transport.Command{Script: resumeCopyScript, Argv: []string{f.path}, Mutates: true})
 	if err != nil {

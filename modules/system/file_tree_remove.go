@@ -69,7 +69,7 @@ func (a fileArgs) planRemoval(ctx context.Context, t module.Target, logins *logi
 		all = append(all, changes...)
 	}
 	if hasContent := len(names) > 1; hasContent {
-		overwrittenFile{path: a.Path, size: sizeOfTree(states), isTree: true}.addRemovalCopy(t, &all[0])
+		overwrittenFile{path: a.Path, size: sizeOfTree(states)}.addRemovalCopy(t, &all[0])
 	}
 	return predict(cleared.keepKeys(t, all), cleared.coming), nil
 }
