@@ -246,7 +246,7 @@ func (s *goSource) permitStep(call *ast.CallExpr) string {
 		if types.ExprString(callee.X) == "permit" {
 			return name
 		}
-	case "Prefixed", "Then":
+	case "After", "Then":
 		if inner, ok := callee.X.(*ast.CallExpr); ok && s.permitStep(inner) != "" {
 			return name
 		}
@@ -274,7 +274,7 @@ func (s *goSource) permission(call *ast.CallExpr, unknown func(ast.Expr)) string
 		return first + " = [" + value(1) + "]"
 	case "Map":
 		return first + " = { " + value(1) + " = " + value(2) + " }"
-	case "Prefixed":
+	case "After":
 		return first + s.text(receiver, unknown)
 	case "Then":
 		return s.text(receiver, unknown) + first

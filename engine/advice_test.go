@@ -62,7 +62,7 @@ func TestAnOverrideIsRewrittenFromItsValue(t *testing.T) {
 
 func TestEachNextStepIsRewrittenFromItsValue(t *testing.T) {
 	failure := func(attribute string) error {
-		return fmt.Errorf("wrapped: %w", permit.WithNextStep(errors.New("late"), permit.Attribute(attribute).Prefixed("raise ")))
+		return fmt.Errorf("wrapped: %w", permit.WithNextStep(errors.New("late"), permit.Attribute(attribute).After("raise ")))
 	}
 	fail := func(context.Context, module.Target, kv) ([]module.Change, error) {
 		return nil, errors.Join(failure("one"), failure("two"), errors.New("late\n  next: raise three"))

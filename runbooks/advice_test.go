@@ -86,7 +86,7 @@ func TestAChoiceHasTheKindOfWhatItAdds(t *testing.T) {
 func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
 	a := advice{flags: true, arguments: map[string]string{"wipe": "erase", "guests": "policies"}}
 	r := permit.With(&module.Refusal{}, permit.Join(", or ",
-		permit.Set("wipe", "new").Prefixed(`wipe = "old" is outdated: `), permit.Map("guests", "100", "leave")))
+		permit.Set("wipe", "new").After(`wipe = "old" is outdated: `), permit.Map("guests", "100", "leave")))
 	require.Equal(t, `wipe = "old" is outdated: --arg erase=new or --arg policies='{ "100" = "leave" }'`,
 		a.rewriteOverride(r))
 	require.Equal(t, []module.Choice{
@@ -97,7 +97,7 @@ func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
 
 func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
 	a := advice{arguments: map[string]string{"wait": "within", "no_op": "other"}}
-	r := permit.WithFix(&module.Refusal{}, permit.Attribute("wait").Prefixed("no_op: increase "))
+	r := permit.WithFix(&module.Refusal{}, permit.Attribute("wait").After("no_op: increase "))
 	require.Equal(t, "no_op: increase within", a.rewriteFix(r))
 	r.Fix = "wait; or " + r.Fix + "; then resume"
 	require.Equal(t, "wait; or no_op: increase within; then resume", a.rewriteFix(r))

@@ -275,7 +275,7 @@ func mayWipe(m ceph.Match, word string) bool {
 // permission is the word to write, after what the runbook has for another state of the disk.
 func permission(m ceph.Match, given string) permit.Permission {
 	condition := blockdev.Outdated(given) + "if you do not need the data on the disk: "
-	return permit.Set("wipe", m.Disk.Word()).Prefixed(condition).Then(" for this disk")
+	return permit.Set("wipe", m.Disk.Word()).After(condition).Then(" for this disk")
 }
 
 // dataDisks are the names under which disks are to be OSDs, by node and device. A disk can have several names.

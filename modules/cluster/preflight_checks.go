@@ -15,7 +15,7 @@ import (
 func (v siteView) check(args preflightArgs) []problem {
 	var found []problem
 	if n := len(v.states); n > args.MaxNodes {
-		fix := permit.Attribute("max_nodes").Prefixed("check the network requirements for large clusters, then raise ")
+		fix := permit.Attribute("max_nodes").After("check the network requirements for large clusters, then raise ")
 		found = append(found, problem{
 			check: checkCount, saw: fmt.Sprintf("the cluster would have %d nodes", n), want: fmt.Sprintf("at most %d", args.MaxNodes),
 			cure: fix.String(), advice: fix,

@@ -87,7 +87,7 @@ func checkVersions(ctx context.Context, t module.Target, node string, members, a
 		return nil
 	}
 	// Another task of the runbook takes this argument, so it is not a setting of the refused task.
-	override := permit.List("allow_older", slices.Concat(allowed, names)...).Prefixed("run replace_node with ")
+	override := permit.List("allow_older", slices.Concat(allowed, names)...).After("run replace_node with ")
 	return module.Refusals{permit.With(&module.Refusal{
 		Host: node, Gate: "return " + node + " to service", Saw: "the node has " + strings.Join(saw, ", "),
 		Want: "the same versions as on the other nodes, so that guests can migrate back", Look: "pveversion -v",

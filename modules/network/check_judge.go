@@ -138,7 +138,7 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 					want:     "a network path that carries packets of this size",
 					look:     fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To),
 					fix:      "set the same MTU on the switch ports and interfaces of this network",
-					override: permit.Attribute("mtu").Prefixed("a lower ").Then(" in the task"),
+					override: permit.Attribute("mtu").After("a lower ").Then(" in the task"),
 				})
 			}
 		}
@@ -175,14 +175,14 @@ func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
 			saw:  fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To),
 			want: fmt.Sprintf("at most %g%%: corosync is sensitive to packet loss", args.MaxLoss), look: look,
 			fix:      "check for a faulty cable or port, or an overloaded link",
-			override: permit.Attribute("max_loss").Prefixed("a higher ").Then(" in the task"),
+			override: permit.Attribute("max_loss").After("a higher ").Then(" in the task"),
 		}, true
 	case a.Trips.Average >= args.MaxRTT:
 		return problem{
 			saw:  fmt.Sprintf("%s on link %d (%s) has a round-trip time of %s", a.to, a.link, a.To, a.Trips.Average),
 			want: "less than " + args.MaxRTT.String() + " round trip", look: look,
 			fix:      "use a network with LAN latency for corosync",
-			override: permit.Attribute("max_rtt").Prefixed("a higher ").Then(" in the task"),
+			override: permit.Attribute("max_rtt").After("a higher ").Then(" in the task"),
 		}, true
 	case a.Trips.Average >= args.WarnRTT:
 		return problem{saw: fmt.Sprintf("%s on link %d (%s) has a round-trip time of %s", a.to, a.link, a.To, a.Trips.Average), warn: true}, true
@@ -290,7 +290,7 @@ func (want bondArgs) judge(b pve.Bond, minSpeed int) []problem {
 		}
 		if m.Speed < minSpeed {
 			add(fmt.Sprintf("%s has %d Mbit/s", m.Name, m.Speed), fmt.Sprintf("at least %d Mbit/s", minSpeed), "check its cable and switch port")
-			found[len(found)-1].override = permit.Attribute("min_speed").Prefixed("a lower ").Then(" in the task")
+			found[len(found)-1].override = permit.Attribute("min_speed").After("a lower ").Then(" in the task")
 		}
 	}
 	if b.Mode == "802.3ad" && len(aggregators) > 1 {

@@ -282,7 +282,7 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 			r.t.Warn(g.Node, g.String()+" already exists and is never overwritten. To restore its backup, destroy the guest first")
 		case there, p.Ensure == "absent", found, slices.Contains(r.Except, id):
 		case named:
-			fix := permit.Attribute("restore_before").Prefixed("correct the guest ID or ")
+			fix := permit.Attribute("restore_before").After("correct the guest ID or ")
 			refusals = append(refusals, permit.WithFix(p.refuse(r.how.lacks(c, p.lifecycle), "a backup", ""), fix))
 		case len(c.byGuest[id]) == 0:
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the guest's task creates the guest again, without its data")

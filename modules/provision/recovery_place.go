@@ -21,7 +21,7 @@ func (p *planning) redirectAdvice(argument, missing string) permit.Permission {
 	if p.restore == nil || !p.restore.recovery {
 		return permit.Permission{}
 	}
-	return permit.Map(argument, missing, "OTHER").Prefixed("declare it in the site, or map it to a replacement: ")
+	return permit.Map(argument, missing, "OTHER").After("declare it in the site, or map it to a replacement: ")
 }
 
 func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Recovery) (

@@ -86,7 +86,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 		Apply: func(ctx context.Context, t module.Target) error {
 			if asks {
 				if err := confirm(ctx, t, node, originalsOff); err != nil {
-					next := permit.Set("old_is_off", true).Prefixed("if the original guests are powered off, set ")
+					next := permit.Set("old_is_off", true).After("if the original guests are powered off, set ")
 					return module.Untouched(permit.WithNextStep(err, next))
 				}
 			}

@@ -199,7 +199,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 			refusal := add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite),
 				"the suites of "+s.codename+" only, because another suite would mix Debian releases at the next upgrade", "cat "+e.File,
 				"change or disable that entry; a release upgrade is a separate procedure")
-			permit.Offer(refusal, permit.Attribute("allow_repositories").Prefixed("list the repository in "))
+			permit.Offer(refusal, permit.Attribute("allow_repositories").After("list the repository in "))
 		}
 	}
 	enterprise := func(w pve.RepoWish) bool { return w.Kind == pve.RepoEnterprise && !w.Mirrored(s.files) }

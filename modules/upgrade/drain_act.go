@@ -125,17 +125,17 @@ func recordBreak(t module.Target, node string, g guest.Guest, j *moves.Move, too
 
 // stall deals with a machine whose move was ended since it would not have ended by itself.
 func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.StallError) error {
-	longer := permit.Attribute("move_timeout").Prefixed("increase ")
+	longer := permit.Attribute("move_timeout").After("increase ")
 	if m.args.OnStall != "shutdown" {
 		if m.args.Permanent {
-			return permit.WithNextStep(stalled, longer.Prefixed("shut down the guest manually, or "))
+			return permit.WithNextStep(stalled, longer.After("shut down the guest manually, or "))
 		}
-		thisGuest := permit.Map("guests", fmt.Sprint(m.guest.ID), "shutdown").Prefixed("set ")
+		thisGuest := permit.Map("guests", fmt.Sprint(m.guest.ID), "shutdown").After("set ")
 		return permit.WithNextStep(stalled, permit.Join(", or ", longer, thisGuest, permit.Set("on_stall", "shutdown")))
 	}
 	if len(m.w.servers.Roles[m.guest.ID]) > 0 {
 		why := "the on_stall setting does not shut down a guest that provides " + m.w.servers.Provides(m.guest.ID)
-		return permit.WithNextStep(stalled, longer.Prefixed(why+"; "))
+		return permit.WithNextStep(stalled, longer.After(why+"; "))
 	}
 	t.Warn(m.node, fmt.Sprintf("the memory of %s changes faster than it can be copied: shutting down the VM instead (on_stall)", m.guest))
 	l, err := readLedger(ctx, t, m.node)

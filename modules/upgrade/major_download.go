@@ -161,7 +161,7 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 	s.Files = sources.Files
 	refusals := unsubscribed(host, majorGate, s, a.limits())
 	for _, r := range refusals { // WithFix changes r
-		_ = permit.WithFix(r, permit.Set("channel", "no-subscription").Prefixed("enter a subscription, or set "))
+		_ = permit.WithFix(r, permit.Set("channel", "no-subscription").After("enter a subscription, or set "))
 	}
 	return sources, asError(refusals)
 }

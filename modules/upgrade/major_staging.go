@@ -83,7 +83,7 @@ func updateStagedLists(ctx context.Context, t module.Target) error {
 	fix := permit.Text(
 		"make sure that each repository serves trixie (see the \"mirrors\" argument), and that the archive keyrings are current")
 	if len(unauthorized(string(result.Stdout)+"\n"+string(result.Stderr))) > 0 {
-		fix = permit.Set("channel", "no-subscription").Prefixed("renew apt's credentials with pvesubscription update --force, or set ")
+		fix = permit.Set("channel", "no-subscription").After("renew apt's credentials with pvesubscription update --force, or set ")
 	}
 	return permit.WithFix(&module.Refusal{
 		Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "),

@@ -134,7 +134,7 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 		if r.Fix != "" {
 			r.Fix += "; then resume"
 		} else {
-			fix := permit.Attribute(argument).Prefixed("resolve the cause, then resume; or set a longer ")
+			fix := permit.Attribute(argument).After("resolve the cause, then resume; or set a longer ")
 			_ = permit.WithFix(r, fix.Then(" (a time limit of this task)"))
 		}
 		out = append(out, r)

@@ -403,7 +403,7 @@ func gateOptionsOf(ctx context.Context, t module.Target, host string, args reboo
 	o.Stay = slices.Concat(drained.Stay, args.Guests)
 	if t.Block() == nil { // in a block, the drain decides which guests stay
 		o.StayOverride = func(sid string) permit.Permission {
-			return permit.List("guests", sid).Prefixed("list each guest that may be shut down with the node: ")
+			return permit.List("guests", sid).After("list each guest that may be shut down with the node: ")
 		}
 	}
 	return o

@@ -198,5 +198,5 @@ func (e fellBackError) Error() string {
 }
 
 // untriedHelp is the advice for a boot loader that did not try the new kernel.
-var untriedHelp = permit.Set("fallback_kernel", false).Prefixed("the boot loader did not try the new kernel; " +
+var untriedHelp = permit.Set("fallback_kernel", false).After("the boot loader did not try the new kernel; " +
 	"it may be unable to write to the EFI system partition. Run pxrun release, then start again with ")

@@ -219,7 +219,7 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 	cure += ", then pxrun resume\nOnly if the guest is meant to stay down, add its ID to the argument "
 	return module.Refusals{permit.WithFix(&module.Refusal{
 		Host: f.node, Gate: "return " + f.node + " to service (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
-	}, permit.Attribute("may_stop").Prefixed(cure))}
+	}, permit.Attribute("may_stop").After(cure))}
 }
 
 // watchingHAStarts makes changes report the HA guests of the drain record that fail to start. The proof would find such

@@ -115,8 +115,8 @@ func Join(separator string, parts ...Permission) (all Permission) {
 	return all
 }
 
-// Prefixed puts words before p.
-func (p Permission) Prefixed(words string) Permission { return Join("", Text(words), p) }
+// After puts words before p.
+func (p Permission) After(words string) Permission { return Join("", Text(words), p) }
 
 // Then puts words behind p.
 func (p Permission) Then(words string) Permission { return Join("", p, Text(words)) }

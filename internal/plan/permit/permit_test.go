@@ -15,7 +15,7 @@ func TestAPermissionIsWrittenAsHCL(t *testing.T) {
 		`except = [100, 101]`:               List("except", 100, 101),
 		`allow = ["a\"b", "$${c} %%{d}"]`:   List("allow", `a"b`, "${c} %{d}"),
 		`guests = { "2" = "a", "1" = "b" }`: Map("guests", "2", "a", Entry{"1", "b"}),
-		`a lower mtu in the task`:           Attribute("mtu").Prefixed("a lower ").Then(" in the task"),
+		`a lower mtu in the task`:           Attribute("mtu").After("a lower ").Then(" in the task"),
 		`a = 1, or b = 2`:                   Join(", or ", Permission{}, Set("a", 1), Text(""), Set("b", 2)),
 	} {
 		require.Equal(t, want, p.String())
@@ -23,7 +23,7 @@ func TestAPermissionIsWrittenAsHCL(t *testing.T) {
 }
 
 func TestSettingsKeepTheirPlaces(t *testing.T) {
-	p := Join(" or ", Set("a", "x").Prefixed("b = 1: "), Map("c", "k", "y").Then("!"))
+	p := Join(" or ", Set("a", "x").After("b = 1: "), Map("c", "k", "y").Then("!"))
 	require.Equal(t, []Setting{
 		{Attribute: "a", Value: `"x"`, Word: "x", From: 7, To: 14},
 		{Attribute: "c", Value: `{ "k" = "y" }`, Word: "y", From: 18, To: 35, Instead: true},

@@ -51,7 +51,7 @@ func FixOf(r *module.Refusal) Permission {
 	if !found {
 		return Text(r.Fix)
 	}
-	return p.Prefixed(before).Then(after)
+	return p.After(before).Then(after)
 }
 
 // Tabulated is implemented by the data behind a table in a plan, if cells of that table contain fixes or overrides. The

@@ -39,7 +39,7 @@ func ParseForeignAdvice(text string) (parsed permit.Permission) {
 		if value, hasValue := strings.CutPrefix(text[nameEnd:end], " = "); hasValue {
 			setting = permit.Assignment(name, value, plainValueOf(value))
 		}
-		parsed = permit.Join("", parsed, setting.Prefixed(text[parsedUpTo:nameStart])) // Keep the words between settings.
+		parsed = permit.Join("", parsed, setting.After(text[parsedUpTo:nameStart])) // Keep the words between settings.
 		parsedUpTo = end
 	}
 	return parsed.Then(text[parsedUpTo:])

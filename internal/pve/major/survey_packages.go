@@ -161,7 +161,7 @@ func rootSpaceFindings(df string) ([]Finding, error) {
 		return nil, err
 	}
 	advice := permit.Attribute("min_free_root").Then(", a limit of the major_download task").
-		Prefixed("free up space (apt-get clean, old kernels, logs). To continue with less space, also set a lower ")
+		After("free up space (apt-get clean, old kernels, logs). To continue with less space, also set a lower ")
 	return []Finding{{
 		Name: "space:root", Kind: Decision, Text: fmt.Sprintf("%s free at /, and the upgrade needs %s in addition to the download", packages.Bytes(free), packages.Bytes(needed)),
 		Advice: advice.String(), AdviceValue: advice,

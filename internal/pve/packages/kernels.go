@@ -132,7 +132,7 @@ func (s State) Without(old OldKernels) State {
 func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 	o.Override = permit.Set("min_free_boot", bootLimitFor(free))
 	if free < s.KernelSize { // the installation would probably fail, so no remedy gets a value
-		o.Override = permit.Attribute("min_free_boot").Prefixed("a lower ")
+		o.Override = permit.Attribute("min_free_boot").After("a lower ")
 	}
 	old := s.OldKernels().Names()
 	if len(old) > 0 && !l.RemovesKernels {

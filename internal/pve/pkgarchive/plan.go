@@ -261,7 +261,7 @@ func (w *planner) againstKernel() obstacle {
 	return w.againstZFS("kernel "+old, w.first.ModuleFeatures)
 }
 
-var unreadPoolsFix = permit.Set("allow_unread_pools", true).Prefixed("make the zpool command work, or set ").
+var unreadPoolsFix = permit.Set("allow_unread_pools", true).After("make the zpool command work, or set ").
 	Then(" if no pool was created or upgraded since the package upgrade")
 
 func (w *planner) againstZFS(older string, known []string) obstacle {

@@ -250,7 +250,7 @@ func (m *sim) own(at int, plans []Plan) *Block {
 			}
 			if m.s.DeferStops {
 				b.Advice = permit.Set("reboot", "never").
-					Prefixed(b.Fix + "; from this guest, only an upgrade without the reboot is possible, with the argument ")
+					After(b.Fix + "; from this guest, only an upgrade without the reboot is possible, with the argument ")
 				b.Fix = b.Advice.String()
 			}
 			return b

@@ -39,7 +39,7 @@ func NotShutDown(g guest.Guest, op guest.Shutdown, cause error) error {
 	if op.Force {
 		return cause
 	}
-	next := permit.Join(", or ", permit.Attribute("shutdown_timeout").Prefixed("raise "),
-		permit.Set("force", true).Prefixed("set ").Then(" to power off the guest after the timeout"))
+	next := permit.Join(", or ", permit.Attribute("shutdown_timeout").After("raise "),
+		permit.Set("force", true).After("set ").Then(" to power off the guest after the timeout"))
 	return permit.WithNextStep(fmt.Errorf("%s has not shut down and is still running: %w", g, cause), next)
 }
