@@ -63,7 +63,7 @@ func resumeWithRecordedResult(result HostResult) resumption {
 
 // hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.
 func (w *pastWork) hostWithFailureToReplay(n *node, host string) (failedOn string, found bool) {
-	for _, other := range w.hostsOf[n.task.Path] {
+	for _, other := range w.recordedHosts[n.task.Path] {
 		if (other == host || n.isClusterWide()) && w.shouldReplayInBlock(n, other) {
 			return other, true
 		}
@@ -99,7 +99,7 @@ func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
 
 // mayBeReverted reports whether a rescue or always section has begun to change a host after a task.
 func (w *pastWork) mayBeReverted(n *node, host string) bool {
-	return slices.ContainsFunc(w.blocks[n.handlingBlocks.Outermost()], func(m *node) bool {
+	return slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], func(m *node) bool {
 		return m.cleansUpAfter(n) && w.progressOf(m, host).LastChange > w.progressOf(n, host).LastChange
 	})
 }
@@ -111,7 +111,7 @@ func (w *pastWork) progressOf(n *node, host string) progress.Task {
 
 // hasBlockChangedHost reports whether a task of n's block has changed the host before the resume. w is nil if the run is not resumed.
 func (w *pastWork) hasBlockChangedHost(n *node, host string) bool {
-	return w != nil && slices.ContainsFunc(w.blocks[n.handlingBlocks.Outermost()], func(m *node) bool { return w.hasChanged(m, host) })
+	return w != nil && slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], func(m *node) bool { return w.hasChanged(m, host) })
 }
 
 // handledFailure is the error with which a task was ignored or rescued before the resume, or "".

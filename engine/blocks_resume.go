@@ -22,7 +22,7 @@ import (
 // upgrade's tasks are not listed under the block, so their failure is not visible here. If the run has ended in such a block,
 // the block therefore counts as failed from its first task on, and rule 3 does not apply. The resume mutes the alerts again.
 
-// tasksByBlock groups the selected tasks by their outermost block. pastWork.blocks holds the result.
+// tasksByBlock groups the selected tasks by their outermost block. pastWork.tasksOfBlock holds the result.
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
 	all := map[*flow.Block][]*node{}
 	for _, n := range b.nodes {
@@ -36,7 +36,7 @@ func (b *book) tasksByBlock() map[*flow.Block][]*node {
 // withoutFailedBlocks removes from a journal the work that has to be retried. A run that was resumed before has ended
 // several times, so the rules are applied at each of those ends.
 func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progress.Entry) {
-	if len(w.blocks) == 0 {
+	if len(w.tasksOfBlock) == 0 {
 		return entries
 	}
 	runEnds := 0
@@ -55,7 +55,7 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 
 // rewindFailedBlocks returns the entries up to an end of the run, without the work to retry. For the later decisions of the
 // resume, it notes which tasks may have had their changes reverted (cleanedUp). It also notes at which end of the run that
-// happened (awaitsRetry), to tell one failure of a block from the next.
+// happened (blockFailedAtStop), to tell one failure of a block from the next.
 func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, runEnds int) []progress.Entry {
 	index := progress.NewIndex(entries)
 	retries := w.findRetries(index)
@@ -63,7 +63,7 @@ func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, runEnds int) []p
 		if reverted {
 			madeChanges := len(index.Tasks[key].Made) > 0
 			w.cleanedUp[key] = w.cleanedUp[key] || madeChanges
-			w.awaitsRetry[key] = runEnds
+			w.blockFailedAtStop[key] = runEnds
 		}
 	}
 	return progress.Rewind(entries, retries)
@@ -71,11 +71,11 @@ func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, runEnds int) []p
 
 // noteRetryBegan records that a block no longer awaits its retry on a host, because one of its tasks has begun a change.
 func (w *pastWork) noteRetryBegan(entry progress.Entry) {
-	if w.awaitsRetry[progress.Key{Step: entry.Step, Host: entry.Host}] == 0 {
+	if w.blockFailedAtStop[progress.Key{Step: entry.Step, Host: entry.Host}] == 0 {
 		return
 	}
-	for _, n := range w.blocks[w.book.byPath(entry.Step).handlingBlocks.Outermost()] {
-		delete(w.awaitsRetry, progress.Key{Step: n.task.Path, Host: entry.Host})
+	for _, n := range w.tasksOfBlock[w.book.byPath(entry.Step).handlingBlocks.Outermost()] {
+		delete(w.blockFailedAtStop, progress.Key{Step: n.task.Path, Host: entry.Host})
 	}
 }
 
@@ -88,7 +88,7 @@ type blockRetry struct {
 // findRetries returns a map whose keys are all tasks and hosts to retry. A value says whether completed work is done again too.
 func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 	retries := map[progress.Key]bool{}
-	for block, tasks := range w.blocks {
+	for block, tasks := range w.tasksOfBlock {
 		endedAtProcedure := w.book.blockContainsProcedure(block) && !w.hasRunBeyond(index, tasks[len(tasks)-1])
 		for _, host := range w.book.rb.Site.Hosts {
 			retry := w.retryOnHost(index, tasks, host.Name, endedAtProcedure)

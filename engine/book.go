@@ -36,7 +36,7 @@ type book struct {
 
 	offline    []offlineNode
 	proposed   proposedPackages
-	followUps  *pendingFollowUps
+	followUps  *followUpState
 	past       *pastWork // nil unless the run is resumed
 	identities identity.Digester
 	findings   *findings           // nil in a Series

@@ -16,7 +16,7 @@ import (
 // followUpFinding is a finding with the key under which the run records the completion of its follow-up.
 type followUpFinding struct {
 	finding.Finding
-	completion completion
+	completion completionKey
 }
 
 // reportPendingFollowUps reports each change of an earlier run that the target's task has yet to follow up. hasChanges says
@@ -43,7 +43,7 @@ func (t *target) reportFollowUpOf(change followup.Note) {
 	if !hasList {
 		return
 	}
-	key := completion{token: change.Token, followUp: path, host: host, item: t.key.item}
+	key := completionKey{token: change.Token, followUp: path, host: host, item: t.key.item}
 	list.mu.Lock()
 	list.pendingFollowUps = append(list.pendingFollowUps, followUpFinding{Finding: emitted, completion: key})
 	list.mu.Unlock()

@@ -20,41 +20,41 @@ import (
 //
 // This file has the state that those steps share. Task.Follows lists the paths of a task's sources.
 
-// pendingFollowUps holds the follow-up tasks of a runbook, and the notes that this process has read or written.
-type pendingFollowUps struct {
+// followUpState holds the follow-up tasks of a runbook, and the notes that this process has read or written.
+type followUpState struct {
 	// followers maps a task's path to the tasks that depend on its change. A task with an after hook follows itself.
 	followers map[string][]*node
 	// declared has each follow-up as the site declares it, with expressions that see no earlier change.
 	declared map[*node]*Task
 
 	mu sync.Mutex
-	// earlier are the changes that other processes have recorded, and own are the changes of this process.
-	earlier, own []followup.Note
-	completions  []followup.Note // of other processes
+	// earlierChanges were recorded by other processes, and ownChanges by this one.
+	earlierChanges, ownChanges []followup.Note
+	completions                []followup.Note // of other processes
 	// completed has the completions of all processes, and completedByThisProcess those of this one.
-	completed, completedByThisProcess map[completion]bool
+	completed, completedByThisProcess map[completionKey]bool
 	// Each process numbers its completions higher than those before. lastSequence is the highest number of earlier processes.
 	lastSequence int
 
-	tokens       map[string]string            // The tokens of this process, by the path of the source.
+	ownTokens    map[string]string            // The tokens of this process, by the path of the source.
 	tokensByHost map[string][]string          // The tokens whose notes are stored on each host.
 	limitAllows  func(host string) bool       // It reports whether --limit includes the host.
 	outputsOfRun func(run, key string) []byte // It loads the stored outputs of an earlier run, and may be nil.
 	due          *dueFollowUps                // nil until it is needed, and after more notes have been read
 }
 
-// completion records that a follow-up has handled a token's changes for one host and item. followUp is the task's path.
-type completion struct{ token, followUp, host, item string }
+// completionKey records that a follow-up has handled a token's changes for one host and item. followUp is the task's path.
+type completionKey struct{ token, followUp, host, item string }
 
-func completionKeyOf(n followup.Note) completion {
-	return completion{n.Token, n.FollowUp, n.Host, n.Item}
+func completionKeyOf(n followup.Note) completionKey {
+	return completionKey{n.Token, n.FollowUp, n.Host, n.Item}
 }
 
 // linkFollowUps finds the follow-ups among the tasks (nodes) of a runbook, and prepares their expressions for step 3.
 func (b *book) linkFollowUps() {
-	b.followUps = &pendingFollowUps{
-		followers: map[string][]*node{}, declared: map[*node]*Task{}, tokens: map[string]string{}, tokensByHost: map[string][]string{},
-		completed: map[completion]bool{}, completedByThisProcess: map[completion]bool{},
+	b.followUps = &followUpState{
+		followers: map[string][]*node{}, declared: map[*node]*Task{}, ownTokens: map[string]string{}, tokensByHost: map[string][]string{},
+		completed: map[completionKey]bool{}, completedByThisProcess: map[completionKey]bool{},
 	}
 	for _, n := range b.nodes {
 		for _, path := range n.followedPaths() {
@@ -96,13 +96,13 @@ func (b *book) pendingChanges(n *node, host, item string) (pending []followup.No
 	followUps := b.followUps
 	followUps.mu.Lock()
 	defer followUps.mu.Unlock()
-	for _, change := range followUps.earlier {
+	for _, change := range followUps.earlierChanges {
 		source := b.byPath(change.Step)
 		subject := cmp.Or(host, change.Host)
 		if source == nil || !n.isTriggeredBy(source, change, subject, item) {
 			continue
 		}
-		isCompleted := followUps.completed[completion{change.Token, n.task.Path, n.hostKey(subject), item}]
+		isCompleted := followUps.completed[completionKey{change.Token, n.task.Path, n.hostKey(subject), item}]
 		if !isCompleted || n.isInBuiltInFollowUpOf(source) { // A built-in runbook runs whole, including its completed tasks.
 			pending = append(pending, change)
 		}

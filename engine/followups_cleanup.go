@@ -33,7 +33,7 @@ func (r *run) clearFollowUpNotes(ctx context.Context) {
 	}
 }
 
-func (f *pendingFollowUps) hostsWithNotes(tokens []string) (hosts []string) {
+func (f *followUpState) hostsWithNotes(tokens []string) (hosts []string) {
 	for _, host := range slices.Sorted(maps.Keys(f.tokensByHost)) {
 		if slices.ContainsFunc(f.tokensByHost[host], func(token string) bool { return slices.Contains(tokens, token) }) {
 			hosts = append(hosts, host)
@@ -63,7 +63,9 @@ func (r *run) completedTokens() []string {
 }
 
 // allChanges lists the noted changes of earlier processes and of this one.
-func (f *pendingFollowUps) allChanges() []followup.Note { return slices.Concat(f.earlier, f.own) }
+func (f *followUpState) allChanges() []followup.Note {
+	return slices.Concat(f.earlierChanges, f.ownChanges)
+}
 
 // tokensFollowedUp returns the tokens of case 1. The caller holds followUps.mu.
 func (r *run) tokensFollowedUp() (tokens []string) {

@@ -45,7 +45,7 @@ func (b *book) dueFollowUps() *dueFollowUps {
 	followUps.mu.Lock()
 	defer followUps.mu.Unlock()
 	if followUps.due == nil {
-		followUps.due = b.findDueFollowUps(followUps.earlier, followUps.completions)
+		followUps.due = b.findDueFollowUps(followUps.earlierChanges, followUps.completions)
 	}
 	return followUps.due
 }

@@ -58,8 +58,8 @@ func (r *run) addChangeNote(n *node, c *call, changedHost string, itemValue cty.
 	followUps, path := r.b.followUps, n.task.Path
 	followUps.mu.Lock()
 	defer followUps.mu.Unlock()
-	token := cmp.Or(followUps.tokens[path], rand.Text())
-	followUps.tokens[path] = token
+	token := cmp.Or(followUps.ownTokens[path], rand.Text())
+	followUps.ownTokens[path] = token
 	note := followup.Note{
 		Token: token, Step: path, Run: r.e.cfg.RunID,
 		Host:    n.hostKey(c.host), // the host for which the task runs; "" if it runs once for all
@@ -71,7 +71,7 @@ func (r *run) addChangeNote(n *node, c *call, changedHost string, itemValue cty.
 	note.Digest, note.Length = itemDigest(token, itemValue), listLength // of the task's own for_each
 	note.Arguments = r.b.argumentsInCall(n, note)                       // of a runbook that is called for each item of a list
 	note.LoopItem = itemDigest(token, c.loopItem)                       // of an enclosing loop over results
-	followUps.own = append(followUps.own, note)
+	followUps.ownChanges = append(followUps.ownChanges, note)
 	return note
 }
 
@@ -92,17 +92,17 @@ func (r *run) withdrawChanges(ctx context.Context, n *node, c *call, changes []m
 }
 
 // withdrawOwnNote replaces the note of addChangeNote with a withdrawal, which is a special completion.
-func (f *pendingFollowUps) withdrawOwnNote(n *node, c *call, changedHost string) (withdrawal followup.Note, wasNoted bool) {
+func (f *followUpState) withdrawOwnNote(n *node, c *call, changedHost string) (withdrawal followup.Note, wasNoted bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	i := slices.IndexFunc(f.own, func(change followup.Note) bool {
+	i := slices.IndexFunc(f.ownChanges, func(change followup.Note) bool {
 		return change.Step == n.task.Path && change.Host == n.hostKey(c.host) && change.Item == c.item && change.Machine == changedHost
 	})
 	if i < 0 {
 		return followup.Note{}, false
 	}
-	withdrawal = f.own[i].Withdrawal()
-	f.own = slices.Delete(f.own, i, i+1)
+	withdrawal = f.ownChanges[i].Withdrawal()
+	f.ownChanges = slices.Delete(f.ownChanges, i, i+1)
 	f.completions = append(f.completions, withdrawal)
 	return withdrawal, true
 }

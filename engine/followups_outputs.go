@@ -62,10 +62,10 @@ func (b *book) loadEarlierOutput(change followup.Note, s Scope) cty.Value {
 }
 
 // loadStoredOutputs reads what the run that made a change has stored for the task source.
-func (f *pendingFollowUps) loadStoredOutputs(source *node, change followup.Note) (stored storedOutputs, found bool) {
+func (f *followUpState) loadStoredOutputs(source *node, change followup.Note) (stored storedOutputs, found bool) {
 	f.mu.Lock()
 	load := f.outputsOfRun
-	isAmbiguous := slices.ContainsFunc(f.earlier, func(other followup.Note) bool {
+	isAmbiguous := slices.ContainsFunc(f.earlierChanges, func(other followup.Note) bool {
 		return other.Step == change.Step && other.Host == change.Host && other.Run != change.Run
 	})
 	f.mu.Unlock()

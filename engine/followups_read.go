@@ -76,7 +76,7 @@ func (e *Engine) warnOfRemovedNoteItems(ctx context.Context, k *link, removed []
 
 // storeLoadedNotes adds a host's current notes to followUps. It keeps the tokens of all notes, even of withdrawn ones,
 // because the cleanup must find all their files.
-func (e *Engine) storeLoadedNotes(followUps *pendingFollowUps, host string, all, current []followup.Note) {
+func (e *Engine) storeLoadedNotes(followUps *followUpState, host string, all, current []followup.Note) {
 	followUps.mu.Lock()
 	defer followUps.mu.Unlock()
 	for _, note := range all {
@@ -91,13 +91,13 @@ func (e *Engine) storeLoadedNotes(followUps *pendingFollowUps, host string, all,
 }
 
 // addNote stores a note that was read from a host. The caller holds f.mu.
-func (f *pendingFollowUps) addNote(note followup.Note) {
-	isOfThisProcess := note.Token == f.tokens[note.Step] || f.completedByThisProcess[completionKeyOf(note)]
+func (f *followUpState) addNote(note followup.Note) {
+	isOfThisProcess := note.Token == f.ownTokens[note.Step] || f.completedByThisProcess[completionKeyOf(note)]
 	if isOfThisProcess { // a host is read again after a checkpoint
 		return
 	}
 	if isChangeNote(note) {
-		f.earlier = append(f.earlier, note)
+		f.earlierChanges = append(f.earlierChanges, note)
 	} else {
 		f.completed[completionKeyOf(note)] = true
 		f.completions = append(f.completions, note)

@@ -100,8 +100,8 @@ func (p *Plan) changingTasks() (all []Ref) {
 }
 
 // recordedChanges lists the tasks and items whose changes this process has noted for follow-ups, for the summary of a run.
-func (d *pendingFollowUps) recordedChanges() []Ref {
+func (d *followUpState) recordedChanges() []Ref {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return lists.Map(d.own, func(change followup.Note) Ref { return Ref{change.Step, change.Item} })
+	return lists.Map(d.ownChanges, func(change followup.Note) Ref { return Ref{change.Step, change.Item} })
 }

@@ -60,7 +60,7 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 		return hp
 	}
 	if t.resumed.replayedFailure != nil { // The call failed before the resume, and is not retried.
-		setPastFailure(&hp, t.resumed.replayedFailure)
+		setReplayedFailure(&hp, t.resumed.replayedFailure)
 		return hp
 	}
 	if t.resumed.refusal != nil { // The call cannot be resumed safely.

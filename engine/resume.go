@@ -41,22 +41,22 @@ type pastWork struct {
 type journalConclusions struct {
 	// runbookEdited says that the runbook was edited before this resume, or before an earlier one.
 	runbookEdited bool
-	// hostsOf maps the path of a task to the sorted hosts for which the journal mentions the task.
-	hostsOf map[string][]string
+	// recordedHosts maps the path of a task to the sorted hosts for which the journal mentions the task.
+	recordedHosts map[string][]string
 	// failedHosts has the hosts with a failure that was neither ignored nor rescued.
 	failedHosts map[string]bool
-	// lateRetries says, by path, whether a task is retried after the run has continued past its failure, or builds on such a task.
-	lateRetries map[string]bool
+	// inLateRetry says, by path, whether a task is retried after the run has continued past its failure, or builds on such a task.
+	inLateRetry map[string]bool
 	// possibleChanges has everything that the earlier processes may have changed.
 	possibleChanges certainty.Changes
 
 	// A block works like try, catch and finally. If a block has failed and its cleanup has run, the resume starts it again.
 
-	// blocks has the tasks of each outermost block.
-	blocks map[*flow.Block][]*node
-	// awaitsRetry has the tasks of the blocks that must start again. The value is 1 if the block's failure belongs to the
+	// tasksOfBlock has the tasks of each outermost block.
+	tasksOfBlock map[*flow.Block][]*node
+	// blockFailedAtStop has the tasks of the blocks that must start again. The value is 1 if the block's failure belongs to the
 	// first time that the run stopped, 2 for the second time, and so on.
-	awaitsRetry map[progress.Key]int
+	blockFailedAtStop map[progress.Key]int
 	// cleanedUp has the finished tasks of failed blocks, whose work the cleanup may have reverted.
 	cleanedUp map[progress.Key]bool
 }
@@ -72,7 +72,7 @@ type resumeFindings struct {
 
 	regeneratedOutputs sync.Map // task paths: the task runs again to produce the output
 	unneededOutputs    sync.Map // task paths: no unfinished task needs the output
-	overwritten        sync.Map // progress.Work: the resume refuses, because the run has changed the value that was read
+	overwrittenReads   sync.Map // progress.Work: the resume refuses, because the run has changed the value that was read
 
 	// These sets concern the hosts of rolling blocks.
 
@@ -87,21 +87,21 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	}
 	w := &pastWork{engine: e, book: b, newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{}}
 	w.journalConclusions = journalConclusions{
-		hostsOf:     map[string][]string{},
-		failedHosts: map[string]bool{},
-		lateRetries: map[string]bool{},
-		blocks:      b.tasksByBlock(),
-		awaitsRetry: map[progress.Key]int{},
-		cleanedUp:   map[progress.Key]bool{},
+		recordedHosts:     map[string][]string{},
+		failedHosts:       map[string]bool{},
+		inLateRetry:       map[string]bool{},
+		tasksOfBlock:      b.tasksByBlock(),
+		blockFailedAtStop: map[progress.Key]int{},
+		cleanedUp:         map[progress.Key]bool{},
 	}
-	entries := w.withoutFailedBlocks(e.cfg.Past.Progress) // This also fills awaitsRetry and cleanedUp.
+	entries := w.withoutFailedBlocks(e.cfg.Past.Progress) // This also fills blockFailedAtStop and cleanedUp.
 	w.Index = progress.NewIndex(entries)
 	w.collectRecordedHosts()
 	w.runbookEdited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.anyCallHasEditedSource)
 	w.applyChoiceToLateDoubts() // The previous process may have stopped with a question, which the user has now answered.
 	for _, n := range b.nodes {
-		w.lateRetries[n.task.Path] = len(w.failedHosts) > 0 && w.belongsToLateRetry(n)
-		slices.Sort(w.hostsOf[n.task.Path])
+		w.inLateRetry[n.task.Path] = len(w.failedHosts) > 0 && w.belongsToLateRetry(n)
+		slices.Sort(w.recordedHosts[n.task.Path])
 		w.collectPossibleChanges(n)
 	}
 	return w
@@ -109,7 +109,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 
 func (w *pastWork) collectRecordedHosts() {
 	for key, recorded := range w.Tasks {
-		w.hostsOf[key.Step] = append(w.hostsOf[key.Step], key.Host)
+		w.recordedHosts[key.Step] = append(w.recordedHosts[key.Step], key.Host)
 		if recorded.Ending == progress.Failed && !recorded.Handled {
 			w.failedHosts[key.Host] = true
 		}
@@ -118,7 +118,7 @@ func (w *pastWork) collectRecordedHosts() {
 
 // collectPossibleChanges assumes that each item that a task has begun has changed all that it can change.
 func (w *pastWork) collectPossibleChanges(n *node) {
-	for _, host := range w.hostsOf[n.task.Path] {
+	for _, host := range w.recordedHosts[n.task.Path] {
 		begun := w.progressOf(n, host).BegunItems
 		for _, change := range w.changesOf(n, host, func(item string) bool { return begun[item] }) {
 			w.possibleChanges.Add(change)

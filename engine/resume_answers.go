@@ -142,7 +142,7 @@ func (w *pastWork) hasChangeAfter(read pastCall, counts func(*node) bool) bool {
 		if !counts(later) {
 			continue
 		}
-		for _, host := range w.hostsOf[later.task.Path] {
+		for _, host := range w.recordedHosts[later.task.Path] {
 			if read.answersFor(host) && len(w.progressOf(later, host).Made) > 0 {
 				return true
 			}

@@ -116,7 +116,7 @@ func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty
 		}
 		hosts := map[string]HostResult{work.Host: w.resultWith(read, work.Host, w.originalResults(), answers)}
 		if read.once() {
-			spreadResult(hosts, w.hostsOf[work.Step])
+			spreadResult(hosts, w.recordedHosts[work.Step])
 		}
 		changed.put(read.task, hosts)
 	}

@@ -25,8 +25,8 @@ type resumption struct {
 
 	// skipped says that the call is neither planned nor run.
 	skipped bool
-	// made reports whether the planned command with this change ID has already run. It may be nil.
-	made func(id string) bool
+	// isAlreadyMade reports whether the planned command with this change ID has already run. It may be nil.
+	isAlreadyMade func(id string) bool
 	// replayedFailure is the call's old failure, if that is reported again in place of a retry.
 	replayedFailure *replayedError
 
@@ -152,12 +152,12 @@ func (w *pastWork) isUnchangedRead(pc pastCall) bool {
 // covers reports whether a call's new plan has only commands or restarts that have already run. The engine then drops those
 // changes, and sets target.madeBefore.
 func (r resumption) covers(changes []module.Change) bool {
-	if r.made == nil || len(changes) == 0 {
+	if r.isAlreadyMade == nil || len(changes) == 0 {
 		return false
 	}
 	for _, c := range changes {
 		isCommand := c.Imperative && !c.Asks // A question to the user is asked again.
-		if !isCommand || !r.made(c.ID) {
+		if !isCommand || !r.isAlreadyMade(c.ID) {
 			return false
 		}
 	}

@@ -65,7 +65,7 @@ func (w *pastWork) hasEditedSource(pc pastCall) bool {
 // anyCallHasEditedSource applies hasEditedSource to all calls of a task that can be evaluated without the results of other tasks.
 // Only the general-purpose modules, such as command and file, record identities.
 func (w *pastWork) anyCallHasEditedSource(n *node) bool {
-	return n.usesGeneralModule() && slices.ContainsFunc(w.hostsOf[n.task.Path], func(host string) bool {
+	return n.usesGeneralModule() && slices.ContainsFunc(w.recordedHosts[n.task.Path], func(host string) bool {
 		return w.book.host(host) != nil && slices.ContainsFunc(w.callsOf(n, host, nil), w.hasEditedSource)
 	})
 }

@@ -14,11 +14,11 @@ import (
 //  2. The block has run on, so "start" has reverted "stop". The user is asked before "convert" runs again.
 //
 // This file detects both for historyOf. A pastCall is a task evaluated for one host and item, with its record in the journal.
-// w.blocks lists the tasks of each outermost block. Only general tasks, such as commands and files, record their arguments.
+// w.tasksOfBlock lists the tasks of each outermost block. Only general tasks, such as commands and files, record their arguments.
 
 // isBlockEdited serves case 1, with pc as "stop". It reports whether a later task of the block was edited, and needs pc's work.
 func (w *pastWork) isBlockEdited(pc pastCall) bool {
-	for _, later := range w.blocks[pc.node.handlingBlocks.Outermost()] {
+	for _, later := range w.tasksOfBlock[pc.node.handlingBlocks.Outermost()] {
 		isLaterWork := later.index > pc.node.index && later.usesGeneralModule() && !later.cleansUpAfter(pc.node)
 		if !isLaterWork {
 			continue
@@ -50,7 +50,7 @@ func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
 // skipsEarlierCommandOfBlock looks for "stop": a command that ran before pc, and that the resume does not repeat. It ignores a
 // command whose guard (creates or unless) has shown that its work is still in effect.
 func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) bool {
-	for _, earlier := range w.blocks[pc.node.handlingBlocks.Outermost()] {
+	for _, earlier := range w.tasksOfBlock[pc.node.handlingBlocks.Outermost()] {
 		if earlier.index >= pc.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, pc.host) {
 			continue
 		}
@@ -66,7 +66,7 @@ func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) 
 
 // hasLaterChangeInBlock looks for "start": a change after task n that may have reverted "stop". Writing a file does not count.
 func (w *pastWork) hasLaterChangeInBlock(n *node, host string) bool {
-	return slices.ContainsFunc(w.blocks[n.handlingBlocks.Outermost()], func(later *node) bool {
+	return slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], func(later *node) bool {
 		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
 	})
 }

@@ -63,15 +63,15 @@ func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
 	hasFailed := func(host string) bool {
 		return (host == c.host || n.once()) && w.keepsOldFailure(n, host)
 	}
-	if !c.runs() || !slices.ContainsFunc(w.hostsOf[n.task.Path], hasFailed) {
+	if !c.runs() || !slices.ContainsFunc(w.recordedHosts[n.task.Path], hasFailed) {
 		return nil
 	}
 	return w.loadFailure(n, c.host, c.item)
 }
 
-// setPastFailure makes a plan show a failure that this resume replays. Once this resume has ended and finished the repair,
+// setReplayedFailure makes a plan show a failure that this resume replays. Once this resume has ended and finished the repair,
 // cases 1 and 2 no longer apply, so the next resume retries the task.
-func setPastFailure(hp *HostPlan, f *replayedError) {
+func setReplayedFailure(hp *HostPlan, f *replayedError) {
 	hp.Error = "the task failed earlier in this run, and the next resume will retry it: " + f.Text
 	hp.replaysFailure = true
 	hp.cause = f

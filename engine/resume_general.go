@@ -51,7 +51,7 @@ func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (
 	// The for_each has changed from ["a", "b"] to ["b"]. Item 0 looks edited, but "b" has already run as item 1.
 	if facts.Edited {
 		if result, hasMoved := w.resultOfMovedItem(pc); hasMoved {
-			return resumption{decision: listedAsFinished(), skipped: true, result: result}, true
+			return resumption{decision: decisionForFinishedWork(), skipped: true, result: result}, true
 		}
 	}
 	return resumption{}, false
@@ -68,18 +68,20 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 	changesHost := pc.node.affectsLaterTasks() && !pc.isRead()
 	switch {
 	case !changesHost || !hasRun: // No second change is possible, so the call runs without being announced as a repeat.
-		return w.repeatCall(pc, listedAsFinished())
+		return w.repeatCall(pc, decisionForFinishedWork())
 	case choice.Action == resume.Skip:
 		return w.skipCall(pc, choice.Decision)
 	}
 	return w.repeatCall(pc, choice.Decision)
 }
 
-// listedAsFinished is the decision that the plan shows for ordinary finished work.
-func listedAsFinished() resume.Decision { return decisionWithoutChoice(resume.History{Finished: true}) }
+// decisionForFinishedWork is the decision that the plan shows for ordinary finished work.
+func decisionForFinishedWork() resume.Decision {
+	return decisionWithoutChoice(resume.History{Finished: true})
+}
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
-func (w *pastWork) resumeByTable(pc pastCall, facts callHistory, fresh *freshChanges) resumption {
+func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
 	decision := w.decideWithChoice(pc, facts.History, facts.labels)
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)

@@ -11,8 +11,8 @@ import (
 //
 // A call (pastCall) is a task evaluated for one host and item, together with its recorded progress.
 
-// callHistory is the input of resume.Decide for one call.
-type callHistory struct {
+// callFacts is the input of resume.Decide for one call.
+type callFacts struct {
 	resume.History
 	// labels has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
 	// choice is stored with the label, and the question is not asked again while the label stays the same.
@@ -20,8 +20,8 @@ type callHistory struct {
 }
 
 // historyOf collects the facts about a call. fresh has the tasks that make changes in this process.
-func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callHistory {
-	h := callHistory{labels: questionLabels{}}
+func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callFacts {
+	h := callFacts{labels: questionLabels{}}
 
 	// 1. Has the call finished? One item of a loop may have, although its task has not.
 	isLoop := pc.node.task.Items != nil

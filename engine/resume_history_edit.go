@@ -19,7 +19,7 @@ import (
 // (pc.node), evaluated for one host and item, together with its entry in the journal.
 
 // addUserEdit sets the flags in h. fresh has the tasks that make changes in this process.
-func (w *pastWork) addUserEdit(h *callHistory, pc pastCall, fresh *freshChanges) {
+func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 	w.addEditOfArguments(h, pc)
 	h.CleanedUp = w.mayBeReverted(pc.node, pc.host) && w.isBlockEdited(pc)
 	if w.hasFinishedHost(pc.node, pc.call.host) {
@@ -36,7 +36,7 @@ func (w *pastWork) addUserEdit(h *callHistory, pc pastCall, fresh *freshChanges)
 
 // addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the
 // call's arguments.
-func (w *pastWork) addEditOfArguments(h *callHistory, pc pastCall) {
+func (w *pastWork) addEditOfArguments(h *callFacts, pc pastCall) {
 	hasRunCommand := pc.node.isImperative(pc.call.args) && pc.recorded.HasMade(pc.call.item)
 	differ, known := w.detectEditOfArguments(pc, hasRunCommand)
 	if known {
@@ -73,7 +73,7 @@ func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (diffe
 // addEditOnFinishedHost arranges that the user is asked before a command runs on a host that its rolling block has finished.
 // resume.Decide asks that question only about a call that is Finished, Edited and HostFinished. Two similar cases are therefore
 // described in the same way.
-func (w *pastWork) addEditOnFinishedHost(h *callHistory, pc pastCall) {
+func (w *pastWork) addEditOnFinishedHost(h *callFacts, pc pastCall) {
 	// The first is a task that the user has added. It would otherwise count as remaining work, and simply run.
 	if isAddedTask := pc.hasNoRecord(); isAddedTask {
 		h.Finished = true

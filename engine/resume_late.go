@@ -32,7 +32,7 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 			return err
 		}
 	}
-	return w.refuseIfOverwritten(n, c) // Either review may have listed the call in w.overwritten.
+	return w.refuseIfOverwritten(n, c) // Either review may have listed the call in w.overwrittenReads.
 }
 
 // reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.
@@ -47,7 +47,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
 	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
 	case w.hasOverwrittenSecret(ctx, pc, resumed.decision):
-		w.overwritten.Store(pc.work(), true)
+		w.overwrittenReads.Store(pc.work(), true)
 
 	// The call reads another value than it did at first, and this controller does not have the first value.
 	case w.recoverLostAnswer(ctx, pc, resumed).AnswerChanged:

@@ -20,7 +20,7 @@ import (
 // arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile). A node is a task of the runbook.
 
 // isPartOfLateRetry reports whether the task with this path is such a failed task, or builds on one: A, B or C.
-func (w *pastWork) isPartOfLateRetry(path string) bool { return w.lateRetries[path] }
+func (w *pastWork) isPartOfLateRetry(path string) bool { return w.inLateRetry[path] }
 
 // keepsFileDespiteRetry reports whether task n (B) has written a file, and the task earlier (A) is part of a late retry.
 // w is nil in a new run.

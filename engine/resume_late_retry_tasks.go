@@ -15,13 +15,13 @@ import (
 // The resume retries A late, that is, after B and C have finished. If B then simply ran again, it would discard the line of C.
 // This file finds the tasks (the type node) that are like A, B or C, so that resume_late_retry.go can protect their files.
 
-// belongsToLateRetry reports whether task n is like A, B or C. w.lateRetries must have the answers for the tasks before n.
+// belongsToLateRetry reports whether task n is like A, B or C. w.inLateRetry must have the answers for the tasks before n.
 func (w *pastWork) belongsToLateRetry(n *node) bool {
 	return w.isRetriedLate(n) || w.usesResultOfLateRetry(n) || w.sharesFileWithLateRetry(n)
 }
 
 func (w *pastWork) isRetriedLate(n *node) bool {
-	for _, host := range w.hostsOf[n.task.Path] {
+	for _, host := range w.recordedHosts[n.task.Path] {
 		continuedPastFailure := n.task.OnFailure != Stop && w.progressOf(n, host).Ending == progress.Failed
 		if continuedPastFailure && !w.shouldReplayInBlock(n, host) { // A replayed failure is reported again, without a retry.
 			return true
@@ -31,15 +31,15 @@ func (w *pastWork) isRetriedLate(n *node) bool {
 }
 
 func (w *pastWork) usesResultOfLateRetry(n *node) bool {
-	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.lateRetries[r.Path] })
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.inLateRetry[r.Path] })
 }
 
 func (w *pastWork) sharesFileWithLateRetry(n *node) bool {
 	for _, earlier := range w.book.nodes[:n.index] {
-		if !w.lateRetries[earlier.task.Path] {
+		if !w.inLateRetry[earlier.task.Path] {
 			continue
 		}
-		for _, host := range w.hostsOf[n.task.Path] {
+		for _, host := range w.recordedHosts[n.task.Path] {
 			if w.writeSameFile(earlier, n, host) {
 				return true
 			}

@@ -26,7 +26,7 @@ import (
 // what it has found, such as "2" for a block that failed at stop 2. The label is "" if the situation does not apply.
 
 // addPreparation adds to facts whether the command is in one of these situations.
-func (w *pastWork) addPreparation(facts *callHistory, command pastCall) {
+func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
 	if !w.mayAsk(command.node) || !command.isFinishedCommand() || w.isDecidedByGuard(command) {
 		return
 	}
@@ -52,7 +52,7 @@ func (w *pastWork) isDecidedByGuard(command pastCall) bool {
 // failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The label is the last such stop.
 func (w *pastWork) failedBlockAfter(command pastCall) (label string) {
 	latest := 0
-	for taskOfFailedBlock, stopNumber := range w.awaitsRetry {
+	for taskOfFailedBlock, stopNumber := range w.blockFailedAtStop {
 		concernsHost := taskOfFailedBlock.Host == command.host || command.node.once() // A run_once command may prepare any host.
 		if concernsHost && w.book.byPath(taskOfFailedBlock.Step).isInLaterBlockThan(command.node) {
 			latest = max(latest, stopNumber)

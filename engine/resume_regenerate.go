@@ -53,7 +53,7 @@ func (w *pastWork) refuseIfGuardedCommandUsed(n *node, c *call, f traits.Footpri
 		return nil
 	}
 	for _, consumer := range w.book.usersOf(n) {
-		for _, host := range w.hostsOf[consumer.task.Path] {
+		for _, host := range w.recordedHosts[consumer.task.Path] {
 			getsThisOutput := host == c.host || n.once()
 			if getsThisOutput && w.hasRunGuardedCommand(consumer, host) {
 				return &module.Refusal{

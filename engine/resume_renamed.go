@@ -25,7 +25,7 @@ func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 	if pc.recorded.Identities[pc.call.item] == commandIdentity {
 		return false
 	}
-	for step := range w.hostsOf { // These are the paths of all tasks in the journal.
+	for step := range w.recordedHosts { // These are the paths of all tasks in the journal.
 		hasRunCommand := len(w.Tasks[progress.Key{Step: step, Host: pc.host}].ItemsByIdentity[commandIdentity]) > 0
 		if step != pc.node.task.Path && hasRunCommand && !w.mayStillHaveCommand(step, pc.host, commandIdentity) {
 			return true

@@ -76,7 +76,7 @@ func (w *pastWork) hostAndProgressOf(n *node, host string) (ranOn string, record
 	if !n.once() {
 		return ranOn, recorded
 	}
-	for _, otherHost := range w.hostsOf[n.task.Path] {
+	for _, otherHost := range w.recordedHosts[n.task.Path] {
 		other := w.progressOf(n, otherHost)
 		noChangeFound := recorded.LastChange == 0
 		onlyOtherCompleted := other.Ending == progress.Completed && recorded.Ending != progress.Completed

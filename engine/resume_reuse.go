@@ -55,8 +55,8 @@ func (w *pastWork) reuseOutputs(pc pastCall) resumption {
 	r.skipped = laterWork.supersedes
 	r.assumedCause = laterWork.assumedCause // A warning names this later change if the skipped call's state differs.
 
-	// A command may be planned again although it has run. r.made keeps it from running twice.
-	r.made = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
+	// A command may be planned again although it has run. r.isAlreadyMade keeps it from running twice.
+	r.isAlreadyMade = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
 	return r
 }
 
@@ -124,7 +124,7 @@ func (w *pastWork) hasFailedAssertionOn(n *node, host string) bool {
 
 // hasAssertionRejectedResult does that test for one assertion, which uses the result that the task source had on a host.
 func (w *pastWork) hasAssertionRejectedResult(assertion, source *node, host string) bool {
-	checkingHosts := w.hostsOf[assertion.task.Path]
+	checkingHosts := w.recordedHosts[assertion.task.Path]
 	if checksOwnResult := slices.Contains(checkingHosts, host) && !source.once(); checksOwnResult {
 		checkingHosts = []string{host}
 	}

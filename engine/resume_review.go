@@ -77,7 +77,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 
 // refuseOverwrittenRead refuses the resume, because the run itself has overwritten the value that it would need to read again.
 func (w *pastWork) refuseOverwrittenRead(pc pastCall, r resumption) resumption {
-	w.overwritten.Store(pc.work(), true)
+	w.overwrittenReads.Store(pc.work(), true)
 	r.refusal = w.refuseIfOverwritten(pc.node, pc.call)
 	return r
 }
