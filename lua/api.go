@@ -126,13 +126,13 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 		if f.builtin != nil {
 			return f.builtin(s, l, args)
 		}
-		if s.root != nil && isRecorded(name) {
+		if s.root != nil && leavesScript(name) {
 			return s.noteSource(l, name, args, s.callRecorded(l, f, name, args))
 		}
 		if s.undos.invocation != nil && isLookup(name) && s.replayLookup(l, f, args) {
 			return 1
 		}
-		if len(s.undos.tracked) > 0 && isRecorded(name) {
+		if len(s.undos.tracked) > 0 && leavesScript(name) {
 			s.must(l, s.saveUndoRecords(l))
 		}
 		if !f.Computes {

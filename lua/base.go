@@ -310,7 +310,7 @@ func printedBy(l *lua.LState, tostring, v lua.LValue) string {
 
 // tell hands lines to whoever listens.
 func (s *session) tell(l *lua.LState, text string) {
-	if s.call.Print == nil || s.isRerun(l) {
+	if s.call.Print == nil || s.inCompletedStep(l) {
 		return
 	}
 	for line := range strings.SplitSeq(text, "\n") {

@@ -65,8 +65,8 @@ func appendTexts(texts []string, v Value) []string {
 	return append(texts, fmt.Sprintf("%T %[1]v", v))
 }
 
-// isRecorded reports whether a function reads or changes something outside the script, or waits.
-func isRecorded(name string) bool {
+// leavesScript reports whether a function reads or changes something outside the script, or waits.
+func leavesScript(name string) bool {
 	prefix, _, _ := strings.Cut(strings.Replace(name, ":", ".", 1), ".")
 	switch prefix {
 	case "host", "guest", "cluster", "http":

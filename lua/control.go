@@ -234,7 +234,7 @@ func waiting(env Environment) builtin {
 			if s.poll(l, f) {
 				return 1
 			}
-			if s.isRerun(l) {
+			if s.inCompletedStep(l) {
 				s.scopeOf(l).Diverge(replay.Lost) // only its last attempt is recorded
 				s.raiseDiverged(l)
 			}

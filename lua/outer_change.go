@@ -33,12 +33,12 @@ type outerChange struct {
 func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 	c := &changeSearch{
 		session: s, file: f.Proto.SourceName, line: max(f.Proto.LineDefined, 1),
-		held: map[valueSlot]referents{}, visited: map[any]bool{}, captured: map[sourceFunction]visibleNames{},
+		slots: map[valueSlot]referents{}, visited: map[any]bool{}, captured: map[sourceFunction]visibleNames{},
 		found: outerChange{guests: map[*lua.LTable]bool{}},
 	}
 	c.indexDefinitions()
 	if s.guestMeta != nil { // The guests that the step looks up share this metatable with all others.
-		c.rejectMetamethods(s.guestMeta)
+		c.reportScriptMetamethods(s.guestMeta)
 	}
 	// In a Lua loop, a later assignment affects earlier statements. The search repeats until a pass learns nothing new.
 	for {
@@ -55,10 +55,10 @@ func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 type changeSearch struct {
 	session     *session
 	definitions map[definitionLine][]*ast.FunctionExpr // the source of each compiled function
-	held        map[valueSlot]referents                // what each local variable and field of the step may hold; c.hold adds to it
+	slots       map[valueSlot]referents                // what each local variable and field of the step may hold; c.addToSlot adds to it
 	captured    map[sourceFunction]visibleNames        // the locals around each function that the step creates
 
-	grown   bool         // this pass has added to held
+	grown   bool         // this pass has added to slots
 	visited map[any]bool // the functions and metatables that this pass has searched
 
 	file  string // the step's file
@@ -77,7 +77,7 @@ type visibleNames struct {
 // searchBlock returns the names that are visible at the end of the block.
 func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNames {
 	for _, statement := range block {
-		if inStepFile := in.function.within.Proto.SourceName == c.file; inStepFile {
+		if inStepFile := in.function.closure.Proto.SourceName == c.file; inStepFile {
 			c.line = cmp.Or(statement.Line(), c.line)
 		}
 		local, declares := statement.(*ast.LocalAssignStmt)
@@ -100,7 +100,7 @@ func (c *changeSearch) declare(in visibleNames, declaration any, names []string,
 	maps.Copy(locals, in.locals)
 	for i, name := range names {
 		locals[name] = valueSlot{declaration, name}
-		c.hold(locals[name], values.at(i))
+		c.addToSlot(locals[name], values.at(i))
 	}
 	return visibleNames{in.function, locals}
 }
@@ -121,7 +121,7 @@ func (c *changeSearch) searchStatement(in visibleNames, statement ast.Stmt) {
 	case *ast.FuncCallStmt:
 		c.evaluate(in, n.Expr)
 	case *ast.ReturnStmt:
-		c.hold(valueSlot{in.function, returnedSlot}, c.evaluateList(in, n.Exprs...).all())
+		c.addToSlot(valueSlot{in.function, returnedSlot}, c.evaluateList(in, n.Exprs...).all())
 	case *ast.DoBlockStmt:
 		c.searchBlock(in, n.Stmts)
 	case *ast.IfStmt:
@@ -148,7 +148,7 @@ func (c *changeSearch) assign(in visibleNames, target ast.Expr, value referents)
 		c.setField(tables, keysSlot, c.evaluate(in, field.Key)) // a key can be a table too
 		c.setField(tables, fieldSlot(field.Key), value)
 	} else if local, isLocal := in.locals[lastName(target)]; isLocal {
-		c.hold(local, value)
+		c.addToSlot(local, value)
 	} else {
 		c.reportChange()
 	}

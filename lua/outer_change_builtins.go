@@ -15,9 +15,9 @@ import (
 //
 // In place of a value, the search has "referents": the set of tables and functions that an expression may refer to.
 //   - c.setField(tables, slot, values) stands for an assignment, and reports it if a table may be from outside the step.
-//     computedSlot is the field with an unknown key.
+//     unknownKeySlot is the field with an unknown key.
 //   - c.entries(tables) returns all their keys and values.
-//   - c.rawField(tables, name) returns the values of one field, and c.hold(slot, values) adds to what a slot may contain.
+//   - c.rawField(tables, name) returns the values of one field, and c.addToSlot(slot, values) adds to what a slot may contain.
 //   - unknownOuter is a value from outside the step that cannot be inspected.
 //   - site is the call in the source, and goResult{site} stands for any new table that this call returns.
 
@@ -26,24 +26,24 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 	first, others := args.at(0), args.from(1).all()
 	switch name {
 	case "table.insert":
-		c.setField(first, computedSlot, others)
+		c.setField(first, unknownKeySlot, others)
 		return nil
 	case "rawset":
 		c.setField(first, keysSlot, args.at(1))
-		c.setField(first, computedSlot, args.at(2))
+		c.setField(first, unknownKeySlot, args.at(2))
 		return first
 	case "table.remove", "table.sort":
-		c.setField(first, computedSlot, nil) // modifies the table, but stores nothing new
-		c.callBack(others, c.entries(first)) // the comparison function
+		c.setField(first, unknownKeySlot, nil) // modifies the table, but stores nothing new
+		c.callBack(others, c.entries(first))   // the comparison function
 		return c.entries(first)
 	case "setmetatable":
 		c.setField(first, metatableSlot, others)
 		for metatable := range others {
-			c.rejectMetamethods(metatable)
+			c.reportScriptMetamethods(metatable)
 		}
 		// With __newindex = t, any later assignment may go to t, so t counts as modified from here on.
 		redirectedTo := c.rawField(others, "__newindex")
-		c.setField(redirectedTo, computedSlot, nil)
+		c.setField(redirectedTo, unknownKeySlot, nil)
 		return first
 	case "getmetatable":
 		c.reportChange() // The result may be a shared metatable, or any value of its field __metatable.
@@ -55,7 +55,7 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 	case "select", "assert":
 		return args.all()
 	case "error": // any pcall may return the raised value
-		c.hold(valueSlot{name: raisedSlot}, first)
+		c.addToSlot(valueSlot{name: raisedSlot}, first)
 		return nil
 	case "pcall", "xpcall":
 		return c.callProtected(site, name, args)
@@ -65,7 +65,7 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 		list := referents{goResult{site}: true}
 		functions := unionOf(others, c.entries(first))
 		results := c.callBack(functions, c.entries(first))
-		c.setField(list, computedSlot, results)
+		c.setField(list, unknownKeySlot, results)
 		return list
 	}
 	if strings.HasPrefix(name, "list.") {
@@ -79,14 +79,14 @@ func (c *changeSearch) callListFunction(site ast.Expr, name string, args referen
 	items := c.entries(args.at(0))
 	contents := c.callBack(args.at(1), items)
 	if mayNameField := !hasFunctionLiteral(site); mayNameField { // as in list.map(guests, "tags")
-		contents = unionOf(contents, c.field(items, computedSlot))
+		contents = unionOf(contents, c.field(items, unknownKeySlot))
 	}
 	if name != "list.map" {
 		contents = unionOf(contents, items)
 	}
 	result := referents{goResult{site}: true}
 	c.setField(result, keysSlot, contents)
-	c.setField(result, computedSlot, contents)
+	c.setField(result, unknownKeySlot, contents)
 	return result
 }
 
@@ -106,7 +106,7 @@ func (c *changeSearch) callGo(site ast.Expr, args referentList) referents {
 	}
 	returned := c.callBack(reached, reached)
 	result := referents{goResult{site}: true}
-	c.setField(result, computedSlot, returned)
+	c.setField(result, unknownKeySlot, returned)
 	return unionOf(result, returned)
 }
 
@@ -148,7 +148,7 @@ func (c *changeSearch) callProtected(site ast.Expr, name string, args referentLi
 		c.reportChange()
 		return nil
 	}
-	raised := c.held[valueSlot{name: raisedSlot}]
+	raised := c.slots[valueSlot{name: raisedSlot}]
 	if name == "xpcall" {
 		return unionOf(c.call(site, args.at(0), args.from(2)), c.callBack(args.at(1), raised))
 	}

@@ -12,7 +12,7 @@ import (
 // This file follows calls: for add(totals), it searches the body of add, knowing that its parameter may be totals.
 //
 // In place of a value, the search has "referents": the set of tables and functions that an expression may refer to.
-// c.hold adds referents to a "slot", such as a parameter or the result of a function, and c.held returns them. All calls of
+// c.addToSlot adds referents to a "slot", such as a parameter or the result of a function, and c.slots returns them. All calls of
 // a function share its slots, and the whole search is repeated until no slot grows.
 
 // call searches every function that the call at site may reach, and returns all their results as one set.
@@ -83,14 +83,14 @@ func (c *changeSearch) callLua(callee any, args referentList) (results referents
 func (c *changeSearch) searchFunction(f sourceFunction, captured map[string]valueSlot, args referentList) referents {
 	parameters := f.definition.ParList.Names
 	in := c.declare(visibleNames{f, captured}, f, parameters, args)
-	c.hold(valueSlot{f, varargsSlot}, args.from(len(parameters)).all())
+	c.addToSlot(valueSlot{f, varargsSlot}, args.from(len(parameters)).all())
 	if !c.visited[f] {
 		c.visited[f] = true
 		lineOfCall := c.line
 		c.searchBlock(in, f.definition.Stmts)
 		c.line = lineOfCall
 	}
-	return c.held[valueSlot{f, returnedSlot}]
+	return c.slots[valueSlot{f, returnedSlot}]
 }
 
 // definitionLine matches a compiled function to its source. If several definitions match, all are searched.

@@ -12,8 +12,8 @@ import (
 // "referents": the set of tables and functions that it may refer to. For `a or b`, that is the referents of both.
 // Numbers and strings cannot be modified, so they have none.
 //
-// c.held has the referents of each "slot": a local variable or a field. A table also has a keysSlot for its keys, and a
-// computedSlot, which stands for any of its fields. The parameter in has the variables that are visible at the expression.
+// c.slots has the referents of each "slot": a local variable or a field. A table also has a keysSlot for its keys, and a
+// unknownKeySlot, which stands for any of its fields. The parameter in has the variables that are visible at the expression.
 
 // evaluate searches the calls in an expression, and returns what the expression may refer to.
 func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
@@ -21,7 +21,7 @@ func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
 	case *ast.IdentExpr:
 		return c.variable(in, e.Value)
 	case *ast.Comma3Expr:
-		return c.held[valueSlot{in.function, varargsSlot}]
+		return c.slots[valueSlot{in.function, varargsSlot}]
 	case *ast.AttrGetExpr:
 		c.evaluate(in, e.Key)
 		return c.field(c.evaluate(in, e.Object), fieldSlot(e.Key))
@@ -33,7 +33,7 @@ func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
 		}
 		return table
 	case *ast.FunctionExpr:
-		f := sourceFunction{e, in.function.within}
+		f := sourceFunction{e, in.function.closure}
 		c.captured[f] = in
 		return referents{f: true}
 	case *ast.FuncCallExpr:
@@ -85,9 +85,9 @@ func (c *changeSearch) evaluateOperator(in visibleNames, expr ast.Expr) referent
 // variable looks a name up as Lua does: among the locals, then among the captured variables, and then among the globals.
 func (c *changeSearch) variable(in visibleNames, name string) referents {
 	if local, isLocal := in.locals[name]; isLocal {
-		return c.held[local]
+		return c.slots[local]
 	}
-	f := in.function.within // a real closure, whose outer variables can be inspected
+	f := in.function.closure // a real closure, whose outer variables can be inspected
 	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
 		return c.outerValue(f.Upvalues[i].Value())
 	}
@@ -99,7 +99,7 @@ func (c *changeSearch) variable(in visibleNames, name string) referents {
 func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) referentList {
 	header := c.evaluateList(in, loop.Exprs...)
 	iterators, state := header.at(0), header.at(1)
-	control := unionOf(header.at(2), c.held[valueSlot{loop, loop.Names[0]}]) // An iterator gets its previous result.
+	control := unionOf(header.at(2), c.slots[valueSlot{loop, loop.Names[0]}]) // An iterator gets its previous result.
 	iteratorArgs := referentList{first: []referents{state, control}}
 	tables, results := referents{}, referents{}
 	for f := range iterators {
@@ -110,6 +110,6 @@ func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) ref
 		}
 	}
 	keys := unionOf(results, c.rawField(tables, keysSlot))
-	values := unionOf(results, c.rawField(tables, computedSlot))
+	values := unionOf(results, c.rawField(tables, unknownKeySlot))
 	return referentList{first: []referents{keys}, rest: values}
 }

@@ -15,10 +15,10 @@ import (
 // unknownOuter is from outside the step. t.list may be any of these:
 //
 //  1. the value that the field had before the step (initialField);
-//  2. a value that the step assigns to the field (assignedField), which c.hold has noted in c.held;
+//  2. a value that the step assigns to the field (assignedField), which c.addToSlot has noted in c.slots;
 //  3. either of these in a table from which t inherits through __index (field).
 //
-// Three special names are treated like fields: computedSlot is t[k] with an unknown k, keysSlot stands for the keys of t,
+// Three special names are treated like fields: unknownKeySlot is t[k] with an unknown k, keysSlot stands for the keys of t,
 // and metatableSlot for its metatable.
 
 // setField notes the assignment table[name] = value, and reports it if the table may be from outside.
@@ -30,9 +30,9 @@ func (c *changeSearch) setField(tables referents, name string, values referents)
 		case tableIterator: // after `local _, u = pairs(t)`, u is t, which the search does not follow
 			c.reportChange()
 		}
-		c.hold(valueSlot{table, name}, values)
+		c.addToSlot(valueSlot{table, name}, values)
 		if name != keysSlot && name != metatableSlot {
-			c.hold(valueSlot{table, fieldsSlot}, values) // fieldsSlot collects the values of all fields
+			c.addToSlot(valueSlot{table, allFieldsSlot}, values) // allFieldsSlot collects the values of all fields
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (c *changeSearch) addedStringFields(name string) referents {
 
 // entries returns the keys and values of tables.
 func (c *changeSearch) entries(tables referents) referents {
-	return unionOf(c.rawField(tables, keysSlot), c.rawField(tables, computedSlot))
+	return unionOf(c.rawField(tables, keysSlot), c.rawField(tables, unknownKeySlot))
 }
 
 // rawField returns what table[name] may be without __index.
@@ -103,11 +103,11 @@ func (c *changeSearch) initialField(table any, name string) referents {
 func (c *changeSearch) assignedField(table any, name string) referents {
 	switch name {
 	case keysSlot, metatableSlot:
-		return c.held[valueSlot{table, name}]
-	case computedSlot: // t[k] may read any field
-		return c.held[valueSlot{table, fieldsSlot}]
+		return c.slots[valueSlot{table, name}]
+	case unknownKeySlot: // t[k] may read any field
+		return c.slots[valueSlot{table, allFieldsSlot}]
 	default: // t.name may also have been assigned as t[k]
-		return unionOf(c.held[valueSlot{table, name}], c.held[valueSlot{table, computedSlot}])
+		return unionOf(c.slots[valueSlot{table, name}], c.slots[valueSlot{table, unknownKeySlot}])
 	}
 }
 
@@ -120,7 +120,7 @@ func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 		return c.outerValue(t.Metatable)
 	case keysSlot:
 		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
-	case computedSlot:
+	case unknownKeySlot:
 		t.ForEach(func(_, item lua.LValue) { maps.Copy(values, c.outerValue(item)) })
 	default:
 		return c.outerValue(t.RawGetString(name))
@@ -134,7 +134,7 @@ func (c *changeSearch) outerValue(value lua.LValue) referents {
 	switch v := value.(type) {
 	case *lua.LTable:
 		if metatable, ok := v.Metatable.(*lua.LTable); ok {
-			c.rejectMetamethods(metatable)
+			c.reportScriptMetamethods(metatable)
 		}
 		return referents{v: true}
 	case *lua.LFunction, *lua.LUserData:
@@ -143,9 +143,9 @@ func (c *changeSearch) outerValue(value lua.LValue) referents {
 	return nil
 }
 
-// rejectMetamethods reports a change if the script has put a function into a metatable. The search cannot tell when Lua
+// reportScriptMetamethods reports a change if the script has put a function into a metatable. The search cannot tell when Lua
 // calls a metamethod, nor with which arguments.
-func (c *changeSearch) rejectMetamethods(metatable any) {
+func (c *changeSearch) reportScriptMetamethods(metatable any) {
 	if c.visited[metatable] {
 		return
 	}

@@ -38,9 +38,9 @@ type (
 
 type sourceFunction struct {
 	definition *ast.FunctionExpr
-	// within is the existing closure in which the function's outer variables are looked up. It is the function itself, or, if
+	// closure is the existing closure in which the function's outer variables are looked up. It is the function itself, or, if
 	// the step has yet to create the function, the closure whose code contains the definition.
-	within *lua.LFunction
+	closure *lua.LFunction
 }
 
 func unionOf(sets ...referents) referents {
@@ -79,27 +79,27 @@ type valueSlot struct {
 
 // Values also pass through places that have no name in Lua. These are the names of their slots.
 const (
-	computedSlot  = "(computed)"  // t[k], where k is not a literal string
-	fieldsSlot    = "(fields)"    // everything that is assigned to any field of a table
-	keysSlot      = "(keys)"      // the keys of a table, which can be tables too
-	metatableSlot = "(metatable)" // the metatable of a table
-	returnedSlot  = "(returned)"  // the results of a function
-	varargsSlot   = "(varargs)"   // the "..." of a function
-	raisedSlot    = "(raised)"    // the arguments of error()
+	unknownKeySlot = "(computed)"  // t[k], where k is not a literal string
+	allFieldsSlot  = "(fields)"    // everything that is assigned to any field of a table
+	keysSlot       = "(keys)"      // the keys of a table, which can be tables too
+	metatableSlot  = "(metatable)" // the metatable of a table
+	returnedSlot   = "(returned)"  // the results of a function
+	varargsSlot    = "(varargs)"   // the "..." of a function
+	raisedSlot     = "(raised)"    // the arguments of error()
 )
 
 // fieldSlot returns the name of the slot for t[key].
 func fieldSlot(key ast.Expr) string {
 	if text, ok := key.(*ast.StringExpr); ok {
-		return cmp.Or(text.Value, computedSlot)
+		return cmp.Or(text.Value, unknownKeySlot)
 	}
-	return computedSlot
+	return unknownKeySlot
 }
 
-// hold adds to the values that a slot may hold.
-func (c *changeSearch) hold(slot valueSlot, values referents) {
-	if all := unionOf(c.held[slot], values); len(all) > len(c.held[slot]) {
-		c.held[slot] = all
+// addToSlot adds to the values that a slot may hold.
+func (c *changeSearch) addToSlot(slot valueSlot, values referents) {
+	if all := unionOf(c.slots[slot], values); len(all) > len(c.slots[slot]) {
+		c.slots[slot] = all
 		c.grown = true // the search is repeated until no slot grows
 	}
 }

@@ -19,7 +19,7 @@ type placeholder struct {
 	call     string // the function with its arguments, by which a polling loop is recognized
 	known    map[string]Value
 	guessed  map[string]Value
-	// onUse, if set, is called instead of recording a gap. See watchResult.
+	// onUse, if set, is called instead of recording a gap. See watchOutputUse.
 	onUse func()
 }
 

@@ -45,7 +45,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		s.checkReplayedCall(l, name, args, stored) // guests in the result must still be the same guests
 		resultCount := s.replayResults(l, name, stored)
 		if scope.IsDryRun() && resultCount == 1 {
-			s.watchResult(l, name, call) // notes whether the script reads a command's output
+			s.watchOutputUse(l, name, call) // notes whether the script reads a command's output
 		}
 		return resultCount
 	}
@@ -100,8 +100,10 @@ func (s *session) raiseDiverged(l *lua.LState) {
 // of parallel(). It returns nil if the script is not recorded.
 func (s *session) scopeOf(l *lua.LState) *replay.Scope { return s.scopes[l] }
 
-// isRerun reports whether a thread is in a completed step, whose function runs again only for its variables.
-func (s *session) isRerun(l *lua.LState) bool { return s.root != nil && s.scopeOf(l).InCompletedStep() }
+// inCompletedStep reports whether a thread is in a completed step, whose function runs again only for its variables.
+func (s *session) inCompletedStep(l *lua.LState) bool {
+	return s.root != nil && s.scopeOf(l).InCompletedStep()
+}
 
 // abortScope records that an error ends a step or the script.
 func (s *session) abortScope(scope *replay.Scope) {

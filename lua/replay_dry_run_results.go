@@ -11,7 +11,7 @@ import (
 // script calls host:run("deploy") in a dry run. This file handles two cases:
 //
 //   - The call is made anew (callInDryRun).
-//   - The call gets the result that was recorded in the original run (watchResult).
+//   - The call gets the result that was recorded in the original run (watchOutputUse).
 //
 // s.must(l, err) raises err in Lua and does not return, unless err is nil.
 
@@ -37,12 +37,12 @@ func (s *session) callInDryRun(l *lua.LState, f *Func, name string, args []Value
 	return len(s.pushAll(l, name, values))
 }
 
-// watchResult finds out whether the script reads the output of a recorded change, as in assert(result.stdout == "ready").
+// watchOutputUse finds out whether the script reads the output of a recorded change, as in assert(result.stdout == "ready").
 // If so, that output may be the reason why the script has failed, and the resume may have to retry the call.
 //
 // The result is on top of the Lua stack. It is replaced with a placeholder, a table that at first has only the status. When the
 // script reads any other field, the placeholder fills in all fields and calls NoteOutputUsed.
-func (s *session) watchResult(l *lua.LState, name string, call *replay.Call) {
+func (s *session) watchOutputUse(l *lua.LState, name string, call *replay.Call) {
 	_, madeChange := call.Recorded()
 	if _, isTable := l.Get(-1).(*lua.LTable); !madeChange || !isTable {
 		return

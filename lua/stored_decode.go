@@ -29,8 +29,8 @@ type decoder struct {
 	l *lua.LState
 	// decodeHook, if set, is asked first for each object. It reports whether it has decoded the object itself.
 	decodeHook func(stored map[string]any, old lua.LValue) (v lua.LValue, done bool, err error)
-	// compare, if set, is called with each decoded string and the value that the string replaces.
-	compare func(text string, old lua.LValue)
+	// stringHook, if set, is called with each decoded string and the value that the string replaces.
+	stringHook func(text string, old lua.LValue)
 
 	tables map[float64]*lua.LTable
 }
@@ -43,8 +43,8 @@ func (d *decoder) decode(stored any, old lua.LValue) (lua.LValue, error) {
 	case []any: // a Lua list is stored as an object too
 		return nil, errDamaged
 	case string:
-		if d.compare != nil {
-			d.compare(stored, old)
+		if d.stringHook != nil {
+			d.stringHook(stored, old)
 		}
 	}
 	return d.s.lua(d.l, stored) // converts a Go value to Lua

@@ -33,7 +33,7 @@ func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
 		return checkServer(address, invocation.trustedTexts)
 	}
 	host := hostOfReceiver(args)
-	accessesHost := host != "" && isRecorded(name) // the recorded calls are those that reach the outside world
+	accessesHost := host != "" && leavesScript(name) // the recorded calls are those that reach the outside world
 	if !accessesHost {
 		return nil
 	}

@@ -36,7 +36,7 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 		if !c.differs(entry) {
 			continue
 		}
-		isEmptied := !isEmpty(entry.value) && isEmpty(entry.read())
+		isEmptied := !isEmpty(entry.undoValue) && isEmpty(entry.scriptValue())
 		keepsOldValue := !entry.tracked || (reusesVariables && c.mayNeedOldValue(entry))
 		switch {
 		case keepsOldValue:
@@ -62,7 +62,7 @@ func (c *undoCapture) addNewFields() {
 		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
 			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
 				entry := c.slotAt(key)
-				entry.value = lua.LNil
+				entry.undoValue = lua.LNil
 				t.fields = append(t.fields, entry)
 				c.usedSlots = append(c.usedSlots, entry)
 			}
@@ -72,11 +72,11 @@ func (c *undoCapture) addNewFields() {
 
 // copyAssignment gives the undo the current value of a slot.
 func (c *undoCapture) copyAssignment(entry *slot) {
-	entry.value = entry.read()
+	entry.undoValue = entry.scriptValue()
 	entry.updated = true
-	laterValuesAreForNewerUndo := c.superseded && c.changeMade // case 3, and the script has changed a host since the registration
+	laterValuesAreForNewerUndo := c.superseded && c.hasChangeToRevert // case 3, and the script has changed a host since the registration
 	entry.tracked = !laterValuesAreForNewerUndo
-	c.outdated = true // refreshRecord must store the slots again
+	c.needsEncoding = true // refreshRecord must store the slots again
 	c.session.undos.updatedIDs[c.id] = true
 }
 
@@ -94,11 +94,11 @@ func (c *undoCapture) seemsToReuseVariables() bool {
 
 // mayNeedOldValue reports whether overwriting a tracked slot could lose something that the undo needs.
 func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
-	if isNewField := !entry.isVariable && isEmpty(entry.value); isNewField {
+	if isNewField := !entry.isVariable && isEmpty(entry.undoValue); isNewField {
 		return false // stopped[id] = true overwrites nothing
 	}
 	// A value that was copied earlier always matters. The empty initial value matters once there is a change to revert.
-	return c.changeMade || entry.updated
+	return c.hasChangeToRevert || entry.updated
 }
 
 // markFirstChange is called before the script's first change after the registration. It freezes each local variable that
@@ -109,11 +109,11 @@ func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
 //	was_enabled = false
 //	undo.call("restore")
 func (c *undoCapture) markFirstChange() {
-	c.changeMade = true
+	c.hasChangeToRevert = true
 	for _, entry := range c.usedSlots {
 		atDefinition := c.session.undos.slotsAtDefinition[c.name][entry.slotKey] // the slot as undo.define saw it
 		isLocal := entry.upvalue != nil
-		setBeforeRegistration := atDefinition != nil && atDefinition.value != entry.value && !entry.updated
+		setBeforeRegistration := atDefinition != nil && atDefinition.undoValue != entry.undoValue && !entry.updated
 		if isLocal && setBeforeRegistration {
 			entry.tracked = false
 		}
@@ -124,7 +124,7 @@ func (c *undoCapture) markFirstChange() {
 // From then on, assignments are meant for the new undo, so c tracks only the slots that still await a value.
 func (c *undoCapture) freezeSupersededSlots() {
 	for _, entry := range c.usedSlots {
-		hasItsValue := !isEmpty(entry.value)
+		hasItsValue := !isEmpty(entry.undoValue)
 		assignedForNewUndo := entry.isVariable && c.differs(entry)
 		if hasItsValue || assignedForNewUndo {
 			entry.tracked = false
@@ -134,15 +134,15 @@ func (c *undoCapture) freezeSupersededSlots() {
 
 // differs reports whether the script has assigned another value than the undo gets.
 func (c *undoCapture) differs(entry *slot) bool {
-	now := entry.read()
-	if now == entry.value {
+	now := entry.scriptValue()
+	if now == entry.undoValue {
 		return false
 	}
 	if t := c.tables[entry.table]; t != nil && t.guest[entry.key.String()] != nil { // a guest's methods update its fields
 		return false
 	}
-	bothNumbers := now.Type() == lua.LTNumber && entry.value.Type() == lua.LTNumber
-	return !bothNumbers || now.String() != entry.value.String() // as text, because NaN is unequal to itself
+	bothNumbers := now.Type() == lua.LTNumber && entry.undoValue.Type() == lua.LTNumber
+	return !bothNumbers || now.String() != entry.undoValue.String() // as text, because NaN is unequal to itself
 }
 
 // isEmpty reports whether a value is nil, false, 0, "" or a table without fields.

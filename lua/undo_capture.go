@@ -50,8 +50,8 @@ type undoCapture struct {
 	name    string // the name given to undo.define
 	trackingState
 
-	// preamble has the functions, secrets and strings that the preamble recreates, by paths such as "config.token".
-	preamble map[string]lua.LValue
+	// recreatable has the functions, secrets and strings that the preamble recreates, by paths such as "config.token".
+	recreatable map[string]lua.LValue
 	// scanOnly is set by scanUndoVariables. encodeVariables then fills the map above, and the record is discarded.
 	scanOnly bool
 	slots    map[slotKey]*slot
@@ -72,7 +72,7 @@ type reachedValues struct {
 
 func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *undoCapture {
 	return &undoCapture{
-		session: s, thread: l, name: name, preamble: preamble,
+		session: s, thread: l, name: name, recreatable: preamble,
 		slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{},
 	}
 }
@@ -85,11 +85,11 @@ func (s *session) scanUndoVariables(l *lua.LState, name string) *undoCapture {
 	return c
 }
 
-// notePreamble remembers what the functions of undo.define can reach when the preamble ends.
-func (s *session) notePreamble(l *lua.LState) {
+// noteRecreatable remembers what the functions of undo.define can reach when the preamble ends.
+func (s *session) noteRecreatable(l *lua.LState) {
 	s.undos.recreatable = map[string]map[string]lua.LValue{}
 	for name := range s.undos.defined {
-		s.undos.recreatable[name] = s.scanUndoVariables(l, name).preamble
+		s.undos.recreatable[name] = s.scanUndoVariables(l, name).recreatable
 	}
 }
 
@@ -100,7 +100,7 @@ type slotKey struct {
 	key     lua.LValue
 }
 
-func (k slotKey) read() lua.LValue {
+func (k slotKey) scriptValue() lua.LValue {
 	if k.upvalue != nil {
 		return k.upvalue.Value()
 	}
@@ -111,9 +111,9 @@ func (k slotKey) read() lua.LValue {
 type slot struct {
 	slotKey           // It locates the script's original.
 	path       string // An example is "config.token".
-	value      lua.LValue
+	undoValue  lua.LValue
 	isVariable bool // It is a global or an upvalue, and not a field of an ordinary table.
-	// tracked means that later assignments by the script are copied to value. updated means that this has happened.
+	// tracked means that later assignments by the script are copied to undoValue. updated means that this has happened.
 	tracked, updated bool
 	warned           bool // The user has had a warning about this slot.
 }
@@ -128,8 +128,8 @@ func (c *undoCapture) slotAt(key slotKey) *slot {
 	if c.slots[key] == nil {
 		afterRegistration := c.id != ""
 		c.slots[key] = &slot{
-			slotKey: key, value: key.read(), isVariable: key.upvalue != nil || key.table == c.session.state.G.Global,
-			tracked: afterRegistration || isEmpty(key.read()),
+			slotKey: key, undoValue: key.scriptValue(), isVariable: key.upvalue != nil || key.table == c.session.state.G.Global,
+			tracked: afterRegistration || isEmpty(key.scriptValue()),
 		}
 	}
 	return c.slots[key]
@@ -138,10 +138,10 @@ func (c *undoCapture) slotAt(key slotKey) *slot {
 // capturedTable is a table that the undo function can reach, with a slot for each field.
 type capturedTable struct {
 	table *lua.LTable
-	// The script may change table later. So the encoder gets shell, an empty stand-in, and the contents come from fields.
-	shell  *lua.LTable
-	guest  map[string]Value // the guest that the table represents, or nil
-	fields []*slot
+	// The script may change table later. So the encoder gets emptyStandIn, and the contents come from fields.
+	emptyStandIn *lua.LTable
+	guest        map[string]Value // the guest that the table represents, or nil
+	fields       []*slot
 }
 
 // captureTable returns the copy of a table, which it makes on the first call.
@@ -149,11 +149,11 @@ func (c *undoCapture) captureTable(t *lua.LTable) *capturedTable {
 	if c.tables[t] != nil {
 		return c.tables[t]
 	}
-	captured := &capturedTable{table: t, shell: c.thread.CreateTable(0, 0)}
+	captured := &capturedTable{table: t, emptyStandIn: c.thread.CreateTable(0, 0)}
 	if g, isGuest := c.session.guests[t]; isGuest {
 		captured.guest = maps.Clone(g.Fields())
 	} else {
-		captured.shell.Metatable = t.Metatable
+		captured.emptyStandIn.Metatable = t.Metatable
 	}
 	for k, _ := t.Next(lua.LNil); k != lua.LNil; k, _ = t.Next(k) {
 		captured.fields = append(captured.fields, c.slotAt(slotKey{table: t, key: k}))
@@ -184,8 +184,8 @@ type storedFunction struct {
 	Upvalues []any `json:"upvalues"`
 }
 
-// fromPreamble is stored in place of a value that the preamble recreates.
-var fromPreamble = map[string]bool{"preamble": true}
+// preambleMarker is stored in place of a value that the preamble recreates.
+var preambleMarker = map[string]bool{"preamble": true}
 
 // maxUndoRecord bounds a record, in bytes.
 const maxUndoRecord = 256 << 10

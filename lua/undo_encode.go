@@ -104,7 +104,7 @@ func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 	c.usedSlots = append(c.usedSlots, entry)
 	stored := new(any)
 	encode := func() (err error) {
-		*stored, err = c.encoder.encode(path, entry.value)
+		*stored, err = c.encoder.encode(path, entry.undoValue)
 		return err
 	}
 	if entry.updated {
@@ -118,7 +118,7 @@ func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
 	// The encoder gets an empty stand-in for the table. The first time, it returns a storedTable, which is filled below.
 	// After that, it returns a reference to that storedTable.
-	encoded, err := c.encoder.encodeTable(path, t.shell)
+	encoded, err := c.encoder.encodeTable(path, t.emptyStandIn)
 	stored, isFirstTime := encoded.(*storedTable)
 	if err != nil || !isFirstTime {
 		return encoded, err
@@ -139,7 +139,7 @@ func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
 // encodeField adds the fields with the keys 1, 2, 3 and so on to stored.Items, and all others to stored.Pairs.
 func (c *undoCapture) encodeField(path string, stored *storedTable, field *slot) error {
 	value, err := c.encodeSlot(path, field)
-	if err != nil || field.value == lua.LNil {
+	if err != nil || field.undoValue == lua.LNil {
 		return err
 	}
 	if continuesList := field.key == lua.LNumber(len(stored.Items)+1); continuesList {

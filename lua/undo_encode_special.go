@@ -14,12 +14,12 @@ import (
 //
 //  1. A table of the script is recorded field by field.
 //  2. A function, a library or a known secret cannot be stored. The preamble must have made it, and the journal gets
-//     the marker fromPreamble.
+//     the preambleMarker.
 //  3. A string that only looks secret gets that marker too if the preamble has made it. Otherwise it is stored in a
 //     private file on the controller.
 //  4. Anything else is written as it is.
 //
-// To learn what the preamble has made, the same walk runs at its end with scanOnly set, and fills c.preamble.
+// To learn what the preamble has made, the same walk runs at its end with scanOnly set, and fills c.recreatable.
 
 // encodeSpecial is the encoder's hook. path names the value, such as "config.token". If done is false, the encoder
 // writes the value to the journal as it is.
@@ -38,7 +38,7 @@ func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done
 		return nil, false, nil
 	}
 	if c.scanOnly {
-		c.preamble[path] = v
+		c.recreatable[path] = v
 	}
 	if unstorable {
 		stored, err = c.encodeUnstorable(path, v)
@@ -49,7 +49,7 @@ func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done
 
 // encodeUnstorable applies rule 2.
 func (c *undoCapture) encodeUnstorable(path string, v lua.LValue) (any, error) {
-	if madeByPreamble := c.preamble[path] == v; !madeByPreamble {
+	if madeByPreamble := c.recreatable[path] == v; !madeByPreamble {
 		return nil, fmt.Errorf("%s is a function or a secret: set it before the script first uses a host or a server", path)
 	}
 	if f, isFunction := v.(*lua.LFunction); isFunction {
@@ -58,15 +58,15 @@ func (c *undoCapture) encodeUnstorable(path string, v lua.LValue) (any, error) {
 			return c.encodeFunction(path, f)
 		}
 	}
-	return fromPreamble, nil
+	return preambleMarker, nil
 }
 
 // encodeIfSuspect applies rule 3. It leaves a harmless string to the encoder.
 func (c *undoCapture) encodeIfSuspect(path, text string) (stored any, done bool, err error) {
-	madeByPreamble := c.preamble[path] == lua.LString(text)
+	madeByPreamble := c.recreatable[path] == lua.LString(text)
 	switch {
 	case madeByPreamble && looksSecret(path, text):
-		return fromPreamble, true, nil
+		return preambleMarker, true, nil
 	case madeByPreamble: // it is recorded anyway, because the site may be edited before the undo runs
 		return nil, false, nil
 	case looksSecret(path, text) || c.session.isConfidential(text):

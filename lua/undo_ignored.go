@@ -38,7 +38,7 @@ func (c *undoCapture) refuseAmbiguity(ignored []*slot) error {
 // placeholder that the script fills in later.
 func (c *undoCapture) clearlyNeedsOldValue(variable *slot) bool {
 	mayBeFilledInLater := variable.tracked
-	return c.changeMade && !mayBeFilledInLater
+	return c.hasChangeToRevert && !mayBeFilledInLater
 }
 
 // warnOfIgnoredAssignments gives one warning, which names the first variable that no earlier warning has covered.

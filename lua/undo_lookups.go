@@ -100,7 +100,7 @@ func (c *undoCapture) addLookup(key, name string, result Value) {
 	if err != nil {
 		return
 	}
-	secretPlaceholder := fromPreamble // It tells the decoder to use the current value.
+	secretPlaceholder := preambleMarker // It tells the decoder to use the current value.
 	e := &encoder{s: c.session, encodeHook: func(path string, v lua.LValue) (replacement any, replace bool, _ error) {
 		text, isText := v.(lua.LString)
 		isSecretString := isText && (c.session.isSecretText(string(text)) || looksSecret(path, string(text)))

@@ -32,7 +32,7 @@ func (s *session) noteModule(l *lua.LState, name string) error {
 // another process can recreate. The values of a freshly loaded module are added to these maps.
 func (s *session) markModuleRecreatable(l *lua.LState, name string) {
 	for undoName, recreatable := range s.undos.recreatable {
-		reachable := s.scanUndoVariables(l, undoName).preamble // functions, secrets and strings, by path
+		reachable := s.scanUndoVariables(l, undoName).recreatable // functions, secrets and strings, by path
 		for path, v := range reachable {
 			if strings.HasPrefix(path, modulePath(name)) {
 				recreatable[path] = v

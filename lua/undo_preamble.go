@@ -54,7 +54,7 @@ func (s *session) endPreamble(l *lua.LState, callName string) {
 	if s.undos.isRunningUndo() {
 		s.callUndoAndEndScript(l, s.undos.invocation)
 	} else if len(s.undos.defined) > 0 {
-		s.notePreamble(l) // These values need not be stored with an undo, because the preamble will create them again.
+		s.noteRecreatable(l) // These values need not be stored with an undo, because the preamble will create them again.
 	}
 }
 
@@ -78,7 +78,7 @@ func (s *session) collectUndoInputs(l *lua.LState, f *Func, name string, args []
 	if hasUndosToUpdate := len(s.undos.tracked) > 0; !hasUndosToUpdate {
 		return nil
 	}
-	if leavesScript := isRecorded(name); !leavesScript {
+	if leavesScript := leavesScript(name); !leavesScript {
 		return nil
 	}
 	return s.noteAssignments(l, mayChange(name, args))

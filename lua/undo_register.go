@@ -138,7 +138,7 @@ func (s *session) undoID(identity string) string {
 
 // registerUndo writes an undo to the journal, with the steps that enclose the call.
 func (s *session) registerUndo(l *lua.LState, u Undo, name string, args []Value) error {
-	if s.isRerun(l) { // a completed step that a resume replays has registered its undos already
+	if s.inCompletedStep(l) { // a completed step that a resume replays has registered its undos already
 		return nil
 	}
 	for step := s.steps[l]; step != "" && !slices.Contains(u.Steps, step); step = s.outerSteps[step] {
@@ -170,7 +170,7 @@ func dropUndo(s *session, l *lua.LState, args []Value) int {
 		err = errNoUndos
 	case !undoIDForm.MatchString(id):
 		err = fmt.Errorf("argument 1 (id): %q is not a result of undo.run or undo.call", id)
-	case s.isRerun(l): // a completed step that a resume replays has dropped the undo already
+	case s.inCompletedStep(l): // a completed step that a resume replays has dropped the undo already
 	default:
 		_, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, undos.Drop(ctx, id) })
 	}

@@ -42,7 +42,7 @@ func (s *session) restoreVariables(l *lua.LState, f *lua.LFunction, record undoR
 // newRestorer returns a decoder whose decode method takes a recorded value, and the preamble's value of the same variable.
 // A node could have forged the record, so classifyRestoredText notes each string in which the two differ.
 func (s *session) newRestorer(l *lua.LState) *decoder {
-	d := &decoder{s: s, l: l, compare: s.undos.invocation.classifyRestoredText}
+	d := &decoder{s: s, l: l, stringHook: s.undos.invocation.classifyRestoredText}
 	d.decodeHook = d.decodeUndoPlaceholder
 	return d
 }
@@ -94,7 +94,7 @@ func (s *session) refuseUnrecorded(l *lua.LState) error {
 		return nil
 	}
 	for _, entry := range s.scanUndoVariables(l, invocation.function).usedSlots {
-		neverRecorded := entry.value.Type() == lua.LTFunction || isSecret(entry.value) || s.isLibrary(entry.value)
+		neverRecorded := entry.undoValue.Type() == lua.LTFunction || isSecret(entry.undoValue) || s.isLibrary(entry.undoValue)
 		if entry.isVariable && !neverRecorded && !invocation.restored[entry.slotKey] {
 			return fmt.Errorf("the function now uses %s, which the original run did not record: "+
 				"revert that edit of the script, and try again", entry.path)

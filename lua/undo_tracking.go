@@ -29,13 +29,13 @@ type trackingState struct {
 	id   string // the ID of the undo
 	call string // identifies the function and the arguments of undo.call
 
-	registered bool // the registration has been written to the journal
-	changeMade bool // the script has made a change, such as the shutdown, since the registration
-	superseded bool // the same function was registered again, so only the empty variables of this copy are still updated
-	final      bool // the copy gets no more updates at all
+	registered        bool // the registration has been written to the journal
+	hasChangeToRevert bool // the script has made a change, such as the shutdown, since the registration
+	superseded        bool // the same function was registered again, so only the empty variables of this copy are still updated
+	final             bool // the copy gets no more updates at all
 
-	outdated        bool // the copy has changed, so step 2 is due
-	unsaved         bool // the record has changed, so step 3 is due
+	needsEncoding   bool // the copy has changed, so step 2 is due
+	needsSaving     bool // the record has changed, so step 3 is due
 	recordedLookups int  // how many of the script's lookups in the site, such as var("x"), the record has
 }
 
@@ -59,7 +59,7 @@ func (s *session) startTracking(c *undoCapture) {
 // because its change has been made, and an identical undo.call has taken over.
 func (c *undoCapture) supersedeBy(newer *undoCapture) {
 	c.superseded = true
-	if c.call == newer.call && c.changeMade {
+	if c.call == newer.call && c.hasChangeToRevert {
 		c.final = true
 	}
 	c.freezeSupersededSlots()
@@ -94,7 +94,7 @@ func (c *undoCapture) updateBeforeCall(l *lua.LState, recorder undoRecorder, bef
 		return err
 	}
 	c.warnOfIgnoredAssignments(recorder, ignored)
-	if !c.changeMade {
+	if !c.hasChangeToRevert {
 		c.markFirstChange()
 	}
 	return nil
@@ -102,17 +102,17 @@ func (c *undoCapture) updateBeforeCall(l *lua.LState, recorder undoRecorder, bef
 
 // refreshRecord is step 2. Besides the variables, a record has the data of the loaded Lua modules, and the script's lookups.
 func (c *undoCapture) refreshRecord() error {
-	c.outdated = c.outdated || c.hasUnrecordedModule()
-	if c.outdated {
+	c.needsEncoding = c.needsEncoding || c.hasUnrecordedModule()
+	if c.needsEncoding {
 		if err := c.encodeVariables(); err != nil {
 			return err
 		}
-		c.outdated = false
-		c.unsaved = true
+		c.needsEncoding = false
+		c.needsSaving = true
 	}
 	if !c.superseded && c.recordedLookups != len(c.session.undos.lookups) {
 		c.captureLookups()
-		c.unsaved = true
+		c.needsSaving = true
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 		return nil
 	}
 	for _, c := range s.undos.tracked {
-		if !c.unsaved || c.outdated { // a record stays outdated if its encoding has failed halfway
+		if !c.needsSaving || c.needsEncoding { // a record stays outdated if its encoding has failed halfway
 			continue
 		}
 		record, err := c.recordJSON()
@@ -134,7 +134,7 @@ func (s *session) saveUndoRecords(*lua.LState) error {
 		if err != nil {
 			return err
 		}
-		c.unsaved = false
+		c.needsSaving = false
 	}
 	s.undos.tracked = slices.DeleteFunc(s.undos.tracked, func(c *undoCapture) bool { return c.final })
 	return nil

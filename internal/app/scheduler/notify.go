@@ -22,7 +22,7 @@ type boardChange func(b *schedule.Board, now time.Time, post postFunc) error
 type boardNews struct {
 	posted     []notify.Message
 	newOutcome *schedule.Outcome // nil unless the update has recorded how a run ended
-	stallCheck successCheck      // says whether the schedule has gone without success for too long
+	stallCheck stallCheck        // says whether the schedule has gone without success for too long
 	hasUnsent  bool              // the board's outbox is not empty
 }
 

@@ -30,7 +30,7 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 }
 
 // pingSignal returns the ping for an outcome. A skipped run counts as a success if nothing needs the user's attention.
-func (w *worker) pingSignal(outcome schedule.Outcome, posted []notify.Message, check successCheck) string {
+func (w *worker) pingSignal(outcome schedule.Outcome, posted []notify.Message, check stallCheck) string {
 	alerted := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Event == event.MomentAttention })
 	// A hold in the waves lasts until a person acts. It is notified only once, but fails the ping of every skipped run.
 	onHold := w.skippedByWave != nil && w.skippedByWave.Held()

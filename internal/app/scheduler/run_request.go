@@ -20,8 +20,8 @@ import (
 // requestForClaim builds the controller request for a claimed run.
 func (w *worker) requestForClaim(claim schedule.Claim) controller.Request {
 	r := w.Request(w.sch)
-	if w.approved != nil && claim.Run == "" { // a person has already approved the plan of this new run
-		r = *w.approved
+	if w.approvedRequest != nil && claim.Run == "" { // a person has already approved the plan of this new run
+		r = *w.approvedRequest
 	}
 	r.BeginBy = claim.Deadline.In(w.sch.Location)
 	if startedByTimer(claim) {

@@ -17,8 +17,8 @@ import (
 // This file updates that count (schedule.Success) and posts the notification. It also keeps a copy of the count on this machine
 // (schedule.Memory), in case the board cannot be read.
 
-// successCheck is the result of checkSuccess.
-type successCheck struct {
+// stallCheck is the result of checkSuccess.
+type stallCheck struct {
 	count    schedule.Success
 	pause    *schedule.Pause // the schedule's pause on the board, or nil
 	problem  string          // describes the lost runs; "" if there is no problem, or if it is accepted
@@ -27,17 +27,17 @@ type successCheck struct {
 
 // checkSuccess calls editBoard, which may record the outcome of the worker's run. It then counts that run, and posts a
 // notification if the schedule is stalled.
-func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, editBoard func() error) (successCheck, error) {
+func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, editBoard func() error) (stallCheck, error) {
 	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled { // Internal jobs, removed and disabled schedules have no count.
-		return successCheck{}, editBoard()
+		return stallCheck{}, editBoard()
 	}
 	memory := w.controller.ScheduleMemory(w.siteRequest, w.sch.Name)
 	countEarlierRuns(b, w.sch, memory, now) // This comes first, so that classifySkip below applies only to the worker's own run.
 	if err := editBoard(); err != nil {
-		return successCheck{}, err
+		return stallCheck{}, err
 	}
 	entry := b.Entry(w.sch.Name)
-	check := successCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: entry.Pause}
+	check := stallCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: entry.Pause}
 	if stalled := w.stalledFinding(w.sch, check.count, entry); isUnaccepted(stalled) {
 		check.problem = stalled.Saw
 		if check.count.NeedsNotice(entry, now) {
@@ -76,7 +76,7 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 }
 
 // rememberCheck updates this machine's copy of the count and the pause. Only a machine with a timer has such a copy.
-func (w *worker) rememberCheck(name string, check successCheck) {
+func (w *worker) rememberCheck(name string, check stallCheck) {
 	memory := w.controller.ScheduleMemory(w.siteRequest, name)
 	sameDueTimes := memory.Timing == check.count.Timing
 	if !isCountStarted(memory.Success) || !sameDueTimes {
@@ -101,7 +101,7 @@ func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 		if !isCountStarted(b.Success(sch.Name)) {
 			countEarlierRuns(b, sch.Schedule, memory, now)
 		}
-		w.rememberCheck(sch.Name, successCheck{count: memory.Success, pause: b.Entry(sch.Name).Pause})
+		w.rememberCheck(sch.Name, stallCheck{count: memory.Success, pause: b.Entry(sch.Name).Pause})
 	}
 }
 

@@ -22,8 +22,8 @@ type Upgrade struct {
 	members []schedule.Schedule
 	// selectedClusters are the clusters that this command should upgrade.
 	selectedClusters []string
-	// scheduled says that the windows and blackouts of the schedule apply. Its pauses always do.
-	scheduled bool
+	// obeysTimeWindows says that the windows and blackouts of the schedule apply. Its pauses always do.
+	obeysTimeWindows bool
 
 	// parts has the plan, and later the result, of each selected cluster.
 	parts []*controller.Part
@@ -41,7 +41,7 @@ func (s *Scheduler) NewScheduleUpgrade(family string) *Upgrade {
 	if !slices.Contains(s.Families(), family) {
 		return nil
 	}
-	u := &Upgrade{scheduler: s, scheduled: true}
+	u := &Upgrade{scheduler: s, obeysTimeWindows: true}
 	u.members, _ = s.Schedules(family) // it exists
 	for _, sch := range u.members {
 		u.selectedClusters = append(u.selectedClusters, sch.Cluster)
@@ -62,7 +62,7 @@ func (s *Scheduler) NewRunbookUpgrade(runbook string, clusters, allowed []string
 		u := s.NewScheduleUpgrade(family)
 		lacksSomeCluster := slices.ContainsFunc(clusters, u.isUnselected)
 		if u.members[0].Runbook == runbook && !lacksSomeCluster {
-			u.selectedClusters, u.scheduled = clusters, false
+			u.selectedClusters, u.obeysTimeWindows = clusters, false
 			return u, nil
 		}
 	}

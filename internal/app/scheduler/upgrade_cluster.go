@@ -56,7 +56,7 @@ func (w *worker) adoptApprovalOf(part *controller.Part) {
 		// The plan was shown before the first wave had determined the package versions, so the run needs a new plan.
 		part.Request.Saved = nil
 	}
-	w.approved = &part.Request
+	w.approvedRequest = &part.Request
 }
 
 // awaitOtherClaim waits while another process has the claim on the cluster's upgrade. The claim of a dead process
@@ -109,7 +109,7 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, state schedule.Me
 			return refused("schedule %s is running on the cluster\nSee: %s", other, w.command("schedule list"))
 		}
 		claim.Due = now
-		if timeWindowApplies := u.scheduled; timeWindowApplies {
+		if timeWindowApplies := u.obeysTimeWindows; timeWindowApplies {
 			claim.Deadline = w.sch.Deadline(claim.Due, now)
 		}
 		claim = entry.Take(claim, now, w.claimant)

@@ -67,7 +67,7 @@ func (u *Upgrade) newPart(
 
 // whyNotReached returns the reason why this command will not reach a cluster that is not on hold, or "".
 func (u *Upgrade) whyNotReached(rollout schedule.Rollout, member schedule.Member) string {
-	if reason := member.Blocked(&member.Entry, member.Now); u.scheduled && reason != "" { // such as a blackout of its schedule
+	if reason := member.Blocked(&member.Entry, member.Now); u.obeysTimeWindows && reason != "" { // such as a blackout of its schedule
 		return reason
 	}
 	// After its upgrade, a wave is watched for some time (its soak). The command waits at most ShortSoak for that.

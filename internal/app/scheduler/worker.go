@@ -39,7 +39,7 @@ type worker struct {
 	members          []schedule.Schedule // the schedules of all these clusters, including sch; nil without waves
 	omitsClusters    bool                // unreachable, paused or disabled clusters were removed from members
 	selectedClusters []string            // the clusters that a person has selected; nil if a timer started the run
-	approved         *controller.Request // the request with the plan that this person has approved
+	approvedRequest  *controller.Request // the request with the plan that this person has approved
 	forced           bool                // --force: ignore the waves
 	skippedByWave    *waveSkip           // set if the waves did not let the current run start
 
