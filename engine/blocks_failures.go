@@ -54,8 +54,7 @@ func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failu
 		return nil
 	}
 	for _, f := range l.failuresIn(n.handlingBlocks.Outermost()) {
-		isClusterWide := n.whole()
-		concernsHost := f.host == host || (isClusterWide && n.includes(f.host))
+		concernsHost := f.host == host || (n.isClusterWide() && n.includes(f.host))
 		if concernsHost && n.comesAfter(f.node) {
 			found = append(found, f.asFlowFailure())
 		}

@@ -87,7 +87,7 @@ func (w *pastWork) shouldReplayInBlock(n *node, host string) bool {
 // whether the failure of such a check has ended the run.
 func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
 	for _, user := range w.book.usersOf(n) {
-		key := progress.Key{Step: user.task.Path, Host: host}
+		key := user.keyOn(host)
 		hasFailed := w.Tasks[key].Ending == progress.Failed && !w.Tasks[key].Handled
 		// If the process was killed after the failure, the run has not come to its end.
 		if user.spec.Purpose == module.Check && hasFailed && !w.FailedBeforeKill(key) {
@@ -102,11 +102,6 @@ func (w *pastWork) mayBeReverted(n *node, host string) bool {
 	return slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], func(m *node) bool {
 		return m.cleansUpAfter(n) && w.progressOf(m, host).LastChange > w.progressOf(n, host).LastChange
 	})
-}
-
-// progressOf returns what the journal says about a task on a host.
-func (w *pastWork) progressOf(n *node, host string) progress.Task {
-	return w.Tasks[progress.Key{Step: n.task.Path, Host: host}]
 }
 
 // hasBlockChangedHost reports whether a task of n's block has changed the host before the resume. w is nil if the run is not resumed.

@@ -75,7 +75,7 @@ func (w *pastWork) noteRetryBegan(entry progress.Entry) {
 		return
 	}
 	for _, n := range w.tasksOfBlock[w.book.byPath(entry.Step).handlingBlocks.Outermost()] {
-		delete(w.blockFailedAtStop, progress.Key{Step: n.task.Path, Host: entry.Host})
+		delete(w.blockFailedAtStop, n.keyOn(entry.Host))
 	}
 }
 
@@ -93,7 +93,7 @@ func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 		for _, host := range w.book.rb.Site.Hosts {
 			retry := w.retryOnHost(index, tasks, host.Name, endedAtProcedure)
 			for _, n := range retry.tasks {
-				retries[progress.Key{Step: n.task.Path, Host: host.Name}] = retry.reverted
+				retries[n.keyOn(host.Name)] = retry.reverted
 			}
 		}
 	}
@@ -104,7 +104,7 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 	var tasks []*node           // those that concern the host
 	var records []progress.Task // what the journal says about each of them
 	for _, n := range block {
-		recorded := index.Tasks[progress.Key{Step: n.task.Path, Host: host}]
+		recorded := index.Tasks[n.keyOn(host)]
 		if hasEnded := recorded.End > 0; hasEnded || w.isKnownHost(n, host) {
 			tasks = append(tasks, n)
 			records = append(records, recorded)

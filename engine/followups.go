@@ -81,11 +81,11 @@ func (n *node) followedPaths() []string {
 	return n.task.Follows
 }
 
-// hostKey returns the host name under which a task's notes and outputs are stored. It is "" for a cluster-wide or
+// hostKey returns the host name under which a task's notes and outputs are stored. It is onAllHosts for a cluster-wide or
 // run_once task, which may run on a different host next time.
 func (n *node) hostKey(subject string) string {
 	if n.hasOneResultForAllHosts() {
-		return ""
+		return onAllHosts
 	}
 	return subject
 }
@@ -115,11 +115,11 @@ func (n *node) isTriggeredBy(source *node, change followup.Note, host, item stri
 	if !slices.Contains(n.followedPaths(), change.Step) {
 		return false
 	}
-	onThisHost := change.Host == "" || change.Host == host
+	onThisHost := change.Host == onAllHosts || change.Host == host
 	if isAfterHook := source == n; isAfterHook {
 		return onThisHost && change.Item == item
 	}
-	if n.isInRollingBlock() && source.block == n.block { // Within a rolling block, each host follows up only its own change.
+	if n.sharesRollingBlockWith(source) { // Within a rolling block, each host follows up only its own change.
 		return onThisHost
 	}
 	return true // An expression can test the result of any host.

@@ -63,7 +63,7 @@ func (b *book) movedTask(change followup.Note) (path string) {
 // argumentsInCall returns the digest of a task's arguments for the host of a change. It is "" for a sensitive task, and for
 // one whose path has no index.
 func (b *book) argumentsInCall(n *node, change followup.Note) string {
-	t := cmp.Or(b.followUps.declared[n], n.task) // as the site declares it
+	t := b.taskAsDeclared(n)
 	if t.Values == nil || t.Sensitive || !callIndex.MatchString(t.Path) {
 		return ""
 	}

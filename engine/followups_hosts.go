@@ -13,15 +13,14 @@ func (n *node) followUpHost(host string) string {
 	return host
 }
 
-// runsForAllHosts reports whether a task is cluster-wide (whole) or has run_once. It is false in a rolling block, where such a
+// runsForAllHosts reports whether a task is cluster-wide or has run_once. It is false in a rolling block, where such a
 // task is part of the work on one host.
-func (n *node) runsForAllHosts() bool { return !n.isInRollingBlock() && (n.whole() || n.once()) }
+func (n *node) runsForAllHosts() bool { return !n.isInRollingBlock() && n.hasOneResultForAllHosts() }
 
 func hostsOverlap(a, b string) bool { return a == onAllHosts || b == onAllHosts || a == b }
 
 // isConcernedByChange reports whether a change of the task source triggers follow-up n on a host. If both tasks are in the same
 // rolling block, only a change on that host counts.
 func (n *node) isConcernedByChange(source *node, change followup.Note, host string) bool {
-	sameRollingBlock := n.isInRollingBlock() && source.block == n.block
-	return !sameRollingBlock || hostsOverlap(change.Host, host)
+	return !n.sharesRollingBlockWith(source) || hostsOverlap(change.Host, host)
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -55,10 +54,9 @@ func (b *book) declaredItems(n *node, host string) (items []*Item, known bool) {
 	return b.evaluateDeclaredItems(n, Scope{Host: b.host(host)})
 }
 
-// evaluateDeclaredItems evaluates for_each as the user wrote it. For a follow-up, n.task is a modified task whose expressions
-// also see the changes of earlier runs, so the original is taken from followUps.declared.
+// evaluateDeclaredItems evaluates for_each as the user wrote it, without the changes of earlier runs.
 func (b *book) evaluateDeclaredItems(n *node, s Scope) (items []*Item, known bool) {
-	declared := &node{task: cmp.Or(b.followUps.declared[n], n.task)}
+	declared := &node{task: b.taskAsDeclared(n)}
 	items, unknown, problems := declared.evaluateItems(s)
 	return items, unknown == nil && !problems.HasErrors()
 }

@@ -33,8 +33,7 @@ func (n *node) sharesGroupWith(other *node) bool {
 	if sameBuiltIn := n.task.Procedure != "" && n.task.Procedure == other.task.Procedure; sameBuiltIn {
 		return sameBlock
 	}
-	sameRollingBlock := n.isInRollingBlock() && n.block == other.block
-	return sameBlock || sameRollingBlock || n.sharesFollowUpRunbook(other)
+	return sameBlock || n.sharesRollingBlockWith(other) || n.sharesFollowUpRunbook(other)
 }
 
 // sharesFollowUpRunbook finds the innermost runbook with both tasks, such as site/reload for site/reload/test and
@@ -52,7 +51,7 @@ func (n *node) sharesFollowUpRunbook(other *node) bool {
 
 // usesOutputOf is rule 2.
 func (b *book) usesOutputOf(n, earlier *node) bool {
-	return earlier.outputsUsed() && slices.Contains(b.usersOf(earlier), n)
+	return earlier.outputsUsed() && b.refersToResult(n, earlier)
 }
 
 // needsEarlierRead is rule 3.

@@ -101,7 +101,7 @@ func (d *dueFollowUps) hasFinished(f followUpOn, changes []followup.Note) bool {
 // skipped only because that follow-up had failed.
 func (d *dueFollowUps) usesPending(f followUpOn) bool {
 	for other := range d.pending {
-		if hostsOverlap(f.host, other.host) && slices.Contains(d.book.usersOf(other.node), f.node) {
+		if hostsOverlap(f.host, other.host) && d.book.refersToResult(f.node, other.node) {
 			return true
 		}
 	}

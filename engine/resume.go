@@ -107,6 +107,13 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	return w
 }
 
+// progressOf returns what the journal says about a task on a host.
+func (w *pastWork) progressOf(n *node, host string) progress.Task {
+	return w.Tasks[n.keyOn(host)]
+}
+
+func (n *node) keyOn(host string) progress.Key { return progress.Key{Step: n.task.Path, Host: host} }
+
 func (w *pastWork) collectRecordedHosts() {
 	for key, recorded := range w.Tasks {
 		w.recordedHosts[key.Step] = append(w.recordedHosts[key.Step], key.Host)

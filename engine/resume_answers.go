@@ -53,7 +53,7 @@ func (w *pastWork) comparePassOrFail(pc pastCall, failedAtStop bool) externalCha
 //   - The run itself has changed the answer, and only a detail has changed since. For example, the read printed "stopped"
 //     originally, "running, pid 7" at the stop, and "running, pid 9" now.
 func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, original, atStop, present cty.Value) bool {
-	isVolatile := footprintOf(pc.call.args).Volatile
+	isVolatile := pc.footprint().Volatile
 	if original == cty.NilVal { // The effects cannot be compared.
 		return isVolatile
 	}
@@ -104,10 +104,9 @@ func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty
 func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 	machine := pc.node.actsOn(w.book, pc.host).Name
 	isLaterOnMachine := func(change *certainty.Change) bool {
-		isClusterWide := w.book.nodes[change.Task].whole()
-		return change.Task > pc.node.index && (change.Host == machine || isClusterWide)
+		return change.Task > pc.node.index && (change.Host == machine || w.book.nodes[change.Task].isClusterWide())
 	}
-	whatItReads := pc.node.readerOf(machine, footprintOf(pc.call.args))
+	whatItReads := pc.node.readerOf(machine, pc.footprint())
 	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
 }
 
@@ -120,7 +119,7 @@ func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer
 		}
 		for _, host := range hosts {
 			for _, assertion := range w.callsOf(dependent, host, results) {
-				if w.presentStateOf(ctx, assertion) == progress.Altered { // The assertion fails.
+				if w.checkNow(ctx, assertion).state == progress.Altered { // The assertion fails.
 					return true
 				}
 			}

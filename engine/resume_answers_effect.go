@@ -70,7 +70,7 @@ func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAn
 		return false
 	}
 	if now.node.isAssertion() {
-		return now.call.runs() && w.presentStateOf(ctx, now) != progress.Intact
+		return now.call.runs() && w.checkNow(ctx, now).state != progress.Intact
 	}
 	return !isFinished || w.altersFinishedCall(ctx, old, now)
 }
@@ -87,13 +87,8 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 	case old.isRead(): // Another read would now read something else.
 		return true
 	default: // A declared state, such as a file, is left alone while it is still in effect.
-		return w.presentStateOf(ctx, old) != progress.Intact
+		return w.checkNow(ctx, old).state != progress.Intact
 	}
-}
-
-// presentStateOf checks a call on its host. progress.Intact means that it passes, or that its work is in effect.
-func (w *pastWork) presentStateOf(ctx context.Context, pc pastCall) string {
-	return w.engine.checkCall(ctx, w.book, pc.node, pc.call).state
 }
 
 // resultsWithAnswer adds a read's answer to w.newAnswers, and returns the original results with all new answers of its host.

@@ -23,7 +23,7 @@ func (w *pastWork) haveSameEffect(ctx context.Context, read pastCall, one, other
 	pair := answerPair{
 		past:       w,
 		read:       read.node,
-		isVolatile: footprintOf(read.call.args).Volatile,
+		isVolatile: read.footprint().Volatile,
 		withOne:    w.resultsWithAnswers(read.host, map[progress.Work]cty.Value{read.work(): one}),
 		withOther:  w.resultsWithAnswers(read.host, map[progress.Work]cty.Value{read.work(): other}),
 	}
@@ -76,7 +76,7 @@ func (p answerPair) agreesOnCall(ctx context.Context, a, b pastCall) bool {
 		return false
 	}
 	if a.node.isAssertion() {
-		return p.past.presentStateOf(ctx, a) == p.past.presentStateOf(ctx, b)
+		return p.past.checkNow(ctx, a).state == p.past.checkNow(ctx, b).state
 	}
 	return p.isVolatile || p.past.isSameCall(a.call, b.call)
 }

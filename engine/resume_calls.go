@@ -41,8 +41,17 @@ func journalKeyOf(item *Item) string {
 // ranOnOtherHost reports whether a run_once task has run on another host than the one for which it is evaluated now.
 func (pc pastCall) ranOnOtherHost() bool { return pc.call.host != pc.host }
 
+// hasNoRecord reports whether the journal has no progress of the task on this host. The task was not reached, is new, or
+// belongs to a block that starts over.
+func (pc pastCall) hasNoRecord() bool { return !pc.recorded.HasRecord() }
+
+// hasMadeChange reports whether the journal has a successful change or command of the call.
+func (pc pastCall) hasMadeChange() bool { return pc.recorded.HasMade(pc.call.item) }
+
+func (pc pastCall) footprint() traits.Footprint { return footprintOf(pc.call.args) }
+
 // isRead reports whether the call is a read-only command.
-func (pc pastCall) isRead() bool { return isRead(footprintOf(pc.call.args)) }
+func (pc pastCall) isRead() bool { return isRead(pc.footprint()) }
 
 // argumentsDigest returns the digest of the call's present arguments, in the form that the journal stores.
 func (w *pastWork) argumentsDigest(pc pastCall) string {
@@ -51,7 +60,7 @@ func (w *pastWork) argumentsDigest(pc pastCall) string {
 
 // isFinishedCommand reports whether the call has run the site's own code, whose effect pxrun cannot check.
 func (pc pastCall) isFinishedCommand() bool {
-	return pc.call.runs() && pc.recorded.HasMade(pc.call.item) && footprintOf(pc.call.args).Writes == traits.Anything
+	return pc.call.runs() && pc.hasMadeChange() && pc.footprint().Writes == traits.Anything
 }
 
 // runs reports whether the call could be evaluated, and its condition is true.

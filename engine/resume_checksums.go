@@ -32,7 +32,7 @@ func (w *pastWork) recoverLostAnswer(ctx context.Context, read pastCall, fromJou
 	if !w.laterChangeAffectsRead(read, machine) {
 		return externalChange{}
 	}
-	now := w.engine.checkCall(ctx, w.book, read.node, read.call) // This runs the read again.
+	now := w.checkNow(ctx, read) // This runs the read again.
 	if w.isOriginalAnswer(read, now.outputs) {
 		return externalChange{}
 	}
@@ -65,7 +65,7 @@ func (w *pastWork) repeatsUneditedRead(read pastCall) bool {
 // isHandledAsSecret reports whether the read is left to hasOverwrittenSecret. That function protects secret answers, except
 // for volatile ones, which change by themselves as the time does.
 func (w *pastWork) isHandledAsSecret(read pastCall) bool {
-	return w.originalAnswerDigest(read) != "" && !footprintOf(read.call.args).Volatile
+	return w.originalAnswerDigest(read) != "" && !read.footprint().Volatile
 }
 
 // originalAnswerDigest returns the digest of a secret answer, or "" if this controller has none.
@@ -75,7 +75,7 @@ func (w *pastWork) originalAnswerDigest(read pastCall) string {
 
 // laterChangeAffectsRead reports whether the run may have changed what the read looks at, in a later task.
 func (w *pastWork) laterChangeAffectsRead(read pastCall, machine string) bool {
-	whatItReads := read.node.readerOf(machine, footprintOf(read.call.args))
+	whatItReads := read.node.readerOf(machine, read.footprint())
 	isLater := func(change *certainty.Change) bool { return change.Task > read.node.index }
 	return w.possibleChanges.Affecting(whatItReads, isLater) != nil
 }
@@ -124,7 +124,7 @@ func (w *pastWork) checksumsPointToOwnChange(read pastCall, present cty.Value) b
 	if read.recorded.Checksums[read.call.item] == "" {
 		return false // Nothing proves that the answer differs.
 	}
-	if footprintOf(read.call.args).Volatile || w.compareArguments(read) == identity.Different {
+	if read.footprint().Volatile || w.compareArguments(read) == identity.Different {
 		return false // A read of something like the time, or one with other arguments, is expected to differ.
 	}
 	// A run repeats its reads when it stops. Any change since then is somebody else's.

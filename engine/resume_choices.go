@@ -79,20 +79,6 @@ func (w *pastWork) listChoices() []progress.Choice {
 	return w.Choices
 }
 
-type blockHost struct {
-	block *Rolling
-	host  string
-}
-
-// isReopened reports whether work starts over on a host that a rolling block has finished.
-func (w *pastWork) isReopened(block *Rolling, host string) bool {
-	if w == nil {
-		return false
-	}
-	_, reopened := w.reopened.Load(blockHost{block, host})
-	return reopened
-}
-
 // recordChoices writes to the journal what later resumes must respect. An edit counts even if the plan is blocked,
 // because the controller has already accepted the new files.
 func (r *run) recordChoices(ctx context.Context, blocked bool) error {

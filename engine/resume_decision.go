@@ -116,7 +116,7 @@ func (w *pastWork) repeatOrSkipCall(pc pastCall, decision resume.Decision) resum
 
 // skipCall leaves a call finished, and gives later tasks its recorded result.
 func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
-	return resumption{decision: decision, skipped: true, result: w.itemResult(pc.node, pc.host, pc.call, pc.recorded)}
+	return resumption{decision: decision, skipped: true, result: w.recordedResult(pc)}
 }
 
 // repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
@@ -138,7 +138,7 @@ func (w *pastWork) loadRecordedResult(pc pastCall) resumption {
 		return resumption{}
 	}
 	return resumption{
-		result:  w.itemResult(pc.node, pc.host, pc.call, pc.recorded),
+		result:  w.recordedResult(pc),
 		refusal: w.refuseIfConditionFlipped(pc.node, pc.call, pc.recorded),
 	}
 }

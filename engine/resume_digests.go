@@ -64,33 +64,23 @@ func (e *Engine) checksumOf(n *node, outputs cty.Value) string {
 	return resume.Checksum(e.cfg.RunID, answerText(n, outputs))
 }
 
-// identities returns the identities by for_each item, or nil if there are none. The outcome of a whole task has the calls of all
-// of its items.
 func (o *outcome) identities() *progress.Identities {
-	var all *progress.Identities
-	for _, done := range o.calls {
-		if done.identity == "" {
-			continue
-		}
-		if all == nil {
-			all = &progress.Identities{}
-		}
-		(*all)[done.call.item] = done.identity
-	}
-	return all
+	return digestsByItem[progress.Identities](o, func(c performedCall) string { return c.identity })
 }
 
-// checksums does the same for the checksums.
 func (o *outcome) checksums() *progress.Checksums {
-	var all *progress.Checksums
+	return digestsByItem[progress.Checksums](o, func(c performedCall) string { return c.checksum })
+}
+
+// digestsByItem returns nil if no call has a digest. The outcome of a whole task has the calls of all of its items.
+func digestsByItem[M ~map[string]string](o *outcome, digestOf func(performedCall) string) (all *M) {
 	for _, done := range o.calls {
-		if done.checksum == "" {
-			continue
+		if digest := digestOf(done); digest != "" {
+			if all == nil {
+				all = &M{}
+			}
+			(*all)[done.call.item] = digest
 		}
-		if all == nil {
-			all = &progress.Checksums{}
-		}
-		(*all)[done.call.item] = done.checksum
 	}
 	return all
 }

@@ -15,19 +15,18 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 		return false
 	}
 	// 1. The change of a hook reaches only later hooks, which may have to revert it.
-	changedIsHook, laterIsHook := changed.task.Aside, n.task.Aside
-	if changedIsHook {
-		return laterIsHook
+	if changed.isHookTask() {
+		return n.isHookTask()
 	}
 	// 2. A run_once follow-up is not about the host that happens to run it. Of the tasks for each host, it reaches only
 	// those that use its result.
-	isRunOnceFollowUp := changed.once() && len(changed.task.Follows) > 0
+	isRunOnceFollowUp := changed.once() && changed.hasFollowUpSources()
 	if isRunOnceFollowUp && !n.once() {
 		return b.refersToResult(n, changed)
 	}
 	// 3. The run had continued without this change: the task had failed with keep_going, or it acts on a changed value with
 	// which the user has chosen to continue. It reaches only the tasks that use its result or write the same file.
-	if b.past.isPartOfLateRetry(changed.task.Path) || b.past.actsOnNewAnswer(changed, host) {
+	if b.past.inLateRetry[changed.task.Path] || b.past.actsOnNewAnswer(changed, host) {
 		usesIt := b.refersToResult(n, changed) && !b.past.keepsFileDespiteRetry(changed, n, host)
 		return usesIt || b.past.writeSameFile(changed, n, host)
 	}
@@ -48,10 +47,7 @@ func (w *pastWork) isStillValid(n *node, host string, doneAt int) bool {
 	}
 	for _, earlier := range w.book.nodes[:n.index] {
 		changedAt := w.progressOf(earlier, host).LastChange
-		if changedAt <= doneAt || !w.book.makesDueAgain(earlier, n, host) {
-			continue
-		}
-		if userChoseToSkip := w.userDeclinedRepeat(n, host, changedAt); !userChoseToSkip {
+		if changedAt > doneAt && w.book.makesDueAgain(earlier, n, host) && !w.userDeclinedRepeat(n, host, changedAt) {
 			return false
 		}
 	}

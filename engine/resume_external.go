@@ -13,7 +13,7 @@ import (
 // and must choose between continuing and starting over.
 //
 // The evidence is the state of the call at two times: when the run stopped, and now. The state is progress.Intact if the
-// call's work is in effect or its check passes, progress.Altered if not, and "" if that is unknown.
+// call's work is in effect or its check passes, progress.Altered if not, and otherwise stateUndetermined.
 //
 // A read is a read-only command, and its answer is its output.
 
@@ -21,15 +21,14 @@ import (
 // that nothing has changed.
 func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
 	stateAtStop := w.stateAtStop(pc.node, pc.work())
-	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
-	isReadOnly := pc.isRead()
+	now := w.checkNow(ctx, pc)
 	if now.state == progress.Intact {
-		if isReadOnly { // It still passes, but may print something else.
+		if pc.isRead() { // It still passes, but may print something else.
 			return w.compareAnswers(ctx, pc, r.result.Outputs, now)
 		}
 		return externalChange{}
 	}
-	if isReadOnly || pc.node.spec.Purpose == module.Check {
+	if pc.isRead() || pc.node.spec.Purpose == module.Check {
 		return judgeFailingCheck(stateAtStop)
 	}
 	return w.judgeMissingWork(pc, r, stateAtStop, now.state)
@@ -59,7 +58,7 @@ func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stat
 	}
 	if laterTaskMayHaveReverted := r.assumedCause != nil; laterTaskMayHaveReverted {
 		// Without a state from the stop, nothing shows whether it was that task or somebody else.
-		found.WorkReverted = stateAtStop == "" && stateNow == progress.Altered
+		found.WorkReverted = stateAtStop == stateUndetermined && stateNow == progress.Altered
 		// A later block that has failed will start over, and may need this work as its preparation.
 		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
 	}
@@ -70,10 +69,10 @@ func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stat
 // secret. At most a digest is left to compare with. An answer that differs every time, such as a new token, is not a change.
 func (w *pastWork) findExternalChangeByDigest(ctx context.Context, pc pastCall) (found externalChange) {
 	originalDigest := w.originalAnswerDigest(pc)
-	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile {
+	if !pc.isRead() || pc.footprint().Volatile {
 		return found
 	}
-	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
+	now := w.checkNow(ctx, pc)
 	if now.state != progress.Intact {
 		return found
 	}

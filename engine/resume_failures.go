@@ -18,7 +18,7 @@ import (
 
 // keepsOldFailure reports whether a task has failed on a host, and one of the three cases applies.
 func (w *pastWork) keepsOldFailure(n *node, host string) bool {
-	key := progress.Key{Step: n.task.Path, Host: host}
+	key := n.keyOn(host)
 	if w.Tasks[key].Ending != progress.Failed {
 		return false
 	}

@@ -94,7 +94,7 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 
 // compareFileWith plans a call. If the plan is empty (Intact), the file is as the call declares it.
 func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
-	switch now := w.engine.checkCall(ctx, w.book, pc.node, pc.call); {
+	switch now := w.checkNow(ctx, pc); {
 	case now.state == stateUndetermined:
 		return fileUnknown
 	case now.state == progress.Intact:

@@ -53,9 +53,8 @@ func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
 	if atStop := w.stateAtStop(pc.node, pc.work()); atStop != stateUndetermined {
 		return atStop == progress.Intact
 	}
-	hasMadeChange := pc.recorded.HasMade(pc.call.item)
 	hasRecordedArguments := pc.recorded.Identities[pc.call.item] != ""
-	hasRun := hasMadeChange || hasRecordedArguments
+	hasRun := pc.hasMadeChange() || hasRecordedArguments
 	return hasRun && !w.mayHaveAlteredFile(pc)
 }
 
@@ -63,7 +62,7 @@ func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
 func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 	n := pc.node
 	machine := n.actsOn(w.book, pc.host).Name
-	file := n.readerOf(machine, footprintOf(pc.call.args)) // the machine and path, in a form that changes can be matched against
+	file := n.readerOf(machine, pc.footprint()) // the machine and path, in a form that changes can be matched against
 	finishedAt := cmp.Or(pc.recorded.MadeAt(pc.call.item), pc.recorded.End)
 
 	// The task's after hook may have done so.
@@ -78,7 +77,7 @@ func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 	// So may another item of the task's for_each, as when each item adds one line.
 	for _, other := range w.callsOf(n, pc.host, pc.scope.Results) {
 		isOtherBegunItem := other.call.item != pc.call.item && pc.recorded.BegunItems[other.call.item] && other.call.runs()
-		if isOtherBegunItem && w.book.changeOf(n, pc.host, machine, footprintOf(other.call.args)).Affects(file) {
+		if isOtherBegunItem && w.book.changeOf(n, pc.host, machine, other.footprint()).Affects(file) {
 			return true
 		}
 	}

@@ -45,12 +45,14 @@ func (f *freshChanges) copyFrom(other *freshChanges) {
 	}
 }
 
-// has reports whether a task changes a host in this process. The empty name stands for any host.
+const anyHost = ""
+
+// has reports whether a task changes a host, or anyHost, in this process.
 func (f *freshChanges) has(n *node, host string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, tasks := range f.tasks {
-		if tasks[n] && (host == "" || host == name) {
+		if tasks[n] && (host == anyHost || host == name) {
 			return true
 		}
 	}
@@ -93,7 +95,7 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 				continue
 			}
 			comesFromOtherHost := source.once() || !source.includes(host) // includes tests the hosts on which a task runs.
-			if comesFromOtherHost && source.outputsUsed() && b.refersToResult(n, source) {
+			if comesFromOtherHost && b.usesOutputOf(n, source) {
 				return true
 			}
 		}

@@ -64,7 +64,7 @@ func (w *pastWork) isSameItemWithOtherArguments(pc pastCall) bool {
 // resumeWithNewAnswer lets the user's choice about the new output (v2) decide whether the call changes the host a second time.
 func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
 	_, hasRecordedArguments := pc.recorded.Identities[pc.call.item] // They are recorded even if there was nothing to change.
-	hasRun := hasRecordedArguments || pc.recorded.HasMade(pc.call.item)
+	hasRun := hasRecordedArguments || pc.hasMadeChange()
 	changesHost := pc.node.affectsLaterTasks() && !pc.isRead()
 	switch {
 	case !changesHost || !hasRun: // No second change is possible, so the call runs without being announced as a repeat.
@@ -73,11 +73,6 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 		return w.skipCall(pc, choice.Decision)
 	}
 	return w.repeatCall(pc, choice.Decision)
-}
-
-// decisionForFinishedWork is the decision that the plan shows for ordinary finished work.
-func decisionForFinishedWork() resume.Decision {
-	return decisionWithoutChoice(resume.History{Finished: true})
 }
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.

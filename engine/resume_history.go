@@ -2,7 +2,6 @@ package engine
 
 import (
 	"github.com/pxrun/pxrun/internal/plan/identity"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -25,7 +24,7 @@ func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callFacts {
 
 	// 1. Has the call finished? One item of a loop may have, although its task has not.
 	isLoop := pc.node.task.Items != nil
-	h.Finished = pc.recorded.IsDone() || (isLoop && pc.recorded.HasMade(pc.call.item))
+	h.Finished = pc.recorded.IsDone() || (isLoop && pc.hasMadeChange())
 
 	// 2. Has the work before it changed?
 	h.FollowsChange = w.followsNewChange(pc, fresh)
@@ -68,12 +67,8 @@ func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
 // wasCleanedUp reports whether the call's block has failed and run its rescue or always section, and the call has not run
 // again since.
 func (w *pastWork) wasCleanedUp(pc pastCall) bool {
-	return w.cleanedUp[progress.Key{Step: pc.node.task.Path, Host: pc.host}] && pc.hasNoRecord()
+	return w.cleanedUp[pc.node.keyOn(pc.host)] && pc.hasNoRecord()
 }
-
-// hasNoRecord reports whether the journal has no progress of the task on this host. The task was not reached, is new, or
-// belongs to a block that starts over.
-func (pc pastCall) hasNoRecord() bool { return !pc.recorded.HasRecord() }
 
 // hasFinishedHost reports whether the task is in a rolling block that had finished the host before the resume.
 func (w *pastWork) hasFinishedHost(n *node, host string) bool {

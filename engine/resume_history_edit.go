@@ -37,7 +37,7 @@ func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 // addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the
 // call's arguments.
 func (w *pastWork) addEditOfArguments(h *callFacts, pc pastCall) {
-	hasRunCommand := pc.node.isImperative(pc.call.args) && pc.recorded.HasMade(pc.call.item)
+	hasRunCommand := pc.node.isImperative(pc.call.args) && pc.hasMadeChange()
 	differ, known := w.detectEditOfArguments(pc, hasRunCommand)
 	if known {
 		h.Edited = h.Edited || differ

@@ -78,7 +78,7 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 func (b *book) incompleteHooksAndChecksAfter(firstChange *node, tasks parts, host string, outOfService func() bool) (unfinished []*node) {
 	// If the run left the host drained, but the host is in service now, somebody has released it.
 	released := b.past.journalEndsWithDrainedHost(tasks, host) && !outOfService()
-	for _, n := range b.tasksOfHostPass(tasks.work[0].block) {
+	for _, n := range b.tasksForEachHost(tasks.work[0].block) {
 		if released && !b.past.isFailedHookToRetry(n, host) {
 			continue
 		}
@@ -93,14 +93,6 @@ func (b *book) incompleteHooksAndChecksAfter(firstChange *node, tasks parts, hos
 	return unfinished
 }
 
-// tasksOfHostPass lists the tasks that a rolling block runs on each host, without those that run between hosts.
-func (b *book) tasksOfHostPass(block *Rolling) (tasks []*node) {
-	for _, step := range block.Steps {
-		tasks = append(tasks, b.under(step)...)
-	}
-	return tasks
-}
-
 // journalEndsWithDrainedHost reports whether the journal shows the drain of a host, but not the beginning of its return to service.
 func (w *pastWork) journalEndsWithDrainedHost(tasks parts, host string) bool {
 	if w == nil {
@@ -110,7 +102,7 @@ func (w *pastWork) journalEndsWithDrainedHost(tasks parts, host string) bool {
 	if returns := tasks.returnToService(); len(returns) == 0 || slices.ContainsFunc(returns, hasBegun) {
 		return false
 	}
-	drainsAndReturns := lists.Filter(w.book.tasksOfHostPass(tasks.work[0].block), (*node).drainsOrReturnsHost)
+	drainsAndReturns := lists.Filter(w.book.tasksForEachHost(tasks.work[0].block), (*node).drainsOrReturnsHost)
 	return slices.ContainsFunc(drainsAndReturns, hasBegun) // No return has begun, so this finds a drain.
 }
 

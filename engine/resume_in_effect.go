@@ -62,6 +62,11 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 	return checkResult{state: progress.Intact, outputs: outputs}
 }
 
+// checkNow reads the host to determine whether a finished call is still in effect.
+func (w *pastWork) checkNow(ctx context.Context, pc pastCall) checkResult {
+	return w.engine.checkCall(ctx, w.book, pc.node, pc.call)
+}
+
 // isVerdictOfCheck reports whether an error means that the check has run and failed, as with a non-zero exit status.
 func isVerdictOfCheck(err error) bool {
 	isOrdinaryFailure := statusOf(err) == event.Failed && retryable(err) // retryable excludes a lost connection and a panic.

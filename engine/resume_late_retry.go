@@ -19,13 +19,43 @@ import (
 // To run B again would discard the line of C, so B stays finished (keepsFileDespiteRetry). Only if the retry gives B other
 // arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile). A node is a task of the runbook.
 
-// isPartOfLateRetry reports whether the task with this path is such a failed task, or builds on one: A, B or C.
-func (w *pastWork) isPartOfLateRetry(path string) bool { return w.inLateRetry[path] }
+// belongsToLateRetry reports whether task n is like A, B or C. w.inLateRetry must have the answers for the tasks before n.
+func (w *pastWork) belongsToLateRetry(n *node) bool {
+	return w.isRetriedLate(n) || w.usesResultOfLateRetry(n) || w.sharesFileWithLateRetry(n)
+}
+
+func (w *pastWork) isRetriedLate(n *node) bool {
+	for _, host := range w.recordedHosts[n.task.Path] {
+		continuedPastFailure := n.task.OnFailure != Stop && w.progressOf(n, host).Ending == progress.Failed
+		if continuedPastFailure && !w.shouldReplayInBlock(n, host) { // A replayed failure is reported again, without a retry.
+			return true
+		}
+	}
+	return false
+}
+
+func (w *pastWork) usesResultOfLateRetry(n *node) bool {
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.inLateRetry[r.Path] })
+}
+
+func (w *pastWork) sharesFileWithLateRetry(n *node) bool {
+	for _, earlier := range w.book.nodes[:n.index] {
+		if !w.inLateRetry[earlier.task.Path] {
+			continue
+		}
+		for _, host := range w.recordedHosts[n.task.Path] {
+			if w.writeSameFile(earlier, n, host) {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // keepsFileDespiteRetry reports whether task n (B) has written a file, and the task earlier (A) is part of a late retry.
 // w is nil in a new run.
 func (w *pastWork) keepsFileDespiteRetry(earlier, n *node, host string) bool {
-	if w == nil || !w.isPartOfLateRetry(earlier.task.Path) || !n.writesFiles() {
+	if w == nil || !w.inLateRetry[earlier.task.Path] || !n.writesFiles() {
 		return false
 	}
 	_, t := w.hostAndProgressOf(n, host)
@@ -36,7 +66,7 @@ func (w *pastWork) keepsFileDespiteRetry(earlier, n *node, host string) bool {
 // task on one host, with its recorded progress.
 func (w *pastWork) lateRetryAltersArguments(pc pastCall) bool {
 	n := pc.node
-	if !w.isPartOfLateRetry(n.task.Path) || !n.writesFiles() || !pc.recorded.IsDone() || !pc.call.runs() {
+	if !w.inLateRetry[n.task.Path] || !n.writesFiles() || !pc.recorded.IsDone() || !pc.call.runs() {
 		return false
 	}
 	if match := w.compareArguments(pc); match != identity.Unknown {
@@ -44,7 +74,7 @@ func (w *pastWork) lateRetryAltersArguments(pc pastCall) bool {
 	}
 	// The arguments cannot be compared. Assume that they differ if they use the output of a retried task.
 	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
-		return w.isPartOfLateRetry(r.Path) && w.book.byPath(r.Path).outputsUsed()
+		return w.inLateRetry[r.Path] && w.book.byPath(r.Path).outputsUsed()
 	})
 }
 

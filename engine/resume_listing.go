@@ -22,10 +22,9 @@ type decisionKey struct {
 
 // recordResumeDecision adds a call of task n to the list. r says how the call is resumed, and hp is its new plan.
 func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
-	w := p.b.past           // nil in a new run
-	isTrialPlan := p.weighs // It only finds out whether a host has work, and is not shown.
+	w := p.b.past // nil in a new run
 	keepsOldFailure := r.replayedFailure != nil
-	if w == nil || isTrialPlan || keepsOldFailure {
+	if w == nil || p.onlyLooksForWork() || keepsOldFailure {
 		return
 	}
 	// If this call makes changes, finished commands after it may have to run again. Note that for their decisions.
@@ -56,7 +55,7 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 	case simplyPlannedAgain, resume.Failed:
 		return decisionToRetry(), retriesStartedWork(decision.Reason, recorded, hp)
 	case resume.Finished:
-		hasWorkAgain := len(acts(hp.Changes)) > 0 || hp.Deferred != ""
+		hasWorkAgain := len(withoutQuestions(hp.Changes)) > 0 || hp.isDeferred()
 		if hasWorkAgain { // So the work was reverted, and the plan restores it.
 			decision = resume.Decide(resume.History{Finished: true, WorkReverted: true}, resume.ChoiceStartOver)
 		}
@@ -80,6 +79,11 @@ func retriesStartedWork(reason resume.Reason, recorded progress.Task, hp *HostPl
 // simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
 const simplyPlannedAgain resume.Reason = ""
 
+// decisionForFinishedWork is the decision that the plan shows for ordinary finished work.
+func decisionForFinishedWork() resume.Decision {
+	return decisionWithoutChoice(resume.History{Finished: true})
+}
+
 // decisionToRetry is the decision about unfinished work.
 func decisionToRetry() resume.Decision {
 	return decisionWithoutChoice(resume.History{Finished: false})
@@ -93,7 +97,7 @@ func (w *pastWork) keepFinished(n *node, hp HostPlan) {
 	}
 	key := decisionKey{n.index, hp.Host, hp.Item}
 	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
-		item.Decision = decisionWithoutChoice(resume.History{Finished: true})
+		item.Decision = decisionForFinishedWork()
 		w.decisions[key] = item
 	}
 }

@@ -16,7 +16,7 @@ func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) erro
 	n := pc.node
 	isCalledInLoop := n.task.LoopItem != nil
 	staysFinished := w.engine.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver
-	if !isCalledInLoop || !staysFinished || !pc.recorded.HasMade(pc.call.item) {
+	if !isCalledInLoop || !staysFinished || !pc.hasMadeChange() {
 		return nil
 	}
 	if w.hasFinishedHost(n, pc.call.host) {

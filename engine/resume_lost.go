@@ -30,7 +30,7 @@ func (w *pastWork) consumerNeedsOutput(consumer, source *node, host string) bool
 	if w.book.repeatsOnResume(consumer) || w.Temporary[consumer.task.Path] {
 		return true // Hooks and temporary changes run again even if they are finished.
 	}
-	bothRunPerHost := source.hostKey(host) != "" && consumer.hostKey(host) != "" // Neither is run_once or cluster-wide.
+	bothRunPerHost := source.hostKey(host) != onAllHosts && consumer.hostKey(host) != onAllHosts // Neither is run_once or cluster-wide.
 	if bothRunPerHost && slices.Contains(consumerHosts, host) {
 		consumerHosts = []string{host} // Each host uses only its own output.
 	}
@@ -45,7 +45,7 @@ func (w *pastWork) consumerNeedsOutput(consumer, source *node, host string) bool
 
 // hasLostOutputOfFinishedWork reports whether the output of a finished call is lost, and only finished tasks use it.
 func (w *pastWork) hasLostOutputOfFinishedWork(pc pastCall) bool {
-	isLost := pc.node.outputsUsed() && w.itemResult(pc.node, pc.host, pc.call, pc.recorded).Outputs == cty.NilVal
+	isLost := pc.node.outputsUsed() && w.recordedResult(pc).Outputs == cty.NilVal
 	return isLost && !w.needsOutput(pc.node, pc.host)
 }
 

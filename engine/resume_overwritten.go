@@ -17,7 +17,7 @@ import (
 
 // hasOverwrittenSecret reports whether a read would now return a value that the run itself has written. Four things must hold.
 func (w *pastWork) hasOverwrittenSecret(ctx context.Context, pc pastCall, decision resume.Decision) bool {
-	if f := footprintOf(pc.call.args); !isRead(f) || f.Volatile || pc.ranOnOtherHost() {
+	if !pc.isRead() || pc.footprint().Volatile || pc.ranOnOtherHost() {
 		return false
 	}
 	// 1. The read runs again, and should give the same answer as the first time. The digest of that answer is known.
@@ -33,7 +33,7 @@ func (w *pastWork) hasOverwrittenSecret(ctx context.Context, pc pastCall, decisi
 		return false
 	}
 	// 3. The read still succeeds.
-	now := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
+	now := w.checkNow(ctx, pc)
 	if now.state != progress.Intact {
 		return false
 	}
@@ -63,7 +63,7 @@ func (w *pastWork) mustReproduceAnswer(pc pastCall, decision resume.Decision) bo
 func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, digest string) bool {
 	machine := pc.node.actsOn(w.book, pc.host).Name
 	w.engine.links.forgetReads(func(host string) bool { return host == machine })
-	again := w.engine.checkCall(ctx, w.book, pc.node, pc.call)
+	again := w.checkNow(ctx, pc)
 	return again.state != progress.Intact || w.book.answerDigest(pc.node, again.outputs) == digest
 }
 

@@ -46,7 +46,7 @@ func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
 // isDecidedByGuard reports whether a command's guard (creates or unless) showed that its work was still in effect when the
 // run ended.
 func (w *pastWork) isDecidedByGuard(command pastCall) bool {
-	return footprintOf(command.call.args).HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
+	return command.footprint().HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
 }
 
 // failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The label is the last such stop.
@@ -83,7 +83,7 @@ func (w *pastWork) editedTaskAfter(command pastCall) (label string) {
 		}
 		for _, item := range w.callsOf(later, command.host, w.originalResults()) {
 			if item.recorded.IsDone() && w.compareArguments(item) == identity.Different {
-				return w.book.identities.Of(item.call.args, later.task.Sensitive)
+				return w.argumentsDigest(item)
 			}
 		}
 	}

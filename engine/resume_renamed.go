@@ -18,7 +18,7 @@ import (
 
 // mayBeRenamed checks these conditions for pc, which is a task (node) evaluated for one host and item.
 func (w *pastWork) mayBeRenamed(pc pastCall) bool {
-	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(footprintOf(pc.call.args)) {
+	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(pc.footprint()) {
 		return false
 	}
 	commandIdentity := w.argumentsDigest(pc)

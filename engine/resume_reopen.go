@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -16,7 +15,7 @@ import (
 // do so, depending on why it starts over. fresh has the tasks that make changes in this process.
 func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
 	n := pc.node
-	isUserTaskInBlock := n.block != nil && n.isUserTask()
+	isUserTaskInBlock := n.isInRollingBlock() && n.isUserTask()
 	if decision.Action != resume.StartOver || !isUserTaskInBlock || !n.isImperative(pc.call.args) {
 		return false
 	}
@@ -36,19 +35,31 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 // isCorrectionFor reports whether a task before the call's rolling block corrects or restores something since the call ran.
 func (w *pastWork) isCorrectionFor(pc pastCall, earlier *node, fresh *freshChanges) bool {
 	// Work that an undo, or a rescue or always section, has reverted is only done a second time. That corrects nothing.
-	wasReverted := w.Temporary[earlier.task.Path] || w.cleanedUp[progress.Key{Step: earlier.task.Path, Host: pc.host}]
+	wasReverted := w.Temporary[earlier.task.Path] || w.cleanedUp[earlier.keyOn(pc.host)]
 	isInSameBlock := earlier.block == pc.node.block
 	configuresHost := earlier.spec.Purpose == module.State // It is not a check, nor a procedure such as an upgrade.
 	if wasReverted || isInSameBlock || !configuresHost {
 		return false
 	}
-	const anyHost = ""
-	runbookEdited := w.runbookEdited
-	if runbookEdited && w.book.refersToResult(pc.node, earlier) && fresh.has(earlier, anyHost) {
+	if w.runbookEdited && w.book.refersToResult(pc.node, earlier) && fresh.has(earlier, anyHost) {
 		return true // The call uses a result that the edit may have changed.
 	}
 	changesHostNow := fresh.has(earlier, pc.host)
 	changedHostSinceCall := w.progressOf(earlier, pc.host).LastChange > pc.recorded.End // Both are positions in the journal.
-	repeatsSameCommand := !runbookEdited && earlier.hasImperativeModule()
+	repeatsSameCommand := !w.runbookEdited && earlier.hasImperativeModule()
 	return (changesHostNow || changedHostSinceCall) && !repeatsSameCommand
+}
+
+type blockHost struct {
+	block *Rolling
+	host  string
+}
+
+// isReopened reports whether work starts over on a host that a rolling block has finished.
+func (w *pastWork) isReopened(block *Rolling, host string) bool {
+	if w == nil {
+		return false
+	}
+	_, reopened := w.reopened.Load(blockHost{block, host})
+	return reopened
 }

@@ -30,11 +30,11 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
 	isAdded := w.wasAddedByEdit(n, decision, hp.Host)
-	hasChanges := len(acts(hp.Changes)) > 0
-	mayChange := hasChanges || hp.Deferred != "" // A deferred call is planned only during the run.
+	hasChanges := len(withoutQuestions(hp.Changes)) > 0
+	mayChange := hasChanges || hp.isDeferred() // A deferred call is planned only during the run.
 
 	// All items of a task share one entry, in which laterWorkFollows takes precedence.
-	key := progress.Key{Step: n.task.Path, Host: hp.Host}
+	key := n.keyOn(hp.Host)
 	switch {
 	case isAdded && mayChange:
 		w.causes.LoadOrStore(key, laterWorkInDoubt)
@@ -70,7 +70,7 @@ func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPl
 // fresh has the tasks that make changes in this process.
 func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
 	n := pc.node
-	if !pc.call.runs() || !isUnguardedCommand(footprintOf(pc.call.args)) { // creates or unless would decide
+	if !pc.call.runs() || !isUnguardedCommand(pc.footprint()) { // creates or unless would decide
 		return false
 	}
 	if !w.isStillValid(n, pc.host, pc.recorded.MadeAt(pc.call.item)) { // it has not run, or is already due again
@@ -80,9 +80,8 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 		return false
 	}
 	// One certain cause settles the matter, however many doubtful ones there are.
-	const anyHost = ""
 	for _, earlier := range w.book.nodes[:n.index] {
-		cause, _ := w.causes.Load(progress.Key{Step: earlier.task.Path, Host: pc.host})
+		cause, _ := w.causes.Load(earlier.keyOn(pc.host))
 		usesNewResult := fresh.has(earlier, anyHost) && w.book.refersToResult(n, earlier)
 		if cause == laterWorkFollows || usesNewResult {
 			return false

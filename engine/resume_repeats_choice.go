@@ -27,7 +27,7 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 	if w.mayBeRenamed(pc) {
 		return w.decideOnRenamedCommand(pc, facts), true
 	}
-	hasRunUnedited := !facts.Edited && pc.recorded.HasMade(pc.call.item)
+	hasRunUnedited := !facts.Edited && pc.hasMadeChange()
 	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, positionOfThisProcess) {
 		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
 	}

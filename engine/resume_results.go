@@ -31,6 +31,10 @@ func (w *pastWork) itemResult(n *node, host string, c *call, recorded progress.T
 	return r
 }
 
+func (w *pastWork) recordedResult(pc pastCall) HostResult {
+	return w.itemResult(pc.node, pc.host, pc.call, pc.recorded)
+}
+
 // storageKey identifies a call of the task in the controller's store of outputs.
 func (n *node) storageKey(host, item string) approvedKey { return approvedKey{n.task.Path, host, item} }
 

@@ -65,7 +65,7 @@ func (r resumption) hasActed() bool { return r.result.Changed || r.ranUnchanged 
 
 // hasLostOutputs reports whether r lacks outputs that other tasks use. They were secret, or are stored on another controller.
 func (pc pastCall) hasLostOutputs(r resumption) bool {
-	commandDidNotRun := footprintOf(pc.call.args).IsCommand && !r.hasActed()
+	commandDidNotRun := pc.footprint().IsCommand && !r.hasActed()
 	if r.result.Status == event.Skipped || commandDidNotRun { // There never were any outputs.
 		return false
 	}
@@ -111,15 +111,9 @@ func (w *pastWork) hasFailedAssertionOn(n *node, host string) bool {
 	if n.task.Unreferenced || len(w.failedHosts) == 0 {
 		return false
 	}
-	for _, consumer := range w.book.usersOf(n) {
-		if consumer.spec.Purpose != module.Check || !n.outputsUsed() {
-			continue
-		}
-		if w.hasAssertionRejectedResult(consumer, n, host) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(w.book.usersOf(n), func(consumer *node) bool {
+		return consumer.spec.Purpose == module.Check && n.outputsUsed() && w.hasAssertionRejectedResult(consumer, n, host)
+	})
 }
 
 // hasAssertionRejectedResult does that test for one assertion, which uses the result that the task source had on a host.
@@ -129,7 +123,7 @@ func (w *pastWork) hasAssertionRejectedResult(assertion, source *node, host stri
 		checkingHosts = []string{host}
 	}
 	return slices.ContainsFunc(checkingHosts, func(h string) bool {
-		key := progress.Key{Step: assertion.task.Path, Host: h}
+		key := assertion.keyOn(h)
 		return w.Tasks[key].Ending == progress.Failed && !w.FailedBeforeKill(key)
 	})
 }

@@ -28,9 +28,8 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 		return resumption{}
 	}
 	fromJournal := w.decideResumption(n, c, s, &p.fresh)
-	isTrialPlan := p.weighs // It only finds out whether a host has work.
 	isSkipped := c.skip != ""
-	if isTrialPlan || !n.isUserTask() || isSkipped {
+	if p.onlyLooksForWork() || !n.isUserTask() || isSkipped {
 		return fromJournal
 	}
 	return p.reviewAgainstHost(ctx, w.pastCallOf(n, c, s), fromJournal)

@@ -61,8 +61,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 func (b *book) tasksToCheckAtStop() []*node {
 	var states, commands []*node
 	for _, n := range b.nodes {
-		isForProxmoxObject, isClusterWide := !n.usesGeneralModule(), n.whole()
-		if isForProxmoxObject || isClusterWide {
+		if !n.usesGeneralModule() || n.isClusterWide() {
 			continue
 		}
 		if n.declaresState(n.footprintOfModule()) {

@@ -26,7 +26,7 @@ func (w *pastWork) findSupersession(pc pastCall) supersession {
 		return supersession{}
 	}
 	n := pc.node
-	footprint := footprintOf(pc.call.args)
+	footprint := pc.footprint()
 	s := laterChangeSearch{
 		pastCall:      pc,
 		past:          w,
