@@ -22,9 +22,39 @@ type pastWork struct {
 	engine *Engine
 	book   *book
 
-	progress.Index // the journal's entries, by task and host
-	journalConclusions
-	resumeFindings
+	// Index has the journal's entries, by task and host. The exported names, such as w.Tasks and w.Checks, come from it.
+	progress.Index
+
+	// readPastWork derives these fields from the journal and the runbook, without reading any host.
+
+	runbookEdited   bool                // before this resume, or before an earlier one
+	recordedHosts   map[string][]string // by task path: the sorted hosts for which the journal mentions the task
+	failedHosts     map[string]bool     // the hosts with a failure that was neither ignored nor rescued
+	possibleChanges certainty.Changes   // everything that the earlier processes may have changed
+	// If task A fails with keep_going and the run continues, the resume retries A late: after the tasks that follow it.
+	// inLateRetry is true for the path of A, and for the paths of the tasks that build on A.
+	inLateRetry map[string]bool
+
+	// A block works like try, catch and finally. If a block has failed and its cleanup has run, the resume starts it again.
+
+	tasksOfBlock map[*flow.Block][]*node // by outermost block
+	cleanedUp    map[progress.Key]bool   // the finished tasks whose work that cleanup may have reverted
+	// blockFailedAtStop has the tasks of the blocks that have yet to start again. The value is 1 for the first time that the
+	// run stopped, 2 for the second, and so on. It lets the resume ask the user only once about each failure.
+	blockFailedAtStop map[progress.Key]int
+
+	// The remaining fields start empty, and are filled concurrently as the resume examines its hosts.
+
+	reviewed   syncSet[progress.Work] // the calls that have been compared with their hosts, by the plan or else by the run
+	rolledBack syncSet[string]        // the hosts on which another run has rolled this run's upgrade back
+	reopened   syncSet[blockHost]     // the hosts that a rolling block had finished, but must work on again
+	causes     sync.Map               // the causeOfWork of each progress.Key with a planned change
+
+	// The output of a finished task may be lost, for example because it was secret. That has one of three consequences.
+
+	unneededOutputs    syncSet[string]        // by task path: none, because no unfinished task needs the output
+	regeneratedOutputs syncSet[string]        // by task path: the task runs again
+	overwrittenReads   syncSet[progress.Work] // a refusal, as when the run has read a password and then replaced it
 
 	// mu guards the next two maps, and Index.Choices.
 	mu         sync.Mutex
@@ -37,47 +67,17 @@ type pastWork struct {
 	}
 }
 
-// journalConclusions is what readPastWork derives from the journal and the runbook, without reading any host.
-type journalConclusions struct {
-	// runbookEdited says that the runbook was edited before this resume, or before an earlier one.
-	runbookEdited bool
-	// recordedHosts maps the path of a task to the sorted hosts for which the journal mentions the task.
-	recordedHosts map[string][]string
-	// failedHosts has the hosts with a failure that was neither ignored nor rescued.
-	failedHosts map[string]bool
-	// inLateRetry says, by path, whether a task is retried after the run has continued past its failure, or builds on such a task.
-	inLateRetry map[string]bool
-	// possibleChanges has everything that the earlier processes may have changed.
-	possibleChanges certainty.Changes
+// syncSet is a set that is safe for concurrent use.
+type syncSet[K comparable] struct{ keys sync.Map }
 
-	// A block works like try, catch and finally. If a block has failed and its cleanup has run, the resume starts it again.
-
-	// tasksOfBlock has the tasks of each outermost block.
-	tasksOfBlock map[*flow.Block][]*node
-	// blockFailedAtStop has the tasks of the blocks that must start again. The value is 1 if the block's failure belongs to the
-	// first time that the run stopped, 2 for the second time, and so on.
-	blockFailedAtStop map[progress.Key]int
-	// cleanedUp has the finished tasks of failed blocks, whose work the cleanup may have reverted.
-	cleanedUp map[progress.Key]bool
+func (s *syncSet[K]) add(key K) (isNew bool) {
+	_, existed := s.keys.LoadOrStore(key, true)
+	return !existed
 }
 
-// resumeFindings starts empty. The other resume_*.go files fill it concurrently, as the resume examines its hosts.
-type resumeFindings struct {
-	// reviewed is the set of progress.Work that the plan has compared with the hosts. The run compares the rest.
-	reviewed sync.Map
-	// causes maps each progress.Key with a planned change to a causeOfWork, which says whether later commands run again.
-	causes sync.Map
-
-	// The output of a finished task may be lost, for example because it was secret. These sets say what follows from that.
-
-	regeneratedOutputs sync.Map // task paths: the task runs again to produce the output
-	unneededOutputs    sync.Map // task paths: no unfinished task needs the output
-	overwrittenReads   sync.Map // progress.Work: the resume refuses, because the run has changed the value that was read
-
-	// These sets concern the hosts of rolling blocks.
-
-	rolledBack sync.Map // host names: another run has rolled this run's upgrade back
-	reopened   sync.Map // blockHost: the block had finished the host, but must work on it again
+func (s *syncSet[K]) has(key K) bool {
+	_, found := s.keys.Load(key)
+	return found
 }
 
 // readPastWork reads the journal of a resumed run. It returns nil for a new run.
@@ -85,14 +85,11 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	if e.cfg.Past == nil {
 		return nil
 	}
-	w := &pastWork{engine: e, book: b, newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{}}
-	w.journalConclusions = journalConclusions{
-		recordedHosts:     map[string][]string{},
-		failedHosts:       map[string]bool{},
-		inLateRetry:       map[string]bool{},
-		tasksOfBlock:      b.tasksByBlock(),
-		blockFailedAtStop: map[progress.Key]int{},
-		cleanedUp:         map[progress.Key]bool{},
+	w := &pastWork{
+		engine: e, book: b, tasksOfBlock: b.tasksByBlock(),
+		recordedHosts: map[string][]string{}, failedHosts: map[string]bool{}, inLateRetry: map[string]bool{},
+		cleanedUp: map[progress.Key]bool{}, blockFailedAtStop: map[progress.Key]int{},
+		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
 	}
 	entries := w.withoutFailedBlocks(e.cfg.Past.Progress) // This also fills blockFailedAtStop and cleanedUp.
 	w.Index = progress.NewIndex(entries)

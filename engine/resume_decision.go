@@ -96,7 +96,7 @@ func (w *pastWork) resumeCommandOrFile(pc pastCall, fresh *freshChanges) resumpt
 	}
 	// A rolling block must return to a finished host if a command runs again there.
 	if w.reopensHost(pc, r.decision, fresh) {
-		w.reopened.Store(blockHost{pc.node.block, pc.call.host}, true)
+		w.reopened.add(blockHost{pc.node.block, pc.call.host})
 	}
 	return r
 }

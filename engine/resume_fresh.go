@@ -91,7 +91,7 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 		for source := range tasks {
 			// A change in n's own rolling block only means that the block has moved on to its next host. But if the source runs
 			// again to replace a lost output, such as a generated password, the finished hosts need the new value too.
-			if n.sharesRollingBlockWith(source) && !b.past.regeneratesLostOutput(source.task.Path) {
+			if n.sharesRollingBlockWith(source) && !b.past.regeneratedOutputs.has(source.task.Path) {
 				continue
 			}
 			comesFromOtherHost := source.once() || !source.includes(host) // includes tests the hosts on which a task runs.

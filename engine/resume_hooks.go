@@ -110,7 +110,7 @@ func (w *pastWork) journalEndsWithDrainedHost(tasks parts, host string) bool {
 // a rollback it needs none. `pxrun release` itself runs each after hook whose matching before hook has made a change.
 func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	hook := n.task.Point // All tasks of one hook share this pointer.
-	if _, rolledBack := w.rolledBack.Load(host); rolledBack || hook == nil {
+	if w.rolledBack.has(host) || hook == nil {
 		return false
 	}
 	hasFailed := slices.ContainsFunc(w.book.nodes, func(other *node) bool {
@@ -125,7 +125,7 @@ func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 // NoteRolledBack implements rollbacks.Informed. A module calls it if another run has rolled back this run's upgrade of a host.
 func (t *target) NoteRolledBack(host string) {
 	if t.b.past != nil {
-		t.b.past.rolledBack.Store(host, true)
+		t.b.past.rolledBack.add(host)
 	}
 }
 

@@ -26,8 +26,8 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
 	}
 	// Each call is reviewed once: by the plan, or else here at its first attempt.
-	_, reviewed := w.reviewed.LoadOrStore(pc.work(), true)
-	if !reviewed && n.isUserTask() && c.runs() {
+	needsReview := w.reviewed.add(pc.work())
+	if needsReview && n.isUserTask() && c.runs() {
 		if err := r.reviewCallLate(ctx, pc, resumed); err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
 	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
 	case w.hasOverwrittenSecret(ctx, pc, resumed.decision):
-		w.overwrittenReads.Store(pc.work(), true)
+		w.overwrittenReads.add(pc.work())
 
 	// The call reads another value than it did at first, and this controller does not have the first value.
 	case w.recoverLostAnswer(ctx, pc, resumed).AnswerChanged:

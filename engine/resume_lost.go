@@ -49,23 +49,17 @@ func (w *pastWork) hasLostOutputOfFinishedWork(pc pastCall) bool {
 	return isLost && !w.needsOutput(pc.node, pc.host)
 }
 
-// continueWithoutOutput records that task n stays finished although its output is lost.
-func (w *pastWork) continueWithoutOutput(n *node) { w.unneededOutputs.Store(n.task.Path, true) }
-
-// resultWithoutOutput handles the finished consumers of such a task. Their expressions fail for lack of the output, which is
-// harmless: they get their recorded result, and continue without an output themselves. applies is false for any other call.
+// resultWithoutOutput handles the finished consumers of w.unneededOutputs. Their expressions fail for lack of the output, which is
+// harmless: they get their recorded result, and join that set themselves. applies is false for any other call.
 func (w *pastWork) resultWithoutOutput(n *node, c *call) (_ HostResult, applies bool) {
 	if !c.problems.HasErrors() {
 		return HostResult{}, false
 	}
 	host, t := w.hostAndProgressOf(n, c.host)
-	isUnneeded := func(r Ref) bool {
-		_, is := w.unneededOutputs.Load(r.Path)
-		return is
-	}
+	isUnneeded := func(r Ref) bool { return w.unneededOutputs.has(r.Path) }
 	if !t.IsDone() || !slices.ContainsFunc(n.referencedResults(), isUnneeded) {
 		return HostResult{}, false
 	}
-	w.continueWithoutOutput(n)
+	w.unneededOutputs.add(n.task.Path)
 	return w.itemResult(n, host, c, t), true
 }

@@ -69,7 +69,7 @@ func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, digest strin
 
 // refuseIfOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.
 func (w *pastWork) refuseIfOverwritten(n *node, c *call) error {
-	if _, found := w.overwrittenReads.Load(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}); !found {
+	if !w.overwrittenReads.has(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}) {
 		return nil
 	}
 	return safeguardError{&module.Refusal{

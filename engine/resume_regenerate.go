@@ -16,7 +16,7 @@ import (
 
 // noteLostOutput records that task n regenerates its output, and warns once for each host.
 func (w *pastWork) noteLostOutput(n *node, host string) {
-	w.regeneratedOutputs.Store(n.task.Path, true)
+	w.regeneratedOutputs.add(n.task.Path)
 	if !n.warned(host + "\nlost") {
 		w.engine.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name +
 			" runs again, and may return a different " +
@@ -25,21 +25,15 @@ func (w *pastWork) noteLostOutput(n *node, host string) {
 	}
 }
 
-// regeneratesLostOutput reports whether noteLostOutput was called for the task with this path.
-func (w *pastWork) regeneratesLostOutput(path string) bool {
-	_, noted := w.regeneratedOutputs.Load(path)
-	return noted
-}
-
 // usesLostOutput reports whether a task uses a regenerated output.
 func (w *pastWork) usesLostOutput(n *node) bool {
-	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.regeneratesLostOutput(r.Path) })
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.regeneratedOutputs.has(r.Path) })
 }
 
 // getsNewOutput reports whether a rolling block uses an output that is regenerated before the block. All hosts need the new
 // value then, so none of them counts as finished. w is nil in a new run.
 func (w *pastWork) getsNewOutput(block *Rolling) bool {
-	isRegeneratedOutside := func(r Ref) bool { return w.regeneratesLostOutput(r.Path) && w.book.byPath(r.Path).block != block }
+	isRegeneratedOutside := func(r Ref) bool { return w.regeneratedOutputs.has(r.Path) && w.book.byPath(r.Path).block != block }
 	return w != nil && slices.ContainsFunc(w.book.nodes, func(n *node) bool {
 		return n.block == block && slices.ContainsFunc(n.referencedResults(), isRegeneratedOutside)
 	})
@@ -88,7 +82,7 @@ func (w *pastWork) refuseIfConditionFlipped(n *node, c *call, t progress.Task) e
 		return nil
 	}
 	for _, ref := range n.referencedResults() {
-		if w.regeneratesLostOutput(ref.Path) {
+		if w.regeneratedOutputs.has(ref.Path) {
 			return &module.Refusal{
 				Host: c.host, Gate: "resume task " + n.task.Name,
 				Saw:  "the task's condition was true earlier in this run, but is false with the new result of " + ref.Path,

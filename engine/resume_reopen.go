@@ -57,9 +57,5 @@ type blockHost struct {
 
 // isReopened reports whether work starts over on a host that a rolling block has finished.
 func (w *pastWork) isReopened(block *Rolling, host string) bool {
-	if w == nil {
-		return false
-	}
-	_, reopened := w.reopened.Load(blockHost{block, host})
-	return reopened
+	return w != nil && w.reopened.has(blockHost{block, host})
 }

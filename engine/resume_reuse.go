@@ -83,7 +83,7 @@ func (w *pastWork) resumeWithLostOutputs(pc pastCall, r resumption, laterWork su
 	// compared. That is not worth repeating a command, though.
 	neededToDetectEdits := w.engine.cfg.Edited && !n.isImperative(c.args)
 	if !neededToDetectEdits && pc.recorded.IsDone() && !w.needsOutput(n, pc.host) {
-		w.continueWithoutOutput(n)
+		w.unneededOutputs.add(n.task.Path)
 		r.skipped = true
 		return r
 	}

@@ -44,7 +44,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 	// 1. The file. This is the only check that can work without the call's arguments.
 	file := w.inspectFile(ctx, pc, fromJournal, &p.fresh)
 	if canReviewNow := hasArguments || file != fileUnknown; canReviewNow {
-		w.reviewed.Store(pc.work(), true) // The run reviews the other calls when it reaches them.
+		w.reviewed.add(pc.work()) // The run reviews the other calls when it reaches them.
 	}
 	if file == fileChanged || (file == fileMissing && personMayHaveActed) {
 		return w.decideOnFile(pc)
@@ -76,7 +76,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 
 // refuseOverwrittenRead refuses the resume, because the run itself has overwritten the value that it would need to read again.
 func (w *pastWork) refuseOverwrittenRead(pc pastCall, r resumption) resumption {
-	w.overwrittenReads.Store(pc.work(), true)
+	w.overwrittenReads.add(pc.work())
 	r.refusal = w.refuseIfOverwritten(pc.node, pc.call)
 	return r
 }
