@@ -42,8 +42,8 @@ func (s *Parallel) sectionOf(step int) flow.Section {
 // nesting is the position of a task in the tree of steps. It is embedded in node.
 //
 // In "block A { rolling { block B { task } } }", enclosingBlocks is [A, B] and handlingBlocks is [B].
-// A failure that leaves B goes to the
-// rolling block, which handles failures itself, so A cannot rescue it. The same holds for a built-in runbook.
+// A failure that leaves B goes to the rolling block, which handles failures itself, so A cannot rescue it. The same holds for a
+// built-in runbook.
 type nesting struct {
 	// enclosingBlocks lists all blocks around the task, outermost first, each with the section that contains the task.
 	enclosingBlocks flow.Place

@@ -14,10 +14,12 @@ import (
 //
 // resumeInBlock applies the first rule that fits:
 //
-//  1. A failed task replays its failure. An ignored failure is not replayed if an earlier task has made a new change.
-//  2. A skipped task of a block is planned afresh, so that the block decides again whether it runs.
+//  1. A failed task replays its failure. But an ignored failure is retried if an earlier task has made a new change, or if an
+//     assertion on its result has ended the run.
+//  2. A skipped task of a block is planned afresh, so that the block decides again whether it runs. But if the task uses host
+//     facts or has run_once, the block may not be what has skipped it, so the general rules decide.
 //  3. A completed task keeps its result if rescue or always has changed the host since. Planning it again would restore what
-//     that cleanup has reverted.
+//     that cleanup has reverted. But if outputs that other tasks use are lost, the general rules decide whether it runs again.
 //
 // In a progress.Task, End and LastChange are positions in the journal (0 is never), and Handled means ignored or rescued.
 
@@ -37,28 +39,20 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 		return w.replayFailure(n, c, failedOn)
 	}
 	if wasSkipped := recorded.Ending == progress.Skipped && recorded.LastChange == 0; wasSkipped { // rule 2
-		mayHaveOtherReason := n.task.NeedsFacts || n.hasRunOnce() // Facts or another host, not the block, may have caused the skip.
-		planAfresh := resumption{}
-		return planAfresh, n.isInBlock() && !mayHaveOtherReason
+		if n.isInBlock() && !n.task.NeedsFacts && !n.once() {
+			planAfresh := resumption{}
+			return planAfresh, true
+		}
+		return resumption{}, false
 	}
 	if recorded.IsDone() && !followsNewChange && w.mayBeReverted(n, host) { // rule 3
-		return n.keepResultIfComplete(w.itemResult(n, host, c, recorded))
+		result := w.itemResult(n, host, c, recorded)
+		if outputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; outputsLost {
+			return resumption{result: result}, false // resumeProxmoxTask uses the result, so that later tasks see the earlier change.
+		}
+		return resumption{skipped: true, result: result}, true
 	}
 	return resumption{}, false
-}
-
-// keepResultIfComplete lets a task keep its recorded result. If outputs that other tasks use are lost, it leaves the general
-// rules to decide whether the task must produce them again.
-func (n *node) keepResultIfComplete(result HostResult) (_ resumption, decided bool) {
-	if n.outputsUsed() && result.Outputs == cty.NilVal {
-		return resumption{result: result}, false
-	}
-	return resumeWithRecordedResult(result), true
-}
-
-// resumeWithRecordedResult is the decision that a task keeps its result, and is not planned again.
-func resumeWithRecordedResult(result HostResult) resumption {
-	return resumption{skipped: true, result: result}
 }
 
 // hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.

@@ -26,7 +26,7 @@ func (w *pastWork) replayFailure(n *node, c *call, failedOn string) (resumption,
 	switch {
 	case failure != nil:
 	case w.isItemWithoutFailure(n, c, recorded):
-		return resumeWithRecordedResult(w.itemResult(n, failedOn, c, recorded)), true
+		return resumption{skipped: true, result: w.itemResult(n, failedOn, c, recorded)}, true
 	case w.needsOutputOfFailure(n, failedOn):
 		return resumption{}, false
 	default:
@@ -56,8 +56,7 @@ func (w *pastWork) isItemWithoutFailure(n *node, c *call, recorded progress.Task
 		return false
 	}
 	// A controller that has stored the failure of the whole task would have stored a failure of this item too.
-	const wholeTask = "" // in place of an item's key
-	failuresAreStoredHere := w.loadFailure(n, c.host, wholeTask) != nil
+	failuresAreStoredHere := w.loadFailure(n, c.host, progress.AnyItem) != nil
 	isSkipped := c.skip != ""
 	return failuresAreStoredHere || recorded.ChangedItems[c.item] || isSkipped
 }

@@ -33,17 +33,17 @@ func (b *book) tasksByBlock() map[*flow.Block][]*node {
 	return all
 }
 
-// withoutFailedBlocks removes from a journal the work that has to be retried. A run that was resumed before has ended
-// several times, so the rules are applied at each of those ends.
+// withoutFailedBlocks removes from a journal the work that has to be retried. A run that was resumed before has stopped
+// several times, so the rules are applied at each stop.
 func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progress.Entry) {
 	if len(w.tasksOfBlock) == 0 {
 		return entries
 	}
-	runEnds := 0
+	stopNumber := 0
 	for _, entry := range entries {
 		if entry.Kind == progress.RunEnded {
-			runEnds++
-			kept = w.rewindFailedBlocks(kept, runEnds)
+			stopNumber++
+			kept = w.rewindFailedBlocks(kept, stopNumber)
 		}
 		if entry.Kind == progress.Began {
 			w.noteRetryBegan(entry)
@@ -53,17 +53,16 @@ func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progres
 	return kept
 }
 
-// rewindFailedBlocks returns the entries up to an end of the run, without the work to retry. For the later decisions of the
-// resume, it notes which tasks may have had their changes reverted (cleanedUp). It also notes at which end of the run that
-// happened (blockFailedAtStop), to tell one failure of a block from the next.
-func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, runEnds int) []progress.Entry {
+// rewindFailedBlocks returns the entries up to a stop of the run, without the work to retry. It notes the tasks whose changes may have
+// been reverted in w.cleanedUp and w.blockFailedAtStop.
+func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stopNumber int) []progress.Entry {
 	index := progress.NewIndex(entries)
 	retries := w.findRetries(index)
 	for key, reverted := range retries {
 		if reverted {
 			madeChanges := len(index.Tasks[key].Made) > 0
 			w.cleanedUp[key] = w.cleanedUp[key] || madeChanges
-			w.blockFailedAtStop[key] = runEnds
+			w.blockFailedAtStop[key] = stopNumber
 		}
 	}
 	return progress.Rewind(entries, retries)

@@ -14,7 +14,7 @@ import (
 // "reload" because its condition is false, and "verify" fails. A note on the host keeps the change pending, so that the next run
 // follows it up. That run must know that "reload" was dealt with, but a skipped task leaves no note of its own.
 //
-// So at its end, a run writes a "finished" note for each follow-up that has nothing left to do. The type node is a task.
+// So at its end, a run writes a "finished" note for each follow-up that has nothing left to do.
 
 // recordFinishedFollowUps writes those notes. All changes that one source has made in one process share a token. The changes with
 // completedTokens need no notes, because all of their follow-ups have succeeded.

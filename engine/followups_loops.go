@@ -19,10 +19,10 @@ import (
 
 // checkLoopItem applies rule 1.
 func (b *book) checkLoopItem(followUp *node, s Scope) diag.List {
+	if followUp.task.LoopItem == nil {
+		return nil
+	}
 	for _, change := range b.dueFollowUps().changesToFollowUp(followUp, s.Host.Name, s.Item) {
-		if followUp.task.LoopItem == nil {
-			continue
-		}
 		taskThatChanged := b.byPath(change.Step)
 		if b.isNoteOfOtherItem(change, taskThatChanged, s) {
 			return refuseFollowUpOfOtherItem(followUp.task, change)
@@ -41,12 +41,11 @@ func refuseFollowUpOfOtherItem(followUp *Task, change followup.Note) diag.List {
 
 // hasNewLoopItem applies rule 2. It reports whether a follow-up in a loop has no completion for its present item.
 func (b *book) hasNewLoopItem(followUp *node, s Scope) bool {
-	onThisHost := followUpOn{node: followUp, host: followUp.hostKey(s.Host.Name)}
-	completions := b.dueFollowUps().completions[onThisHost]
 	if followUp.task.LoopItem == nil {
 		return false
 	}
-	for _, note := range completions {
+	onThisHost := followUpOn{node: followUp, host: followUp.hostKey(s.Host.Name)}
+	for _, note := range b.dueFollowUps().completions[onThisHost] {
 		// The list also has notes that the task as a whole has finished. Only the notes about single items count here.
 		if isItemCompletion(note) && !b.isNoteOfOtherItem(note, followUp, s) {
 			return false

@@ -22,7 +22,7 @@ import (
 //  2. withdrawChanges cancels that note if nothing was changed after all.
 //  3. recordCompletion notes that a follow-up has succeeded.
 //
-// A random token links the notes about one task's changes in one process. A call is a task (node) for one host and item.
+// A random token links the notes about one task's changes in one process.
 
 // recordChanges writes one note for each host that the call will change. After an error, the changes must not be made.
 func (r *run) recordChanges(ctx context.Context, n *node, c *call, changes []module.Change) error {

@@ -15,7 +15,7 @@ import (
 // journal shows that the command has run (ADR 124). This file reads the journal into a pastWork, with which the resume then
 // decides what runs again (resume_decision.go).
 //
-// The type node is a task. A progress.Key names a task on one host, and a progress.Work also names one for_each item.
+// A progress.Key names a task on one host, and a progress.Work also names one for_each item.
 
 // pastWork is what a resume knows about the earlier processes of its run. It is nil if the run is not resumed.
 type pastWork struct {

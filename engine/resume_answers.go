@@ -76,9 +76,11 @@ func (w *pastWork) judgeRevertedAnswer(pc pastCall, atStop, present cty.Value, i
 // The exception is a saved value. Suppose that a run reads a limit of 100 in order to restore it later, lowers the limit to 10,
 // and is killed. The present answer, 10, is the run's own work. Later tasks must still get 100, unless the user starts over.
 func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original, present cty.Value, isKnownAtStop bool) externalChange {
-	matters := w.altersWork(ctx, pc, present)
+	w.rememberAnswer(pc, present)
+	matters := w.altersWork(ctx, pc)
 	hasOriginal := original != cty.NilVal
-	isSavedValue := hasOriginal && !isKnownAtStop && w.mayBeSavedValue(ctx, pc, present)
+	mayBeOwnWork := hasOriginal && !isKnownAtStop && w.mayHaveOverwritten(pc)
+	isSavedValue := mayBeOwnWork && !w.answerFailsAssertion(ctx, pc) // Keeping the original would hide such a failure.
 	startsOver := matters && w.userStartsOverAtRead(pc)
 
 	found := externalChange{keepsOld: isSavedValue, repeatsRead: !isSavedValue || startsOver, oldLost: !hasOriginal}
@@ -93,12 +95,6 @@ func (w *pastWork) userStartsOverAtRead(pc pastCall) bool {
 	return w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceAboutCall(pc).Action != resume.Skip
 }
 
-// mayBeSavedValue reports whether a read may have saved a value that the run then overwrote. It is false if the present answer
-// fails an assertion, because keeping the original would hide that failure.
-func (w *pastWork) mayBeSavedValue(ctx context.Context, pc pastCall, present cty.Value) bool {
-	return w.mayHaveOverwritten(pc) && !w.answerFailsAssertion(ctx, pc, present)
-}
-
 // mayHaveOverwritten reports whether a later change of the run, on the same machine or on the whole cluster, may have altered
 // the answer of a read.
 func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
@@ -110,8 +106,8 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
 }
 
-func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, answer cty.Value) bool {
-	results := w.resultsWithAnswer(pc, answer)
+func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall) bool {
+	results := w.resultsWithAnswers(pc.host, w.rememberedAnswers())
 	for _, dependent := range w.book.usersOf(pc.node) {
 		hosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: results})
 		if !dependent.isAssertion() {

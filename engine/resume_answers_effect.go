@@ -19,10 +19,10 @@ import (
 //  2. it is still to run; or
 //  3. it is finished, but would have to run again (altersFinishedCall).
 
-// altersWork reports whether the new answers on a read's host change what any dependent would do.
-func (w *pastWork) altersWork(ctx context.Context, read pastCall, newAnswer cty.Value) bool {
+// altersWork reports whether the remembered answers on a read's host change what any dependent would do.
+func (w *pastWork) altersWork(ctx context.Context, read pastCall) bool {
 	before := w.originalResults()
-	after := w.resultsWithAnswer(read, newAnswer)
+	after := w.resultsWithAnswers(read.host, w.rememberedAnswers())
 	for _, dependent := range w.book.usersOf(read.node) {
 		if dependent.isSelectedForRun() && w.altersDependent(ctx, read, dependent, before, after) {
 			return true
@@ -52,8 +52,8 @@ func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent
 	return false
 }
 
-// answersFor reports whether the tasks of a host depend on this call of a read. Another host does so only if it does not
-// make the read itself.
+// answersFor reports whether the tasks of a host may use the answer of this read. A read on pve1 answers for pve1. It also answers
+// for pve2 if pve2 has no answer of its own: the read has run_once, or pve2 is not among its hosts.
 func (pc pastCall) answersFor(host string) bool {
 	return host == pc.host || pc.node.once() || !pc.node.includes(host)
 }
@@ -61,18 +61,19 @@ func (pc pastCall) answersFor(host string) bool {
 // altersCall applies the three rules to the two evaluations of one call. usesThisAnswer is false if the call's host has its
 // own answer to the read.
 func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
-	isFinished := now.node.usesGeneralModule() && now.recorded.IsDone() // The task of a Proxmox module is planned again anyway.
-	if !now.call.known() {
-		// The call cannot be evaluated. Assume the worst if the new answer is the cause, or if the call has yet to use it.
-		return old.call.known() || (usesThisAnswer && !isFinished)
-	}
-	if old.call.known() && w.isSameCall(old.call, now.call) {
+	isAlwaysPlannedAgain := !now.node.usesGeneralModule() // The task manages a Proxmox VE object.
+	isStillToRun := isAlwaysPlannedAgain || !now.recorded.IsDone()
+	switch {
+	case !old.call.known() && !now.call.known(): // Neither can be evaluated. Assume the worst if the call has yet to use the answer.
+		return usesThisAnswer && isStillToRun
+	case !now.call.known(): // The new answer prevents the evaluation.
+		return true
+	case old.call.known() && w.isSameCall(old.call, now.call):
 		return false
-	}
-	if now.node.isAssertion() {
+	case now.node.isAssertion():
 		return now.call.runs() && w.checkNow(ctx, now).state != progress.Intact
 	}
-	return !isFinished || w.altersFinishedCall(ctx, old, now)
+	return isStillToRun || w.altersFinishedCall(ctx, old, now)
 }
 
 // altersFinishedCall reports whether a finished call would have to run with its new condition or arguments.
@@ -91,14 +92,17 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 	}
 }
 
-// resultsWithAnswer adds a read's answer to w.newAnswers, and returns the original results with all new answers of its host.
-// The answers accumulate because a task may combine several reads.
-func (w *pastWork) resultsWithAnswer(pc pastCall, outputs cty.Value) map[string]TaskResult {
+// rememberAnswer adds the new answer of a read to those found so far, because a task may combine several reads.
+func (w *pastWork) rememberAnswer(read pastCall, answer cty.Value) {
 	w.mu.Lock()
-	w.newAnswers[pc.work()] = outputs
-	answers := maps.Clone(w.newAnswers)
-	w.mu.Unlock()
-	return w.resultsWithAnswers(pc.host, answers)
+	defer w.mu.Unlock()
+	w.newAnswers[read.work()] = answer
+}
+
+func (w *pastWork) rememberedAnswers() map[progress.Work]cty.Value {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.newAnswers)
 }
 
 // resultsWithAnswers returns the original task results, with the outputs of a host's reads replaced by answers.

@@ -22,13 +22,14 @@ import (
 //  1. Nobody may be asked, or the user has already chosen to continue in this very case. The resume continues.
 //  2. This resume was given a choice. It is applied and recorded.
 //  3. Otherwise the action stays resume.Ask.
-func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, labels questionLabels) resume.Decision {
+//
+// The label, stored as Choice.Occasion, tells this case from a later one with the same reason. For an edit, it is the digest of the
+// new arguments, so that a second edit raises the question again.
+func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label string) resume.Decision {
 	byFacts := decisionWithoutChoice(facts)
 	if byFacts.Action != resume.Ask {
 		return byFacts
 	}
-	label := labels[byFacts.Reason]
-
 	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: label}
 	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // A changed answer needs a choice even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
@@ -55,10 +56,6 @@ func (w *pastWork) wasChosenBefore(choice progress.Choice) bool {
 
 // positionOfThisProcess is the journal position given to choices made in this process. It is later than every recorded position.
 const positionOfThisProcess = math.MaxInt
-
-// questionLabels maps each reason for a doubt to a string that identifies this occurrence (progress.Choice.Occasion). A
-// recorded choice is reused only for the same occurrence.
-type questionLabels map[resume.Reason]string
 
 // mayAsk reports whether the user can be asked about a task. The resume after a crash asks only if the runbook was edited.
 func (w *pastWork) mayAsk(n *node) bool {

@@ -79,7 +79,7 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}
-	handledOutcome, _ := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // It is the zero value if there is none.
+	handledOutcome, _ := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // If there is none, this lets the call be planned.
 	return handledOutcome
 }
 

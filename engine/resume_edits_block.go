@@ -7,26 +7,27 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// Suppose that a block has the commands "stop", "convert" and "start", and that the user edits "convert" before a resume.
-// Repeating only the edited command would convert the data of a running service. There are two cases:
+// Suppose that a block has run the commands "stop", "convert" and "start", and that the user edits "convert" before a resume.
+// Repeating only the edited command would convert the data of a running service. What happens depends on where "start" is:
 //
-//  1. The block's rescue or always section has cleaned up, and so has reverted "stop". Then "stop" must run again too.
-//  2. The block has run on, so "start" has reverted "stop". The user is asked before "convert" runs again.
+//  1. In the block's rescue or always section. It is then known to be a cleanup, so "stop" runs again too.
+//  2. In the body of a block that has a rescue section. It may or may not be a cleanup, so the user is asked about "convert".
 //
-// This file detects both for historyOf. A pastCall is a task evaluated for one host and item, with its record in the journal.
-// w.tasksOfBlock lists the tasks of each outermost block. Only general tasks, such as commands and files, record their arguments.
+// The variables are named after this example. A pastCall is a call together with its entry in the journal. Only the tasks of general
+// modules, such as commands and files, record their arguments there.
 
-// isBlockEdited serves case 1, with pc as "stop". It reports whether a later task of the block was edited, and needs pc's work.
-func (w *pastWork) isBlockEdited(pc pastCall) bool {
-	for _, later := range w.tasksOfBlock[pc.node.handlingBlocks.Outermost()] {
-		isLaterWork := later.index > pc.node.index && later.usesGeneralModule() && !later.cleansUpAfter(pc.node)
+// isBlockEdited reports whether a later task of stop's block was edited, and needs stop's work. If the block has also cleaned up,
+// that is case 1.
+func (w *pastWork) isBlockEdited(stop pastCall) bool {
+	for _, later := range w.tasksOfBlock[stop.node.handlingBlocks.Outermost()] {
+		isLaterWork := later.index > stop.node.index && later.usesGeneralModule() && !later.cleansUpAfter(stop.node)
 		if !isLaterWork {
 			continue
 		}
-		for _, other := range w.callsOf(later, pc.call.host, w.originalResults()) {
-			changesHost := later.affectsLaterTasks() && !other.isRead()
-			needsEarlierWork := changesHost || other.recorded.Ending == progress.Failed
-			if needsEarlierWork && w.compareArguments(other) == identity.Different {
+		for _, convert := range w.callsOf(later, stop.call.host, w.originalResults()) {
+			changesHost := later.affectsLaterTasks() && !convert.isRead()
+			needsEarlierWork := changesHost || convert.recorded.Ending == progress.Failed
+			if needsEarlierWork && w.compareArguments(convert) == identity.Different {
 				return true
 			}
 		}
@@ -34,29 +35,29 @@ func (w *pastWork) isBlockEdited(pc pastCall) bool {
 	return false
 }
 
-// isInFinishedBlock detects case 2, with pc as "convert". fresh has the tasks that make changes in this process.
-func (w *pastWork) isInFinishedBlock(pc pastCall, fresh *freshChanges) bool {
-	hasRescue := pc.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
-	if !hasRescue || !w.mayAsk(pc.node) || !pc.isFinishedCommand() {
+// isInFinishedBlock detects case 2. fresh has the tasks that make changes in this process.
+func (w *pastWork) isInFinishedBlock(convert pastCall, fresh *freshChanges) bool {
+	hasRescue := convert.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
+	if !hasRescue || !w.mayAsk(convert.node) || !convert.isFinishedCommand() {
 		return false
 	}
-	hasCleanedUp := w.mayBeReverted(pc.node, pc.host) // That is case 1.
-	if hasCleanedUp || w.callStartsOver(pc) {
+	hasCleanedUp := w.mayBeReverted(convert.node, convert.host) // That is case 1.
+	if hasCleanedUp || w.callStartsOver(convert) {
 		return false
 	}
-	return w.skipsEarlierCommandOfBlock(pc, fresh) && w.hasLaterChangeInBlock(pc.node, pc.host)
+	return w.skipsEarlierCommandOfBlock(convert, fresh) && w.hasLaterChangeInBlock(convert.node, convert.host)
 }
 
-// skipsEarlierCommandOfBlock looks for "stop": a command that ran before pc, and that the resume does not repeat. It ignores a
+// skipsEarlierCommandOfBlock looks for "stop": a command that ran before convert, and that the resume does not repeat. It ignores a
 // command whose guard (creates or unless) has shown that its work is still in effect.
-func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) bool {
-	for _, earlier := range w.tasksOfBlock[pc.node.handlingBlocks.Outermost()] {
-		if earlier.index >= pc.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, pc.host) {
+func (w *pastWork) skipsEarlierCommandOfBlock(convert pastCall, fresh *freshChanges) bool {
+	for _, earlier := range w.tasksOfBlock[convert.node.handlingBlocks.Outermost()] {
+		if earlier.index >= convert.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, convert.host) {
 			continue
 		}
-		for _, other := range w.callsOf(earlier, pc.host, w.originalResults()) {
-			ranBefore := other.isFinishedCommand() && other.recorded.LastChange < pc.recorded.LastChange
-			if ranBefore && !w.isDecidedByGuard(other) {
+		for _, stop := range w.callsOf(earlier, convert.host, w.originalResults()) {
+			ranBefore := stop.isFinishedCommand() && stop.recorded.LastChange < convert.recorded.LastChange
+			if ranBefore && !w.isDecidedByGuard(stop) {
 				return true
 			}
 		}
@@ -64,9 +65,9 @@ func (w *pastWork) skipsEarlierCommandOfBlock(pc pastCall, fresh *freshChanges) 
 	return false
 }
 
-// hasLaterChangeInBlock looks for "start": a change after task n that may have reverted "stop". Writing a file does not count.
-func (w *pastWork) hasLaterChangeInBlock(n *node, host string) bool {
-	return slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], func(later *node) bool {
-		return later.index > n.index && !later.writesFiles() && w.hasChanged(later, host)
+// hasLaterChangeInBlock looks for "start": a change after convert that may have reverted "stop". Writing a file does not count.
+func (w *pastWork) hasLaterChangeInBlock(convert *node, host string) bool {
+	return slices.ContainsFunc(w.tasksOfBlock[convert.handlingBlocks.Outermost()], func(start *node) bool {
+		return start.index > convert.index && !start.writesFiles() && w.hasChanged(start, host)
 	})
 }

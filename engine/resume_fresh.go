@@ -11,7 +11,7 @@ import (
 // If a resume changes a host again, finished tasks after that change may have to run again: a corrected config file needs
 // the restart that follows it. A change is fresh if this process makes or plans it, rather than an earlier process of the run.
 //
-// This file collects the fresh changes, and says which finished tasks they make run again. A node is a task of the runbook.
+// This file collects the fresh changes, and says which finished tasks they make run again.
 
 // freshChanges is the set of tasks with a fresh change, for each host.
 type freshChanges struct {

@@ -77,7 +77,8 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
 func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
-	decision := w.decideWithChoice(pc, facts.History, facts.labels)
+	reason := decisionWithoutChoice(facts.History).Reason
+	decision := w.decideWithChoice(pc, facts.History, facts.labels[reason])
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}

@@ -22,7 +22,7 @@ import (
 //
 // If the host was released meanwhile (returned to service by `pxrun release` or a rollback), only its failed hooks remain.
 //
-// A node is a task. The type parts groups the tasks of a block, and parts.work is the main work. book.past is the journal of a
+// The type parts groups the tasks of a block, and parts.work is the main work. book.past is the journal of a
 // resumed run. It is nil in a new run, which may still find a host that another run has left unfinished.
 
 // findUnfinished returns, for the plan, the unfinished tasks of each host that has no main work left.
@@ -83,10 +83,8 @@ func (b *book) incompleteHooksAndChecksAfter(firstChange *node, tasks parts, hos
 			continue
 		}
 		isHookOrCheck := n.isHookTask() || n.spec.Purpose == module.Check
-		if n.index <= firstChange.index || !isHookOrCheck || n.isDeselected() {
-			continue
-		}
-		if n.includes(host) && !b.past.hasCompleted(n, host) {
+		isRequired := isHookOrCheck && n.index > firstChange.index && n.isSelectedForRun() && n.includes(host)
+		if isRequired && !b.past.hasCompleted(n, host) {
 			unfinished = append(unfinished, n)
 		}
 	}

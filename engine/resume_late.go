@@ -12,8 +12,6 @@ import (
 // suppose that the file's path comes from a command that has to run again. The plan cannot check that file, so the run checks it
 // just before the task acts. A run cannot ask this question. It refuses the task instead, and records a "late doubt" in the
 // journal. The next resume asks about that doubt.
-//
-// A call is a task (node) evaluated for one host and item.
 
 // checkResumedCall returns the refusal of a call that must not run without a person's choice, or nil.
 func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, resumed resumption) error {

@@ -17,7 +17,7 @@ import (
 //	C  adds a line to app.conf
 //
 // To run B again would discard the line of C, so B stays finished (keepsFileDespiteRetry). Only if the retry gives B other
-// arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile). A node is a task of the runbook.
+// arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile).
 
 // belongsToLateRetry reports whether task n is like A, B or C. w.inLateRetry must have the answers for the tasks before n.
 func (w *pastWork) belongsToLateRetry(n *node) bool {

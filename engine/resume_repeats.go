@@ -11,7 +11,7 @@ import (
 // distinguish the two cases, and has to ask the user.
 //
 // This file finds those commands. As the planner goes through the tasks (nodes), it notes why each one makes changes. At a
-// finished command, it then looks at the causes so far. A call is a task evaluated for one host and item.
+// finished command, it then looks at the causes so far.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int

@@ -42,13 +42,13 @@ func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) res
 		label = w.argumentsDigest(pc)
 	}
 	doubt := resume.History{Finished: true, EditUnknown: true}
-	return w.decideWithChoice(pc, doubt, questionLabels{resume.EditUnknown: label})
+	return w.decideWithChoice(pc, doubt, label)
 }
 
 // askWhetherToRepeat asks question 2, whose code is MayFollow. The choice holds only for this resume.
 func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
 	doubt := resume.History{Finished: true, MayFollow: true}
-	return w.decideWithChoice(pc, doubt, questionLabels{resume.MayFollow: w.labelOfThisResume()})
+	return w.decideWithChoice(pc, doubt, w.labelOfThisResume())
 }
 
 // labelOfThisResume returns the number of this resume. StopsBefore gives that number for any position in the journal, by counting

@@ -35,30 +35,36 @@ type externalChange struct {
 // fromJournal, the decision that was made without looking at the host.
 func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
 	w := p.b.past
-	facts := change.History
-	facts.Finished = true // Only finished calls get here.
-	reasonToAsk := decisionWithoutChoice(facts).Reason
+	change.Finished = true // Only finished calls get here.
 	label := w.labelOfExternalChange(pc, change)
-	decision := w.decideWithChoice(pc, facts, questionLabels{reasonToAsk: label}) // This also records a new choice.
-	if raisesNoQuestion := decision.Reason == resume.Finished; raisesNoQuestion { // The call simply counts as finished.
-		userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice
-		if !userHasChosen || !change.repeatsRead {
-			return fromJournal
-		}
-		// The user's choice about another read extends to this one. Suppose that a task runs if "installed && enabled", and that
-		// both reads have become true. The user was asked only about "enabled", but the run needs the new "installed" too.
-		decision.Reason = resume.AnswerChanged
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: label})
+	decision := w.decideWithChoice(pc, change.History, label) // This also records a new choice.
+	if changeMatters := decision.Reason != resume.Finished; changeMatters {
+		return p.resumptionAfterChange(pc, decision, change)
 	}
-	return p.resumptionAfterChange(pc, decision, change)
+	if userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice; userHasChosen && change.repeatsRead {
+		accepted := w.acceptNewAnswer(pc, label)
+		return p.resumptionAfterChange(pc, accepted, change)
+	}
+	return fromJournal
 }
 
-// labelOfExternalChange returns the label under which the choice is stored. The user is asked again only when the label differs.
+// acceptNewAnswer records that the run continues with a new answer that raised no question of its own. Suppose that a task runs if
+// "installed && enabled", and that both reads have become true. The user was asked only about "enabled", but the run needs both.
+func (w *pastWork) acceptNewAnswer(read pastCall, label string) resume.Decision {
+	toContinue := resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}
+	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: label})
+	return toContinue
+}
+
+// labelOfExternalChange returns the label that is stored as Choice.Occasion. The user is asked again only when the label differs:
+// after the read has run again or, for other calls, after the run has stopped again.
 func (w *pastWork) labelOfExternalChange(pc pastCall, change externalChange) string {
 	if change.repeatsRead {
-		return repeatedReadPrefix + strconv.Itoa(pc.recorded.End) // It differs once the read has run again.
+		positionInJournal := pc.recorded.End
+		return repeatedReadPrefix + strconv.Itoa(positionInJournal)
 	}
-	return strconv.Itoa(w.CheckCount[pc.work()]) // It differs once the run has stopped again, and has checked the call.
+	stopsThatCheckedCall := w.CheckCount[pc.work()]
+	return strconv.Itoa(stopsThatCheckedCall)
 }
 
 // resumptionAfterChange computes the resumption anew, because a choice may just have been recorded. It then adds what the plan
