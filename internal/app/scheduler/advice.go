@@ -27,9 +27,8 @@ func (s *Scheduler) Advice(rollout schedule.Rollout, hold schedule.Hold) []strin
 		return s.incidentHoldAdvice(hold)
 	case schedule.Unreadable:
 		unreadable := lists.First(rollout, func(m schedule.Member) bool { return m.Cluster == hold.Blocker.Cluster })
-		readError := unreadable.ReadError
 		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster)
-		return []string{readError, statusAdvice, s.skipClusterAdvice(rollout, hold)}
+		return []string{unreadable.ReadError, statusAdvice, s.skipClusterAdvice(rollout, hold)}
 	case schedule.Unhealthy:
 		statusAdvice := "To see what to fix: " + s.command("status --cluster", hold.Blocker.Cluster)
 		return slices.Concat([]string{statusAdvice}, s.acceptanceAdvice(hold), []string{s.untestedUpgradeAdvice(hold.Blocked)})

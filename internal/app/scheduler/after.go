@@ -35,11 +35,7 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	}
 	predecessor := w.newWorker(sch, nil)
 	defer predecessor.board.Close()
-	return w.checkPredecessor(ctx, predecessor)
-}
 
-// checkPredecessor makes the four checks.
-func (w *worker) checkPredecessor(ctx context.Context, predecessor *worker) (reason, notifyEvent string) {
 	// 1. The last run.
 	state := predecessor.readMember(ctx)
 	if problem := problemWithLastRun(state); problem != "" {
@@ -91,7 +87,8 @@ func problemWithLastRun(state schedule.Member) string {
 }
 
 // holdOnIncidents sets w.afterHold if the predecessor's cluster has had incidents with an update that the worker's
-// cluster still lacks. It returns the record of the predecessor's last upgrade.
+// cluster still lacks: since its last upgrade, or in a newer upgrade that has stopped halfway. It stores these incidents on the
+// predecessor's cluster for later checks, and returns the record of the predecessor's last upgrade.
 func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state schedule.Member) (soak.Record, error) {
 	if !waitsForSoakOf(w.sch, predecessor.sch) { // Both use the same cluster, or one only checks for drift.
 		return soak.Record{}, nil
@@ -100,24 +97,16 @@ func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state
 	if err != nil {
 		return lastUpgrade, err
 	}
-	if w.hasFollowed(ctx, w.sch, lastUpgrade) {
-		// This cluster already has that update, so waiting would protect nothing. Only a newer upgrade can still hold it.
-		onlyAcceptances := soak.Record{Accepted: lastUpgrade.Accepted}
-		return lastUpgrade, w.holdOnUnacceptedIncidents(ctx, predecessor, state, onlyAcceptances)
+	pendingUpdate := lastUpgrade
+	if w.hasFollowed(ctx, w.sch, lastUpgrade) { // This cluster already has that update, so waiting would protect nothing.
+		pendingUpdate = soak.Record{Accepted: lastUpgrade.Accepted}
 	}
-	return lastUpgrade, w.holdOnUnacceptedIncidents(ctx, predecessor, state, lastUpgrade)
-}
-
-// holdOnUnacceptedIncidents sets w.afterHold for the incidents since the given upgrade of the predecessor, and for those that
-// have stopped a newer upgrade halfway. It also stores what it finds on the predecessor's cluster, for later checks.
-func (w *worker) holdOnUnacceptedIncidents(ctx context.Context, predecessor *worker, state schedule.Member, upgrade soak.Record) error {
 	policy := w.incidentPolicy(state.Cluster, w.sch)
-	found := predecessor.incidentsSinceUpgrade(ctx, state, upgrade, readWrite)
-	const storeOnCluster = true
-	sinceUpgrade, inNewerUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, upgrade, found, policy, storeOnCluster)
-	if open := slices.Concat(sinceUpgrade, inNewerUpgrade); len(open) > 0 {
+	found := predecessor.incidentsSinceUpgrade(ctx, state, pendingUpdate, readWrite)
+	sinceUpgrade, inUnfinishedUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, pendingUpdate, found, policy, true)
+	if open := slices.Concat(sinceUpgrade, inUnfinishedUpgrade); len(open) > 0 {
 		w.afterHold = schedule.IncidentHold(state.Cluster, open)
 		w.afterHold.Blocker, w.afterHold.Blocked = predecessor.sch, w.sch
 	}
-	return err
+	return lastUpgrade, err
 }

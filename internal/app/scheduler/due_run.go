@@ -14,7 +14,8 @@ import (
 // handleDueRun polls the board until this controller has nothing more to do for now. The result's action is Done if the due
 // time needs no more work. Otherwise the timer's next tick continues. A zero due time only takes over an abandoned run.
 func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Decision, error) {
-	later := schedule.Decision{Action: schedule.Wait}
+	done := schedule.Decision{Action: schedule.Done}
+	nextTick := schedule.Decision{Action: schedule.Wait}
 	previousReadSucceeded := false
 	began := w.controller.Now()
 	for {
@@ -22,12 +23,12 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 		if err != nil {
 			switch w.handleUnreachableBoard(ctx, due, err) {
 			case boardGiveUp:
-				return schedule.Decision{Action: schedule.Done}, err
+				return done, err
 			case boardRetryNextTick:
-				return later, err
+				return nextTick, err
 			case boardRetrySoon:
 				if err := wait.Sleep(ctx, schedule.RenewEvery); err != nil {
-					return later, err
+					return nextTick, err
 				}
 			}
 			previousReadSucceeded = false
@@ -36,47 +37,41 @@ func (w *worker) handleDueRun(ctx context.Context, due time.Time) (schedule.Deci
 		w.failingSince = time.Time{} // The board is reachable.
 
 		pause := pollInterval
-		if claimExpired := decision.Action == schedule.Recover; claimExpired && !previousReadSucceeded && !decision.Claim.HandedOver {
-			// The holder has not given its claim up, and may merely have been unable to write the board. Give it time to renew.
-			pause = schedule.RenewEvery
-		} else if result, endsPolling, err := w.actOnDecision(ctx, decision); endsPolling {
-			return result, err
+		switch decision.Action {
+		case schedule.Done, schedule.Wait:
+			return decision, nil
+		case schedule.Drop: // The run is recorded as skipped or missed.
+			return done, nil
+		case schedule.Ask: // The run needs a person's approval, which was just requested.
+			w.outbox.ReportUnreadable() // This warns of notify blocks whose secret cannot be read.
+			return decision, nil
+		case schedule.Start: // This process has the claim. The next tick reads the run's outcome on the board.
+			w.outbox.ReportUnreadable()
+			return nextTick, w.runClaim(ctx, decision.Claim)
+		case schedule.Watch: // Another process's claim may expire soon.
+		case schedule.Recover: // Another process's claim has expired.
+			if !previousReadSucceeded && !decision.Claim.HandedOver {
+				pause = schedule.RenewEvery // The board may have been unreachable for the holder too. Give it time to renew.
+				break
+			}
+			claim, err := w.takeOver(ctx, decision.Claim)
+			if claim != nil {
+				return nextTick, w.runClaim(ctx, *claim)
+			}
+			if err != nil {
+				return nextTick, err
+			}
+			// The run is still alive, has ended, or went to another controller. The next decision shows which.
 		}
 		previousReadSucceeded = true
 
 		if w.controller.Now().Sub(began) > pollLimit {
-			return later, nil
+			return nextTick, nil
 		}
 		if err := wait.Sleep(ctx, pause); err != nil {
-			return later, err
+			return nextTick, err
 		}
 	}
-}
-
-// actOnDecision carries out one decision. Even after a run it returns Wait, because the next tick reads the outcome on the board.
-func (w *worker) actOnDecision(ctx context.Context, decision schedule.Decision) (result schedule.Decision, endsPolling bool, err error) {
-	later := schedule.Decision{Action: schedule.Wait}
-	switch decision.Action {
-	case schedule.Done, schedule.Wait:
-		return decision, true, nil
-	case schedule.Drop: // The run is recorded as skipped or missed.
-		return schedule.Decision{Action: schedule.Done}, true, nil
-	case schedule.Ask: // The run needs a person's approval, which was just requested.
-		w.outbox.ReportUnreadable() // This warns of notify blocks whose secret cannot be read.
-		return decision, true, nil
-	case schedule.Start: // This process has the claim.
-		w.outbox.ReportUnreadable()
-		return later, true, w.runClaim(ctx, decision.Claim)
-	case schedule.Recover: // Another process's claim has expired.
-		claim, err := w.takeOver(ctx, decision.Claim)
-		if claim != nil {
-			return later, true, w.runClaim(ctx, *claim)
-		}
-		// Without an error, the run is still alive, has ended, or went to another controller. The next decision shows which.
-		return later, err != nil, err
-	case schedule.Watch: // Another process's claim may expire soon.
-	}
-	return later, false, nil
 }
 
 // decideOnBoard calls Schedule.Decide, which may take the claim, in one update of the board. The same update stores

@@ -66,15 +66,14 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 // eventByStatus makes outcomeMessage choose the notification event from the outcome's status.
 const eventByStatus = ""
 
-// outcomeMessage builds the notification for an outcome that no run has reported. moment is the notification event; ""
-// selects it by the status.
-func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.Message {
-	what, defaultMoment := "ended with status "+string(outcome.Status), string(event.Failed)
+// outcomeMessage builds the notification for an outcome that no run has reported.
+func (w *worker) outcomeMessage(outcome schedule.Outcome, notifyEvent string) notify.Message {
+	what, defaultEvent := "ended with status "+string(outcome.Status), string(event.Failed)
 	switch {
 	case outcome.Status == event.Skipped:
-		what, defaultMoment = "was skipped", event.MomentSkipped
+		what, defaultEvent = "was skipped", event.MomentSkipped
 	case slices.Contains([]event.Status{schedule.Missed, schedule.LeftOut}, outcome.Status):
-		what, defaultMoment = "was "+string(outcome.Status), event.MomentMissed
+		what, defaultEvent = "was "+string(outcome.Status), event.MomentMissed
 	}
 	body := fmt.Sprintf("%s (due %s) %s", cmp.Or(w.sch.Runbook, "The run"), w.sch.Stamp(outcome.Due), what)
 	if outcome.Reason != "" {
@@ -82,7 +81,7 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 	}
 	if neverStarted := outcome.Run == ""; neverStarted {
 		what += ", nothing was changed"
-		body += w.adviceToStart(outcome, moment)
+		body += w.adviceToStart(outcome, notifyEvent)
 	} else {
 		what += ", resume it"
 		body += fmt.Sprintf(". To finish the run: %s\nA node may be out of service. See: %s", w.command("resume", outcome.Run), w.command("runs show", outcome.Run))
@@ -91,17 +90,17 @@ func (w *worker) outcomeMessage(outcome schedule.Outcome, moment string) notify.
 		body += "\nThe next run is " + w.sch.Stamp(next) + "."
 	}
 	return notify.Message{
-		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Event: cmp.Or(moment, defaultMoment),
+		ID: w.messageIDPrefix(outcome.Due) + "/" + string(outcome.Status), Event: cmp.Or(notifyEvent, defaultEvent),
 		Run: outcome.Run, Subject: w.subject(what), Body: body,
 	}
 }
 
 // adviceToStart ends the sentence about a run that has not started, and says how to start it.
-func (w *worker) adviceToStart(outcome schedule.Outcome, moment string) string {
+func (w *worker) adviceToStart(outcome schedule.Outcome, notifyEvent string) string {
 	heldByOtherCluster := w.afterHold.Exists() // the schedule follows a cluster that has incidents
 	stillInSite := w.removalReason == ""
 	switch {
-	case moment == event.MomentAttention && heldByOtherCluster:
+	case notifyEvent == event.MomentAttention && heldByOtherCluster:
 		return ".\n" + w.controller.Secrets.Redact(strings.Join(w.Advice(nil, w.afterHold), "\n"))
 	case outcome.Status == event.Skipped:
 		return ". To run it anyway: " + w.command("schedule run", w.sch.Name, "--force")

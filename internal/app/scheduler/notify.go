@@ -41,7 +41,7 @@ func (w *worker) updateAndNotify(ctx context.Context, change boardChange) error 
 	if err != nil {
 		return err
 	}
-	w.rememberCheck(w.sch.Name, news.stallCheck)
+	w.updateMemory(w.sch.Name, news.stallCheck.count, news.stallCheck.pause)
 	for _, m := range news.posted {
 		w.controller.View.Info(m.Subject + "\n" + m.Body)
 	}
@@ -53,7 +53,7 @@ func (w *worker) updateAndNotify(ctx context.Context, change boardChange) error 
 	return nil
 }
 
-// applyBoardChange edits the board in memory.
+// applyBoardChange edits b without storing it. It also counts the lost runs: those due since the schedule's last success.
 func (w *worker) applyBoardChange(b *schedule.Board, now time.Time, change boardChange) (news boardNews, err error) {
 	entry := b.Entry(w.sch.Name)
 	settledBefore := entry.Settled // the due time of the newest run that has an outcome
@@ -63,8 +63,16 @@ func (w *worker) applyBoardChange(b *schedule.Board, now time.Time, change board
 		news.posted = append(news.posted, m)
 		return len(items) > 0
 	}
-	// checkSuccess calls change once, because it counts the unsuccessful runs both before and after it.
-	news.stallCheck, err = w.checkSuccess(b, now, post, func() error { return change(b, now, post) })
+	countsLostRuns := w.hasSchedule(w.sch.Name, w.sch.Cluster) && w.sch.Enabled // false for internal jobs and removed schedules
+	var memory schedule.Memory
+	if countsLostRuns {
+		memory = w.controller.ScheduleMemory(w.siteRequest, w.sch.Name)
+		countEarlierRuns(b, w.sch, memory, now)
+	}
+	err = change(b, now, post)
+	if countsLostRuns && err == nil {
+		news.stallCheck = w.checkStalled(b, memory, now, post)
+	}
 	news.hasUnsent = len(b.Outbox.Waiting) > 0
 	if entry.Settled.After(settledBefore) {
 		news.newOutcome = &entry.History[len(entry.History)-1]

@@ -35,6 +35,12 @@ func (s *Scheduler) dueOutboxes() []schedule.Schedule {
 	})
 }
 
+func (w *worker) flushIfDue(ctx context.Context) {
+	if w.outbox.Due() {
+		w.outbox.Flush(ctx)
+	}
+}
+
 // Flush sends the messages of a site that are due, for a caller that does not tick. With none due it reads no secret and
 // connects to nothing.
 func Flush(ctx context.Context, c *controller.Controller, site controller.Request) error {

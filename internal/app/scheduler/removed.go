@@ -83,11 +83,7 @@ func (s *Scheduler) replaceRemovedCursors(dir string, now time.Time) error {
 
 // sweepRemovedClaims performs steps 2 and 3.
 func (w *worker) sweepRemovedClaims(ctx context.Context, dir string) error {
-	defer func() {
-		if w.outbox.Due() {
-			w.outbox.Flush(ctx)
-		}
-	}()
+	defer w.flushIfDue(ctx)
 	b, now, err := w.board.Read(ctx)
 	if err != nil {
 		return err

@@ -129,7 +129,5 @@ func (w *worker) reportUnchecked(ctx context.Context, since time.Time, failure e
 		Body: fmt.Sprintf("The check has failed since %s, so the next upgrade may fail too. Run on that machine: %s\n%s",
 			w.sch.Stamp(since), w.command("schedule check"), transport.Explain(failure)),
 	})...)
-	if w.outbox.Due() {
-		w.outbox.Flush(ctx)
-	}
+	w.flushIfDue(ctx)
 }

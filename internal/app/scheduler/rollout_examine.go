@@ -3,10 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/soak"
@@ -25,7 +22,7 @@ import (
 //  3. Are its packages unchanged? This concerns only the first wave, whose versions the other waves install.
 //
 // A schedule.Rollout lists the clusters (members) in the order of their waves. The answers are stored in those members, from
-// which package schedule decides who may start. While prod is being upgraded, incidentsElsewhere repeats the first question.
+// which package schedule decides who may start.
 
 // accessMode says whether a check of a cluster may store what it finds on that cluster.
 type accessMode int
@@ -35,20 +32,18 @@ const (
 	readWrite                   // for runs, which store incidents and their acceptances
 )
 
-// examinedCluster is a member with its answers.
-type examinedCluster struct {
-	member schedule.Member
-	// testedPackages has the packages by node. It is nil unless the third question was asked, and answered with yes.
-	testedPackages map[string]packages.State
-}
-
 // examineClusters examines all clusters in parallel, and updates r. It returns the tested packages of the first wave, or nil
 // if any cluster of that wave has none.
 func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mode accessMode) (firstWave []firstWaveCluster) {
+	type examinedCluster struct {
+		member         schedule.Member
+		testedPackages map[string]packages.State
+	}
 	results := wait.All(r, maxConnections, func(m schedule.Member) examinedCluster {
 		w := s.newWorker(m.Schedule, nil)
 		defer w.board.Close()
-		return w.examineCluster(ctx, r, m, mode)
+		tested := w.examineCluster(ctx, r, &m, mode)
+		return examinedCluster{m, tested}
 	})
 	for i, examined := range results {
 		r[i] = examined.member
@@ -63,36 +58,37 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mod
 }
 
 // examineCluster asks the three questions about m, the worker's cluster. It stops when no cluster waits for the next answer.
-func (w *worker) examineCluster(ctx context.Context, r schedule.Rollout, m schedule.Member, mode accessMode) examinedCluster {
-	waiting := clustersStillToFollow(r, m)
+// It returns the packages by node if the third answer is yes, and otherwise nil.
+func (w *worker) examineCluster(ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode) map[string]packages.State {
+	waiting := clustersStillToFollow(r, *m)
 	if m.ReadError != "" || len(waiting) == 0 {
-		return examinedCluster{member: m}
+		return nil
 	}
-	lastUpgrade, err := w.fillIncidents(ctx, r, &m, mode)
+	lastUpgrade, err := w.fillIncidents(ctx, r, m, mode)
 	if err != nil {
 		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
 		m.BegunRound = nil // Its progress is unknown, so the cluster counts as one that may have the update.
-		return examinedCluster{member: m}
+		return nil
 	}
 
-	isUpgraded := r.Stage(m).Done()
+	isUpgraded := r.Stage(*m).Done()
 	laterWaveWaits := slices.ContainsFunc(waiting, func(other schedule.Member) bool { return other.Wave != m.Wave })
 	if !isUpgraded || !laterWaveWaits {
-		return examinedCluster{member: m}
+		return nil
 	}
 	m.HealthProblem, m.Accept = w.checkHealth(ctx, m.Schedule)
 
-	if !r.InFirstWave(m) {
-		return examinedCluster{member: m}
+	if !r.InFirstWave(*m) {
+		return nil
 	}
 	lastSuccess := *m.Green
 	tested, whyNotTested, err := w.readSoakedPackages(ctx, lastSuccess, lastUpgrade)
 	if err != nil {
 		m.HealthProblem = cmp.Or(m.HealthProblem, "the packages of cluster "+m.Cluster+" cannot be read")
-		return examinedCluster{member: m}
+		return nil
 	}
 	m.Stale = whyNotTested
-	return examinedCluster{member: m, testedPackages: tested}
+	return tested
 }
 
 // clustersStillToFollow lists the other clusters, in the wave of m or a later wave, that still need the upgrade.
@@ -117,47 +113,4 @@ func (w *worker) fillIncidents(ctx context.Context, r schedule.Rollout, m *sched
 	// The first list has the incidents since the upgrade, and the second those that have stopped an upgrade halfway.
 	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, lastUpgrade, found, accepted, storeOnCluster)
 	return lastUpgrade, err
-}
-
-// otherClustersTimeout limits incidentsElsewhere, because a node stays drained meanwhile.
-const otherClustersTimeout = 2 * time.Minute
-
-// incidentsElsewhere returns the incidents of other clusters that block the worker's running upgrade.
-// It also blocks the package versions that other clusters have rolled back meanwhile, so that the remaining nodes skip them.
-func (w *worker) incidentsElsewhere(ctx context.Context) (found []incident.Incident, err error) {
-	ctx, cancel := context.WithTimeout(ctx, otherClustersTimeout)
-	defer cancel()
-	r := w.readBoards(ctx, w.members)
-	own := r[w.memberIndex()]
-	others := lists.Filter(r, func(m schedule.Member) bool { return m.Cluster != own.Cluster })
-	results := wait.All(others, maxConnections, func(other schedule.Member) incidentsOrError {
-		return w.readIncidentsOfOther(ctx, r, own, other)
-	})
-	blockErr := w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)
-	errs := []error{blockErr}
-	for i, result := range results {
-		found = append(found, result.incidents...)
-		if result.err != nil {
-			errs = append(errs, fmt.Errorf("cluster %s: %w", others[i].Cluster, result.err))
-		}
-	}
-	return found, errors.Join(errs...)
-}
-
-type incidentsOrError struct {
-	incidents []incident.Incident
-	err       error
-}
-
-func (s *Scheduler) readIncidentsOfOther(ctx context.Context, r schedule.Rollout, own, other schedule.Member) incidentsOrError {
-	if other.ReadError != "" {
-		return incidentsOrError{err: errors.New(other.ReadError)}
-	}
-	if hasSameUpdate := other.Round.Number == own.Round.Number; !hasSameUpdate {
-		return incidentsOrError{}
-	}
-	w := s.newWorker(other.Schedule, nil)
-	defer w.board.Close()
-	_, err := w.fillIncidents(ctx, r, &other, readWrite)
-	return incidentsOrError{other.IncidentsBlocking(own), err}
 }

@@ -21,7 +21,9 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 	}
 	outcome.Reason = w.controller.Secrets.Redact(outcome.Reason)
 	err := w.writeOutcomeToBoard(ctx, claim, outcome, notifyEvent)
-	w.sendHoldAfterSoakWait(ctx)
+	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
+		w.outbox.Flush(ctx) // This may be a manual command, in a site that has no timer to send the message later.
+	}
 	return err
 }
 
@@ -65,13 +67,5 @@ func (w *worker) recordWaveSkip(b *schedule.Board, claim schedule.Claim, outcome
 	unattended := startedByTimer(claim) || skip.heldDuringSoakWait // nobody watches a command that waits for a soak
 	if skip.reportsHold && unattended {
 		post(w.heldMessage(outcome, skip.rollout, skip.Hold))
-	}
-}
-
-// sendHoldAfterSoakWait sends the message about a hold at once, if the hold came while this process was waiting for a soak. The
-// process may be a manual command, in a site that has no timer to send the message later.
-func (w *worker) sendHoldAfterSoakWait(ctx context.Context) {
-	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
-		w.outbox.Flush(ctx)
 	}
 }

@@ -72,8 +72,7 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 	unaccepted := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
 	// Faults that may be temporary, such as a silent guest agent, are normally not stored, because each check finds them
 	// again. After the next baseline they would look older than the update, so they are stored now.
-	const includeTemporary = true
-	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(unaccepted, includeTemporary) })
+	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(unaccepted, true) })
 }
 
 // othersLackUpdate reports whether a cluster of the waves or a follower has yet to get the update in record.

@@ -43,6 +43,9 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 	}
 	hold.Blocker = w.sch
 	hold.Blocked = waiting.sch
+	if waiting.sch.Wave != nil { // updateAndNotify also counts skipped runs, and attributes them to this hold.
+		waiting.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: schedule.Rollout{soaking}}
+	}
 	message := soakAlert(waiting, soaking, hold)
 	message.ID = soakAlertID(hold)
 	err := waiting.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
@@ -65,8 +68,6 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 func soakAlert(waiting *worker, soaking schedule.Member, hold schedule.Hold) notify.Message {
 	r := schedule.Rollout{soaking}
 	if waiting.sch.Wave != nil {
-		// The board update that follows counts skipped runs by this field; see classifySkip.
-		waiting.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: r}
 		return waiting.heldMessage(schedule.Outcome{Reason: hold.Reason}, r, hold)
 	}
 	lines := append([]string{"Schedule " + waiting.sch.Name + " is on hold: " + hold.Reason + "."}, waiting.Advice(r, hold)...)

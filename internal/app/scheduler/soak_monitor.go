@@ -133,8 +133,7 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 		err = w.soakStore().Update(ctx, func(stored *soak.Record) {
 			if stored.Run == record.Run { // else a newer upgrade has replaced the record meanwhile
 				stored.Open = incident.Without(stored.Open, resolved)
-				const includeTemporary = false // a temporary fault blocks only while checks still find it
-				stored.Remember(found, includeTemporary)
+				stored.Remember(found, false) // omits temporary faults, which block only while checks still find them
 			}
 		})
 	}
@@ -145,6 +144,5 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 func hasFault(m schedule.Member) bool { return m.ReadError != "" || len(m.Incidents) > 0 }
 
 func hasPermanentFault(m schedule.Member) bool {
-	mayBeTemporary := incident.Incident.MayBeTemporary
-	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !mayBeTemporary(i) })
+	return slices.ContainsFunc(m.Incidents, func(i incident.Incident) bool { return !i.MayBeTemporary() })
 }

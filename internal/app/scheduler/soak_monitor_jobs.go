@@ -49,9 +49,8 @@ func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule
 
 // soakEnd is when the last schedule that waits for a cluster may start; zero if the cluster has nothing to soak.
 func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
-	lastRunSucceeded := m.Green != nil
 	nextRunHasBegun := m.Claim != nil && m.Claim.Run != ""
-	if !lastRunSucceeded || nextRunHasBegun {
+	if !m.LastRunSucceeded() || nextRunHasBegun {
 		return time.Time{}
 	}
 	ends := []time.Time{{}}

@@ -49,9 +49,8 @@ func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, mode acc
 
 // missesLastUpgrade reports whether the schedule's last run has succeeded, but the record describes an older run.
 func missesLastUpgrade(record soak.Record, m schedule.Member) bool {
-	lastRunSucceeded := m.Green != nil
 	lastSuccess := m.LastGood()
-	return lastRunSucceeded && record.Run != lastSuccess.Run && record.Ended.Before(lastSuccess.Ended)
+	return m.LastRunSucceeded() && record.Run != lastSuccess.Run && record.Ended.Before(lastSuccess.Ended)
 }
 
 // incidentsSinceUpgrade returns the incidents since the record's baseline. It returns nil once another run has begun,

@@ -17,7 +17,7 @@ import (
 // This file updates that count (schedule.Success) and posts the notification. It also keeps a copy of the count on this machine
 // (schedule.Memory), in case the board cannot be read.
 
-// stallCheck is the result of checkSuccess.
+// stallCheck is the result of checkStalled.
 type stallCheck struct {
 	count    schedule.Success
 	pause    *schedule.Pause // the schedule's pause on the board, or nil
@@ -25,17 +25,9 @@ type stallCheck struct {
 	notified bool            // whether this check has posted the problem
 }
 
-// checkSuccess calls editBoard, which may record the outcome of the worker's run. It then counts that run, and posts a
-// notification if the schedule is stalled.
-func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, editBoard func() error) (stallCheck, error) {
-	if !w.hasSchedule(w.sch.Name, w.sch.Cluster) || !w.sch.Enabled { // Internal jobs, removed and disabled schedules have no count.
-		return stallCheck{}, editBoard()
-	}
-	memory := w.controller.ScheduleMemory(w.siteRequest, w.sch.Name)
-	countEarlierRuns(b, w.sch, memory, now) // This comes first, so that classifySkip below applies only to the worker's own run.
-	if err := editBoard(); err != nil {
-		return stallCheck{}, err
-	}
+// checkStalled updates the count on the board, and posts a notification if the schedule is stalled. Any skipped run that is not
+// counted yet is taken to be the worker's own, so countEarlierRuns must be called before the worker records its outcome.
+func (w *worker) checkStalled(b *schedule.Board, memory schedule.Memory, now time.Time, post postFunc) stallCheck {
 	entry := b.Entry(w.sch.Name)
 	check := stallCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: entry.Pause}
 	if stalled := w.stalledFinding(w.sch, check.count, entry); isUnaccepted(stalled) {
@@ -47,7 +39,7 @@ func (w *worker) checkSuccess(b *schedule.Board, now time.Time, post postFunc, e
 		}
 	}
 	b.SetSuccess(w.sch.Name, check.count)
-	return check, nil
+	return check
 }
 
 // countEarlierRuns adds the due runs that nobody has counted yet. If one was skipped, the cause is no longer known, so the skip
@@ -75,15 +67,15 @@ func (w *worker) stalledMessage(f pve.Finding, now time.Time) notify.Message {
 	return notify.Message{ID: w.messageIDPrefix(now) + "/stalled", Event: event.MomentAttention, Subject: w.subject("is not succeeding"), Body: body}
 }
 
-// rememberCheck updates this machine's copy of the count and the pause. Only a machine with a timer has such a copy.
-func (w *worker) rememberCheck(name string, check stallCheck) {
+// updateMemory updates this machine's copy of the count and the pause. Only a machine with a timer has such a copy.
+func (w *worker) updateMemory(name string, count schedule.Success, pause *schedule.Pause) {
 	memory := w.controller.ScheduleMemory(w.siteRequest, name)
-	sameDueTimes := memory.Timing == check.count.Timing
+	sameDueTimes := memory.Timing == count.Timing
 	if !isCountStarted(memory.Success) || !sameDueTimes {
 		return
 	}
-	memory.Success = check.count
-	memory.Pause = check.pause
+	memory.Success = count
+	memory.Pause = pause
 	if err := w.controller.SaveScheduleMemory(w.siteRequest, name, memory); err != nil {
 		w.controller.View.Warn("cannot save the schedule's last success in the state folder: " + err.Error())
 	}
@@ -101,7 +93,7 @@ func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 		if !isCountStarted(b.Success(sch.Name)) {
 			countEarlierRuns(b, sch.Schedule, memory, now)
 		}
-		w.rememberCheck(sch.Name, stallCheck{count: memory.Success, pause: b.Entry(sch.Name).Pause})
+		w.updateMemory(sch.Name, memory.Success, b.Entry(sch.Name).Pause)
 	}
 }
 

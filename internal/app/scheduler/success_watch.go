@@ -86,9 +86,7 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 	}
 	memory.Checked = began.UTC()
 	err = s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory)
-	if w.outbox.Due() {
-		w.outbox.Flush(ctx)
-	}
+	w.flushIfDue(ctx)
 	return err
 }
 

@@ -59,7 +59,7 @@ func (w *worker) closeAbandonedRun(b *schedule.Board, run abandonedRun, outcome 
 	}
 	b.Entry(w.sch.Name).Settle(outcome)
 	if outcome.Status == schedule.Interrupted {
-		post(w.outcomeMessage(outcome, ""))
+		post(w.outcomeMessage(outcome, eventByStatus))
 	}
 	b.Outbox.Withdraw(notify.QuestionsOf(run.claim.Run), now) // nobody can answer the run's questions any more
 }

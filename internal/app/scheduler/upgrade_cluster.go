@@ -101,7 +101,9 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, state schedule.Me
 		if entry.Claim != nil && !entry.Claim.Live(now) {
 			entry.Settle(outcomeOfExpiredClaim(entry.Claim, lastRun, versions, now))
 		}
-		alreadyUpgraded = begunBeforePlan && succeededOnBoardOrByResume(entry, state)
+		// The entry is newer than state, but only state includes the outcome of a manual `pxrun resume`.
+		boardShowsSuccess := entry.Green != nil
+		alreadyUpgraded = begunBeforePlan && (boardShowsSuccess || state.LastRunSucceeded())
 		if alreadyUpgraded {
 			return nil
 		}
@@ -109,7 +111,7 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, state schedule.Me
 			return refused("schedule %s is running on the cluster\nSee: %s", other, w.command("schedule list"))
 		}
 		claim.Due = now
-		if timeWindowApplies := u.obeysTimeWindows; timeWindowApplies {
+		if u.obeysTimeWindows {
 			claim.Deadline = w.sch.Deadline(claim.Due, now)
 		}
 		claim = entry.Take(claim, now, w.claimant)
@@ -129,13 +131,6 @@ func outcomeOfExpiredClaim(expired *schedule.Claim, lastRun *journal.Record, ver
 		outcome.Status = lastRun.History.Status
 	}
 	return outcome
-}
-
-// succeededOnBoardOrByResume reports whether the cluster's last run has succeeded. The board's entry is newer than state, but
-// only state includes the outcome of a manual `pxrun resume`.
-func succeededOnBoardOrByResume(entry *schedule.Entry, state schedule.Member) bool {
-	boardShowsSuccess := entry.Green != nil
-	return boardShowsSuccess || state.LastRunSucceeded()
 }
 
 // recordRunInPart stores the ID of the worker's run in part. If the waves did not let the run start, it reports why.

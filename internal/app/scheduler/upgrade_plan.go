@@ -59,14 +59,13 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, mode
 func (u *Upgrade) readClusters(ctx context.Context, mode accessMode) (schedule.Rollout, []firstWaveCluster) {
 	all := u.scheduler.readRollout(ctx, u.members)
 	firstWave := u.scheduler.examineClusters(ctx, all, mode)
-	remaining := all.DropAbsentExcept(u.selectedClusters) // the argument lists the clusters that must stay
+	remaining := all.DropAbsentExcept(u.selectedClusters)
 	if len(remaining) == len(all) {
 		return remaining, firstWave
 	}
 	for _, m := range all {
 		stays := slices.ContainsFunc(remaining, func(other schedule.Member) bool { return other.Cluster == m.Cluster })
-		unreadable := m.ReadError != ""
-		if !stays && unreadable {
+		if !stays && m.ReadError != "" {
 			u.scheduler.controller.View.Warn("cluster " + m.Cluster + " cannot be read. The round continues without this cluster")
 		}
 	}

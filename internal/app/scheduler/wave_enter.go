@@ -53,8 +53,7 @@ func (w *worker) announceRound(ctx context.Context, round int, token string) err
 // becomes unreachable, the others know that the update may be the cause.
 func (w *worker) recordRoundOnFirstWave(ctx context.Context, r schedule.Rollout, round int) error {
 	for _, m := range r {
-		unreadable := m.ReadError != ""
-		if !r.InFirstWave(m) || unreadable {
+		if !r.InFirstWave(m) || m.ReadError != "" {
 			continue
 		}
 		first := w.newWorker(m.Schedule, nil)

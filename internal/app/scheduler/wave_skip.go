@@ -35,10 +35,9 @@ func (w *worker) newWaveSkip(rollout schedule.Rollout, admission schedule.Admiss
 		return skip
 	}
 	hasWindow := !windowEnd.IsZero()
-	waitsForOtherRuns := admission.WaitsForRuns
 	firstWaveNotUpgraded := rollout.InFirstWave(own) && !rollout.Stage(own).Done()
 	switch {
-	case waitsForOtherRuns && !hasWindow:
+	case admission.WaitsForRuns && !hasWindow:
 		skip.Reason = "cluster " + own.Cluster + " has waited " + humanize.Span(schedule.LongestWait) + ": " + admission.Reason
 	case firstWaveNotUpgraded:
 		skip.Reason = "the time window of cluster " + own.Cluster + " ended before its upgrade could start"

@@ -97,9 +97,7 @@ func (w *worker) handleDueTime(ctx context.Context, due time.Time, progress *cur
 	if w.restarting { // the run has ordered a reboot of this machine
 		nextCheck = w.controller.Now().Add(shutdownGrace)
 	}
-	if w.outbox.Due() {
-		w.outbox.Flush(ctx)
-	}
+	w.flushIfDue(ctx)
 	if finished {
 		progress.advancePast(due)
 	} else if nextCheck.After(progress.NotBefore) {
