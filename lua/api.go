@@ -133,7 +133,7 @@ func (s *session) function(f *Func, name, class string) lua.LGFunction {
 			return 1
 		}
 		if len(s.undos.tracked) > 0 && leavesScript(name) {
-			s.must(l, s.saveUndoRecords(l))
+			s.must(l, s.saveUndoRecords())
 		}
 		if !f.Computes {
 			defer s.keepOrder(l, name)()

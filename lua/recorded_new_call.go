@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -18,70 +19,44 @@ import (
 // recordCall makes a call, and records its outcome. It returns the number of results on the Lua stack.
 func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) int {
 	scope := s.scopeOf(l) // the part of the record to which the call belongs, such as that of the current step
-	s.prepareNewCall(l, name, args, call)
-	made := s.makeNewCall(l, f, name, args, call)
-	if scope.IsRecording() { // A plan records nothing.
-		writeErr := s.recordNewOutcome(l, scope, made, call)
-		if made.err == nil {
-			made.err = writeErr
-		}
-	}
-	if made.err != nil {
-		s.raise(l, name, made.err)
-	}
-	return len(made.luaResults)
-}
 
-// prepareNewCall does what must precede any change by the call.
-func (s *session) prepareNewCall(l *lua.LState, name string, args []Value, call *replay.Call) {
 	// A resumed script may hold guests from recorded results. Nobody must have replaced those guests since.
 	actsOnGuest := strings.HasPrefix(name, "guest:")
 	s.verifyGuests(l, actsOnGuest)
 	call.Changes = changedSubject(name, args) // what the call may change, such as a host or a guest
 	// Another process may have to run the script's undo functions, so the journal needs their current variables.
-	if err := s.saveUndoRecords(l); err != nil {
+	if err := s.saveUndoRecords(); err != nil {
 		s.raise(l, name, err)
 	}
-}
 
-// madeCall is a call that has returned or failed.
-type madeCall struct {
-	name       string
-	args       []Value
-	results    []Value
-	luaResults []lua.LValue // the same results, converted for Lua; nil after an error
-	err        error
-}
-
-// makeNewCall calls f, and pushes its results onto the Lua stack if it succeeds.
-func (s *session) makeNewCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) madeCall {
-	made := madeCall{name: name, args: args}
-	made.results, made.err = s.callFunc(l, f, name, args, call)
+	results, err := s.callFunc(l, f, name, args, call)
 	s.must(l, s.meter.over) // The whole script may have been ended meanwhile, for example by a limit.
-	if made.err != nil {
-		return made
+	var luaResults []lua.LValue
+	if err == nil {
+		// If an earlier attempt began the change, this one may find nothing left to do. The script must still see a
+		// change, or it would skip what depends on it, such as a restart.
+		if isRealRun := s.preview == nil; isRealRun && call.ChangedBefore() {
+			markChanged(f, results)
+		}
+		luaResults = s.pushAll(l, name, results)
 	}
-	// If an earlier attempt began the change, this one may find nothing left to do. The script must still see a
-	// change, or it would skip what depends on it, such as a restart.
-	if isRealRun := s.preview == nil; isRealRun && call.ChangedBefore() {
-		markChanged(f, made.results)
-	}
-	made.luaResults = s.pushAll(l, name, made.results)
-	return made
-}
 
-// recordNewOutcome records the results or the error of a call, even if the run has been cancelled.
-func (s *session) recordNewOutcome(l *lua.LState, scope *replay.Scope, made madeCall, call *replay.Call) error {
-	outcome := s.outcomeOf(scope, made.name, made.args, made.luaResults, made.err)
-	// Note what the call has read, so that a resume can compare it with the present state. The Lua function wait() polls,
-	// so the reads inside it are expected to change, and are not compared.
-	if insideWait := s.waits[l] != 0; !insideWait {
-		outcome.ListsGuests = made.name == "cluster:guests"
-		outcome.Read = readSubject(made.name, made.args, made.results)
+	if scope.IsRecording() { // A plan records nothing.
+		outcome := s.outcomeOf(scope, name, args, luaResults, err)
+		// A resume compares each read with the present state. Lua's wait() polls, so its reads are expected to change.
+		if insideWait := s.waits[l] != 0; !insideWait {
+			outcome.ListsGuests = name == "cluster:guests"
+			outcome.Read = readSubject(name, args, results)
+		}
+		// A result without text, such as an exit status, cannot hold a secret, so the journal may have it.
+		outcome.Textless = err == nil && strings.HasPrefix(name, "host:") && !slices.ContainsFunc(results, hasText)
+		writeErr := call.End(context.WithoutCancel(s.meter.ctx), outcome)
+		err = cmp.Or(err, writeErr)
 	}
-	// A result without text, such as an exit status, cannot hold a secret, so the journal may have it.
-	outcome.Textless = made.err == nil && strings.HasPrefix(made.name, "host:") && !slices.ContainsFunc(made.results, hasText)
-	return call.End(context.WithoutCancel(s.meter.ctx), outcome)
+	if err != nil {
+		s.raise(l, name, err)
+	}
+	return len(luaResults)
 }
 
 // markChanged makes the results of a call say that it has changed something.

@@ -33,8 +33,7 @@ func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
 		return checkServer(address, invocation.trustedTexts)
 	}
 	host := hostOfReceiver(args)
-	accessesHost := host != "" && leavesScript(name) // the recorded calls are those that reach the outside world
-	if !accessesHost {
+	if host == "" || !leavesScript(name) {
 		return nil
 	}
 	holdsRecord := slices.Contains(invocation.inputs.Keepers, host)
@@ -84,8 +83,7 @@ func mayChange(name string, args []Value) bool {
 	if strings.HasPrefix(name, "cluster:") || len(args) == 0 {
 		return false
 	}
-	options, _ := args[len(args)-1].(map[string]Value)
-	declaredReadOnly := options["changes"] == false
+	declaredReadOnly := optionsOf(args)["changes"] == false
 	return !slices.Contains(readingCalls, name) && !declaredReadOnly
 }
 

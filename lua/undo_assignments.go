@@ -15,21 +15,19 @@ import (
 //	stopped[100] = true    -- this is progress, so the undo sees it
 //	limit = 9              -- the undo still gets 5, the value to restore
 //
-// The undo has a slot for each variable and table field: slot.value is what the undo gets, and slot.read() is what the script
-// has now. A slot that is new or was empty at the registration is tracked, which means that assignments are copied to it.
-// Any other slot is frozen.
+// The undo has a slot for each variable and table field. A slot that is new or was empty at the registration is tracked: its
+// scriptValue is copied to its undoValue. Any other slot is frozen.
 //
 // An empty value such as false or 0 may itself be the value to restore, and a script may reuse a variable for its next piece
 // of work. So a tracked slot is protected in three cases:
 //
 //  1. The script has overwritten a frozen slot too, and so seems to have moved on (seemsToReuseVariables).
-//  2. The script has set the empty value on purpose (markFirstChange).
+//  2. The script has set the empty value on purpose (freezeDeliberatelyEmptySlots).
 //  3. The script has registered the same function again, which makes this undo superseded (freezeSupersededSlots).
 
-// applyAssignments copies the script's assignments to the slots, and updates the undo's record. It returns the slots whose
-// assignments it has ignored. It runs before each call that reads (beforeRead) or changes a host, and at the script's end.
-func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored []*slot, err error) {
-	c.thread = l
+// applyAssignments copies the script's assignments to the slots, and returns the slots whose assignments it has ignored.
+// It runs before each call that reads (beforeRead) or changes a host, and at the script's end.
+func (c *undoCapture) applyAssignments(beforeRead bool) (ignored []*slot) {
 	c.addNewFields()
 	reusesVariables := c.seemsToReuseVariables()
 	for _, entry := range c.usedSlots {
@@ -47,13 +45,7 @@ func (c *undoCapture) applyAssignments(l *lua.LState, beforeRead bool) (ignored 
 			c.copyAssignment(entry)
 		}
 	}
-	if c.session.preview != nil { // a preview stores no record, and must not read results that are not known yet
-		return ignored, nil
-	}
-	if err := c.refreshRecord(); err != nil {
-		return nil, err
-	}
-	return ignored, nil
+	return ignored
 }
 
 // addNewFields makes an empty slot for each field that a table has gained.
@@ -74,9 +66,9 @@ func (c *undoCapture) addNewFields() {
 func (c *undoCapture) copyAssignment(entry *slot) {
 	entry.undoValue = entry.scriptValue()
 	entry.updated = true
-	laterValuesAreForNewerUndo := c.superseded && c.hasChangeToRevert // case 3, and the script has changed a host since the registration
+	laterValuesAreForNewerUndo := c.superseded && c.hasChangeToRevert // case 3
 	entry.tracked = !laterValuesAreForNewerUndo
-	c.needsEncoding = true // refreshRecord must store the slots again
+	c.needsEncoding = true
 	c.session.undos.updatedIDs[c.id] = true
 }
 
@@ -101,15 +93,14 @@ func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
 	return c.hasChangeToRevert || entry.updated
 }
 
-// markFirstChange is called before the script's first change after the registration. It freezes each local variable that
-// looks empty, but already has the value to restore. The sign is an assignment between undo.define and undo.call:
+// freezeDeliberatelyEmptySlots is called before the script's first change after the registration. It freezes each local
+// variable that looks empty, but already has the value to restore. The sign is an assignment between undo.define and undo.call:
 //
 //	local was_enabled
 //	undo.define("restore", function() … end)
 //	was_enabled = false
 //	undo.call("restore")
-func (c *undoCapture) markFirstChange() {
-	c.hasChangeToRevert = true
+func (c *undoCapture) freezeDeliberatelyEmptySlots() {
 	for _, entry := range c.usedSlots {
 		atDefinition := c.session.undos.slotsAtDefinition[c.name][entry.slotKey] // the slot as undo.define saw it
 		isLocal := entry.upvalue != nil

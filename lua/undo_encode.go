@@ -69,14 +69,15 @@ func (c *undoCapture) queueGlobalsOf(f *lua.LFunction) {
 
 // encodeQueued performs steps 2 to 4. They share one loop, because any value may contain a function that queues more work.
 func (c *undoCapture) encodeQueued() (err error) {
-	const entriesEach = 2 // the record has a name and a value for each global and module
+	nextGlobal, nextModule := 0, 0
 	for err == nil {
-		nextGlobal, nextModule := len(c.record.Globals)/entriesEach, len(c.record.Modules)/entriesEach
 		switch {
 		case nextGlobal < len(c.globals):
 			err = c.encodeGlobal(c.globals[nextGlobal])
+			nextGlobal++
 		case c.hasUnrecordedModule():
 			err = c.encodeModule(c.session.undos.modules[nextModule])
+			nextModule++
 		case len(c.postponed) > 0:
 			err = c.postponed[0]()
 			c.postponed = c.postponed[1:]
@@ -116,7 +117,7 @@ func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 
 // encodeTable encodes a table from its slots, because the script may have changed the real table since the registration.
 func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
-	// The encoder gets an empty stand-in for the table. The first time, it returns a storedTable, which is filled below.
+	// The first time that the encoder sees the stand-in, it returns a storedTable, which is filled below.
 	// After that, it returns a reference to that storedTable.
 	encoded, err := c.encoder.encodeTable(path, t.emptyStandIn)
 	stored, isFirstTime := encoded.(*storedTable)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -95,7 +96,7 @@ func (s *session) isLibrary(v lua.LValue) bool {
 }
 
 func (s *session) isSecretText(text string) bool {
-	recorder, ok := s.environment().Undos.(undoRecorder)
+	recorder, ok := s.environment().Undos.(undo.Recorder)
 	return secret.InText(text) || (ok && recorder.IsSecret(text))
 }
 

@@ -3,6 +3,8 @@ package lua
 import (
 	"fmt"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // undo.call registers a function together with copies of the variables that it uses. The registration is an undoCapture, and
@@ -42,7 +44,7 @@ func (c *undoCapture) clearlyNeedsOldValue(variable *slot) bool {
 }
 
 // warnOfIgnoredAssignments gives one warning, which names the first variable that no earlier warning has covered.
-func (c *undoCapture) warnOfIgnoredAssignments(recorder undoRecorder, ignored []*slot) {
+func (c *undoCapture) warnOfIgnoredAssignments(recorder undo.Recorder, ignored []*slot) {
 	first := slices.IndexFunc(ignored, func(variable *slot) bool { return !variable.warned })
 	if first < 0 || c.superseded {
 		return

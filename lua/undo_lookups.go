@@ -100,11 +100,10 @@ func (c *undoCapture) addLookup(key, name string, result Value) {
 	if err != nil {
 		return
 	}
-	secretPlaceholder := preambleMarker // It tells the decoder to use the current value.
 	e := &encoder{s: c.session, encodeHook: func(path string, v lua.LValue) (replacement any, replace bool, _ error) {
 		text, isText := v.(lua.LString)
 		isSecretString := isText && (c.session.isSecretText(string(text)) || looksSecret(path, string(text)))
-		return secretPlaceholder, isSecretString || isSecret(v), nil
+		return preambleMarker, isSecretString || isSecret(v), nil // The marker tells the decoder to use the current value.
 	}}
 	if stored, err := e.encode(name, value); err == nil {
 		c.record.Lookups[key] = stored

@@ -75,11 +75,9 @@ func (s *session) collectUndoInputs(l *lua.LState, f *Func, name string, args []
 		s.noteLookup(f, args)
 		return nil
 	}
-	if hasUndosToUpdate := len(s.undos.tracked) > 0; !hasUndosToUpdate {
+	if len(s.undos.tracked) == 0 || !leavesScript(name) {
 		return nil
 	}
-	if leavesScript := leavesScript(name); !leavesScript {
-		return nil
-	}
-	return s.noteAssignments(l, mayChange(name, args))
+	onlyReads := !mayChange(name, args)
+	return s.noteAssignments(l, onlyReads)
 }

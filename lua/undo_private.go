@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -110,8 +111,8 @@ func (s *session) isProtected(source *textSource) bool {
 }
 
 // activeUndoRecorder returns the store of the run's undos. ok is false if there is none, or the script is only planned.
-func (s *session) activeUndoRecorder() (recorder undoRecorder, ok bool) {
-	recorder, ok = s.environment().Undos.(undoRecorder)
+func (s *session) activeUndoRecorder() (recorder undo.Recorder, ok bool) {
+	recorder, ok = s.environment().Undos.(undo.Recorder)
 	return recorder, ok && s.preview == nil
 }
 

@@ -17,12 +17,9 @@ import (
 // The undo may run after a crash, so the journal must have the new table before the shutdown begins. Each registration therefore
 // has an undoCapture, a copy of the variables. Three steps keep it current before each call that reads or changes a host:
 //
-//  1. noteAssignments copies the new values. It ignores an assignment that would overwrite a value which the undo may need.
+//  1. applyAssignments copies the new values. It ignores an assignment that would overwrite a value which the undo may need.
 //  2. refreshRecord encodes the copy. The result is the undo's record.
 //  3. saveUndoRecords writes the record to the journal.
-
-// undoRecorder stores undos in the journal, and shows warnings about them.
-type undoRecorder = undo.Recorder
 
 // trackingState is the part of an undoCapture that these steps maintain.
 type trackingState struct {
@@ -65,10 +62,10 @@ func (c *undoCapture) supersedeBy(newer *undoCapture) {
 	c.freezeSupersededSlots()
 }
 
-// noteAssignments is step 1. beforeChange says whether the next call changes a host, or only reads. The step also precedes the
+// noteAssignments takes steps 1 and 2. beforeRead is false if the next call may change a host. These steps also precede the
 // calls that a resume only replays, so that the resume produces the same records.
-func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
-	recorder, ok := s.environment().Undos.(undoRecorder)
+func (s *session) noteAssignments(l *lua.LState, beforeRead bool) error {
+	recorder, ok := s.environment().Undos.(undo.Recorder)
 	if !ok {
 		return nil
 	}
@@ -76,32 +73,32 @@ func (s *session) noteAssignments(l *lua.LState, beforeChange bool) error {
 		if c.final || !c.registered { // Another Lua thread may still be writing the registration.
 			continue
 		}
-		if err := c.updateBeforeCall(l, recorder, beforeChange); err != nil {
+		c.thread = l
+		ignored := c.applyAssignments(beforeRead)
+		if err := c.refreshRecord(); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func (c *undoCapture) updateBeforeCall(l *lua.LState, recorder undoRecorder, beforeChange bool) error {
-	beforeRead := !beforeChange
-	ignored, err := c.applyAssignments(l, beforeRead) // This copies the values, and then takes step 2.
-	if err != nil || beforeRead {
-		return err
-	}
-	// Now there will be something to revert, so the ignored assignments matter. One that may be meant for the undo is an error.
-	if err := c.refuseAmbiguity(ignored); err != nil {
-		return err
-	}
-	c.warnOfIgnoredAssignments(recorder, ignored)
-	if !c.hasChangeToRevert {
-		c.markFirstChange()
+		if beforeRead {
+			continue
+		}
+		// Now there will be something to revert, so the ignored assignments matter.
+		if err := c.refuseAmbiguity(ignored); err != nil {
+			return err
+		}
+		c.warnOfIgnoredAssignments(recorder, ignored)
+		if !c.hasChangeToRevert {
+			c.hasChangeToRevert = true
+			c.freezeDeliberatelyEmptySlots()
+		}
 	}
 	return nil
 }
 
 // refreshRecord is step 2. Besides the variables, a record has the data of the loaded Lua modules, and the script's lookups.
 func (c *undoCapture) refreshRecord() error {
+	if c.session.preview != nil { // a preview stores no record, and must not read results that are not known yet
+		return nil
+	}
 	c.needsEncoding = c.needsEncoding || c.hasUnrecordedModule()
 	if c.needsEncoding {
 		if err := c.encodeVariables(); err != nil {
@@ -118,13 +115,13 @@ func (c *undoCapture) refreshRecord() error {
 }
 
 // saveUndoRecords is step 3. Afterwards, the final captures are no longer tracked.
-func (s *session) saveUndoRecords(*lua.LState) error {
+func (s *session) saveUndoRecords() error {
 	recorder, ok := s.activeUndoRecorder()
 	if !ok {
 		return nil
 	}
 	for _, c := range s.undos.tracked {
-		if !c.needsSaving || c.needsEncoding { // a record stays outdated if its encoding has failed halfway
+		if !c.needsSaving || c.needsEncoding { // needsEncoding is still set if step 2 has failed halfway
 			continue
 		}
 		record, err := c.recordJSON()
@@ -148,18 +145,19 @@ func (s *session) finishTracking(failed bool) {
 	}
 	restoreLimits := s.suspendLimitsForUndoRecords()
 	defer restoreLimits()
-	const beforeRead = false
 	for _, c := range s.undos.tracked {
 		if c.final {
 			continue
 		}
-		if ignored, err := c.applyAssignments(s.state, beforeRead); err != nil {
+		c.thread = s.state
+		ignored := c.applyAssignments(false) // as before a change
+		if err := c.refreshRecord(); err != nil {
 			recorder.Warn(err.Error())
 		} else if failed {
 			c.warnOfIgnoredAssignments(recorder, ignored)
 		}
 	}
-	if err := s.saveUndoRecords(s.state); err != nil {
+	if err := s.saveUndoRecords(); err != nil {
 		recorder.Warn(err.Error())
 	}
 }
