@@ -65,7 +65,7 @@ func appendTexts(texts []string, v Value) []string {
 	return append(texts, fmt.Sprintf("%T %[1]v", v))
 }
 
-// leavesScript reports whether a function reads or changes something outside the script, or waits.
+// leavesScript reports whether a function reads or changes something outside the script, or waits. Such calls are recorded.
 func leavesScript(name string) bool {
 	prefix, _, _ := strings.Cut(strings.Replace(name, ":", ".", 1), ".")
 	switch prefix {

@@ -89,8 +89,7 @@ func (s *session) checkStoredGuests(l *lua.LState, text string, filter map[strin
 	for _, fields := range storedGuests(stored.Values) {
 		s.guestChecks.unverified = append(s.guestChecks.unverified, replayedGuest{fields, filter})
 	}
-	const required = false // no guest is being used yet
-	s.verifyGuests(l, required)
+	s.verifyGuests(l, false) // not required yet, because no guest is being used
 }
 
 // storedGuests returns the fields of all guests that are nested in a stored value.
@@ -111,7 +110,7 @@ func storedGuests(stored any) (guests []map[string]Value) {
 
 // verifyGuests ends the script if a replayed guest differs. If the cluster cannot be read, the check is left to the next
 // call unless it is required, because the script may be about to start the cluster. The check is required before a
-// guest's method runs. meter.end makes an error that the script cannot catch, and must raises it.
+// guest's method runs.
 func (s *session) verifyGuests(l *lua.LState, required bool) {
 	checks := &s.guestChecks
 	if len(checks.unverified) == 0 {
@@ -119,7 +118,7 @@ func (s *session) verifyGuests(l *lua.LState, required bool) {
 	}
 	if err := s.loadGuestStates(); err != nil {
 		if required {
-			s.must(l, s.meter.end(fmt.Errorf("cannot verify the guests that the script selected before the resume: %w", err)))
+			s.endScript(l, fmt.Errorf("cannot verify the guests that the script selected before the resume: %w", err))
 		}
 		return
 	}
@@ -138,7 +137,7 @@ func (s *session) verifyGuests(l *lua.LState, required bool) {
 		}
 	}
 	if len(differences) > 0 {
-		s.must(l, s.meter.end(fmt.Errorf("the run cannot be resumed: %s. Start a new run", strings.Join(differences, "; "))))
+		s.endScript(l, fmt.Errorf("the run cannot be resumed: %s. Start a new run", strings.Join(differences, "; ")))
 	}
 	checks.unverified = nil
 }

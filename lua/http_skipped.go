@@ -45,7 +45,7 @@ func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LV
 	meta := l.CreateTable(0, 1)
 	meta.RawSetString("__index", l.NewFunction(func(l *lua.LState) int {
 		if l.Get(2) != lua.LString("status") {
-			s.must(l, s.meter.end(errNeedsAnswer))
+			s.endScript(l, errNeedsAnswer)
 		}
 		s.omitted.statusWasRead = true
 		l.Push(lua.LNumber(http.StatusOK))

@@ -32,7 +32,7 @@ func osFuncs() []Func {
 		{
 			Name: "os.clock", Doc: "A clock for measuring durations: subtract two of its values. " +
 				"Unlike in Lua 5.1, the clock does not start at 0, and includes time spent waiting.",
-			Returns: []Param{seconds}, Example: `local started = os.clock()`, builtin: osClock, raw: true,
+			Returns: []Param{seconds}, Example: `local started = os.clock()`, builtin: timeNow, raw: true,
 		},
 		{
 			Name: "os.difftime", Doc: "Returns the difference between two times, in whole seconds.",
@@ -41,11 +41,6 @@ func osFuncs() []Func {
 			Example: `assert(os.difftime(5, 3) == 2)`, builtin: osDifftime, raw: true,
 		},
 	}
-}
-
-func osClock(s *session, l *lua.LState, _ []Value) int {
-	l.Push(lua.LNumber(s.readClock(l)))
-	return 1
 }
 
 func osDifftime(_ *session, l *lua.LState, _ []Value) int {

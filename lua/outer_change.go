@@ -55,7 +55,7 @@ func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 type changeSearch struct {
 	session     *session
 	definitions map[definitionLine][]*ast.FunctionExpr // the source of each compiled function
-	slots       map[valueSlot]referents                // what each local variable and field of the step may hold; c.addToSlot adds to it
+	slots       map[valueSlot]referents                // what each local variable and field of the step may hold
 	captured    map[sourceFunction]visibleNames        // the locals around each function that the step creates
 
 	grown   bool         // this pass has added to slots

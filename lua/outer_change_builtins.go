@@ -15,9 +15,8 @@ import (
 //
 // In place of a value, the search has "referents": the set of tables and functions that an expression may refer to.
 //   - c.setField(tables, slot, values) stands for an assignment, and reports it if a table may be from outside the step.
-//     unknownKeySlot is the field with an unknown key.
 //   - c.entries(tables) returns all their keys and values.
-//   - c.rawField(tables, name) returns the values of one field, and c.addToSlot(slot, values) adds to what a slot may contain.
+//   - c.rawField(tables, name) returns the values of one field.
 //   - unknownOuter is a value from outside the step that cannot be inspected.
 //   - site is the call in the source, and goResult{site} stands for any new table that this call returns.
 

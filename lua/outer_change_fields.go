@@ -15,7 +15,7 @@ import (
 // unknownOuter is from outside the step. t.list may be any of these:
 //
 //  1. the value that the field had before the step (initialField);
-//  2. a value that the step assigns to the field (assignedField), which c.addToSlot has noted in c.slots;
+//  2. a value that the step assigns to the field (assignedField);
 //  3. either of these in a table from which t inherits through __index (field).
 //
 // Three special names are treated like fields: unknownKeySlot is t[k] with an unknown k, keysSlot stands for the keys of t,
@@ -32,7 +32,7 @@ func (c *changeSearch) setField(tables referents, name string, values referents)
 		}
 		c.addToSlot(valueSlot{table, name}, values)
 		if name != keysSlot && name != metatableSlot {
-			c.addToSlot(valueSlot{table, allFieldsSlot}, values) // allFieldsSlot collects the values of all fields
+			c.addToSlot(valueSlot{table, allFieldsSlot}, values)
 		}
 	}
 }

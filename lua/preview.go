@@ -76,6 +76,6 @@ func (s *session) noteGap(l *lua.LState, why string) {
 	gap := preview.Gap{Why: why}
 	gap.File, gap.Line = s.currentLine(l)
 	if err := s.preview.Note(gap, s.lastCall); err != nil {
-		s.must(l, s.meter.end(err)) // raises a Lua error that pcall cannot catch
+		s.endScript(l, err)
 	}
 }

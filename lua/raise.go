@@ -29,6 +29,9 @@ func (s *session) assert(l *lua.LState) int {
 	return l.GetTop()
 }
 
+// endScript raises an error that pcall cannot catch. It does not return.
+func (s *session) endScript(l *lua.LState, err error) { s.must(l, s.meter.end(err)) }
+
 // position is "file:line: " of the call that is level calls up, and "" if that is not in a script.
 func (s *session) position(l *lua.LState, level int) string {
 	for depth := 1; ; depth++ {

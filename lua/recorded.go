@@ -14,12 +14,12 @@ import (
 // outside the script, such as host:run, is recorded with its result. Package replay keeps the record. This file sends each
 // call down the first of four paths that applies:
 //  1. The record has a valid result. The call is replayed: it only returns that result.
-//  2. The call is in a completed step, which is only "rerun" to set variables. It must do nothing new, so it has diverged.
+//  2. The call is in a completed step, which runs again only to set variables. It must do nothing new, so it has diverged.
 //  3. The script is in a dry run, which predicts a resume. The call is simulated.
 //  4. The call is made and recorded.
 //
-// Errors are raised in Lua, so s.raise, and s.must with an error, do not return. s.meter.end ends the whole script with
-// an error, which s.meter.over then holds.
+// Errors are raised in Lua, so s.raise, s.endScript, and s.must with an error do not return. s.meter.over holds the error
+// that has ended the whole script.
 
 // callRecorded chooses the path for a call. It returns the number of results on the Lua stack.
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
@@ -39,13 +39,13 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	}
 	stored, err := call.Replay(placeForWarning)
 	if err != nil {
-		s.must(l, s.meter.end(err))
+		s.endScript(l, err)
 	}
 	if isReplayed := stored != ""; isReplayed {
 		s.checkReplayedCall(l, name, args, stored) // guests in the result must still be the same guests
 		resultCount := s.replayResults(l, name, stored)
 		if scope.IsDryRun() && resultCount == 1 {
-			s.watchOutputUse(l, name, call) // notes whether the script reads a command's output
+			s.watchOutputUse(l, name, call)
 		}
 		return resultCount
 	}

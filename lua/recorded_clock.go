@@ -12,7 +12,7 @@ import (
 // see the same time. This file passes each reading of the clock through package replay, which returns the time that an
 // earlier execution got at the same line.
 
-// timeNow is time.now.
+// timeNow is time.now and os.clock.
 func timeNow(s *session, l *lua.LState, _ []Value) int {
 	l.Push(lua.LNumber(s.readClock(l)))
 	return 1

@@ -44,45 +44,26 @@ func (s *session) answerByProbe(l *lua.LState, f *Func, name string, args []Valu
 	if !declares && (changed || !reads) {
 		return // case 4
 	}
-	probe := s.runAsProbe(l, f, args, call)
-	switch {
-	case declares: // case 2
-		call.SetAnswer(probe.whetherInEffect())
-	case probe.triedToChange: // it is no longer a mere read
-		call.SetAnswer(unknownProbeAnswer)
-	default: // case 3
-		call.SetAnswer(s.encodeAnswer(l, name, args, probe.values, probe.err))
-	}
-}
-
-// callReadsState is false for a function that is called only for its effect.
-func callReadsState(name string, args []Value) bool { return readSubject(name, args, nil) != "" }
-
-// probedCall is the outcome of a call whose change, if any, was intercepted.
-type probedCall struct {
-	values        []Value
-	err           error
-	triedToChange bool
-}
-
-var unknownProbeAnswer = replay.Answer{}
-
-func (s *session) runAsProbe(l *lua.LState, f *Func, args []Value, call *replay.Call) probedCall {
 	probe, step := call.Probe(), s.steps[l]
 	values, err := s.outside(func(ctx context.Context) ([]Value, error) { // other Lua threads may run meanwhile
 		return f.Call(within(probe.In(ctx), step), args)
 	})
 	s.must(l, s.meter.over) // raises an error in Lua if the script has been ended, for example by a limit
-	return probedCall{values: values, err: err, triedToChange: probe.HasBegun()}
+	triedToChange := probe.HasBegun()
+	var unknown replay.Answer
+	switch {
+	case declares && err != nil:
+		call.SetAnswer(unknown)
+	case declares && triedToChange:
+		call.SetAnswer(replay.Answer{Value: replay.NotInEffect})
+	case declares:
+		call.SetAnswer(replay.Answer{Value: replay.InEffect})
+	case triedToChange: // it is no longer a mere read
+		call.SetAnswer(unknown)
+	default:
+		call.SetAnswer(s.encodeAnswer(l, name, args, values, err))
+	}
 }
 
-// whetherInEffect returns the answer of a call that declares a state.
-func (p probedCall) whetherInEffect() replay.Answer {
-	switch {
-	case p.err != nil:
-		return unknownProbeAnswer
-	case p.triedToChange:
-		return replay.Answer{Value: replay.NotInEffect}
-	}
-	return replay.Answer{Value: replay.InEffect}
-}
+// callReadsState is false for a function that is called only for its effect.
+func callReadsState(name string, args []Value) bool { return readSubject(name, args, nil) != "" }

@@ -21,7 +21,7 @@ func (s *session) callInDryRun(l *lua.LState, f *Func, name string, args []Value
 	inParallel := s.wide
 	cached, dryRunEnded := call.KnownAnswer(inParallel)
 	if dryRunEnded != nil { // The script has passed its last recorded call, or seems to loop forever. Stop it for good.
-		s.must(l, s.meter.end(dryRunEnded))
+		s.endScript(l, dryRunEnded)
 	}
 	if cached != "" {
 		return s.replayResults(l, name, cached)

@@ -17,7 +17,7 @@ func (s *session) guestFinder(f *lua.LFunction) func(int, any) *lua.LTable {
 	var reached map[lua.LValue]bool
 	return func(_ int, fields any) *lua.LTable {
 		if reached == nil {
-			_, reached = s.reachableFrom(f)
+			reached = s.reachableFrom(f)
 		}
 		return s.onlyGuestWithFields(reached, fields)
 	}
@@ -41,10 +41,9 @@ func (s *session) onlyGuestWithFields(candidates map[lua.LValue]bool, fields any
 	return found
 }
 
-// reachableFrom returns the Lua functions that f can reach through upvalues and globals, and the set of all tables and
-// functions that the search visited.
-func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen map[lua.LValue]bool) {
-	seen = map[lua.LValue]bool{s.state.G.Global: true} // _G would lead to every global, even those that f never reads
+// reachableFrom returns the tables and functions that f can reach through upvalues and globals.
+func (s *session) reachableFrom(f *lua.LFunction) map[lua.LValue]bool {
+	seen := map[lua.LValue]bool{s.state.G.Global: true} // _G would lead to every global, even those that f never reads
 	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
 		if seen[queue[0]] {
 			continue
@@ -59,7 +58,6 @@ func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen ma
 			if v.IsG { // implemented in Go
 				continue
 			}
-			all = append(all, v)
 			for _, upvalue := range v.Upvalues {
 				queue = append(queue, upvalue.Value())
 			}
@@ -68,7 +66,7 @@ func (s *session) reachableFrom(f *lua.LFunction) (all []*lua.LFunction, seen ma
 			}
 		}
 	}
-	return all, seen
+	return seen
 }
 
 // globalsOf names the global variables that a function, or one inside it, reads.

@@ -48,7 +48,7 @@ func (s *session) handleFailedReplay(
 ) []lua.LValue {
 	change := s.findOuterChange(f)
 	if change.line > 0 {
-		s.failStepResume(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
+		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
 	}
 	if scope.Divergence() == replay.Lost { // nothing suggests that the step has changed
 		s.restoreGuestFields(l, scope, change.guests)
@@ -62,7 +62,7 @@ func (s *session) handleFailedReplay(
 		return s.useRecordedStepResults(l, name, recorded)
 	}
 	if reopened := scope.TryRestartStep(); !reopened { // some work would be done twice
-		s.failStepResume(l, fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues))
+		s.endScript(l, fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues))
 	}
 	scope.Warn(differs + ", so it runs again")
 	delete(s.random, scope.Name()) // the step draws its random numbers from the start again
@@ -95,9 +95,6 @@ func (s *session) useRecordedStepResults(l *lua.LState, name string, recorded st
 	s.checkStoredGuests(l, recorded.exact, nil)
 	return s.restoreResults(l, name, recorded)
 }
-
-// failStepResume ends the script with an error. It does not return.
-func (s *session) failStepResume(l *lua.LState, err error) { s.must(l, s.meter.end(err)) }
 
 // replayFunction calls the function of a completed step, and reports whether it came to its end.
 func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope, f *lua.LFunction) (results []lua.LValue, ok bool) {

@@ -37,22 +37,6 @@ func (s *session) encodeStepResults(l *lua.LState, scope *replay.Scope, results 
 	if scope != nil {
 		e.isSecret = scope.IsSecret
 	}
-	encoded, err := s.encodeNeededForms(e, scope, results)
-	encoded.findGuest = originalTableFinder(e)
-	return encoded, err
-}
-
-// originalTableFinder returns a findGuest for the tables that e has encoded. Their IDs begin at 1.
-func originalTableFinder(e *encoder) func(int, any) *lua.LTable {
-	tables := make([]*lua.LTable, len(e.ids))
-	for t, id := range e.ids {
-		tables[id-1] = t
-	}
-	return func(id int, _ any) *lua.LTable { return tables[id-1] }
-}
-
-// encodeNeededForms returns the plain form alone if that suffices, and otherwise both forms.
-func (s *session) encodeNeededForms(e *encoder, scope *replay.Scope, results []lua.LValue) (stepResults, error) {
 	values, err := e.encodeAll(results)
 	if err != nil {
 		return stepResults{}, err
@@ -62,30 +46,34 @@ func (s *session) encodeNeededForms(e *encoder, scope *replay.Scope, results []l
 			return stepResults{plain: plain}, nil
 		}
 	}
-	exact := storedResults{Values: values}.text()
-	if len(exact) > maxText {
+
+	encoded := stepResults{exact: storedResults{Values: values}.text(), findGuest: originalTableFinder(e)}
+	switch {
+	case len(encoded.exact) > maxText:
 		return stepResults{}, fmt.Errorf("the result is larger than %s", size(maxText))
-	}
-	if scope == nil { // the exact form is not recorded, so the plain form is required
-		plain, err := s.plainForm(results[0])
-		return stepResults{plain: plain, exact: exact}, err
-	}
-	if scope.IsSecret(exact) { // the journal would mask a part of it, such as a number
+	case scope == nil: // the exact form is not recorded, so the plain form is required
+		encoded.plain, err = s.plainForm(results[0])
+		return encoded, err
+	case scope.IsSecret(encoded.exact): // the journal would mask a part of it, such as a number
 		return stepResults{}, errStoredSecret
+	case e.hasSharedTable: // the plain form would repeat that table, endlessly if the table contains itself
+		return encoded, nil
 	}
-	plain, err := s.optionalPlainForm(e, results[0])
-	return stepResults{plain: plain, exact: exact}, err
+	plain, err := s.plainForm(results[0])
+	if err != nil { // The exact form suffices, so only an exceeded limit of the script is an error.
+		return encoded, s.meter.over
+	}
+	encoded.plain = plain
+	return encoded, nil
 }
 
-// optionalPlainForm is plainForm for a result whose exact form is recorded. Such a result may do without a plain form.
-func (s *session) optionalPlainForm(e *encoder, result lua.LValue) (plain Value, limitErr error) {
-	if !e.hasSharedTable { // JSON would repeat a table that occurs twice, endlessly if the table contains itself.
-		var err error
-		if plain, err = s.plainForm(result); err != nil {
-			return nil, s.meter.over // This error is nil unless the script has exceeded one of its limits.
-		}
+// originalTableFinder returns a findGuest for the tables that e has encoded. Their IDs begin at 1.
+func originalTableFinder(e *encoder) func(int, any) *lua.LTable {
+	tables := make([]*lua.LTable, len(e.ids))
+	for t, id := range e.ids {
+		tables[id-1] = t
 	}
-	return plain, nil
+	return func(id int, _ any) *lua.LTable { return tables[id-1] }
 }
 
 // plainForm converts a result to a Go value, and checks that JSON can hold it. It fails for functions, secrets and oversized values.
@@ -108,33 +96,22 @@ func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults
 	if json.Unmarshal([]byte(encoded.exact), &stored) != nil {
 		s.raise(l, "step", errDamaged)
 	}
-	d := &stepResultDecoder{decoder: decoder{s: s, l: l}, results: encoded}
-	d.decodeHook = d.decodeIfGuest
+	d := &decoder{s: s, l: l}
+	d.decodeHook = func(object map[string]any, old lua.LValue) (_ lua.LValue, handled bool, err error) {
+		if object["guest"] == nil {
+			return nil, false, nil
+		}
+		id, _ := object["id"].(float64)
+		copied := d.table(id)
+		original := encoded.findGuest(int(id), object["guest"])
+		d.tables[id] = cmp.Or(original, copied) // Later occurrences of the ID get this table too.
+		// The copy is filled even if it is not used, because other results may refer to the tables inside it.
+		_, err = d.decodeTable(copied, object, old)
+		return d.tables[id], true, err
+	}
 	values, err := d.decodeAll(stored.Values)
 	if err != nil {
 		s.raise(l, "step", fmt.Errorf("the recorded result of %q cannot be used: %w", name, err))
 	}
 	return values
-}
-
-// stepResultDecoder adds the exception for guests to the general decoder of the exact form.
-type stepResultDecoder struct {
-	decoder
-	results stepResults
-}
-
-// decodeIfGuest is offered each JSON object before the general decoder. old is the value that the object replaces, if any.
-func (d *stepResultDecoder) decodeIfGuest(object map[string]any, old lua.LValue) (value lua.LValue, handled bool, err error) {
-	guestFields := object["guest"]
-	if guestFields == nil {
-		return nil, false, nil
-	}
-	id, _ := object["id"].(float64)
-	copied := d.table(id)
-	original := d.results.findGuest(int(id), guestFields)
-	d.tables[id] = cmp.Or(original, copied) // Later occurrences of the ID get this table too.
-
-	// The copy is filled even if it is not used, because other results may refer to the tables inside it.
-	_, err = d.decodeTable(copied, object, old)
-	return d.tables[id], true, err
 }

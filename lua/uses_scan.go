@@ -79,13 +79,7 @@ func (part *section) globalName(expr ast.Expr) string {
 
 // definedFunction returns "f" for a statement such as `function M.f() end` or `local f = function() end`, or else "".
 func definedFunction(statement ast.Stmt) string {
-	isFunction := func(values []ast.Expr) bool {
-		if len(values) != 1 {
-			return false
-		}
-		_, is := values[0].(*ast.FunctionExpr)
-		return is
-	}
+	isFunction := func(values []ast.Expr) bool { return len(values) == 1 && is[*ast.FunctionExpr](values[0]) }
 	switch s := statement.(type) {
 	case *ast.FuncDefStmt:
 		return cmp.Or(s.Name.Method, lastName(s.Name.Func))
