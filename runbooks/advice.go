@@ -19,12 +19,12 @@ import (
 type advice struct {
 	// runbook is the built-in runbook that contains the task, or "" for a task in the site's own files.
 	runbook string
-	// arguments maps each attribute to the argument that sets it, such as "force" to "hurry", or to "" if none does.
-	arguments map[string]string
-	// flags means that the user gives the arguments with --arg.
-	flags bool
-	// values is an object with the arguments' current values.
-	values cty.Value
+	// argumentFor maps each attribute to the argument that sets it, such as "force" to "hurry", or to "" if none does.
+	argumentFor map[string]string
+	// asFlags means that the user gives the arguments with --arg.
+	asFlags bool
+	// currentArguments is an object with the arguments' current values.
+	currentArguments cty.Value
 	// passed is nil if the task is in the outermost runbook, the one that the user has started. If that runbook instead calls
 	// the task's runbook with `hurry = arg.urgent`, passed maps "hurry" to "urgent".
 	passed map[string]string
@@ -35,23 +35,23 @@ func (a advice) isForSiteTask() bool { return a.runbook == "" }
 // attachAdvice gives the engine task t, which is built from the block task, the functions that translate its advice.
 func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
 	isOutermost := len(bu.calls) == 1
-	a := advice{passed: bu.passed, flags: bu.l.opts.CommandLine && isOutermost, values: bu.env.base.Variables["arg"]}
+	a := advice{passed: bu.passed, asFlags: bu.l.opts.CommandLine && isOutermost, currentArguments: bu.env.base.Variables["arg"]}
 	body, ok := task.Body.(*hclsyntax.Body)
 	if isBuiltIn := ok && strings.HasPrefix(task.DefRange.Filename, builtInFolder); !isBuiltIn {
 		// The user can edit this task, so the text of the advice stays as it is.
-		if a.arguments = plainArguments(task); len(a.arguments) > 0 {
+		if a.argumentFor = plainArguments(task); len(a.argumentFor) > 0 {
 			t.Choices = a.choices
 		}
 		return
 	}
 	a.runbook = bu.hooksOf // the name of the runbook that contains the task
-	a.arguments = bu.argumentsOfBuiltInTask(t, body, p)
+	a.argumentFor = bu.argumentsOfBuiltInTask(t, body, p)
 	t.Choices = a.choices
 	t.AdviseOverride = a.rewriteOverride
 	t.AdviseFix = a.rewriteFix
 }
 
-// argumentsOfBuiltInTask computes advice.arguments. Besides the task's own attributes, advice may name those of the enclosing
+// argumentsOfBuiltInTask computes advice.argumentFor. Besides the task's own attributes, advice may name those of the enclosing
 // rolling block or of a later task. These are assumed to be set by the argument of the same name, if there is one.
 func (bu *builder) argumentsOfBuiltInTask(t *engine.Task, body *hclsyntax.Body, p position) map[string]string {
 	arguments := map[string]string{}

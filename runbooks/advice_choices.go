@@ -18,7 +18,7 @@ import (
 
 // choices returns the choices for the fix of a refusal, followed by those for its override.
 func (a advice) choices(r *module.Refusal) []module.Choice {
-	a.flags = false // The texts say "hurry = true", and not "--arg hurry=true".
+	a.asFlags = false // The texts say "hurry = true", and not "--arg hurry=true".
 	preferred := a.preferredSettings(r)
 	fixes := a.choicesIn(r.Fix, a.fixSettings(r), nil)
 	overrides := a.choicesIn(r.Override, a.overrideSettings(r), preferred)
@@ -54,7 +54,7 @@ func (a advice) choicesIn(text string, settings, preferred []permit.Setting) []m
 // choiceFor converts one setting. Its Kind is the guest policy that it selects, such as "shutdown", or else its attribute.
 func (a advice) choiceFor(s permit.Setting) module.Choice {
 	name := a.userArgumentFor(s.Attribute)
-	value := a.withCurrentElements(a.arguments[s.Attribute], s.Value) // A suggested list extends the argument's current list.
+	value := a.withCurrentElements(a.argumentFor[s.Attribute], s.Value) // A suggested list extends the argument's current list.
 	choice := module.Choice{Text: name, Kind: s.Attribute, Arguments: name + "=" + argumentValue(value)}
 	if remedy.IsGuestPolicy(s.Word) {
 		choice.Kind = s.Word
@@ -67,5 +67,5 @@ func (a advice) userCanSet(attribute string) bool { return a.userArgumentFor(att
 // userArgumentFor returns the argument with which the user sets an attribute, or "". For "force", that is "hurry". But if the
 // user has started another runbook, which calls this one with `hurry = arg.urgent`, it is "urgent".
 func (a advice) userArgumentFor(attribute string) string {
-	return outermostArgument(a.passed, a.arguments[attribute])
+	return outermostArgument(a.passed, a.argumentFor[attribute])
 }

@@ -76,10 +76,10 @@ func argumentValue(value string) string {
 // unchanged.
 func (a advice) withCurrentElements(argument, value string) string {
 	advised, ok := literalOf(value)
-	if !ok || !a.values.Type().IsObjectType() || !a.values.Type().HasAttribute(argument) {
+	if !ok || !a.currentArguments.Type().IsObjectType() || !a.currentArguments.Type().HasAttribute(argument) {
 		return value
 	}
-	now := a.values.GetAttr(argument)
+	now := a.currentArguments.GetAttr(argument)
 	if now.ContainsMarked() || !now.IsWhollyKnown() || now.IsNull() || !now.CanIterateElements() {
 		return value
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
-	a := advice{runbook: "upgrade", arguments: map[string]string{"ignore": "ignore_checks", "ceph_within": "healthy_within", "wait": ""}}
+	a := advice{runbook: "upgrade", argumentFor: map[string]string{"ignore": "ignore_checks", "ceph_within": "healthy_within", "wait": ""}}
 	for override, want := range map[string]string{
 		`a longer ceph_within; or ignore = ["pgs"]`: `a longer healthy_within; or ignore_checks = ["pgs"]`,
 		`ignore = ["ceph_within"]`:                  `ignore_checks = ["ceph_within"]`,
@@ -25,9 +25,9 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 
 func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 	a := advice{
-		flags:     true,
-		arguments: map[string]string{"mode": "reboot", "ignore": "ignore_checks", "decided": "decided", "reserve": "reserve", "hold": "hold"},
-		values: cty.ObjectVal(map[string]cty.Value{
+		asFlags:     true,
+		argumentFor: map[string]string{"mode": "reboot", "ignore": "ignore_checks", "decided": "decided", "reserve": "reserve", "hold": "hold"},
+		currentArguments: cty.ObjectVal(map[string]cty.Value{
 			"ignore_checks": cty.ListVal([]cty.Value{cty.StringVal("ha")}),
 			"decided":       cty.MapVal(map[string]cty.Value{"console": cty.StringVal("Tom's ${desk}")}),
 			"hold":          cty.ListValEmpty(cty.String),
@@ -55,10 +55,10 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 
 func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 	a := advice{
-		flags:     true,
-		arguments: map[string]string{"mode": "reboot", "ignore": "checks", "wait": "within", "hold": "hold"},
-		passed:    map[string]string{"reboot": "restart", "checks": "checks", "within": "within"},
-		values:    cty.ObjectVal(map[string]cty.Value{"checks": cty.ListVal([]cty.Value{cty.StringVal("ha")})}),
+		asFlags:          true,
+		argumentFor:      map[string]string{"mode": "reboot", "ignore": "checks", "wait": "within", "hold": "hold"},
+		passed:           map[string]string{"reboot": "restart", "checks": "checks", "within": "within"},
+		currentArguments: cty.ObjectVal(map[string]cty.Value{"checks": cty.ListVal([]cty.Value{cty.StringVal("ha")})}),
 	}
 	require.Equal(t, []module.Choice{
 		{Text: "repair it, or a longer within"},
@@ -76,7 +76,7 @@ func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
 
 func TestAChoiceHasTheKindOfWhatItAdds(t *testing.T) {
 	present := cty.MapVal(map[string]cty.Value{"100": cty.StringVal("restart_container")})
-	a := advice{arguments: map[string]string{"guests": "guests"}, values: cty.ObjectVal(map[string]cty.Value{"guests": present})}
+	a := advice{argumentFor: map[string]string{"guests": "guests"}, currentArguments: cty.ObjectVal(map[string]cty.Value{"guests": present})}
 	require.Equal(t, module.Choice{
 		Text: "guests", Override: true, Kind: "shutdown",
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
@@ -84,7 +84,7 @@ func TestAChoiceHasTheKindOfWhatItAdds(t *testing.T) {
 }
 
 func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
-	a := advice{flags: true, arguments: map[string]string{"wipe": "erase", "guests": "policies"}}
+	a := advice{asFlags: true, argumentFor: map[string]string{"wipe": "erase", "guests": "policies"}}
 	r := permit.With(&module.Refusal{}, permit.Join(", or ",
 		permit.Set("wipe", "new").After(`wipe = "old" is outdated: `), permit.Map("guests", "100", "leave")))
 	require.Equal(t, `wipe = "old" is outdated: --arg erase=new or --arg policies='{ "100" = "leave" }'`,
@@ -96,7 +96,7 @@ func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
 }
 
 func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
-	a := advice{arguments: map[string]string{"wait": "within", "no_op": "other"}}
+	a := advice{argumentFor: map[string]string{"wait": "within", "no_op": "other"}}
 	r := permit.WithFix(&module.Refusal{}, permit.Attribute("wait").After("no_op: increase "))
 	require.Equal(t, "no_op: increase within", a.rewriteFix(r))
 	r.Fix = "wait; or " + r.Fix + "; then resume"
@@ -104,7 +104,7 @@ func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
 }
 
 func TestABuiltInRunbookFindsNoArgumentInText(t *testing.T) {
-	a := advice{runbook: "upgrade", arguments: map[string]string{"no_op": "other"}}
+	a := advice{runbook: "upgrade", argumentFor: map[string]string{"no_op": "other"}}
 	const text = "set no_op = true"
 	require.Equal(t, []module.Choice{{Text: text}, {Text: text, Override: true}}, a.choices(&module.Refusal{Fix: text, Override: text}))
 }

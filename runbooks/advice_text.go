@@ -12,7 +12,7 @@ import (
 )
 
 // Suppose that a module refuses a task with the advice "set force = true". If the task is in a built-in runbook, the user cannot
-// edit it, and can only pass arguments. This file rewrites the setting "force = true" according to advice.arguments["force"]:
+// edit it, and can only pass arguments. This file rewrites the setting "force = true" according to advice.argumentFor["force"]:
 //
 //	"hurry"    The task has `force = arg.hurry`. The setting becomes "hurry = true", or "--arg hurry=true".
 //	""         No argument sets the attribute. A note tells the user to copy the runbook.
@@ -34,7 +34,7 @@ func (a advice) translate(original string, settings []permit.Setting) string {
 	text, copiedUpTo := "", 0
 	for _, s := range a.knownSettings(settings) {
 		setting := original[s.From:s.To]
-		if argument := a.arguments[s.Attribute]; argument != "" {
+		if argument := a.argumentFor[s.Attribute]; argument != "" {
 			setting = a.rewriteSetting(setting, s, argument)
 		} else if !slices.Contains(withoutArgument, s.Attribute) {
 			withoutArgument = append(withoutArgument, s.Attribute)
@@ -52,17 +52,17 @@ func (a advice) translate(original string, settings []permit.Setting) string {
 
 // rewriteSetting turns the text of s into an assignment to the argument.
 func (a advice) rewriteSetting(text string, s permit.Setting, argument string) string {
-	if forCommandLine := a.flags; forCommandLine {
+	if forCommandLine := a.asFlags; forCommandLine {
 		// A flag replaces the whole argument, so a suggested list must repeat the current elements.
 		return "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
 	}
 	return argument + text[len(s.Attribute):]
 }
 
-// knownSettings drops the settings that have no entry in a.arguments.
+// knownSettings drops the settings that have no entry in a.argumentFor.
 func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	return lists.Filter(settings, func(s permit.Setting) bool {
-		_, known := a.arguments[s.Attribute]
+		_, known := a.argumentFor[s.Attribute]
 		return known
 	})
 }

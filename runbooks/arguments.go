@@ -273,7 +273,7 @@ func (bu *builder) dryRun(t *engine.Task, a *arguments, when condition) {
 		bu.dryRunEachHost(t, a, when, hosts)
 		return
 	}
-	check := conditionCheck{when: when, find: bu.l.site.Host, hosts: hosts, items: []*engine.Item{nil}}
+	check := conditionCheck{when: when, findHost: bu.l.site.Host, hosts: hosts, items: []*engine.Item{nil}}
 	if diags.HasErrors() && !check.mayRun(engine.Scope{}, uses{}) {
 		t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return nil, nil, nil }
 		diags = nil
@@ -288,7 +288,7 @@ func (bu *builder) dryRunItems(a *arguments, when condition, hosts []string, lis
 	if len(list) > 0 {
 		items = valuesOf(list, func(item engine.Item) *engine.Item { return &item })
 	}
-	check := conditionCheck{when: when, find: bu.l.site.Host, hosts: hosts, items: items}
+	check := conditionCheck{when: when, findHost: bu.l.site.Host, hosts: hosts, items: items}
 	bu.l.report(firstWrong(bu.l.site.Host, hosts[:min(len(hosts), 1)], items, a.uses, func(s engine.Scope) diag.List {
 		diags := bu.checkCalls(a, s)
 		if diags.HasErrors() && !check.mayRun(s, a.uses) {

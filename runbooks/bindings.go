@@ -30,8 +30,8 @@ type binding struct {
 	uses uses
 	// taskResults has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
 	taskResults []taskUse
-	// validate converts and validates the value of an argument. It is nil for a local value.
-	validate func(cty.Value) (cty.Value, diag.List)
+	// convert converts and validates the value of an argument. It is nil for a local value.
+	convert func(cty.Value) (cty.Value, diag.List)
 	// compute, if set, gives the value in place of expr.
 	compute func(engine.Scope) bindingResult
 	// invalid says that an error in the expression has been reported. The value is then unknown.

@@ -82,16 +82,16 @@ func (b *binding) isAlias() bool {
 // it for null. The test `local.out == null` must work too, although it is in the consumer and does not mention stdout.
 // So the alias is evaluated with its own usage and the consumer's combined.
 func (usage resultUsage) throughAlias(consumerUsage resultUsage, alias string) resultUsage {
-	readByAlias := usage.names // attribute names, such as "stdout"
+	readByAlias := usage.reads // attribute names, such as "stdout"
 
-	testedForNull := maps.Clone(consumerUsage.nullable)
+	testedForNull := maps.Clone(consumerUsage.testsForNull)
 	if testedForNull[alias] {
 		maps.Copy(testedForNull, readByAlias)
 	}
 	readByEither := maps.Clone(readByAlias)
-	maps.Copy(readByEither, consumerUsage.names)
+	maps.Copy(readByEither, consumerUsage.reads)
 
-	usage.names, usage.nullable = readByEither, testedForNull
+	usage.reads, usage.testsForNull = readByEither, testedForNull
 	return usage
 }
 
@@ -103,8 +103,8 @@ func (b *binding) evaluate(current engine.Scope, deps uses, evaluated map[*bindi
 	value, diags := b.expr.Value(ctx)
 	v := bindingResult{value: value, rejection: failuresIn(ctx).rejection}
 	v.failure = firstError(b.env.explainMissingOutputs(diags, current, deps))
-	if v.failure == nil && b.validate != nil {
-		v.value, diags = b.validate(value)
+	if v.failure == nil && b.convert != nil {
+		v.value, diags = b.convert(value)
 		v.failure = firstError(diags)
 		v.rejection = cmp.Or(v.rejection, v.failure)
 	}

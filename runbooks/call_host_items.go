@@ -124,7 +124,7 @@ func (l *loader) possibleHosts(steps []engine.Step) (hosts []string, certain boo
 // skipsAllSteps reports whether the condition of every task is false on a host. for_each need not be valid there.
 func skipsAllSteps(onHost engine.Scope, steps []engine.Step) bool {
 	for _, t := range tasksIn(steps...) {
-		if !switchedOff(t, onHost) {
+		if !conditionIsFalse(t, onHost) {
 			return false
 		}
 	}
@@ -175,7 +175,7 @@ func (bu *builder) onlyHostsWith(h *hostItems, key string, pos position) positio
 		return knownUnless(hostIsUnknown, cty.BoolVal(hasKey)), diags
 	})
 	pos.inherited = bu.inherit(hcl.Attributes{"when": when}, pos, "")
-	pos.inherited.taskFields.Condition += fmt.Sprintf(" has the key %q", key) // as in: self.vars.disks has the key "a"
+	pos.inherited.prototype.Condition += fmt.Sprintf(" has the key %q", key) // as in: self.vars.disks has the key "a"
 	return pos
 }
 
@@ -190,7 +190,7 @@ func dependingOnHost(expr hclsyntax.Expression, value func(string, *hcl.EvalCont
 		return value("", ctx)
 	})
 	// The wrapper supplies `each` itself, and needs self.name even if the expression does not mention it.
-	r.bound = "each"
-	r.implied = []hcl.Traversal{name}
+	r.suppliedName = "each"
+	r.extraReferences = []hcl.Traversal{name}
 	return r
 }

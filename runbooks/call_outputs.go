@@ -80,7 +80,7 @@ func (bu *builder) declareOutput(block *hcl.Block, end position) *binding {
 	output.invalid = false
 	output.collectUses()
 	if sensitive {
-		output.validate = func(v cty.Value) (cty.Value, diag.List) {
+		output.convert = func(v cty.Value) (cty.Value, diag.List) {
 			if v.IsWhollyKnown() {
 				bu.l.hidden.add(v)
 			}

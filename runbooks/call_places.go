@@ -25,32 +25,36 @@ import (
 // enclosingCalls records the constructs from which the current runbook is called. Each string is a sentence for error
 // messages that describes the outermost such call, or is empty if there is none.
 type enclosingCalls struct {
-	rolling, parallel, loop string
-	// numbered says that the names of the tasks contain an item's position, which may differ between runs.
-	numbered bool
+	rollingSentence, parallelSentence, loopSentence string
+	// numberedLoop says that the names of the tasks contain an item's position, which may differ between runs.
+	numberedLoop bool
 }
 
 // insideCall is the position of the first step of the runbook that a task calls.
 func (pos position) insideCall(call *hcl.Block) position {
 	inner := position{rolling: pos.rolling, parallel: pos.parallel, hook: pos.hook, calledIn: pos.calledIn}
 	if pos.inOwnRollingBlock() {
-		inner.calledIn.rolling = describeCall(call, fmt.Sprintf("the rolling block %q (%s)", pos.rolling.Name, place(pos.rolling.Range)))
+		inner.calledIn.rollingSentence = describeCall(call, fmt.Sprintf("the rolling block %q (%s)", pos.rolling.Name, place(pos.rolling.Range)))
 	}
-	if pos.parallel != nil && pos.calledIn.parallel == "" {
-		inner.calledIn.parallel = describeCall(call, fmt.Sprintf("a parallel block (%s)", place(pos.parallel.Range)))
+	if pos.parallel != nil && pos.calledIn.parallelSentence == "" {
+		inner.calledIn.parallelSentence = describeCall(call, fmt.Sprintf("a parallel block (%s)", place(pos.parallel.Range)))
 	}
 	return inner
 }
 
 // inOwnRollingBlock reports whether a step is in a rolling block of its own runbook, rather than in that of a caller.
-func (pos position) inOwnRollingBlock() bool { return pos.rolling != nil && pos.calledIn.rolling == "" }
+func (pos position) inOwnRollingBlock() bool {
+	return pos.rolling != nil && pos.calledIn.rollingSentence == ""
+}
 
 func describeCall(call *hcl.Block, construct string) string {
 	return fmt.Sprintf("The task at %s calls the runbook %q in %s.", place(call.DefRange), call.Labels[0], construct)
 }
 
 // describe names a call that restricts the steps; "" if there is none.
-func (c enclosingCalls) describe() string { return cmp.Or(c.loop, c.rolling, c.parallel) }
+func (c enclosingCalls) describe() string {
+	return cmp.Or(c.loopSentence, c.rollingSentence, c.parallelSentence)
+}
 
 // checkBuiltInCall refuses a built-in runbook that changes a cluster, unless it runs alone and the plan knows its arguments.
 func (bu *builder) checkBuiltInCall(called, call *hcl.Block, pos position) diag.List {
@@ -98,16 +102,16 @@ func (bu *builder) checkCalledTask(t *engine.Task, pos position) {
 		bu.l.report(diag.Error("Task not allowed in this call", where+" "+why, t.Range))
 	}
 	enclosing, spec := pos.calledIn, t.Module.Spec()
-	inParallel, inLoop, inRolling := enclosing.parallel != "", enclosing.loop != "", enclosing.rolling != ""
+	inParallel, inLoop, inRolling := enclosing.parallelSentence != "", enclosing.loopSentence != "", enclosing.rollingSentence != ""
 	switch {
 	case inParallel && taskDrainsNode(t):
-		refuse(enclosing.parallel, "A node must not be drained while other steps run. Move the call out of the parallel block.")
+		refuse(enclosing.parallelSentence, "A node must not be drained while other steps run. Move the call out of the parallel block.")
 	case inLoop && taskDrainsNode(t):
-		refuse(enclosing.loop, `The plan must check each drain. Use one rolling block, and select its nodes with "over".`)
+		refuse(enclosing.loopSentence, `The plan must check each drain. Use one rolling block, and select its nodes with "over".`)
 	case inRolling && slices.Contains(disruptOtherNodes, spec.Name):
-		refuse(enclosing.rolling, fmt.Sprintf("The module %q affects other nodes than the current one. Run this task outside the rolling block.", spec.Name))
-	case enclosing.numbered && bu.l.argumentsOf[t].namedAfterTask():
-		refuse(enclosing.loop, fmt.Sprintf("The object would be named after the item's position, which can change. Set %q.", nameArgument(t.Module)))
+		refuse(enclosing.rollingSentence, fmt.Sprintf("The module %q affects other nodes than the current one. Run this task outside the rolling block.", spec.Name))
+	case enclosing.numberedLoop && bu.l.argumentsOf[t].namedAfterTask():
+		refuse(enclosing.loopSentence, fmt.Sprintf("The object would be named after the item's position, which can change. Set %q.", nameArgument(t.Module)))
 	case inRolling:
 		bu.warnOfHostsOutsideBlock(t, pos)
 		bu.restrictToCurrentHost(t, pos)

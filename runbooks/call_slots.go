@@ -62,8 +62,8 @@ func (bu *builder) onlyIfFilled(loop *resultLoop, slot *binding, call *hcl.Block
 	pos.inherited = bu.inheritSlotCondition(loop, slot, pos)
 
 	// Some tasks are not allowed in such a loop, or in one whose slots have only numbers as keys. call_places.go refuses them.
-	pos.calledIn.loop = describeCall(call, "a loop over results")
-	pos.calledIn.numbered = pos.calledIn.numbered || loop.numbered
+	pos.calledIn.loopSentence = describeCall(call, "a loop over results")
+	pos.calledIn.numberedLoop = pos.calledIn.numberedLoop || loop.numbered
 	return pos
 }
 
@@ -74,7 +74,7 @@ func (bu *builder) inheritSlotCondition(loop *resultLoop, slot *binding, pos pos
 	inherited := bu.inherit(hcl.Attributes{"when": when}, pos, "")
 	inherited.hasItem = inherited.when // for hostsWithItem
 
-	everyTask := inherited.taskFields
+	everyTask := inherited.prototype
 	everyTask.Condition += " has this item"                     // the plan shows this after the text of for_each
 	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem) // tells the engine which item the slot has got
 	return inherited
@@ -105,8 +105,8 @@ func dependingOnSlot(slot *binding, expr hclsyntax.Expression, compute slotFunc)
 		return compute(item, ctx)
 	})
 	// ctx gets only the bindings that an expression lists as its variables. So remove `each` from that list, and add ITEM.
-	wrapped.bound = "each"
-	wrapped.implied = []hcl.Traversal{itemReference}
+	wrapped.suppliedName = "each"
+	wrapped.extraReferences = []hcl.Traversal{itemReference}
 	return wrapped
 }
 

@@ -79,7 +79,7 @@ func (d *dynamicBlock) contentScope(l *loader, sc scope) scope {
 	collection, _ := l.shapeIn(d.forEach, sc) // checked with for_each
 	iterators := map[string]*shape{}
 	maps.Copy(iterators, sc.iterators)
-	iterators[d.iterator] = &shape{attrs: map[string]*shape{"key": nil, "value": collection.items()}}
+	iterators[d.iteratorName] = &shape{attrs: map[string]*shape{"key": nil, "value": collection.items()}}
 	sc.iterators = iterators
 	return sc
 }

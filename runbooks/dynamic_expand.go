@@ -16,9 +16,9 @@ import (
 
 // blockExpander expands the dynamic blocks for one evaluation of a task.
 type blockExpander struct {
-	evaluate evaluation
-	dynamics map[*hclsyntax.Block]*dynamicBlock // nil for an invalid block
-	blocks   int                                // how many have been generated so far
+	evaluate       evaluation
+	dynamics       map[*hclsyntax.Block]*dynamicBlock // nil for an invalid block
+	generatedCount int                                // how many have been generated so far
 	// elements describes the for_each element of each generated block, for errors. unknown marks the block types whose
 	// blocks are not all known yet. Both are keyed by the path in the decoded value.
 	elements map[string]string
@@ -87,11 +87,11 @@ func (x *blockExpander) addGeneratedBlocks(out *expandedBody, d *dynamicBlock, c
 	generated, complete, diags := x.generate(d, ctx)
 	out.diags = append(out.diags, annotateErrors(diags, outerElement)...)
 	for _, g := range generated {
-		element := d.describeElement(g.iterator)
+		element := d.describeElement(g.iteratorValue)
 		if outerElement != "" {
 			element += " in " + outerElement
 		}
-		if !x.addBlock(out, g.block, withName(ctx, d.iterator, g.iterator), element) {
+		if !x.addBlock(out, g.block, withName(ctx, d.iteratorName, g.iteratorValue), element) {
 			return false // the other elements most likely have the same error
 		}
 	}

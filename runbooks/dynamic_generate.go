@@ -23,8 +23,8 @@ const maxGeneratedBlocks = 10000
 
 // generatedBlock is a block with the content as it was written, and the value of its iterator.
 type generatedBlock struct {
-	block    *hclsyntax.Block
-	iterator cty.Value
+	block         *hclsyntax.Block
+	iteratorValue cty.Value
 }
 
 // generate makes the blocks of a dynamic block. It returns none after an error, or if they are not known yet.
@@ -41,7 +41,7 @@ func (x *blockExpander) generate(d *dynamicBlock, ctx *hcl.EvalContext) (all []g
 	case !collection.CanIterateElements():
 		return nil, false, wrongType("for_each", "a map, a list or a set", collection, at)
 	}
-	if x.blocks += collection.LengthInt(); x.blocks > maxGeneratedBlocks {
+	if x.generatedCount += collection.LengthInt(); x.generatedCount > maxGeneratedBlocks {
 		return nil, false, diag.Error("Too many blocks", fmt.Sprintf("The dynamic blocks of a task may generate up to %d "+
 			"blocks. Check the dynamic blocks for nested loops, or split the task.", maxGeneratedBlocks), at)
 	}
@@ -52,8 +52,8 @@ func (x *blockExpander) generate(d *dynamicBlock, ctx *hcl.EvalContext) (all []g
 		if !known {
 			return placeholder, nil
 		}
-		iterator := ctx.Variables[d.iterator].WithMarks(marks) // dynblock marks it as secret only in the content
-		text, labelDiags := x.evaluateLabel(expr, withName(ctx, d.iterator, iterator))
+		iterator := ctx.Variables[d.iteratorName].WithMarks(marks) // dynblock marks it as secret only in the content
+		text, labelDiags := x.evaluateLabel(expr, withName(ctx, d.iteratorName, iterator))
 		diags = append(diags, annotateErrors(labelDiags, d.describeElement(iterator))...)
 		if !text.IsKnown() {
 			known = false
@@ -73,8 +73,8 @@ func (x *blockExpander) generate(d *dynamicBlock, ctx *hcl.EvalContext) (all []g
 func (d *dynamicBlock) restoreContent(expanded hcl.Blocks, ctx *hcl.EvalContext) (all []generatedBlock) {
 	for _, b := range expanded {
 		// Read the iterator back from the only attribute of dynblockInput's content. This cannot fail.
-		inner, _ := b.Body.Content(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: d.iterator}}})
-		iterator, _ := inner.Attributes[d.iterator].Expr.Value(ctx)
+		inner, _ := b.Body.Content(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: d.iteratorName}}})
+		iterator, _ := inner.Attributes[d.iteratorName].Expr.Value(ctx)
 		block := withBody(d.block, d.content)
 		block.Type, block.TypeRange, block.Labels, block.LabelRanges = b.Type, b.TypeRange, b.Labels, b.LabelRanges
 		all = append(all, generatedBlock{block, iterator})
@@ -96,8 +96,8 @@ func (d *dynamicBlock) dynblockInput(collection cty.Value, label evaluation) hcl
 		}
 		return attr.Expr
 	})
-	iterator := &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{hcl.TraverseRoot{Name: d.iterator}}}
-	content := &hclsyntax.Body{Attributes: hclsyntax.Attributes{d.iterator: {Name: d.iterator, Expr: iterator}}}
+	iterator := &hclsyntax.ScopeTraversalExpr{Traversal: hcl.Traversal{hcl.TraverseRoot{Name: d.iteratorName}}}
+	content := &hclsyntax.Body{Attributes: hclsyntax.Attributes{d.iteratorName: {Name: d.iteratorName, Expr: iterator}}}
 	body.Blocks = hclsyntax.Blocks{withBody(body.Blocks[0], content)}
 	return &hclsyntax.Body{Blocks: hclsyntax.Blocks{withBody(d.block, body)}}
 }

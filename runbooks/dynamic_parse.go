@@ -22,12 +22,12 @@ import (
 // dynamicBlock is a parsed `dynamic "TYPE" { … }` block. As in Terraform, it generates one block for each element of
 // for_each.
 type dynamicBlock struct {
-	block    *hclsyntax.Block
-	header   hcl.BlockHeaderSchema // of the blocks that it generates
-	forEach  hclsyntax.Expression
-	iterator string
-	labels   []hcl.Expression
-	content  *hclsyntax.Body
+	block        *hclsyntax.Block
+	header       hcl.BlockHeaderSchema // of the blocks that it generates
+	forEach      hclsyntax.Expression
+	iteratorName string
+	labels       []hcl.Expression
+	content      *hclsyntax.Body
 }
 
 // parseDynamicArgument parses a dynamic block in a task's arguments. bodySchema has the block types that the module allows there.
@@ -71,16 +71,16 @@ func parseDynamic(b *hclsyntax.Block, header hcl.BlockHeaderSchema) (*dynamicBlo
 		return nil, diags
 	}
 	attrs := b.Body.Attributes
-	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iterator: iteratorOf(b)}
+	d := &dynamicBlock{block: b, header: header, forEach: attrs["for_each"].Expr, iteratorName: iteratorOf(b)}
 	d.content = b.Body.Blocks[0].Body
-	if d.iterator == "" {
+	if d.iteratorName == "" {
 		return nil, diag.Error("Invalid iterator", "The iterator must be a name without quotes, such as iterator = item.",
 			attrs["iterator"].Expr.Range())
 	}
 	if labels := attrs["labels"]; labels != nil {
 		if d.labels, _ = hcl.ExprList(labels.Expr); len(d.labels) != len(header.LabelNames) { // nil if it is no list
 			return nil, diag.Error("Wrong number of labels", fmt.Sprintf("labels must be a list in brackets with the %s of each "+
-				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iterator), labels.Expr.Range())
+				"%s, such as labels = [%s.key].", enumerate(header.LabelNames), header.Type, d.iteratorName), labels.Expr.Range())
 		}
 	}
 	return d, nil

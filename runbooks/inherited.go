@@ -29,9 +29,9 @@ type inheritedSettings struct {
 	// hosts, if not nil, restricts the tasks' hosts. replacesHosts means that it also replaces the runbook's hosts.
 	hosts         hostSelector
 	replacesHosts bool
-	// taskFields never runs. It holds the fields that applyToTask merges into real tasks: the tags, the text of the
+	// prototype never runs. It holds the fields that applyToTask merges into real tasks: the tags, the text of the
 	// condition, and the dependencies on earlier tasks. It is nil if nothing is inherited.
-	taskFields *engine.Task
+	prototype *engine.Task
 	// blocks are the paths of the enclosing blocks, the outermost first.
 	blocks []string
 }
@@ -46,7 +46,7 @@ func (bu *builder) inherit(attrs hcl.Attributes, pos position, name string) inhe
 	fields, when := bu.readAsTask(attrs, pos, name)
 	// The placeholder task inherits like a real one, and so accumulates the settings of all enclosing blocks.
 	inherited.when = inherited.applyToTask(fields, when)
-	inherited.taskFields = fields
+	inherited.prototype = fields
 	inherited.alwaysSkipped = inherited.isFalse(engine.Scope{})
 	if attr := attrs["hosts"]; attr != nil {
 		var hosts hostSelector
@@ -87,7 +87,7 @@ func (bu *builder) readAsTask(attrs hcl.Attributes, pos position, name string) (
 // the inherited condition.
 func (inherited inheritedSettings) applyToTask(t *engine.Task, own condition) condition {
 	t.Blocks = inherited.blocks
-	outer := inherited.taskFields
+	outer := inherited.prototype
 	if outer == nil {
 		return own
 	}

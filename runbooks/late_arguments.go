@@ -60,7 +60,7 @@ func (bu *builder) bindLateArguments(declared []*Variable, values, defaults map[
 		if fallback, set := defaults[v.Name]; set {
 			a.declared.Default = fallback.value
 		}
-		passed.late.validate = a.convert
+		passed.late.convert = a.convert
 		bu.env.bindings.add(passed.late)
 	}
 }

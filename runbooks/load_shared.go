@@ -64,9 +64,9 @@ func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Docum
 // sharedSite is a site that has been loaded except for its runbooks, which are built on demand.
 type sharedSite struct {
 	base *loader
-	// unread lists, for each runbook, the secrets that the runbook uses and that base has not read.
-	unread map[string][]string
-	builds map[buildKey]*cachedBuild
+	// unreadSecrets lists, for each runbook, the secrets that the runbook uses and that base has not read.
+	unreadSecrets map[string][]string
+	builds        map[buildKey]*cachedBuild
 }
 
 func newSharedSite(l *loader) *sharedSite {
@@ -77,7 +77,7 @@ func newSharedSite(l *loader) *sharedSite {
 		}
 	}
 	l.load(findClusters)
-	site := &sharedSite{base: l, unread: l.unreadSecretsByRunbook(), builds: map[buildKey]*cachedBuild{}}
+	site := &sharedSite{base: l, unreadSecrets: l.unreadSecretsByRunbook(), builds: map[buildKey]*cachedBuild{}}
 	// A built-in runbook is parsed when it is first looked up. Look up the requested one now, so that the copies need not parse it.
 	l.callable(l.opts.Runbook)
 	return site
@@ -104,7 +104,7 @@ func hasSecretsFor(site *sharedSite, o Options) bool {
 
 // missingSecrets are the secrets that a load needs and that were not read.
 func (s *sharedSite) missingSecrets(o Options) (names []string) {
-	for runbook, unread := range s.unread {
+	for runbook, unread := range s.unreadSecrets {
 		if o.needsSecretsOf(runbook) {
 			names = append(names, unread...)
 		}

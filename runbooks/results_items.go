@@ -62,7 +62,7 @@ func (usage resultUsage) withItemStatus(attrs map[string]cty.Value, status cty.V
 		failed = cty.BoolVal(isFailedStatus(status))
 	}
 	for name, v := range map[string]cty.Value{"failed": failed, "status": status} {
-		if usage.names[name] && !slices.Contains(outputs, name) {
+		if usage.reads[name] && !slices.Contains(outputs, name) {
 			attrs[name] = v
 		}
 	}

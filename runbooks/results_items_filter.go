@@ -12,7 +12,7 @@ import (
 // which would break `[for i in task.a.items : i.stdout]`. So task.a.items leaves the item out, unless the expression that reads it
 // can handle such an item. This file decides whether it can.
 //
-// A resultUsage describes the expression: its field names is the set of attributes that the expression reads. The parameter
+// A resultUsage describes the expression: its field reads is the set of attributes that the expression reads. The parameter
 // outputs lists the outputs of the task's module, such as stdout.
 
 // seesAllItems reports whether the expression gets all skipped and failed items. Two kinds of expression do:
@@ -21,8 +21,8 @@ import (
 //	[for i in task.a.items : i.changed]   reads only how the items have ended
 func (usage resultUsage) seesAllItems(outputs []string) bool {
 	onlyByKey := !usage.usesWholeCollection
-	readsOutcome := usage.names["changed"] || usage.names["failed"] || usage.names["status"]
-	readsOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.names[name] })
+	readsOutcome := usage.reads["changed"] || usage.reads["failed"] || usage.reads["status"]
+	readsOutputs := slices.ContainsFunc(outputs, func(name string) bool { return usage.reads[name] })
 	return onlyByKey || (readsOutcome && !readsOutputs)
 }
 
@@ -40,7 +40,7 @@ func (usage resultUsage) seesFailedItem(item map[string]cty.Value, outputs []str
 // checksForFailures reports whether the expression has a test such as `if !i.failed` or `if i.exit == 0`.
 func (usage resultUsage) checksForFailures(outputs []string) bool {
 	moduleHasOwnStatus := slices.Contains(outputs, "status") // Then i.status is that output, and reveals no failure.
-	return usage.names["failed"] || usage.names["exit"] || (usage.names["status"] && !moduleHasOwnStatus)
+	return usage.reads["failed"] || usage.reads["exit"] || (usage.reads["status"] && !moduleHasOwnStatus)
 }
 
 // forItemsOf completes the usage of `for_each = task.a.items`. That expression reads no attributes itself, but the body of its
@@ -48,7 +48,7 @@ func (usage resultUsage) checksForFailures(outputs []string) bool {
 func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
 	usage.isForEach = true
 	body, isSyntax := task.(*hclsyntax.Body)
-	if !isSyntax || usage.names == nil {
+	if !isSyntax || usage.reads == nil {
 		return usage
 	}
 	const attributeIndex = 2 // of "failed" in each.value.failed
@@ -56,7 +56,7 @@ func (usage resultUsage) forItemsOf(task hcl.Body) resultUsage {
 		if isEach(reference) && len(reference) > attributeIndex {
 			// "changed" would let the task see all items, although it cannot tell a failed item from an unchanged one.
 			if attribute, _ := step(reference, attributeIndex); attribute != "changed" {
-				usage.names[attribute] = true
+				usage.reads[attribute] = true
 			}
 		}
 	}

@@ -19,8 +19,8 @@ type resultUsage struct {
 	task string
 	// block is the enclosing rolling block, or nil.
 	block *engine.Rolling
-	// names has all attribute names that the expressions read from any value. nullable has the names tested for null.
-	names, nullable map[string]bool
+	// reads has all attribute names that the expressions read from any value. testsForNull has the names tested for null.
+	reads, testsForNull map[string]bool
 	// usesWholeCollection means that task.NAME.items is used as a whole, and onlyLoopsOverItems that this happens only in for
 	// expressions. usesItemKeys means that a key is used, in such a loop or as an index.
 	usesWholeCollection, onlyLoopsOverItems, usesItemKeys bool
@@ -30,7 +30,7 @@ type resultUsage struct {
 
 // analyzeResultUsage analyzes an expression or a body.
 func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUsage {
-	usage := resultUsage{task: task, block: block, names: map[string]bool{}, nullable: map[string]bool{}}
+	usage := resultUsage{task: task, block: block, reads: map[string]bool{}, testsForNull: map[string]bool{}}
 	node, ok := syntax.(hclsyntax.Node)
 	if !ok {
 		return usage
@@ -38,7 +38,7 @@ func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUs
 	nodes := syntaxNodesIn(node)
 	for _, n := range nodes {
 		for _, name := range attributeNamesIn(n) {
-			usage.names[name] = true
+			usage.reads[name] = true
 		}
 		for _, tested := range testedForNull(n) {
 			usage.addNullable(tested)
@@ -125,7 +125,7 @@ func isNullLiteral(expr hclsyntax.Expression) bool {
 func (usage resultUsage) addNullable(expr hclsyntax.Expression) {
 	for _, n := range syntaxNodesIn(expr) {
 		for _, name := range attributeNamesIn(n) {
-			usage.nullable[name] = true
+			usage.testsForNull[name] = true
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (usage resultUsage) addNullable(expr hclsyntax.Expression) {
 // addNulls gives null for each missing output that the expressions test for null.
 func (usage resultUsage) addNulls(attrs map[string]cty.Value, outputs []string) {
 	for _, name := range outputs {
-		if _, has := attrs[name]; !has && usage.nullable[name] {
+		if _, has := attrs[name]; !has && usage.testsForNull[name] {
 			attrs[name] = cty.NullVal(cty.DynamicPseudoType)
 		}
 	}

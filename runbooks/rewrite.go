@@ -20,9 +20,9 @@ type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
 // wrote them, for diagnostics.
 type wrappedExpr struct {
 	hclsyntax.ParenthesesExpr
-	value   evaluation
-	bound   string          // a name that value provides
-	implied []hcl.Traversal // references that value needs besides the written ones
+	value           evaluation
+	suppliedName    string          // a name that value provides
+	extraReferences []hcl.Traversal // references that value needs besides the written ones
 }
 
 func wrapExpr(expr hclsyntax.Expression, value evaluation) *wrappedExpr {
@@ -36,8 +36,8 @@ func (r *wrappedExpr) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 }
 
 func (r *wrappedExpr) Variables() []hcl.Traversal {
-	all := slices.DeleteFunc(r.Expression.Variables(), func(t hcl.Traversal) bool { return t.RootName() == r.bound })
-	return append(all, r.implied...)
+	all := slices.DeleteFunc(r.Expression.Variables(), func(t hcl.Traversal) bool { return t.RootName() == r.suppliedName })
+	return append(all, r.extraReferences...)
 }
 
 // withFixedValue wraps expr so that it always evaluates to v.
@@ -50,7 +50,7 @@ func withBoundName(expr hclsyntax.Expression, name string, v cty.Value) hclsynta
 	r := wrapExpr(expr, func(expr hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		return expr.Value(withName(ctx, name, v))
 	})
-	r.bound = name
+	r.suppliedName = name
 	return r
 }
 

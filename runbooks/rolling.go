@@ -26,7 +26,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	content, diags := contentOf(b, rollingSchema)
 	bu.l.report(diags)
 	if p.rolling != nil {
-		outer := cmp.Or(p.calledIn.rolling, fmt.Sprintf("The outer block is at %s.", place(p.rolling.Range)))
+		outer := cmp.Or(p.calledIn.rollingSentence, fmt.Sprintf("The outer block is at %s.", place(p.rolling.Range)))
 		bu.l.report(diag.Error("Nested rolling block", "Rolling blocks cannot be nested: the outer block already runs host by host. "+outer, b.DefRange))
 	}
 	r := &engine.Rolling{Name: b.Labels[0], Range: b.DefRange, MaxUnavailable: engine.Amount{N: 1}}
@@ -61,7 +61,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	bu.limitRolling(r, p.inherited)
 	inner := p
 	inner.rolling = r
-	inner.calledIn.rolling = ""
+	inner.calledIn.rollingSentence = ""
 	var checks, steps, between hcl.Blocks
 	for _, s := range content.Blocks {
 		switch s.Type {
@@ -88,7 +88,7 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	r.Between = append(r.Between, released...)
 	r.Notes = bu.notes
 	bu.attachRollback(r, b, content)
-	if outer := p.inherited.taskFields; outer != nil { // the tags that select an upgrade select its rollback
+	if outer := p.inherited.prototype; outer != nil { // the tags that select an upgrade select its rollback
 		for _, t := range (&engine.Runbook{Steps: r.Rollback}).Tasks() {
 			t.Tags = append(t.Tags, outer.Tags...)
 		}

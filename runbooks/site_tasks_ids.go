@@ -75,7 +75,7 @@ func simulateItemOutputs(t *engine.Task, scope engine.Scope, items []engine.Item
 	byKey := map[string]cty.Value{}
 	for _, item := range items {
 		scope.Item = &item
-		if switchedOff(t, scope) {
+		if conditionIsFalse(t, scope) {
 			continue
 		}
 		outputs := outputsWithID(t, scope)

@@ -35,9 +35,9 @@ func taskPerItem(t *engine.Task, host engine.Scope) (all rights.Tasks) {
 	}
 	for _, scope := range scopes {
 		switch {
-		case !switchedOff(t, scope):
+		case !conditionIsFalse(t, scope):
 			all = append(all, withValues(opaque, t.Values(scope)))
-		case switchedOff(t, engine.Scope{Results: host.Results}): // off regardless of host and item
+		case conditionIsFalse(t, engine.Scope{Results: host.Results}): // off regardless of host and item
 			named := withValues(opaque, t.Values(scope)).Values
 			all = append(all, rights.Task{Module: opaque.Module, Label: opaque.Label, Values: named, Off: true})
 		}

@@ -45,8 +45,8 @@ func tasksIn(steps ...engine.Step) (all []*engine.Task) {
 	return all
 }
 
-// switchedOff reports whether a task is sure not to run.
-func switchedOff(t *engine.Task, scope engine.Scope) bool {
+// conditionIsFalse reports whether a task is sure not to run.
+func conditionIsFalse(t *engine.Task, scope engine.Scope) bool {
 	if t.When == nil {
 		return false
 	}

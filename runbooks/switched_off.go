@@ -25,10 +25,10 @@ import (
 
 // conditionCheck evaluates the condition of a task for its hosts and items while the site is loaded.
 type conditionCheck struct {
-	when  condition
-	find  func(string) (inventory.Host, bool)
-	hosts []string
-	items []*engine.Item // one nil if there are none, or they are not known
+	when     condition
+	findHost func(string) (inventory.Host, bool)
+	hosts    []string
+	items    []*engine.Item // one nil if there are none, or they are not known
 }
 
 // validateArguments validates a task's arguments at load time, but ignores invalid values if the task will be skipped.
@@ -65,7 +65,7 @@ func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 
 func (c conditionCheck) mayRunOnAnyHost(items []*engine.Item) bool {
 	for _, name := range c.hosts {
-		if host, _ := c.find(name); c.mayRunOnHost(&host, items) {
+		if host, _ := c.findHost(name); c.mayRunOnHost(&host, items) {
 			return true
 		}
 	}

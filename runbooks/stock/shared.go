@@ -22,8 +22,8 @@ import (
 
 var argumentsMacro = lazy.Compile(`(?m)^  arguments "(\w+)" "([\w @-]+)" \{\}\n`)
 
-// withShared expands the macro `arguments`. Its selection may also name groups of arguments: see selectArguments.
-func withShared(text []byte) []byte {
+// expandArguments expands the macro `arguments`. Its selection may also name groups of arguments: see selectArguments.
+func expandArguments(text []byte) []byte {
 	return argumentsMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
 		match := argumentsMacro.FindStringSubmatch(string(macro))
 		runbook, selection := match[1], match[2]
@@ -46,8 +46,8 @@ func withShared(text []byte) []byte {
 
 var stepsMacro = lazy.Compile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
 
-// withSteps expands the macro `steps_without`. The steps reach from a runbook's first task to its closing brace.
-func withSteps(text []byte) []byte {
+// expandStepsWithout expands the macro `steps_without`. The steps reach from a runbook's first task to its closing brace.
+func expandStepsWithout(text []byte) []byte {
 	return stepsMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
 		match := stepsMacro.FindStringSubmatch(string(macro))
 		runbook, modules := match[1], match[2]
@@ -74,8 +74,8 @@ func removeTasksOf(modules string, steps []byte) []byte {
 
 var taskMacro = lazy.Compile(`(?m)^( +)task_of "(\w+)" "(\w+)" \{\}\n`)
 
-// withTasks expands the macro `task_of`. The copied task must have the same indentation as the macro.
-func withTasks(text []byte) []byte {
+// expandTaskOf expands the macro `task_of`. The copied task must have the same indentation as the macro.
+func expandTaskOf(text []byte) []byte {
 	return taskMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
 		match := taskMacro.FindStringSubmatch(string(macro))
 		indent, runbook, module := match[1], match[2], match[3]
@@ -92,8 +92,8 @@ func withTasks(text []byte) []byte {
 // taskWithSettingsMacro matches the first line of a task, the task's own settings, and then the macro.
 var taskWithSettingsMacro = lazy.Compile(`(?m)^(    task .*\n)((?:      .*\n|\n)*)      settings_of "(\w+)" \{\}\n`)
 
-// withSettings expands the macro `settings_of`, from the task that has the same first line.
-func withSettings(text []byte) []byte {
+// expandSettingsOf expands the macro `settings_of`, from the task that has the same first line.
+func expandSettingsOf(text []byte) []byte {
 	return taskWithSettingsMacro.ReplaceAllFunc(text, func(task []byte) []byte {
 		match := taskWithSettingsMacro.FindStringSubmatch(string(task))
 		firstLine, ownSettings, runbook := match[1], match[2], match[3]

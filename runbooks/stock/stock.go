@@ -29,7 +29,7 @@ func Names() []string {
 // Source is the text of a built-in runbook.
 func Source(name string) ([]byte, bool) {
 	text, err := files.ReadFile(name + ".hcl")
-	return traitComment.Compiled().ReplaceAll(withSettings(withTasks(withSteps(withShared(text)))), nil), err == nil
+	return traitComment.Compiled().ReplaceAll(expandSettingsOf(expandTaskOf(expandStepsWithout(expandArguments(text)))), nil), err == nil
 }
 
 var description = lazy.Compile(`(?m)^  description = "([^"]*)"$`)
