@@ -30,7 +30,7 @@ type binding struct {
 	uses uses
 	// taskResults has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
 	taskResults []taskUse
-	// convert converts and validates the value of an argument. It is nil for a local value.
+	// convert, if set, fits an argument to its declaration, or marks a sensitive output as secret.
 	convert func(cty.Value) (cty.Value, diag.List)
 	// compute, if set, gives the value in place of expr.
 	compute func(engine.Scope) bindingResult
@@ -103,6 +103,12 @@ func (b *binding) collectUses() {
 			b.taskResults = append(b.taskResults, use)
 		}
 	}
+}
+
+// withSelf returns a scope in which expressions may also use the current host.
+func (sc scope) withSelf() scope {
+	sc.self = true
+	return sc
 }
 
 // checkBindings validates a reference to a binding. It returns an error if the binding needs the current host or a

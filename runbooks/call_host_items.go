@@ -37,7 +37,7 @@ func (bu *builder) itemsByHost(runbook, call *hcl.Block, body *hclsyntax.Body, p
 		return nil
 	}
 	errorsBefore := bu.l.errors // evaluation stops at the first error that is reported from here on
-	evaluate := bu.hostItemsFunc(forEach, pos)
+	evaluate := bu.itemsFunc(forEach.AsHCLAttribute(), nil, bu.scope(pos, "").withSelf(), pos)
 	steps := bu.stepsOfAnyItem(runbook, call, body, pos)
 	hosts, hostsAreCertain := bu.l.possibleHosts(steps)
 
@@ -72,15 +72,6 @@ func (bu *builder) dependsOnlyOnHost(expr hcl.Expression) bool {
 	return used.self && !used.facts && len(used.tasks) == 0
 }
 
-// hostItemsFunc checks a for_each in which `self` is allowed, and returns the function that evaluates it.
-func (bu *builder) hostItemsFunc(
-	forEach *hclsyntax.Attribute, pos position,
-) func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
-	allowed := bu.scope(pos, "")
-	allowed.self = true
-	return bu.itemsFunc(forEach.AsHCLAttribute(), nil, allowed, pos)
-}
-
 // stepsOfAnyItem builds the called runbook for an unknown item, only to find out which hosts it runs on. It uses a
 // copy of the builder, so that nothing is added to the calling runbook.
 func (bu *builder) stepsOfAnyItem(runbook, call *hcl.Block, body *hclsyntax.Body, pos position) []engine.Step {
@@ -90,8 +81,9 @@ func (bu *builder) stepsOfAnyItem(runbook, call *hcl.Block, body *hclsyntax.Body
 	scratch.blockNames = map[string]bool{}
 	scratch.checks = nil
 	withUnknownEach := rewriteAttributes(body, bindEach(cty.DynamicVal))
-	steps, _ := scratch.expand(runbook, callForItem(call, withUnknownEach, placeholderKey), pos)
-	delete(bu.env.tasks, call.Labels[1]+"["+placeholderKey+"]") // the copy shares env, in which expand has registered the call
+	itemCall := callForItem(call, withUnknownEach, placeholderKey)
+	steps, _ := scratch.expand(runbook, itemCall, pos)
+	delete(bu.env.tasks, itemCall.Labels[1]) // the copy shares env, in which expand has registered the call
 	return steps
 }
 
@@ -182,14 +174,13 @@ func (bu *builder) onlyHostsWith(h *hostItems, key string, pos position) positio
 // dependingOnHost returns a replacement for expr, which is evaluated by calling value with the name of the current host.
 // That name is "" if the host is unknown.
 func dependingOnHost(expr hclsyntax.Expression, value func(string, *hcl.EvalContext) (cty.Value, diag.List)) hclsyntax.Expression {
-	name := hcl.Traversal{hcl.TraverseRoot{Name: "self", SrcRange: expr.Range()}, hcl.TraverseAttr{Name: "name", SrcRange: expr.Range()}}
+	name := newReference("self", "name", expr.Range())
 	r := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		if host, _ := name.TraverseAbs(ctx); host.IsKnown() {
 			return value(host.AsString(), ctx)
 		}
 		return value("", ctx)
 	})
-	// The wrapper supplies `each` itself, and needs self.name even if the expression does not mention it.
 	r.suppliedName = "each"
 	r.extraReferences = []hcl.Traversal{name}
 	return r

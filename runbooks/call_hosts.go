@@ -2,7 +2,6 @@ package runbooks
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
@@ -58,14 +57,14 @@ func (bu *builder) checkHostsAreFixed() {
 	}
 }
 
-// knownHosts evaluates bu.hosts before the run, which means with an empty engine.Scope. It reports no errors.
+// knownHosts evaluates bu.hosts before the run. It reports no errors.
 func (bu *builder) knownHosts() (names []string) {
 	if bu.hosts == nil {
 		return nil
 	}
 	ownerCopy := *cmp.Or(bu.hostsOwner, bu) // hostsFunc queues validations on its builder, which are unwanted here
 	bu.l.quietly(func() {
-		names, _, _ = ownerCopy.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
+		names = hostsBeforeRun(ownerCopy.hostsFunc(bu.hosts, position{}, ""))
 	})
 	return ownerCopy.withinCaller(names)
 }
@@ -75,7 +74,7 @@ func (bu *builder) hostsAt(pos position) []string {
 	if pos.rolling == nil {
 		return bu.knownHosts()
 	}
-	over, _, _ := pos.rolling.Over(engine.Scope{})
+	over := hostsBeforeRun(pos.rolling.Over)
 	if pos.inOwnRollingBlock() { // the block is in this runbook, and not in a caller, so it overrides the runbook's hosts
 		return over
 	}
@@ -87,5 +86,5 @@ func (bu *builder) withinCaller(own []string) []string {
 	if bu.callerHosts == nil || own == nil {
 		return own
 	}
-	return slices.DeleteFunc(slices.Clone(bu.callerHosts), func(host string) bool { return !slices.Contains(own, host) })
+	return sharedHosts(bu.callerHosts, own)
 }

@@ -21,13 +21,10 @@ import (
 
 // warnOfHostsOutsideBlock reports the first mistake.
 func (bu *builder) warnOfHostsOutsideBlock(t *engine.Task, pos position) {
-	var beforeRun engine.Scope // no facts and no results
-	taskHosts, _, _ := t.Hosts(beforeRun)
-	blockHosts, _, _ := pos.rolling.Over(beforeRun)
+	taskHosts, blockHosts := hostsBeforeRun(t.Hosts), hostsBeforeRun(pos.rolling.Over)
 	if len(taskHosts) > 0 && len(blockHosts) > 0 && len(sharedHosts(blockHosts, taskHosts)) == 0 {
-		sentenceAboutCall := pos.calledIn.rollingSentence
 		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("%s That block does not include %s, so this task never runs. "+
-			"Use delegate_to to act on another host.", sentenceAboutCall, summarizeHosts(taskHosts)), t.Range))
+			"Use delegate_to to act on another host.", pos.calledIn.rollingSentence, summarizeHosts(taskHosts)), t.Range))
 	}
 }
 
@@ -53,12 +50,11 @@ func (bu *builder) checkDelegatesInBlock(t *engine.Task, hosts hostSelector, pos
 		host, _ := bu.l.site.Host(current)
 		delegate := cmp.Or(t.DelegateTo, t.Delegates[current]) // the same for all hosts, or set for each
 		changesOtherHost := delegate != current && slices.Contains(blockHosts, delegate)
-		if !changesOtherHost || conditionIsFalse(t, engine.Scope{Host: &host}) { // a false `when` switches a task off
+		if !changesOtherHost || conditionIsFalse(t, engine.Scope{Host: &host}) {
 			continue
 		}
-		sentenceAboutCall := pos.calledIn.rollingSentence
 		return diag.Error("Task not allowed in this call", fmt.Sprintf("%s This task would change %s while the block works on %s. "+
-			"If that is intended, write the task directly in the rolling block or hook.", sentenceAboutCall, delegate, current), t.Range)
+			"If that is intended, write the task directly in the rolling block or hook.", pos.calledIn.rollingSentence, delegate, current), t.Range)
 	}
 	return nil
 }

@@ -27,8 +27,7 @@ func (bu *builder) buildRunbookCalls(called, call *hcl.Block, pos position) (ste
 	if !isSyntax || isArgument("for_each") || body.Attributes["for_each"] == nil {
 		return bu.expand(called, call, pos)
 	}
-	// Copy the body, because attributes are removed from it below.
-	body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
+	body = cloneBody(body) // attributes are removed below
 	var loop *resultLoop
 	deps := bu.env.usesOf(body.Attributes["for_each"].Expr.Variables())
 	usesResults := len(deps.tasks) > 0

@@ -41,9 +41,7 @@ type resultLoop struct {
 // loopOverResults reads for_each and max_items from the body of the calling task, and chooses the slots.
 func (bu *builder) loopOverResults(body *hclsyntax.Body, pos position) *resultLoop {
 	attr := body.Attributes["for_each"]
-	sc := bu.scope(pos, "")
-	sc.self = true // for_each may depend on the host
-	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, sc, pos)}
+	loop := &resultLoop{forEach: attr, evaluate: bu.itemsFunc(attr.AsHCLAttribute(), body, bu.scope(pos, "").withSelf(), pos)}
 	// Try for_each without a host or results. If it already has a value, its keys are the slots.
 	items, unknown, diags := emptyWhereSkipped(pos.inherited, loop.evaluate)(engine.Scope{})
 	bu.l.report(diags)

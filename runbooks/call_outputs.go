@@ -70,9 +70,7 @@ func (bu *builder) declareOutput(block *hcl.Block, end position) *binding {
 	settings.text("description", new(string)) // only validated
 	settings.flag("sensitive", &sensitive)
 	output.expr = content.Attributes["value"].Expr
-	sc := bu.scope(end, "")
-	sc.self = true
-	diags = bu.l.check(output.expr, sc)
+	diags = bu.l.check(output.expr, bu.scope(end, "").withSelf())
 	bu.l.report(diags)
 	if diags.HasErrors() {
 		return output

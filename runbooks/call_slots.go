@@ -74,9 +74,8 @@ func (bu *builder) inheritSlotCondition(loop *resultLoop, slot *binding, pos pos
 	inherited := bu.inherit(hcl.Attributes{"when": when}, pos, "")
 	inherited.hasItem = inherited.when // for hostsWithItem
 
-	everyTask := inherited.prototype
-	everyTask.Condition += " has this item"                     // the plan shows this after the text of for_each
-	everyTask.LoopItem = identifyItem(slot, everyTask.LoopItem) // tells the engine which item the slot has got
+	inherited.prototype.Condition += " has this item"                               // the plan shows this after the text of for_each
+	inherited.prototype.LoopItem = identifyItem(slot, inherited.prototype.LoopItem) // tells the engine which item the slot has got
 	return inherited
 }
 
@@ -93,10 +92,7 @@ type slotFunc func(item cty.Value, ctx *hcl.EvalContext) (cty.Value, diag.List)
 
 // dependingOnSlot returns an expression that looks like expr in messages, but gets its value from compute.
 func dependingOnSlot(slot *binding, expr hclsyntax.Expression, compute slotFunc) hclsyntax.Expression {
-	itemReference := hcl.Traversal{
-		hcl.TraverseRoot{Name: slot.kind, SrcRange: expr.Range()},
-		hcl.TraverseAttr{Name: slot.name, SrcRange: expr.Range()},
-	}
+	itemReference := newReference(slot.kind, slot.name, expr.Range())
 	wrapped := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
 		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil { // ITEM could not be computed
 			return cty.DynamicVal, diag.List{new(*failure)}

@@ -103,7 +103,7 @@ func (d *Document) SetsDefault(runbook, argument string) bool {
 
 // TakesDefaults reports whether a defaults block can set the arguments of a runbook, and whether the site has that block.
 func (d *Document) TakesDefaults(runbook string) (allowed, hasBlock bool) {
-	allowed = slices.Contains(stockNames(), runbook)
+	allowed = IsBuiltIn(runbook)
 	// Both `defaults "NAME"` and `runbook "NAME"` are listed under this key. The latter replaces the built-in runbook.
 	for _, part := range d.declarationsByName()["runbook."+runbook] {
 		if b, ok := part.(*hclsyntax.Block); ok {

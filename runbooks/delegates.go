@@ -39,9 +39,7 @@ func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, pos po
 	}
 	unknownErr := diag.Error(unknownDelegate, "pxrun must know the delegate before it connects to any host. "+
 		"delegate_to can use self.name and self.vars, but no facts or results.", attr.Expr.Range())
-	sc := bu.scope(pos, t.Name)
-	sc.self = true
-	invalid := bu.l.check(attr.Expr, sc)
+	invalid := bu.l.check(attr.Expr, bu.scope(pos, t.Name).withSelf())
 	if len(deps.tasks) > 0 {
 		invalid = unknownErr
 	}
@@ -98,9 +96,9 @@ func (bu *builder) requireDelegates(t *engine.Task, problems delegateProblems, w
 	}
 	// For the hosts that are already known to run the task, report the problem at the end of the load.
 	bu.checks = append(bu.checks, func() {
-		hosts, _, _ := t.Hosts(engine.Scope{})
+		hosts := hostsBeforeRun(t.Hosts)
 		if hosts == nil && block != nil {
-			hosts, _, _ = block.Over(engine.Scope{})
+			hosts = hostsBeforeRun(block.Over)
 		}
 		for _, name := range hosts {
 			host, _ := bu.l.site.Host(name)

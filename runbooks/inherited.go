@@ -43,11 +43,11 @@ func (bu *builder) inherit(attrs hcl.Attributes, pos position, name string) inhe
 	if len(attrs) == 0 {
 		return inherited
 	}
-	fields, when := bu.readAsTask(attrs, pos, name)
-	// The placeholder task inherits like a real one, and so accumulates the settings of all enclosing blocks.
-	inherited.when = inherited.applyToTask(fields, when)
-	inherited.prototype = fields
-	inherited.alwaysSkipped = inherited.isFalse(engine.Scope{})
+	prototype, when := bu.readAsTask(attrs, pos, name)
+	// The prototype inherits like a real task, and so accumulates the settings of all enclosing blocks.
+	inherited.when = inherited.applyToTask(prototype, when)
+	inherited.prototype = prototype
+	inherited.alwaysSkipped = inherited.when.isFalse(engine.Scope{})
 	if attr := attrs["hosts"]; attr != nil {
 		var hosts hostSelector
 		if inherited.alwaysSkipped { // the hosts need not be valid, so discard their diagnostics
@@ -61,7 +61,7 @@ func (bu *builder) inherit(attrs hcl.Attributes, pos position, name string) inhe
 	return inherited
 }
 
-// readAsTask reads the attributes of a block or call with the code for a task's attributes. It returns a placeholder task
+// readAsTask reads the attributes of a block or call with the code for a task's attributes. It returns a prototype
 // with the tags and dependencies, and the condition.
 func (bu *builder) readAsTask(attrs hcl.Attributes, pos position, name string) (*engine.Task, condition) {
 	content := &hcl.BodyContent{Attributes: attrs}
@@ -73,9 +73,7 @@ func (bu *builder) readAsTask(attrs hcl.Attributes, pos position, name string) (
 	}
 	t := &engine.Task{Name: bu.prefix + name}
 	bu.constants(t, content) // sets the tags
-	available := bu.scope(pos, "")
-	available.self = true // the condition may depend on the host
-	when := bu.when(t, content, available, pos)
+	when := bu.when(t, content, bu.scope(pos, "").withSelf(), pos)
 	// The earlier tasks whose changes, failures or other results the attributes use.
 	t.Follows = bu.tasksTestedByBody(body, changeAttributes)
 	t.Handles = bu.tasksTestedByBody(body, failureAttributes)
@@ -123,5 +121,3 @@ func inheritTaskDependencies(t, outer *engine.Task) {
 		return refs
 	}
 }
-
-func (inherited inheritedSettings) isFalse(s engine.Scope) bool { return inherited.when.isFalse(s) }

@@ -21,7 +21,7 @@ func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, pos posit
 	if !isSyntax {
 		return b, pos.inherited
 	}
-	rest := rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr }) // a copy
+	rest := cloneBody(body)
 	attrs := hcl.Attributes{}
 	for _, common := range blockSchema.Attributes {
 		if attr := body.Attributes[common.Name]; attr != nil && !slices.Contains(namesOf(declared), attr.Name) {

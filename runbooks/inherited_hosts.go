@@ -18,6 +18,8 @@ import (
 // an empty scope, it returns what is known before the run.
 type hostSelector = func(engine.Scope) ([]string, *engine.Unknown, diag.List)
 
+func selectNoHosts(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
+
 // limitHosts intersects a step's own hosts with the inherited hosts, and warns if none remains.
 func (bu *builder) limitHosts(inherited inheritedSettings, own hostSelector, at hcl.Range) hostSelector {
 	own = emptyWhereSkipped(inherited, own)
@@ -37,9 +39,9 @@ func (bu *builder) limitHosts(inherited inheritedSettings, own hostSelector, at 
 		}
 		return slices.DeleteFunc(slices.Clone(names), func(host string) bool { return !slices.Contains(outer, host) }), nil, diags
 	}
-	outer, _, _ := inherited.hosts(engine.Scope{})
-	names, _, _ := own(engine.Scope{})
-	if shared, _, _ := limited(engine.Scope{}); len(shared) == 0 && len(names) > 0 && len(outer) > 0 {
+	outer := hostsBeforeRun(inherited.hosts)
+	names := hostsBeforeRun(own)
+	if shared := hostsBeforeRun(limited); len(shared) == 0 && len(names) > 0 && len(outer) > 0 {
 		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This step selects %s, but its block or calling task is limited to %s, so nothing will be done here. "+
 			"Use delegate_to to act on another host.", summarizeHosts(names), summarizeHosts(outer)), at))
 	}
@@ -59,7 +61,7 @@ func (bu *builder) limitRolling(r *engine.Rolling, inherited inheritedSettings) 
 		names, unknown, diags := over(s)
 		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			host, _ := bu.l.site.Host(name)
-			return inherited.isFalse(engine.Scope{Host: &host})
+			return inherited.when.isFalse(engine.Scope{Host: &host})
 		}), unknown, diags
 	}
 }
@@ -75,11 +77,11 @@ func emptyWhereSkipped[T any](
 	return func(s engine.Scope) ([]T, *engine.Unknown, diag.List) {
 		all, unknown, diags := list(s)
 		beforeRun := engine.Scope{Host: s.Host}
-		if diags.HasErrors() && inherited.isFalse(s) {
+		if diags.HasErrors() && inherited.when.isFalse(s) {
 			return []T{}, nil, nil
 		}
 		// An unknown list may still become known, so it is dropped only if no task result can change the condition.
-		if unknown != nil && inherited.isFalse(beforeRun) {
+		if unknown != nil && inherited.when.isFalse(beforeRun) {
 			return []T{}, nil, nil
 		}
 		return all, unknown, diags

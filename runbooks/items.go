@@ -67,7 +67,7 @@ func (bu *builder) buildTaskPerItem(b *hcl.Block, body *hclsyntax.Body, common *
 // restrictToItem makes a task run for one item, and names it after the item. With a nil item, the task runs on no host.
 func restrictToItem(t *engine.Task, item *engine.Item) {
 	if item == nil {
-		t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
+		t.Hosts = selectNoHosts
 	} else {
 		t.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) { return []engine.Item{*item}, nil, nil }
 		t.Path += "[" + item.Key + "]"

@@ -3,6 +3,7 @@ package runbooks
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -16,8 +17,6 @@ var (
 	jinjaExpression = lazy.Compile(`\{\{-?\s*[A-Za-z_][\w.]*\s*(?:-?\}\}|[|\[(~+])`)
 	// otherMarkup is found only in Go templates and in Handlebars.
 	otherMarkup = lazy.Compile(`\{\{-?\s*(?:[.$#/>]|end\s*-?\}\})`)
-	// proxmoxPlaceholder is filled in by Proxmox VE, in the notes of a backup.
-	proxmoxPlaceholder = lazy.Compile(`^\{\{(?:cluster|node|vmid|guestname)\}\}$`)
 )
 
 // findJinja returns the offset of Jinja markup in a template, or -1. A template that uses HCL's syntax was written for
@@ -36,7 +35,7 @@ func findJinja(text []byte) int {
 		return at[0]
 	}
 	for _, at := range jinjaExpression.Compiled().FindAllIndex(text, -1) {
-		if !proxmoxPlaceholder.Match(text[at[0]:at[1]]) {
+		if !slices.Contains(proxmoxPlaceholders, string(text[at[0]:at[1]])) {
 			return at[0]
 		}
 	}

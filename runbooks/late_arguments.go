@@ -35,9 +35,8 @@ func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent
 		return passed, ok || isRequiredButUnknown
 	}
 
-	// The argument is late. Only the names in its expression can be checked now, and self is one of the valid names.
-	sc.self = true
-	diags := bu.l.check(attr.Expr, sc)
+	// The argument is late. Only the names in its expression can be checked now.
+	diags := bu.l.check(attr.Expr, sc.withSelf())
 	bu.l.report(diags)
 	if !diags.HasErrors() {
 		passed.late = &binding{ref: ref{"arg", attr.Name}, expr: attr.Expr, env: bu.env}

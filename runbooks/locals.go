@@ -26,8 +26,7 @@ func (bu *builder) declareLocals(content *hcl.BodyContent) {
 		all = append(all, b)
 	}
 	slices.SortFunc(all, func(a, b *binding) int { return a.expr.Range().Start.Byte - b.expr.Range().Start.Byte })
-	walk := localsWalk{l: bu.l, scope: bu.fixedScope(), done: map[*binding]bool{}}
-	walk.scope.self = true
+	walk := localsWalk{l: bu.l, scope: bu.fixedScope().withSelf(), done: map[*binding]bool{}}
 	walk.scope.tasks = &taskNames{unordered: true} // the order of tasks is checked where a value is used
 	for _, b := range all {
 		walk.visit(b)

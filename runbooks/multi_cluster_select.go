@@ -85,9 +85,7 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 			l.report(wrongType("clusters", `a list of clusters or patterns, such as [cluster.lab, "prod-*"]`, item, at))
 			continue
 		}
-		for _, name := range l.matchClusterPattern(item.AsString(), at) {
-			chosen = lists.AppendNew(chosen, name)
-		}
+		chosen = lists.AppendNew(chosen, l.matchClusterPattern(item.AsString(), at)...)
 	}
 	return chosen
 }

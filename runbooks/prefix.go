@@ -56,8 +56,7 @@ func (a *arguments) namedAfterTask() bool {
 	if name == "" {
 		return false
 	}
-	content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
-	if attr := content.Attributes[name]; attr != nil {
+	if attr := a.attribute(name); attr != nil {
 		v, diags := a.env.eval(attr.Expr)
 		return !diags.HasErrors() && v.IsNull()
 	}

@@ -104,12 +104,7 @@ func postponeDependentSteps(order []int, parts []traits.Part, dependencies [][]i
 }
 
 func allHaveTrait(step engine.Step, is func(traits.Traits) bool) bool {
-	for _, t := range tasksIn(step) {
-		if !is(traits.Of(t.Module)) {
-			return false
-		}
-	}
-	return true
+	return !hasTrait(step, func(t traits.Traits) bool { return !is(t) })
 }
 
 // hasTrait reports whether any task of the step has the trait.

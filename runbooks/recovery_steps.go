@@ -49,7 +49,7 @@ func (l *loader) requiredPart(t *engine.Task) (traits.Part, bool) {
 		return traits.AfterStart, true
 	}
 	ofModule := traits.Of(t.Module)
-	if namesGuests := ofModule.GuestArgument != "" && l.argumentsOf[t].has(ofModule.GuestArgument); namesGuests {
+	if namesGuests := ofModule.GuestArgument != "" && l.argumentsOf[t].attribute(ofModule.GuestArgument) != nil; namesGuests {
 		return traits.BeforeStart, true
 	}
 	if ofModule.Part == traits.ByPlace || ofModule.Part == traits.Late {
@@ -61,10 +61,7 @@ func (l *loader) requiredPart(t *engine.Task) (traits.Part, bool) {
 // mayRunInsideGuest reports whether a task's hosts or its delegate_to include a guest. Hosts that are unknown before the
 // run are assumed to be nodes.
 func (l *loader) mayRunInsideGuest(t *engine.Task) bool {
-	var hosts []string
-	if t.Hosts != nil {
-		hosts, _, _ = t.Hosts(engine.Scope{})
-	}
+	hosts := hostsBeforeRun(t.Hosts)
 	delegates := possibleDelegates(t, hosts) // those of all hosts, if hosts is nil
 	return slices.ContainsFunc(slices.Concat(hosts, delegates), func(name string) bool {
 		host, _ := l.site.Host(name)
@@ -72,12 +69,10 @@ func (l *loader) mayRunInsideGuest(t *engine.Task) bool {
 	})
 }
 
-// has reports whether one of the attributes is written in the task.
-func (a *arguments) has(names ...string) bool {
-	return slices.ContainsFunc(names, func(name string) bool {
-		content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
-		return content.Attributes[name] != nil
-	})
+// attribute returns the named attribute, or nil if it is not written in the task.
+func (a *arguments) attribute(name string) *hcl.Attribute {
+	content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
+	return content.Attributes[name]
 }
 
 // stepDependencies returns, for each step, the indexes of the steps that it needs. A step needs those whose results it

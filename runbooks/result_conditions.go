@@ -40,12 +40,9 @@ func (l *loader) withResultConditions(body *hclsyntax.Body, known *schema.Body) 
 		if f, own := known.Field(name); !own || f.Type != traits.ConditionType {
 			continue
 		}
-		body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-			if attr.Name != name {
-				return attr.Expr
-			}
-			return &resultCondition{Expression: attr.Expr, name: name, source: l.src.excerpt(attr.Expr.Range())}
-		})
+		body = cloneBody(body)
+		attr := body.Attributes[name]
+		attr.Expr = &resultCondition{Expression: attr.Expr, name: name, source: l.src.excerpt(attr.Expr.Range())}
 	}
 	return body
 }
@@ -76,9 +73,7 @@ func (c *resultCondition) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostic
 }
 
 func (c *resultCondition) evaluate(outer *hcl.EvalContext, result cty.Value) (cty.Value, diag.List) {
-	ctx := outer.NewChild()
-	ctx.Variables = map[string]cty.Value{resultName: result}
-	v, diags := c.Expression.Value(ctx)
+	v, diags := c.Expression.Value(withName(outer, resultName, result))
 	if diags.HasErrors() {
 		return cty.DynamicVal, diags
 	}

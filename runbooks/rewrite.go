@@ -71,6 +71,16 @@ func rewriteAttributes(body *hclsyntax.Body, expr func(*hclsyntax.Attribute) hcl
 	return &other
 }
 
+// cloneBody returns a copy of body whose attributes can be replaced or removed.
+func cloneBody(body *hclsyntax.Body) *hclsyntax.Body {
+	return rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression { return attr.Expr })
+}
+
+// newReference returns the reference ROOT.NAME.
+func newReference(root, name string, at hcl.Range) hcl.Traversal {
+	return hcl.Traversal{hcl.TraverseRoot{Name: root, SrcRange: at}, hcl.TraverseAttr{Name: name, SrcRange: at}}
+}
+
 func withBody(b *hclsyntax.Block, body *hclsyntax.Body) *hclsyntax.Block {
 	other := *b
 	other.Body = body

@@ -68,8 +68,7 @@ func (bu *builder) rollbackTaskSyntax(args map[string]cty.Value, at hcl.Range) *
 	for name, value := range args {
 		var expr hclsyntax.Expression = &hclsyntax.LiteralValueExpr{Val: value, SrcRange: at}
 		if dependsOnHostOrResult := bu.env.bindings["arg"][name] != nil; dependsOnHostOrResult { // Write NAME = arg.NAME instead.
-			reference := hcl.Traversal{hcl.TraverseRoot{Name: "arg", SrcRange: at}, hcl.TraverseAttr{Name: name, SrcRange: at}}
-			expr = &hclsyntax.ScopeTraversalExpr{Traversal: reference, SrcRange: at}
+			expr = &hclsyntax.ScopeTraversalExpr{Traversal: newReference("arg", name, at), SrcRange: at}
 		}
 		attrs[name] = &hclsyntax.Attribute{Name: name, Expr: expr, SrcRange: at, NameRange: at}
 	}

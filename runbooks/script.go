@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
@@ -99,7 +98,7 @@ func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 	a.flag("http", &s.HTTP)
 	a.duration("timeout", &s.Timeout)
 	if bu.hosts != nil {
-		s.Hosts, _, _ = bu.hostsFunc(bu.hosts, position{}, "")(engine.Scope{})
+		s.Hosts = hostsBeforeRun(bu.hostsFunc(bu.hosts, position{}, ""))
 	} else if bu.cluster == nil && len(l.skeleton.clusters) > 1 && !bu.clusterIsWrong() { // an unknown cluster is already reported
 		l.report(diag.Error("Which cluster?",
 			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))
@@ -141,11 +140,4 @@ func hasScript(runbook *hcl.Block) bool {
 }
 
 // ScriptOf is the body of a runbook that is written in Lua; nil for any other.
-func (d *Document) ScriptOf(runbook string) *Script {
-	for _, info := range d.Runbooks {
-		if info.Name == runbook {
-			return info.script
-		}
-	}
-	return nil
-}
+func (d *Document) ScriptOf(runbook string) *Script { return d.infoOf(runbook).script }

@@ -138,7 +138,7 @@ func (s taskSearch) declaredHosts(t *engine.Task) []string {
 	if t.Hosts == nil {
 		return nil
 	}
-	if known, _, _ := t.Hosts(engine.Scope{}); known != nil {
+	if known := hostsBeforeRun(t.Hosts); known != nil {
 		return known
 	}
 	return s.hosts // only a run knows them, so assume the searched hosts

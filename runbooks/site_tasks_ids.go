@@ -41,10 +41,8 @@ func (k knownIDs) resultsFor(t *engine.Task) map[string]engine.TaskResult {
 
 func pathsOfTasksUsedBy(t *engine.Task) []string {
 	paths := []string{t.ItemsOf} // the task in `for_each = task.NAME.items`, or ""
-	if t.Refers != nil {
-		for _, ref := range t.Refers(nil) {
-			paths = append(paths, ref.Path)
-		}
+	for _, ref := range resultsUsedByAnyItem(t) {
+		paths = append(paths, ref.Path)
 	}
 	return paths
 }

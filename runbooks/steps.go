@@ -9,23 +9,29 @@ import (
 // These helpers inspect the engine's steps before a run. Evaluating a step's Hosts or When with an empty engine.Scope
 // gives what is known without a host and without task results.
 
+// hostsBeforeRun returns nil if there is no selector, or if only a run knows the hosts. It ignores errors.
+func hostsBeforeRun(selector hostSelector) (names []string) {
+	if selector != nil {
+		names, _, _ = selector(engine.Scope{})
+	}
+	return names
+}
+
 // hostsOfSteps are the hosts that steps name, as far as that is known before they run.
 func hostsOfSteps(steps []engine.Step) (hosts []string) {
 	for _, step := range steps {
-		var named []string
 		switch s := step.(type) {
 		case *engine.Task:
-			if s.Hosts != nil {
-				named, _, _ = s.Hosts(engine.Scope{})
-			}
+			named := hostsBeforeRun(s.Hosts)
 			hosts = append(hosts, possibleDelegates(s, named)...)
+			hosts = append(hosts, named...)
 		case *engine.Parallel:
-			named = hostsOfSteps(s.Steps)
+			hosts = append(hosts, hostsOfSteps(s.Steps)...)
 		case *engine.Rolling:
-			named, _, _ = s.Over(engine.Scope{})
+			named := hostsBeforeRun(s.Over)
 			hosts = append(hosts, hostsOfSteps(slices.Concat(s.Steps, s.Between))...)
+			hosts = append(hosts, named...)
 		}
-		hosts = append(hosts, named...)
 	}
 	return hosts
 }
@@ -47,9 +53,5 @@ func tasksIn(steps ...engine.Step) (all []*engine.Task) {
 
 // conditionIsFalse reports whether a task is sure not to run.
 func conditionIsFalse(t *engine.Task, scope engine.Scope) bool {
-	if t.When == nil {
-		return false
-	}
-	runs, unknown, problems := t.When(scope)
-	return !runs && unknown == nil && !problems.HasErrors()
+	return condition{evaluate: t.When}.isFalse(scope)
 }

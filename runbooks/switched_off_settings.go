@@ -20,7 +20,7 @@ func (bu *builder) conditionalTask(b *hcl.Block, pos position, each cty.Value) *
 	b, noHosts := bu.withoutInvalidSettings(b, each)
 	t := bu.task(b, pos, each)
 	if t != nil && noHosts {
-		t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
+		t.Hosts = selectNoHosts
 	}
 	return t
 }
@@ -84,13 +84,11 @@ func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
 	if _, isModuleArgument := m.Args().Field("when"); isModuleArgument {
 		return b
 	}
+	body = cloneBody(body)
+	when := body.Attributes["when"]
+	when.Expr = withFixedValue(when.Expr, cty.False)
 	off := *b
-	off.Body = rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-		if attr.Name == "when" {
-			return withFixedValue(attr.Expr, cty.False)
-		}
-		return attr.Expr
-	})
+	off.Body = body
 	return &off
 }
 
