@@ -52,7 +52,7 @@ func (a advice) translate(original string, settings []permit.Setting) string {
 
 // rewriteSetting turns the text of s into an assignment to the argument.
 func (a advice) rewriteSetting(text string, s permit.Setting, argument string) string {
-	if forCommandLine := a.asFlags; forCommandLine {
+	if a.asFlags {
 		// A flag replaces the whole argument, so a suggested list must repeat the current elements.
 		return "--arg " + argument + "=" + flagValue(a.withCurrentElements(argument, s.Value))
 	}

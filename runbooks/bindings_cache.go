@@ -82,16 +82,12 @@ func (b *binding) isAlias() bool {
 // it for null. The test `local.out == null` must work too, although it is in the consumer and does not mention stdout.
 // So the alias is evaluated with its own usage and the consumer's combined.
 func (usage resultUsage) throughAlias(consumerUsage resultUsage, alias string) resultUsage {
-	readByAlias := usage.reads // attribute names, such as "stdout"
-
-	testedForNull := maps.Clone(consumerUsage.testsForNull)
-	if testedForNull[alias] {
-		maps.Copy(testedForNull, readByAlias)
+	usage.testsForNull = maps.Clone(consumerUsage.testsForNull)
+	if usage.testsForNull[alias] { // a test of "out" counts as a test of "stdout"
+		maps.Copy(usage.testsForNull, usage.reads)
 	}
-	readByEither := maps.Clone(readByAlias)
-	maps.Copy(readByEither, consumerUsage.reads)
-
-	usage.reads, usage.testsForNull = readByEither, testedForNull
+	usage.reads = maps.Clone(usage.reads)
+	maps.Copy(usage.reads, consumerUsage.reads)
 	return usage
 }
 

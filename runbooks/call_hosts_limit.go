@@ -24,7 +24,16 @@ func (bu *builder) limitOwnHosts(callee *builder, calleeBody *hcl.BodyContent, t
 	}
 	calleeHosts := callee.knownHosts()
 	callee.callerHosts = bu.hostsOfCallAt(pos)
-	bu.reportHostsDroppedByCallee(callee, calleeHosts, task)
+
+	// Earlier releases ran the callee on all of the caller's hosts, so report those that it omits: once, even with for_each.
+	shared := callee.withinCaller(calleeHosts)
+	bothKnown := calleeHosts != nil && callee.callerHosts != nil
+	dropsHosts := bothKnown && len(shared) != len(callee.callerHosts)
+	if !dropsHosts || slices.Contains(bu.warnedOfHosts, task.DefRange) {
+		return
+	}
+	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
+	bu.l.report(describeDroppedHosts(callee, calleeHosts, shared, task.DefRange))
 }
 
 // hasChosenHostsOf reports whether the callee's hosts are the caller's own choice, and so need no limit.
@@ -44,19 +53,7 @@ func (bu *builder) hostsOfCallAt(pos position) []string {
 	return bu.hostsAt(pos)
 }
 
-// reportHostsDroppedByCallee warns if the callee omits some of the caller's hosts, because earlier releases ran it on all
-// of them. It is an error if the two have no host in common. A task with for_each gets only one message.
-func (bu *builder) reportHostsDroppedByCallee(callee *builder, calleeHosts []string, task *hcl.Block) {
-	shared := callee.withinCaller(calleeHosts)
-	bothKnown := calleeHosts != nil && callee.callerHosts != nil
-	dropsHosts := bothKnown && len(shared) != len(callee.callerHosts)
-	if !dropsHosts || slices.Contains(bu.warnedOfHosts, task.DefRange) {
-		return
-	}
-	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
-	bu.l.report(describeDroppedHosts(callee, calleeHosts, shared, task.DefRange))
-}
-
+// describeDroppedHosts returns a warning, or an error if the two runbooks have no host in common.
 func describeDroppedHosts(callee *builder, calleeHosts, shared []string, at hcl.Range) diag.List {
 	name := callee.hooksOf // This is the runbook's declared name, whereas callee.name is the path of the call.
 	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",

@@ -20,7 +20,7 @@ import (
 // If the called runbook declares an argument named for_each, when or max_items, that attribute is an ordinary argument.
 func (bu *builder) buildRunbookCalls(called, call *hcl.Block, pos position) (steps []engine.Step, tasks map[string]taskInfo) {
 	body, isSyntax := call.Body.(*hclsyntax.Body)
-	content, _, _ := called.Body.PartialContent(runbookSchema) // expand reports what is wrong
+	content := runbookContent(called)
 	isArgument := func(name string) bool {
 		return slices.ContainsFunc(content.Blocks.OfType("argument"), func(a *hcl.Block) bool { return a.Labels[0] == name })
 	}

@@ -74,6 +74,12 @@ func (bu *builder) checkBuiltInCall(called, call *hcl.Block, pos position) diag.
 		where, called.Labels[0]), call.DefRange)
 }
 
+// runbookContent returns a runbook's attributes and blocks. It ignores errors, which are reported when the runbook is built.
+func runbookContent(runbook *hcl.Block) *hcl.BodyContent {
+	content, _, _ := runbook.Body.PartialContent(runbookSchema)
+	return content
+}
+
 // taskBlocksIn lists the tasks in runbooks, hooks or steps, at any depth.
 func taskBlocksIn(blocks ...*hcl.Block) (tasks hcl.Blocks) {
 	for _, b := range blocks {

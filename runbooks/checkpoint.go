@@ -128,10 +128,9 @@ func (bu *builder) isFinalRunbookName(name string) bool {
 
 // expandOnOwnHosts builds the named runbook as if task called it without arguments, and without restricting its hosts.
 func (bu *builder) expandOnOwnHosts(name string, called, task *hcl.Block, pos position) ([]engine.Step, map[string]taskInfo) {
-	content, _, _ := called.Body.PartialContent(runbookSchema)
 	bu.l.askForSecrets(called.Body)
 	caller := *bu
-	caller.hosts = content.Attributes["hosts"]
+	caller.hosts = runbookContent(called).Attributes["hosts"]
 	caller.hostsOwner = nil // the attribute counts as not inherited
 	call := &hcl.Block{Type: task.Type, Labels: []string{name, task.Labels[1]}, Body: hcl.EmptyBody(), DefRange: task.DefRange, LabelRanges: task.LabelRanges}
 	steps, tasks := caller.expand(called, call, pos)

@@ -66,9 +66,8 @@ func (bu *builder) generateCommonBlocks(dynamic *dynamicBlock, taskItem cty.Valu
 	bu.l.report(diags)
 	for _, element := range elements {
 		// The content is evaluated later, so each of its expressions must remember that check.value is "disk", for example.
-		iteratorName, iteratorValue := dynamic.iteratorName, element.iteratorValue
 		element.block.Body = rewriteAttributes(dynamic.content, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
-			return withBoundName(attr.Expr, iteratorName, iteratorValue)
+			return withBoundName(attr.Expr, dynamic.iteratorName, element.iteratorValue)
 		})
 		blocks = append(blocks, element.block)
 	}

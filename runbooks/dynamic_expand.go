@@ -18,7 +18,7 @@ import (
 type blockExpander struct {
 	evaluate       evaluation
 	dynamics       map[*hclsyntax.Block]*dynamicBlock // nil for an invalid block
-	generatedCount int                                // how many have been generated so far
+	generatedCount int
 	// elements describes the for_each element of each generated block, for errors. unknown marks the block types whose
 	// blocks are not all known yet. Both are keyed by the path in the decoded value.
 	elements map[string]string

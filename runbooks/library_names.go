@@ -50,8 +50,7 @@ func (l *loader) adoptLibraryRunbooks(lib *library.Library, own *declarations) {
 // adoptLibraryBlock renames a block to LIBRARY.NAME, and adds it to the site's blocks of its kind.
 func (l *loader) adoptLibraryBlock(lib *library.Library, into *named, b *hcl.Block) {
 	b.Labels[0] = lib.Name + "." + b.Labels[0] // this also changes the syntax tree, which fingerprints and editors read
-	problems := into.add(b)
-	l.src.add(problems)
+	l.src.add(into.add(b))
 }
 
 // qualifyTasks adds the library's prefix to the tasks that use its runbooks and modules. The exception is a runbook

@@ -50,7 +50,7 @@ func (s *siteCache) load(ctx context.Context, paths []string, o Options) (*Docum
 	defer s.mu.Unlock()
 	key := siteCacheKey(paths, o)
 	for _, site := range s.sites[key] {
-		if hasSecretsFor(site, o) {
+		if site.hasSecretsFor(o) {
 			return site.document(o)
 		}
 	}
@@ -98,8 +98,8 @@ func (l *loader) unreadSecretsByRunbook() map[string][]string {
 // hasSecretsFor reports whether a site has the secrets for a load with the options o. A site that was first loaded for the
 // runbook "backup" has read only that runbook's secrets, and may lack those of "upgrade". It may lack only the secrets that
 // its first load has tried to read in vain, because a new load would not get them either.
-func hasSecretsFor(site *sharedSite, o Options) bool {
-	return slices.Equal(site.missingSecrets(o), site.missingSecrets(site.base.opts))
+func (s *sharedSite) hasSecretsFor(o Options) bool {
+	return slices.Equal(s.missingSecrets(o), s.missingSecrets(s.base.opts))
 }
 
 // missingSecrets are the secrets that a load needs and that were not read.
@@ -123,8 +123,7 @@ func (s *sharedSite) document(o Options) (*Document, diag.List) {
 	if exceedsLimit := l.taskCount > maxExpandedTasks || l.stopped(); exceedsLimit {
 		return nil, nil
 	}
-	doc, problems := l.document(), l.shown()
-	return doc, problems
+	return l.document(), l.shown()
 }
 
 // copyLoader returns a loader that continues where the shared one has stopped. It has its own lists of the problems found

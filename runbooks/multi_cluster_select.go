@@ -24,7 +24,7 @@ func (l *loader) clustersToBuildFor(b *hcl.Block) []string {
 		return clusters
 	}
 	l.many[b] = nil // a runbook may use itself, which is reported later
-	content, _, _ := b.Body.PartialContent(runbookSchema)
+	content := runbookContent(b)
 	if attr := content.Attributes["clusters"]; attr != nil {
 		l.report(rejectConflictingAttributes(attr, content, "cluster", "hosts"))
 		l.many[b] = l.selectClusters(attr)
@@ -43,10 +43,9 @@ func (l *loader) clustersOfCallees(b *hcl.Block) (clusters []string) {
 	needsRunPerCluster := false
 	for _, task := range taskBlocksIn(b) {
 		if called, ok := l.decls.runbooks.get(task.Labels[0]); ok {
-			inner, _, _ := called.Body.PartialContent(runbookSchema)
 			allowed := l.allowedClusters(called)
 			clusters = lists.AppendNew(clusters, allowed...)
-			needsRunPerCluster = needsRunPerCluster || (allowed != nil && usesDefaultTargets(called, inner))
+			needsRunPerCluster = needsRunPerCluster || (allowed != nil && usesDefaultTargets(called))
 		}
 	}
 	if !needsRunPerCluster {

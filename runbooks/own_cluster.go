@@ -15,37 +15,31 @@ import (
 // checkCallCluster refuses a call that passes on a cluster for which the callee was not written. bu builds the caller, called
 // is the callee's block, and task is the block that makes the call. It also sets callee.own, for the checks of single tasks.
 func (bu *builder) checkCallCluster(callee *builder, called, task *hcl.Block, pos position) diag.List {
-	content, _, _ := called.Body.PartialContent(runbookSchema)
 	declared := bu.l.ownClusterOf(called)
 	namesCluster := declared.name != ""
 	passed := bu.clustersPassedToCallee(callee, pos, namesCluster)
-	intended := bu.clustersIntendedBy(callee, declared)
+
+	// The callee was written for the clusters of its own hosts, and for the cluster that it names.
+	var intended []string
+	if callee.hasOwnHosts() {
+		intended = bu.l.clustersOf(callee.knownHosts())
+	}
 	if namesCluster {
+		intended = append(intended, declared.name)
 		callee.own = declared
 	}
 	if len(intended) == 0 {
 		return nil // the callee can run anywhere
 	}
 	wrong := slices.IndexFunc(passed, func(c string) bool { return !slices.Contains(intended, c) })
-	if wrong < 0 || !usesDefaultTargets(called, content) {
+	if wrong < 0 || !usesDefaultTargets(called) {
 		return nil
 	}
 	cited := declared
 	if !namesCluster { // the message points to the hosts attribute instead
-		cited = ownCluster{runbook: called.Labels[0], name: intended[0], at: content.Attributes["hosts"].Range}
+		cited = ownCluster{runbook: called.Labels[0], name: intended[0], at: runbookContent(called).Attributes["hosts"].Range}
 	}
 	return cited.requireSameCluster(passed[wrong], "the task at "+place(task.DefRange), task.DefRange)
-}
-
-// clustersIntendedBy returns the clusters for which the callee was written: those of its hosts, and the one that it declares.
-func (bu *builder) clustersIntendedBy(callee *builder, declared ownCluster) (clusters []string) {
-	if callee.hasOwnHosts() {
-		clusters = bu.l.clustersOf(callee.knownHosts())
-	}
-	if declared.name != "" {
-		clusters = append(clusters, declared.name)
-	}
-	return clusters
 }
 
 // clustersPassedToCallee returns the clusters on which the call would make the callee work.
@@ -68,7 +62,8 @@ func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeN
 }
 
 // usesDefaultTargets reports whether the runbook's hosts or cluster matter to any of its steps. If not, a wrong cluster is harmless.
-func usesDefaultTargets(runbook *hcl.Block, content *hcl.BodyContent) bool {
+func usesDefaultTargets(runbook *hcl.Block) bool {
+	content := runbookContent(runbook)
 	return tasksWithoutHosts(content.Blocks) ||
 		usesOwnCluster(runbook.Body) || // it reads cluster.nodes, cluster.name or cluster.vars
 		len(flattenBlocks(content.Blocks).OfType("rolling")) > 0
@@ -82,8 +77,7 @@ type ownCluster struct {
 
 // ownClusterOf reads a runbook's `cluster` attribute. It ignores errors, which are reported when that runbook is loaded.
 func (l *loader) ownClusterOf(runbook *hcl.Block) (own ownCluster) {
-	content, _, _ := runbook.Body.PartialContent(runbookSchema)
-	if attr := content.Attributes["cluster"]; attr != nil {
+	if attr := runbookContent(runbook).Attributes["cluster"]; attr != nil {
 		l.quietly(func() {
 			if c := l.clusterReference(attr); c != nil {
 				own = ownCluster{runbook.Labels[0], c.name, attr.Range}
@@ -115,8 +109,8 @@ func (l *loader) clusterOfCalledRunbook(content *hcl.BodyContent, visited map[*h
 			continue
 		}
 		visited[called] = true
-		inner, _, _ := called.Body.PartialContent(runbookSchema)
-		if inner.Attributes["hosts"] != nil && usesDefaultTargets(called, inner) {
+		inner := runbookContent(called)
+		if inner.Attributes["hosts"] != nil && usesDefaultTargets(called) {
 			l.quietly(func() { found = l.runbookCluster(inner, called.Body) })
 		}
 		if found == nil {

@@ -30,10 +30,9 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 	if usesCluster || spec.Name == "lua" { // a script gets the cluster as a global
 		bu.l.report(bu.own.requireSameCluster(bu.cluster.name, "its caller", t.Range))
 	}
-	if !usesCluster {
-		return
+	if usesCluster {
+		bu.requireHostsInCluster(t, block, oncePerCluster)
 	}
-	bu.requireHostsInCluster(t, block, oncePerCluster)
 }
 
 // requireHostsInCluster checks a task's hosts at the end of the load. Task results may select the hosts, so it also wraps

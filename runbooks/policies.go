@@ -30,7 +30,13 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 	if redefinedBySite || !slices.Contains(runbooksInheritingPolicies, runbook) {
 		return
 	}
-	inherited := bu.collectUpgradePolicies(runbook)
+	inherited := bu.effectiveDefaults().inheritedBy(runbook)
+	scheduled, agreed := bu.l.scheduledPolicies(bu.cluster)
+	if !agreed {
+		bu.notes = append(bu.notes,
+			"The cluster's upgrade schedules have different guest policies, so pxrun does not use any of these policies.")
+	}
+	maps.Copy(inherited, scheduled)
 	bySource := map[string][]string{} // the names of the inherited policies
 	for name, g := range inherited {
 		if _, set := values[name]; set || !slices.Contains(namesOf(declared), name) {
@@ -44,18 +50,6 @@ func (bu *builder) inheritPolicies(values map[string]given, declared []*Variable
 	for _, source := range slices.Sorted(maps.Keys(bySource)) {
 		bu.notes = append(bu.notes, rollbacks.PolicyNote(source, bySource[source]))
 	}
-}
-
-// collectUpgradePolicies returns the upgrade's defaults, overridden by its schedules. If those disagree, it adds a note instead.
-func (bu *builder) collectUpgradePolicies(runbook string) map[string]given {
-	inherited := bu.effectiveDefaults().inheritedBy(runbook)
-	scheduled, agreed := bu.l.scheduledPolicies(bu.cluster)
-	if !agreed {
-		bu.notes = append(bu.notes,
-			"The cluster's upgrade schedules have different guest policies, so pxrun does not use any of these policies.")
-	}
-	maps.Copy(inherited, scheduled)
-	return inherited
 }
 
 func isGuestPolicyArgument(name string) bool { return stock.Inherited.Includes(name) }

@@ -12,8 +12,7 @@ import (
 // which would break `[for i in task.a.items : i.stdout]`. So task.a.items leaves the item out, unless the expression that reads it
 // can handle such an item. This file decides whether it can.
 //
-// A resultUsage describes the expression: its field reads is the set of attributes that the expression reads. The parameter
-// outputs lists the outputs of the task's module, such as stdout.
+// The parameter outputs lists the outputs of the task's module, such as stdout.
 
 // seesAllItems reports whether the expression gets all skipped and failed items. Two kinds of expression do:
 //

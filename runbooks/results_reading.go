@@ -36,12 +36,10 @@ func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUs
 		return usage
 	}
 	nodes := syntaxNodesIn(node)
+	addAttributeNames(usage.reads, nodes)
 	for _, n := range nodes {
-		for _, name := range attributeNamesIn(n) {
-			usage.reads[name] = true
-		}
 		for _, tested := range testedForNull(n) {
-			usage.addNullable(tested)
+			addAttributeNames(usage.testsForNull, syntaxNodesIn(tested))
 		}
 	}
 	wholeUses, loops := countWholeItemsUses(nodes)
@@ -49,6 +47,14 @@ func analyzeResultUsage(task string, block *engine.Rolling, syntax any) resultUs
 	usage.onlyLoopsOverItems = loops > 0 && loops == wholeUses
 	usage.usesItemKeys = slices.ContainsFunc(nodes, nodeUsesItemKey)
 	return usage
+}
+
+func addAttributeNames(set map[string]bool, nodes []hclsyntax.Node) {
+	for _, n := range nodes {
+		for _, name := range attributeNamesIn(n) {
+			set[name] = true
+		}
+	}
 }
 
 // countWholeItemsUses counts the references to X.items without a key, and those of them that a for expression loops over.
@@ -120,14 +126,6 @@ func testedForNull(n hclsyntax.Node) []hclsyntax.Expression {
 func isNullLiteral(expr hclsyntax.Expression) bool {
 	literal, ok := expr.(*hclsyntax.LiteralValueExpr)
 	return ok && literal.Val.IsNull()
-}
-
-func (usage resultUsage) addNullable(expr hclsyntax.Expression) {
-	for _, n := range syntaxNodesIn(expr) {
-		for _, name := range attributeNamesIn(n) {
-			usage.testsForNull[name] = true
-		}
-	}
 }
 
 // addNulls gives null for each missing output that the expressions test for null.

@@ -55,7 +55,7 @@ func (l *loader) cachedScriptFile(runbook *hcl.Block) scriptFile {
 }
 
 func (l *loader) compileScript(runbook *hcl.Block) *lua.Script {
-	content, _, _ := runbook.Body.PartialContent(runbookSchema)
+	content := runbookContent(runbook)
 	attr := content.Attributes["script"]
 	if attr == nil {
 		return nil
@@ -134,10 +134,7 @@ func (bu *builder) rejectMixedBody() (wrong diag.List) {
 
 const scriptHasNoState = "A script declares no state, so pxrun cannot check it for drift. Use pxrun plan to see the script's changes."
 
-func hasScript(runbook *hcl.Block) bool {
-	content, _, _ := runbook.Body.PartialContent(runbookSchema)
-	return content.Attributes["script"] != nil
-}
+func hasScript(runbook *hcl.Block) bool { return runbookContent(runbook).Attributes["script"] != nil }
 
 // ScriptOf is the body of a runbook that is written in Lua; nil for any other.
 func (d *Document) ScriptOf(runbook string) *Script { return d.infoOf(runbook).script }

@@ -43,8 +43,7 @@ func (l *loader) argumentsInLua(task string) calls.Names {
 		return append(names, "hosts", "timeout", "sensitive")
 	}
 	if runbook, ok := l.callable(task); ok {
-		content, _, _ := runbook.Body.PartialContent(runbookSchema)
-		for _, b := range content.Blocks.OfType("argument") {
+		for _, b := range runbookContent(runbook).Blocks.OfType("argument") {
 			names = append(names, b.Labels[0])
 		}
 	}

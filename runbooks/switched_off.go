@@ -1,6 +1,8 @@
 package runbooks
 
 import (
+	"slices"
+
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -58,27 +60,16 @@ func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 	}
 	standsForAllHosts := s.Host == nil && len(c.hosts) > 0
 	if c.when.self && standsForAllHosts {
-		return c.mayRunOnAnyHost(items)
+		return slices.ContainsFunc(c.hosts, func(name string) bool {
+			host, _ := c.findHost(name)
+			return c.mayRunOnHost(&host, items)
+		})
 	}
 	return c.mayRunOnHost(s.Host, items)
 }
 
-func (c conditionCheck) mayRunOnAnyHost(items []*engine.Item) bool {
-	for _, name := range c.hosts {
-		if host, _ := c.findHost(name); c.mayRunOnHost(&host, items) {
-			return true
-		}
-	}
-	return false
-}
-
 func (c conditionCheck) mayRunOnHost(host *inventory.Host, items []*engine.Item) bool {
-	for _, item := range items {
-		if c.mayBeTrue(engine.Scope{Host: host, Item: item}) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(items, func(item *engine.Item) bool { return c.mayBeTrue(engine.Scope{Host: host, Item: item}) })
 }
 
 // mayBeTrue evaluates the condition. An error counts as true, and so does an unknown value that the run will decide.

@@ -22,26 +22,15 @@ func (s *taskShape) refs(key string) []engine.Ref {
 		key = anyItemKey
 	}
 	if s.usesRunbook && key != anyItemKey {
-		return s.refsToRunbookCall(key)
+		if call := s.byItem[key]; call != nil {
+			return call.refs(anyItemKey)
+		}
+		return s.refs(anyItemKey) // no call has that key, so use all calls
 	}
 	if oneTaskRunsAllItems := s.items; oneTaskRunsAllItems {
 		return []engine.Ref{{Path: s.task.Path, Key: key}}
 	}
-	return s.refsToWholeTasks(key)
-}
-
-// refsToRunbookCall handles a block that calls a runbook for each item. It returns all tasks of the call with the key,
-// or those of all calls if none has that key.
-func (s *taskShape) refsToRunbookCall(key string) []engine.Ref {
-	if call := s.byItem[key]; call != nil {
-		return call.refs(anyItemKey)
-	}
-	return s.refs(anyItemKey)
-}
-
-// refsToWholeTasks returns the block's engine tasks. If there is one for each item, such as disks[a] and disks[b], the key
-// selects among them.
-func (s *taskShape) refsToWholeTasks(key string) (refs []engine.Ref) {
+	var refs []engine.Ref
 	for _, built := range s.engineTasks() {
 		hasForEach := built.items
 		forOtherItem := key != anyItemKey && hasForEach && !strings.HasSuffix(built.name, "["+key+"]")
