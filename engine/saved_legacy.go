@@ -54,7 +54,7 @@ func (p *Plan) hasDigestWithoutWording(digest string) bool {
 }
 
 func (p *Plan) legacyDigestOfAllValues() string {
-	digestOfChange := func(c module.Change) string { return valueDigest(legacy.Facts(c)) }
+	digestOfChange := func(c module.Change) string { return valueDigest(legacy.FactsDigestInput(c)) }
 	return p.sum(digestOfChange)
 }
 

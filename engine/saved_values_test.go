@@ -88,7 +88,7 @@ func TestAnExplanationIsComparedByItsValues(t *testing.T) {
 	digest := changeValuesDigest(explained("live", 4))
 	require.Equal(t, digest, changeValuesDigest(explained("while it runs", 4)))
 	require.NotEqual(t, digest, changeValuesDigest(explained("live", 8)))
-	require.Equal(t, legacy.Facts(released("live")), legacy.Facts(explained("live", 4)))
+	require.Equal(t, legacy.FactsDigestInput(released("live")), legacy.FactsDigestInput(explained("live", 4)))
 }
 
 func TestAnOutsideActionIsComparedByItsValues(t *testing.T) {

@@ -87,7 +87,7 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, in := range r.inputs {
-		e := Entry{Optional: in.kind.optional(), ReadInPlan: in.late}
+		e := Entry{Optional: in.kind.optional(), ReadInPlan: in.readInPlan}
 		method := methodFor(in, redact)
 		if in.kind.isFile() {
 			name = pathFrom(at.Root, name)

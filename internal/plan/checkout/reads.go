@@ -37,9 +37,9 @@ func (k Kind) isFile() bool   { return k == loadedFile || k == namedFile }
 func (k Kind) optional() bool { return k == Secret || k == namedFile }
 
 type input struct {
-	kind    Kind
-	content string
-	late    bool // read during planning, after the site was loaded
+	kind       Kind
+	content    string
+	readInPlan bool // read during planning, after the site was loaded
 }
 
 // Reads collects the inputs of a plan. It is safe for concurrent use, and nil collects nothing.

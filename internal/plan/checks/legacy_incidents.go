@@ -59,8 +59,8 @@ var formerNames = []struct{ pattern, replacement string }{
 	{`^([^:]+):(md\w+)$`, "raid:$1:$2"},                           // pve1:md0
 }
 
-// presentName translates the former name of an incident, without its time. It leaves other names and patterns alone.
-func presentName(name string) string {
+// translateFormerName translates the former name of an incident, without its time. It leaves other names and patterns alone.
+func translateFormerName(name string) string {
 	rest, former := strings.CutPrefix(name, formerRedundancy)
 	if !former || strings.Contains(rest, "*") {
 		return name

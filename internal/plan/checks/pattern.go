@@ -21,7 +21,7 @@ type pattern struct {
 
 func parsePattern(name string) (p pattern) {
 	name, p.at, _ = strings.Cut(name, "@")
-	p.series, p.level, _ = strings.Cut(presentName(name), "+") // presentName translates the names of earlier releases
+	p.series, p.level, _ = strings.Cut(translateFormerName(name), "+")
 	return p
 }
 

@@ -26,7 +26,7 @@ type Task struct {
 	// the task itself, so it is not blamed merely because later tasks need its module.
 	Unreached bool
 
-	traits traits.Traits // of the module; their Makes is the kind of object, and not its name
+	moduleTraits traits.Traits // their Makes is the kind of object, and not its name
 }
 
 // Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. The tasks must
@@ -44,7 +44,7 @@ func (t Task) isOnOtherHostThan(later Task) bool {
 
 // makesMissingObject reports whether both the later task's arguments and its problem name an object that t creates.
 func (t Task) makesMissingObject(later Task, saw string) bool {
-	kind := t.traits.Makes.Thing
+	kind := t.moduleTraits.Makes.Thing
 	if !strings.Contains(saw, keywordsOf(kind)) {
 		return false
 	}
@@ -61,7 +61,7 @@ func (t Task) makesMissingObject(later Task, saw string) bool {
 // whole cluster need that module (CreatesCluster), or the later task's module lists it (DependsOn).
 func (t Task) isPrerequisiteOf(later Task) bool {
 	worksOnCluster := later.Host == ""
-	return (t.traits.CreatesCluster && worksOnCluster) || slices.Contains(later.traits.DependsOn, t.Module)
+	return (t.moduleTraits.CreatesCluster && worksOnCluster) || slices.Contains(later.moduleTraits.DependsOn, t.Module)
 }
 
 // ExclusionExplains is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
@@ -71,7 +71,7 @@ func (t Task) ExclusionExplains(later Task, saw string, byName bool) bool {
 		return false
 	}
 	// A module that all cluster tasks need must not be blamed for every problem, but only for those about the cluster.
-	needsName := byName || (t.traits.CreatesCluster && !strings.Contains(saw, "cluster"))
+	needsName := byName || (t.moduleTraits.CreatesCluster && !strings.Contains(saw, "cluster"))
 	return (!needsName && t.isPrerequisiteOf(later)) || t.makesMissingObject(later, saw)
 }
 

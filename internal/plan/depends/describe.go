@@ -16,8 +16,8 @@ import (
 
 // Describe is the Task for some arguments, which may be cty.NilVal. nodes are those of the cluster in the inventory.
 func Describe(m module.Module, label string, args cty.Value, nodes []inventory.Host) Task {
-	t := Task{Module: m.Spec().Name, traits: traits.Of(m)}
-	t.Makes = createdNames(t.traits, label, args, nodes)
+	t := Task{Module: m.Spec().Name, moduleTraits: traits.Of(m)}
+	t.Makes = createdNames(t.moduleTraits, label, args, nodes)
 	uses := argumentValues(args, nil)
 	for _, h := range nodes { // a task may take the addresses of the cluster's links from the inventory
 		for _, link := range h.Node.Links {

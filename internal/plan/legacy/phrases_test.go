@@ -18,6 +18,6 @@ func TestAPhraseIsTranslatedOnlyWithTheSameValues(t *testing.T) {
 
 func TestAddedFactsLeaveOldPlansToCompareTexts(t *testing.T) {
 	c := module.Change{Summary: "wake alpha", Facts: AddedFacts("alpha")}
-	assert.Equal(t, Facts(module.Change{Summary: c.Summary}), Facts(c))
+	assert.Equal(t, FactsDigestInput(module.Change{Summary: c.Summary}), FactsDigestInput(c))
 	assert.Equal(t, c.Summary, WithSavedWording(c, module.Change{Summary: "wake beta"}).Summary)
 }

@@ -15,7 +15,7 @@ import (
 // After whose values are only explanations, which are then left out.
 //
 // Since facts_digest was introduced, more changes have gained facts and prose. Modules declare these additions through
-// AddedFacts and AddProse, which put them into Change.Facts with special types, so that Facts can leave them out.
+// AddedFacts and AddProse, which put them into Change.Facts with special types, so that FactsDigestInput can leave them out.
 
 // addedFacts is the element of Change.Facts that AddedFacts makes.
 type addedFacts []any
@@ -46,8 +46,8 @@ func ProseKeys(c module.Change) []string {
 	return keys
 }
 
-// Facts returns what earlier releases hashed of a change for facts_digest.
-func Facts(c module.Change) map[string]any {
+// FactsDigestInput returns what earlier releases hashed of a change for facts_digest.
+func FactsDigestInput(c module.Change) map[string]any {
 	facts := factsWithoutAdditions(c)
 	hashed := map[string]any{
 		"id": c.ID, "host": c.Host, "action": c.Action, "risk": c.Risk, "before": c.Before, "after": c.After,

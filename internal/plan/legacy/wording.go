@@ -17,7 +17,7 @@ import (
 // WithReleasedPhrases restores the saved texts that a fixed table of reworded phrases (phrases.go) explains. It guesses
 // nothing, so it is safe for every saved plan.
 func WithReleasedPhrases(c, saved module.Change) module.Change {
-	return mergeTexts(c, saved, func(text, old string) string {
+	return withSavedTexts(c, saved, func(text, old string) string {
 		if isKnownRewording(text, old) {
 			return old
 		}
@@ -28,10 +28,10 @@ func WithReleasedPhrases(c, saved module.Change) module.Change {
 // WithSavedWording is the fallback for the oldest plans, whose only digest covers the texts. It guesses that two texts such
 // as "stop vm 100" and "shut down vm 100" mean the same, if the saved one mentions all of c.Facts.
 func WithSavedWording(c, saved module.Change) module.Change {
-	if !hadFacts(c) || !mentions(saved.Summary+"\n"+saved.Final, c.Facts) {
+	if !hadFacts(c) || !mentionsAllFacts(saved.Summary+"\n"+saved.Final, c.Facts) {
 		return c
 	}
-	c = mergeTexts(c, saved, oldWording)
+	c = withSavedTexts(c, saved, oldWording)
 	c.Before = withSavedProse(c.Before, saved.Before, c.Prose)
 	c.After = withSavedProse(c.After, saved.After, c.Prose)
 	return c
@@ -46,7 +46,7 @@ func withSavedProse(values, saved any, keys []string) any {
 	})
 }
 
-func mergeTexts(c, saved module.Change, choose func(text, old string) string) module.Change {
+func withSavedTexts(c, saved module.Change, choose func(text, old string) string) module.Change {
 	c.Summary = choose(c.Summary, saved.Summary)
 	c.Final = choose(c.Final, saved.Final) // says why the change is irreversible
 	if c.Undo != nil && saved.Undo != nil {
@@ -57,8 +57,8 @@ func mergeTexts(c, saved module.Change, choose func(text, old string) string) mo
 	return c
 }
 
-// mentions reports whether a text has all facts that are strings, each as whole words.
-func mentions(text string, facts []any) bool {
+// mentionsAllFacts reports whether a text has all facts that are strings, each as whole words.
+func mentionsAllFacts(text string, facts []any) bool {
 	for _, fact := range facts {
 		words, _ := fact.([]string)
 		if word, ok := fact.(string); ok {
@@ -79,7 +79,7 @@ func mentions(text string, facts []any) bool {
 func oldWording(text, old string) string {
 	clauses := func(s string) int { return strings.Count(s, ": ") + strings.Count(s, "; ") }
 	sameContent := clauses(text) == clauses(old) && slices.Equal(wordsWithDigits(text), wordsWithDigits(old))
-	omitsSomething := subsequence(text, old) || subsequence(old, text)
+	omitsSomething := isSubsequence(text, old) || isSubsequence(old, text)
 	if strings.Contains(old, secret.Masked) || !sameContent || omitsSomething {
 		return text
 	}
@@ -91,7 +91,7 @@ var numberedWord = lazy.Compile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
 // wordsWithDigits returns the words that contain a digit, such as IDs, versions and sizes, in order.
 func wordsWithDigits(text string) []string { return numberedWord.FindAllString(text, -1) }
 
-func subsequence(part, whole string) bool {
+func isSubsequence(part, whole string) bool {
 	for i := 0; i < len(whole) && part != ""; i++ {
 		if whole[i] == part[0] {
 			part = part[1:]

@@ -70,10 +70,10 @@ func Fetch(ctx context.Context, s Source, environ []string) (Outcome, error) {
 // download takes the files from a temporary repository. A checkout would apply the user's filters and line ends.
 type download struct {
 	Source
-	git   git.Command
-	proof []byte
-	files map[string]file
-	blobs map[objectKey][]byte // the contents of the files
+	git        git.Command
+	gitObjects []byte
+	files      map[string]file
+	blobs      map[objectKey][]byte // the contents of the files
 }
 
 func (d *download) fetchCommit(ctx context.Context) error {
@@ -105,7 +105,7 @@ func (d *download) readTrees(ctx context.Context) (err error) {
 		if err != nil {
 			return nil, err
 		}
-		d.proof = append(d.proof, batch...)
+		d.gitObjects = append(d.gitObjects, batch...)
 		objects := parseObjects(d.Commit, batch)
 		if objects[objectKey{"tag", key.id}] != nil {
 			return nil, fmt.Errorf("%s is the ID of a tag. Use the ID of the tag's commit, which git ls-remote lists as TAG^{}", key.id)
@@ -162,7 +162,7 @@ func (d *download) writeFiles() error {
 	if err := d.protectLineEndings(); err != nil {
 		return err
 	}
-	return os.WriteFile(d.gitObjectsFile(), d.proof, 0o644)
+	return os.WriteFile(d.gitObjectsFile(), d.gitObjects, 0o644)
 }
 
 // protectLineEndings stops git from converting the libraries that a site commits. It keeps an existing attributes file.

@@ -43,20 +43,20 @@ type Tracker struct {
 	// depend only on its own machine. Earlier releases assumed that, and their saved plans must not gain new gaps.
 	PlanIsBinding bool
 
-	mu            sync.Mutex
-	skipped       skippedEffects // what the planned calls would have changed
-	tasks         []namedTask    // the planned tasks that have changes
-	skippedCalls  int            // the number of calls that were planned but not executed
-	skippedSleeps int            // since the last such call
-	gaps          []Gap
-	repeats       map[repeat]int
+	mu               sync.Mutex
+	skipped          skippedEffects // what the planned calls would have changed
+	tasksWithChanges []namedTask
+	skippedCalls     int // the number of calls that were planned but not executed
+	skippedSleeps    int // since the last such call
+	gaps             []Gap
+	repeats          map[gapAfterCall]int
 
 	// These two make the plan of later calls less certain.
 	hasRead     bool // the script has got a value that may differ in the run
 	hasBranched bool // the script has entered pcall or parallel
 }
 
-type repeat struct {
+type gapAfterCall struct {
 	Gap
 	call string
 }
@@ -91,9 +91,9 @@ func (t *Tracker) Note(g Gap, call string) error {
 		t.gaps = append(t.gaps, g)
 	}
 	if t.repeats == nil {
-		t.repeats = map[repeat]int{}
+		t.repeats = map[gapAfterCall]int{}
 	}
-	key := repeat{g, call}
+	key := gapAfterCall{g, call}
 	t.repeats[key]++
 	if t.repeats[key] > maxRepeats || len(t.repeats) > maxDifferentCalls {
 		return ErrEndless

@@ -36,7 +36,7 @@ func Planned(ctx context.Context, tasks []Task) {
 	}
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	earlier := state.tasks // the tasks of earlier calls that have changes
+	earlier := state.tasksWithChanges // the tasks of earlier calls that have changes
 	for _, task := range tasks {
 		named := namedTask{task, objectNamesIn(task.Args)}
 		for i := 0; i < len(earlier) && call.Doubt == ""; i++ { // the first reason is enough
@@ -44,7 +44,7 @@ func Planned(ctx context.Context, tasks []Task) {
 		}
 		state.hasRead = state.hasRead || !task.Changes // a task without changes gives the script data from the hosts
 		if task.Changes {
-			state.tasks = append(state.tasks, named)
+			state.tasksWithChanges = append(state.tasksWithChanges, named)
 		}
 	}
 }

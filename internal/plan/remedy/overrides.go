@@ -12,7 +12,7 @@ import (
 //
 // Package runbooks picks the alternative with FirstOfferable. It translates task attributes into runbook arguments, which it
 // stores in Refusal.Choices. The remedy takes its --arg flags from there (Preferred). A name for --accept is not a runbook
-// argument, so NamesToAccept has to find the alternative again.
+// argument, so namesToAccept has to find the alternative again.
 
 // FirstOfferable returns the first alternative that a command line can express and a remedy may suggest, or nil. settable
 // says whether a runbook argument can set a task attribute.
@@ -47,8 +47,8 @@ func Preferred(r *module.Refusal) []module.Choice {
 	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || setsGuestPolicy(c)) })
 }
 
-// NamesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
-func NamesToAccept(r *module.Refusal) (names []string) {
+// namesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
+func namesToAccept(r *module.Refusal) (names []string) {
 	if r.Override == "" { // The refusal offers no override.
 		return nil
 	}

@@ -86,7 +86,7 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 		if in.Script {
 			preferred = nil // no flag reaches the arguments of the runbooks that a script calls
 		}
-		toAccept := NamesToAccept(refusal)
+		toAccept := namesToAccept(refusal)
 		choices = append(choices, preferred...)
 		names = lists.AppendNew(names, toAccept...)
 		obstacle := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}
