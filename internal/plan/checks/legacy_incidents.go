@@ -26,12 +26,21 @@ func (p Policy) WithIncidents(names []string) Policy {
 // isIncidentIn reports whether names accepts an incident. Two lost disks are one incident today, but used to be two, and p.Former
 // then has both former names. The user must give either the present name, or all the former ones.
 func isIncidentIn(names []string, p Problem) bool {
-	isIncident := len(p.Former) > 0
-	matchesPresentName := func(name string) bool {
-		return name == p.Name() || (!strings.HasPrefix(name, formerRedundancy) && covers(name, p)) // covers matches as --accept does
+	if isIncident := len(p.Former) > 0; !isIncident {
+		return false
 	}
-	isMissing := func(former string) bool { return !matchesFormerName(names, former) }
-	return isIncident && (slices.ContainsFunc(names, matchesPresentName) || !slices.ContainsFunc(p.Former, isMissing))
+	for _, name := range names {
+		isFormerName := strings.HasPrefix(name, formerRedundancy)
+		if name == p.Name() || (!isFormerName && covers(name, p)) { // covers matches as --accept does
+			return true
+		}
+	}
+	for _, former := range p.Former {
+		if !matchesFormerName(names, former) {
+			return false
+		}
+	}
+	return true
 }
 
 // matchesFormerName reports whether a pattern matches former, which has the form NAME@TIME. The pattern may omit the time.

@@ -12,7 +12,7 @@ import (
 // A phrase is a part of a change's text in a release, and its present wording. Each %s stands for a value.
 type phrase struct{ released, present string }
 
-// isKnownRewording reports whether two texts differ only in known phrases. Unlike oldWording it guesses nothing, so it is
+// isKnownRewording reports whether two texts differ only in known phrases. It guesses nothing, so it is
 // safe for changes whose text is all that a saved plan has.
 func isKnownRewording(text, old string) bool {
 	for _, p := range phrases {

@@ -73,18 +73,17 @@ func factsWithoutAdditions(c module.Change) []any {
 	if !hadFacts(c) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(c.Facts), func(fact any) bool {
-		_, added := fact.(addedProse)
-		return added
-	})
+	return slices.DeleteFunc(slices.Clone(c.Facts), hasType[addedProse])
 }
 
 // hadFacts reports whether a change already had facts in earlier releases.
 func hadFacts(c module.Change) bool {
-	return c.Facts != nil && !slices.ContainsFunc(c.Facts, func(fact any) bool {
-		_, added := fact.(addedFacts)
-		return added
-	})
+	return c.Facts != nil && !slices.ContainsFunc(c.Facts, hasType[addedFacts])
+}
+
+func hasType[T any](fact any) bool {
+	_, ok := fact.(T)
+	return ok
 }
 
 // mapProse copies Before or After, with other texts for the given keys.

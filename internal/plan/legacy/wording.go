@@ -10,51 +10,54 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
-// The digest of a plan that an earlier release has saved covers the sentences that describe its changes. If a sentence
-// has been reworded since, the plan would wrongly count as stale. These functions give a newly planned change the saved
-// sentences back before it is hashed, but only where both say the same. Change.Facts are the values behind a sentence.
+// Suppose that an earlier release has saved a plan with the change "stop vm 100", which this release calls "shut down vm 100".
+// The saved digest covers that text, so the plan would wrongly count as stale. Before the newly planned change c is hashed,
+// these functions therefore replace each of its texts with the saved one, if both mean the same.
 
-// WithReleasedPhrases restores the saved texts that a fixed table of reworded phrases (phrases.go) explains. It guesses
+// WithReleasedPhrases restores the saved texts that differ only by the reworded phrases listed in phrases.go. It guesses
 // nothing, so it is safe for every saved plan.
 func WithReleasedPhrases(c, saved module.Change) module.Change {
-	return withSavedTexts(c, saved, func(text, old string) string {
-		if isKnownRewording(text, old) {
-			return old
-		}
-		return text
-	})
+	return withSavedTexts(c, saved, isKnownRewording)
 }
 
-// WithSavedWording is the fallback for the oldest plans, whose only digest covers the texts. It guesses that two texts such
-// as "stop vm 100" and "shut down vm 100" mean the same, if the saved one mentions all of c.Facts.
+// WithSavedWording is the fallback for the oldest plans, whose only digest covers the texts. It guesses which texts mean the
+// same, but only if the saved change mentions all the values that c is about (c.Facts, such as "vm 100").
 func WithSavedWording(c, saved module.Change) module.Change {
 	if !hadFacts(c) || !mentionsAllFacts(saved.Summary+"\n"+saved.Final, c.Facts) {
 		return c
 	}
-	c = withSavedTexts(c, saved, oldWording)
+	c = withSavedTexts(c, saved, isLikelyRewording)
 	c.Before = withSavedProse(c.Before, saved.Before, c.Prose)
 	c.After = withSavedProse(c.After, saved.After, c.Prose)
 	return c
 }
 
-// withSavedProse restores the wording in Change.Before or Change.After, for the keys that hold explanations.
-func withSavedProse(values, saved any, keys []string) any {
-	savedFields, _ := saved.(map[string]any)
-	return mapProse(values, keys, func(key, text string) string {
-		old, _ := savedFields[key].(string)
-		return oldWording(text, old)
-	})
-}
-
-func withSavedTexts(c, saved module.Change, choose func(text, old string) string) module.Change {
-	c.Summary = choose(c.Summary, saved.Summary)
-	c.Final = choose(c.Final, saved.Final) // says why the change is irreversible
+func withSavedTexts(c, saved module.Change, isRewording func(text, old string) bool) module.Change {
+	if isRewording(c.Summary, saved.Summary) {
+		c.Summary = saved.Summary
+	}
+	if isRewording(c.Final, saved.Final) { // Final says why the change is irreversible.
+		c.Final = saved.Final
+	}
 	if c.Undo != nil && saved.Undo != nil {
 		undo := *c.Undo
-		undo.Summary = choose(undo.Summary, saved.Undo.Summary)
+		if isRewording(undo.Summary, saved.Undo.Summary) {
+			undo.Summary = saved.Undo.Summary
+		}
 		c.Undo = &undo
 	}
 	return c
+}
+
+// withSavedProse restores the saved texts in the map Change.Before or Change.After. proseKeys are its keys that hold sentences.
+func withSavedProse(values, saved any, proseKeys []string) any {
+	savedFields, _ := saved.(map[string]any)
+	return mapProse(values, proseKeys, func(key, text string) string {
+		if old, _ := savedFields[key].(string); isLikelyRewording(text, old) {
+			return old
+		}
+		return text
+	})
 }
 
 // mentionsAllFacts reports whether a text has all facts that are strings, each as whole words.
@@ -74,17 +77,20 @@ func mentionsAllFacts(text string, facts []any) bool {
 	return true
 }
 
-// oldWording returns old if text can be a rewording of it, and text otherwise. The old text may show a fact that no longer
-// holds, so the two must have the same numbers and as many clauses, and neither may be the other with something left out.
-func oldWording(text, old string) string {
-	clauses := func(s string) int { return strings.Count(s, ": ") + strings.Count(s, "; ") }
-	sameContent := clauses(text) == clauses(old) && slices.Equal(wordsWithDigits(text), wordsWithDigits(old))
-	omitsSomething := isSubsequence(text, old) || isSubsequence(old, text)
-	if strings.Contains(old, secret.Masked) || !sameContent || omitsSomething {
-		return text
+// isLikelyRewording assumes that two texts mean the same, unless there is a sign that a fact has changed.
+func isLikelyRewording(text, old string) bool {
+	switch {
+	case strings.Contains(old, secret.Masked): // a masked value cannot be compared
+		return false
+	case !slices.Equal(wordsWithDigits(text), wordsWithDigits(old)): // "stop vm 100" and "stop vm 101"
+		return false
+	case isSubsequence(text, old), isSubsequence(old, text): // "remove vm 100" and "remove vm 100 and its disks"
+		return false
 	}
-	return old
+	return countClauses(text) == countClauses(old)
 }
+
+func countClauses(text string) int { return 1 + strings.Count(text, ": ") + strings.Count(text, "; ") }
 
 var numberedWord = lazy.Compile(`[\w.+~-]*\d(?:[\w.+~-]*\w)?`)
 
