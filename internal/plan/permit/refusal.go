@@ -6,52 +6,50 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A module.Refusal has two pieces of advice. Each is held both as text and as a Permission, which also knows the settings
-// (task arguments) that the text names. These functions keep the two fields consistent:
+// A module.Refusal can suggest a fix, which removes its cause ("set a lower mtu"), and an override, which continues despite
+// the cause ("force = true"). Its fields Fix and Override are plain strings. These functions also attach the parsed form of
+// each sentence, which marks the task arguments in it, so that pxrun can show them as flags.
 //
-//	                                text       Permission
-//	removes the cause               Fix        Advice
-//	continues despite the cause     Override   Permission
+// The parsed form has the type Permission, even for a fix. Refusal.Advice holds the parsed fix, and Refusal.Permission the
+// parsed override.
 
-// Offer makes p the override of a refusal. A module.Listed is a Refusal that has been added to a list.
-func Offer[R *module.Refusal | *module.Listed](refusal R, p Permission) {
+// Offer sets the override of a refusal; an empty override removes it. Listed is the type that Refusals.Add gives a Refusal.
+func Offer[R *module.Refusal | *module.Listed](refusal R, override Permission) {
 	r := (*module.Refusal)(refusal)
-	r.Override, r.Permission = p.text, p
-	if p.IsZero() {
+	r.Override, r.Permission = override.text, override
+	if override.IsZero() {
 		r.Permission = nil
 	}
 }
 
-// With makes p the override of r, and returns r.
-func With(r *module.Refusal, p Permission) *module.Refusal {
-	Offer(r, p)
+// With sets the override of r, and returns r.
+func With(r *module.Refusal, override Permission) *module.Refusal {
+	Offer(r, override)
 	return r
 }
 
-// OverrideOf returns the override of a refusal. If the override was set or later replaced as plain text, ok is false and p
-// holds only that text.
-func OverrideOf(r *module.Refusal) (p Permission, ok bool) {
-	if p, ok = r.Permission.(Permission); ok && p.text == r.Override {
-		return p, true
+// OverrideOf returns the parsed override. If r.Override was assigned directly, the result has only that text.
+func OverrideOf(r *module.Refusal) (override Permission, isParsed bool) {
+	if parsed, ok := r.Permission.(Permission); ok && parsed.text == r.Override {
+		return parsed, true
 	}
 	return Text(r.Override), false
 }
 
-// WithFix makes p the fix of a refusal.
-func WithFix(r *module.Refusal, p Permission) *module.Refusal {
-	r.Fix, r.Advice = p.text, p
+// WithFix sets the fix of r, and returns r.
+func WithFix(r *module.Refusal, fix Permission) *module.Refusal {
+	r.Fix, r.Advice = fix.text, fix
 	return r
 }
 
-// FixOf returns the fix of a refusal. The fix keeps its settings if a caller has added words before or after it. A fix
-// that was given as plain text, or was replaced, has no settings.
+// FixOf returns the parsed fix, including words that were added later, as in r.Fix += ", then retry". If r.Fix was
+// assigned a different sentence, the result has only that text.
 func FixOf(r *module.Refusal) Permission {
-	p, _ := r.Advice.(Permission)
-	before, after, found := strings.Cut(r.Fix, p.text)
-	if !found {
-		return Text(r.Fix)
+	parsed, _ := r.Advice.(Permission)
+	if prefix, suffix, found := strings.Cut(r.Fix, parsed.text); found {
+		return Join("", Text(prefix), parsed, Text(suffix))
 	}
-	return p.After(before).Then(after)
+	return Text(r.Fix)
 }
 
 // Tabulated is implemented by the data behind a table in a plan, if cells of that table contain fixes or overrides. The
