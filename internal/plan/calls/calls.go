@@ -20,7 +20,10 @@ import (
 func Check(uses []lua.Use, p Place) (found diag.List) {
 	reported := map[string]bool{}
 	for _, u := range uses {
-		problem := p.problem(u)
+		problem := p.describeMisplacedCall(u)
+		if problem == "" {
+			problem = p.describeUnknownName(u)
+		}
 		if problem == "" || reported[problem] {
 			continue
 		}
@@ -86,15 +89,6 @@ func argument(u lua.Use, i int) lua.Value {
 		return nil
 	}
 	return u.Args[i]
-}
-
-// problem returns the message for a use, or "". The function must be allowed in this place, and the names that the use
-// mentions must exist.
-func (p Place) problem(u lua.Use) string {
-	if problem := p.describeMisplacedCall(u); problem != "" {
-		return problem
-	}
-	return p.describeUnknownName(u)
 }
 
 // describeUnknownName returns a message if the use names something that does not exist, or else "".

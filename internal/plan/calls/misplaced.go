@@ -55,9 +55,9 @@ func isCertainChange(u lua.Use) bool {
 		return true
 	case ":snapshot": // a cluster's snapshot method has no argument, and only reads
 		return len(u.Args) > 0
-	case ":query": // meant for reading, but the command may be a known change such as "systemctl stop"
+	case ":query": // meant for reading, but shellscan may find a known change such as "systemctl stop"
 		command, _ := argument(u, 0).(string)
-		return hasNoOptions && isKnownChangingCommand(command)
+		return hasNoOptions && shellscan.Script(command) != ""
 	case ":run": // a change, unless its options say changes = false
 		options, isLiteral := argument(u, 1).(map[string]lua.Value)
 		if !isLiteral {
@@ -68,5 +68,3 @@ func isCertainChange(u lua.Use) bool {
 	}
 	return false
 }
-
-func isKnownChangingCommand(command string) bool { return shellscan.Script(command) != "" }

@@ -21,7 +21,5 @@ func (p Problem) isOnlyLostRedundancy() bool {
 	if p.Check == "zfs" && strings.Contains(p.Subject, ":") {
 		return false
 	}
-	checkFindsLostRedundancy := entryOf(p.Check).Redundancy
-	isTooSevereToAccept := !p.Acceptable()
-	return checkFindsLostRedundancy && !isTooSevereToAccept
+	return entryOf(p.Check).Redundancy && p.Acceptable()
 }

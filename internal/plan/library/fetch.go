@@ -16,7 +16,7 @@ import (
 )
 
 // A library is a folder of runbooks that several sites share. This file downloads one from a git repository, at the
-// commit that the site pins. Beside the files it stores a proof: the git objects of the commit and its trees, with
+// commit that the site pins. Beside the files it stores the git objects of the commit and its trees, with
 // which Open can later verify the files without git.
 
 const (

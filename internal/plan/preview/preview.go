@@ -123,8 +123,8 @@ func (t *Tracker) SkipSleep() error {
 	return nil
 }
 
-// Doubt explains why a read may return a different value in the run than in the preview. It returns "" if the script's
-// earlier calls cannot cause a difference.
+// Doubt records a read, as NoteRead does, and explains why the read may return a different value in the run than in the
+// preview. It returns "" if the script's earlier calls cannot cause a difference.
 func (t *Tracker) Doubt(r Read) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,8 +12,7 @@ import (
 
 // doubtAfter explains why an earlier task may invalidate the plan of t. It returns "" if the tasks are unrelated.
 func (t namedTask) doubtAfter(earlier namedTask) string {
-	ranCommand := earlier.IsCommand
-	if t.Drains && (ranCommand || earlier.aboutGuests()) {
+	if t.Drains && (earlier.IsCommand || earlier.aboutGuests()) {
 		return "drains a node whose guests may be affected by the script's earlier changes"
 	}
 	if t.Module == guestMethod {
@@ -52,9 +51,8 @@ func (t namedTask) mayShareUnnamedObject(earlier namedTask) bool {
 
 // seesHostsOf reports whether t shares a host with the earlier task, or reads something that all nodes share.
 func (t namedTask) seesHostsOf(earlier namedTask) bool {
-	clusterWide := t.ClusterWide
 	sharedFile := slices.ContainsFunc(t.objectNames, func(name string) bool { return strings.HasPrefix(name, "/etc/pve/") })
-	return clusterWide || sharedFile || overlap(t.Hosts, earlier.Hosts)
+	return t.ClusterWide || sharedFile || overlap(t.Hosts, earlier.Hosts)
 }
 
 // guestMethod is the Module of a task that comes from a Lua method of a guest, such as vm:start().

@@ -29,22 +29,22 @@ type Task struct {
 // Planned records the tasks of the current call. It sets the call's Doubt if the tasks of earlier calls may alter
 // their plans.
 func Planned(ctx context.Context, tasks []Task) {
-	state := Of(ctx) // what this preview has seen so far; nil in a real run
+	tracker := Of(ctx) // nil in a real run
 	call, ok := ctx.Value(callKey{}).(*Call)
-	if state == nil || !ok {
+	if tracker == nil || !ok {
 		return
 	}
-	state.mu.Lock()
-	defer state.mu.Unlock()
-	earlier := state.tasksWithChanges // the tasks of earlier calls that have changes
+	tracker.mu.Lock()
+	defer tracker.mu.Unlock()
+	earlier := tracker.tasksWithChanges
 	for _, task := range tasks {
 		named := namedTask{task, objectNamesIn(task.Args)}
 		for i := 0; i < len(earlier) && call.Doubt == ""; i++ { // the first reason is enough
 			call.Doubt = named.doubtAfter(earlier[i])
 		}
-		state.hasRead = state.hasRead || !task.Changes // a task without changes gives the script data from the hosts
+		tracker.hasRead = tracker.hasRead || !task.Changes // a task without changes gives the script data from the hosts
 		if task.Changes {
-			state.tasksWithChanges = append(state.tasksWithChanges, named)
+			tracker.tasksWithChanges = append(tracker.tasksWithChanges, named)
 		}
 	}
 }

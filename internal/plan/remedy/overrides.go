@@ -1,6 +1,8 @@
 package remedy
 
 import (
+	"slices"
+
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -17,24 +19,16 @@ import (
 // FirstOfferable returns the first alternative that a command line can express and a remedy may suggest, or nil. settable
 // says whether a runbook argument can set a task attribute.
 func FirstOfferable(settings []permit.Setting, settable func(attribute string) bool) []permit.Setting {
+	cannotOffer := func(s permit.Setting) bool {
+		needsArgument := s.Attribute != permit.AcceptFlag
+		return needsArgument && (!isUsableInRemedy(s) || !settable(s.Attribute))
+	}
 	for _, alternative := range permit.Alternatives(settings) {
-		if canOfferAll(alternative, settable) {
+		if !slices.ContainsFunc(alternative, cannotOffer) {
 			return alternative
 		}
 	}
 	return nil
-}
-
-func canOfferAll(settings []permit.Setting, settable func(attribute string) bool) bool {
-	for _, s := range settings {
-		if s.Attribute == permit.AcceptFlag {
-			continue // the flag needs no runbook argument
-		}
-		if !isUsableInRemedy(s) || !settable(s.Attribute) {
-			return false
-		}
-	}
-	return true
 }
 
 // Preferred returns the runbook arguments that get past a refusal. If ignoring its problem risks an outage, it returns only
