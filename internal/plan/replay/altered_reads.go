@@ -74,7 +74,7 @@ func (e Entry) isSleep() bool { return e.Kind == Read && e.On == "" }
 func (p *past) followsChange(read *pastCall) bool {
 	hasSubject := read.On != "" // otherwise no change can affect it
 	for _, e := range p.entries[:read.position] {
-		if e.Kind == ChangeDone && !e.isMessage() && hasSubject {
+		if e.Kind == ChangeDone && !e.isNotification() && hasSubject {
 			return true
 		}
 	}

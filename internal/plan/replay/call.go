@@ -20,11 +20,11 @@ type Call struct {
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
 	Digest string
 	// Changes is what the call may change.
-	Changes Subject
-	isProbe bool   // it only fetches the host's present result, before a resume
-	visit   *visit // its item in the list of calls that predicts a resume; otherwise nil
-	key     string // "DIGEST#N" for the scope's Nth call with this Digest
-	isFirst bool   // no earlier call of the scope has the same Digest
+	Changes  Subject
+	isProbe  bool        // it only fetches the host's present result, before a resume
+	inDryRun *dryRunCall // its item in the list of calls that predicts a resume; otherwise nil
+	key      string      // "DIGEST#N" for the scope's Nth call with this Digest
+	isFirst  bool        // no earlier call of the scope has the same Digest
 	// fileWrite is the zero value unless the call writes a file.
 	fileWrite address
 
@@ -98,8 +98,8 @@ func (c *Call) BeginChange(ctx context.Context, imperative bool) error {
 		return nil
 	}
 	c.begun = true
-	if c.visit != nil {
-		c.visit.wouldChange = true
+	if c.inDryRun != nil {
+		c.inDryRun.wouldChange = true
 	}
 	if imperative {
 		c.holdBackConditions()

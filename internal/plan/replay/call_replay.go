@@ -49,15 +49,15 @@ func (c *Call) Replay(line func() string) (string, error) {
 // change of its scope was made again. Call it with mu held.
 func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
 	listsGuests := recorded.Kind == GuestSelection // the repeated work must cover the same guests
-	if s.InCompletedStep() || listsGuests || s.isUnannouncedRepeat(recorded) {
+	if s.InCompletedStep() || listsGuests || s.isSkippedInRestartedStep(recorded) {
 		return false
 	}
 	return recorded.invalidated || s.resultsOutdated
 }
 
-// isUnannouncedRepeat reports whether the plan has shown a change as skipped, and TryRestartStep has let its step run again since.
+// isSkippedInRestartedStep reports whether the plan has shown a change as skipped, and TryRestartStep has let its step run again since.
 // Such a change stays finished. Call it with mu held.
-func (s *Scope) isUnannouncedRepeat(recorded *pastCall) bool {
+func (s *Scope) isSkippedInRestartedStep(recorded *pastCall) bool {
 	return recorded.Kind == ChangeDone && s.restartedSteps[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
 }
 
@@ -75,7 +75,7 @@ func (s *Scope) handleLostResult(recorded *pastCall, line func() string) error {
 	if s.InCompletedStep() {
 		return nil // the interpreter executes no call in a completed step, and abandons its replay instead
 	}
-	if s.isUnannouncedRepeat(recorded) {
+	if s.isSkippedInRestartedStep(recorded) {
 		return errUnannouncedRepeat
 	}
 	if recorded.onlyReads() && !s.IsDryRun() && s.past.runMayHaveOverwritten(recorded) {
@@ -107,9 +107,9 @@ func (c *Call) noteReplayed(recorded *pastCall, line func() string) {
 
 // tellDryRunOfReplay updates the call's item in a dry run's list of calls. It does nothing in a real run.
 func (c *Call) tellDryRunOfReplay(recorded *pastCall) {
-	if c.visit != nil {
-		c.visit.replayed = true
-		c.visit.record = recorded
+	if c.inDryRun != nil {
+		c.inDryRun.replayed = true
+		c.inDryRun.record = recorded
 	}
 }
 

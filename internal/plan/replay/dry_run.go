@@ -18,22 +18,22 @@ type DryRunFunc func(*Scope) error
 // dryRun holds the settings and the results of one dry run.
 type dryRun struct {
 	*findings
-	// replaysAll replays every recorded call, including failures. endsWithRecord also ends the script after the last recorded call.
-	replaysAll, endsWithRecord bool
+	// replaysAll replays every recorded call, including failures. stopsAtNewCall also ends the script after the last recorded call.
+	replaysAll, stopsAtNewCall bool
 
-	// visits has the calls in their order, and reached has the same calls by address.
-	visits  []*visit
-	reached map[address]*visit
+	// calls has the calls in their order, and reached has the same calls by address.
+	calls   []*dryRunCall
+	reached map[address]*dryRunCall
 	// divergedSteps has the completed steps that now make other calls.
-	divergedSteps []string
-	repeats       map[string]int // counts the reads that were not replayed, by digest
-	err           error
+	divergedSteps   []string
+	unreplayedCalls map[string]int // counts the reads that were not replayed, by digest
+	err             error
 	// hitScriptBug says that the script has ended with a Lua runtime error.
 	hitScriptBug bool
 }
 
-// visit is one call in a dry run.
-type visit struct {
+// dryRunCall is one call in a dry run.
+type dryRunCall struct {
 	address
 	replayed        bool // the call returned its recorded result
 	wouldChange     bool
@@ -55,14 +55,14 @@ type findings struct {
 	sourceDigests map[string]string
 	// adjustedAnswers has present answers from which the run's own changes were removed, such as its shutdown of a guest.
 	adjustedAnswers map[address]Answer
-	// needsAnswer has the recorded calls whose present answers are needed.
-	needsAnswer map[address]bool
+	// needsPresentAnswer has the recorded calls whose present answers are needed.
+	needsPresentAnswer map[address]bool
 }
 
 // plannedChanges lists the changes that the dry run would make, in an order that does not depend on the timing of
 // parallel items. Sending a notification does not count as a change.
 func (dry *dryRun) plannedChanges() (changes []address) {
-	for _, v := range dry.visits {
+	for _, v := range dry.calls {
 		if v.wouldChange && dry.descriptions[v.address].Machine != Notification {
 			changes = append(changes, v.address)
 		}
@@ -71,8 +71,8 @@ func (dry *dryRun) plannedChanges() (changes []address) {
 	return changes
 }
 
-func (dry *dryRun) visitsByScope() []*visit {
-	return slices.SortedStableFunc(slices.Values(dry.visits), func(a, b *visit) int { return strings.Compare(a.scope, b.scope) })
+func (dry *dryRun) callsByScope() []*dryRunCall {
+	return slices.SortedStableFunc(slices.Values(dry.calls), func(a, b *dryRunCall) int { return strings.Compare(a.scope, b.scope) })
 }
 
 func (dry *dryRun) reusesResultOf(c *pastCall) bool {
@@ -93,10 +93,10 @@ func (dry *dryRun) getsFurther(other *dryRun) bool {
 	if !dry.failed() {
 		return true
 	}
-	doesMore := len(dry.visits) > len(other.visits) && len(dry.plannedChanges()) > len(other.plannedChanges())
+	doesMore := len(dry.calls) > len(other.calls) && len(dry.plannedChanges()) > len(other.plannedChanges())
 	if !doesMore {
 		return false
 	}
-	last := dry.visits[len(dry.visits)-1] // a detour that ends at the same check is no progress
+	last := dry.calls[len(dry.calls)-1] // a detour that ends at the same check is no progress
 	return other.reached[last.address] == nil
 }

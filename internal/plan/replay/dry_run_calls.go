@@ -21,12 +21,12 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	}
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.visit = &visit{address: at, inCompletedStep: c.scope.InCompletedStep()}
-	dry.visits = append(dry.visits, c.visit)
-	dry.reached[at] = c.visit
+	c.inDryRun = &dryRunCall{address: at, inCompletedStep: c.scope.InCompletedStep()}
+	dry.calls = append(dry.calls, c.inDryRun)
+	dry.reached[at] = c.inDryRun
 	_, answered := dry.hostAnswers[c.Digest]
 	_, hasAdjustedAnswer := dry.adjustedAnswers[at]
-	return dry.needsAnswer[at] && !answered && !hasAdjustedAnswer
+	return dry.needsPresentAnswer[at] && !answered && !hasAdjustedAnswer
 }
 
 // Recorded gives the call's recorded result, or "", and reports whether the call made a change.
@@ -67,7 +67,7 @@ func (c *Call) SetAnswer(a Answer) {
 func (c *Call) SetAdjustedAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.adjustedAnswers[c.visit.address] = a
+	c.scope.dryRun.adjustedAnswers[c.inDryRun.address] = a
 }
 
 // SetSourceDigest stores the digest of the task's arguments and source files, which reveals an edited template.
@@ -86,12 +86,12 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	dry := c.scope.dryRun
-	dry.repeats[c.Digest]++
+	dry.unreplayedCalls[c.Digest]++
 	// Some dry runs are only about the recorded calls. In a parallel, other items may still have such calls.
-	isPastRecordedCalls := dry.endsWithRecord && c.recordedCall() == nil && !inParallel
+	isPastRecordedCalls := dry.stopsAtNewCall && c.recordedCall() == nil && !inParallel
 	// A script may wait in a loop for the effect of a change, which a dry run never makes.
 	const maxRepeatsOfRead, maxDistinctReads = 500, maxPending
-	seemsEndless := dry.repeats[c.Digest] > maxRepeatsOfRead || len(dry.repeats) > maxDistinctReads
+	seemsEndless := dry.unreplayedCalls[c.Digest] > maxRepeatsOfRead || len(dry.unreplayedCalls) > maxDistinctReads
 	if isPastRecordedCalls || seemsEndless {
 		return "", ErrDryRunEnded
 	}
@@ -106,5 +106,5 @@ func (c *Call) KnownAnswer(inParallel bool) (string, error) {
 func (c *Call) NoteOutputUsed() {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	c.scope.dryRun.outputUsed[c.visit.address] = true
+	c.scope.dryRun.outputUsed[c.inDryRun.address] = true
 }

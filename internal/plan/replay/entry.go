@@ -70,8 +70,8 @@ const (
 	TimedOut = "timed out"
 	// AlwaysUndo is the Value of an UndoRan entry (see below) if that undo also runs after a success.
 	AlwaysUndo = "always"
-	// runtimeError marks an UnexplainedError whose error the script has not raised on purpose.
-	runtimeError = "runtime"
+	// scriptBug marks an UnexplainedError whose error the script has not raised on purpose.
+	scriptBug = "runtime"
 )
 
 // The kinds that stand for other events of the journal.
@@ -112,8 +112,8 @@ type Entry struct {
 
 func (e Entry) address() address { return address{e.Scope, e.Key} }
 
-// isMessage reports whether the call only sends a message or a report to people, and so changes no machine.
-func (e Entry) isMessage() bool { return e.On == Notification }
+// isNotification reports whether the call only sends a message or a report to people, and so changes no machine.
+func (e Entry) isNotification() bool { return e.On == Notification }
 
 // Use is what earlier releases have recorded about a script's use of an answer. No decision depends on it.
 type Use struct {

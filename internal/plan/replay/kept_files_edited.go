@@ -17,15 +17,15 @@ import (
 // A call's address depends on its arguments, so an edit gives the write a new address. r.descriptions has an entry for each
 // address that the present script calls. A recorded call without such an entry counts as removed from the script.
 
-// releaseEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
-func (r *reviewer) releaseEditedFiles(dry *dryRun) {
+// stopKeepingEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
+func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
 	for _, c := range r.recordedCalls {
 		addressInLastResume := address{c.Scope, c.skippedKey}
 		description, isAsInLastResume := r.descriptions[addressInLastResume]
 		switch {
 		case !c.keepsFile: // The call is not the write of a kept file.
 		case r.hasEditedSources(c): // Rule 1.
-			r.releaseFile(c)
+			r.stopKeepingFile(c)
 		case !r.cfg.Edited || r.isStillMade(c): // Rule 2, with the original arguments.
 		case isAsInLastResume: // Rule 2. The write must not count as removed.
 			r.descriptions[c.address()] = description
@@ -35,24 +35,24 @@ func (r *reviewer) releaseEditedFiles(dry *dryRun) {
 	}
 }
 
-// reviewKeptWrite applies rule 3 or 4 to a write with new arguments. dry.visits lists the calls of the present script in order,
+// reviewKeptWrite applies rule 3 or 4 to a write with new arguments. dry.calls lists the calls of the present script in order,
 // each with the recorded call that has supplied its result.
 func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
-	i := slices.IndexFunc(dry.visits, func(v *visit) bool { return v.record != nil && v.record.address() == c.address() })
+	i := slices.IndexFunc(dry.calls, func(v *dryRunCall) bool { return v.record != nil && v.record.address() == c.address() })
 	if i < 0 {
 		return // the dry run has not reached the write, but the real run may, so the file stays kept
 	}
-	earlierCalls, write := dry.visits[:i], dry.visits[i]
+	earlierCalls, write := dry.calls[:i], dry.calls[i]
 	if dry.hasNewInputFor(c, earlierCalls) {
 		r.askAgainAboutFile(c, write.address)
 	} else {
-		r.releaseFile(c)
+		r.stopKeepingFile(c)
 	}
 }
 
 // hasNewInputFor reports whether the write's new content may come from a new result of an earlier call, such as a version
 // that was read again.
-func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*visit) bool {
+func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*dryRunCall) bool {
 	lastMadeOrSkipped := max(write.position, write.skippedPosition) // positions are indexes into the journal
 	for _, call := range earlierCalls {
 		if call.record == nil {
@@ -72,12 +72,12 @@ func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
 	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
 	r.putFileInDoubt(c)
 	if r.choice == resume.ChoiceStartOver {
-		r.releaseFile(c)
+		r.stopKeepingFile(c)
 	}
 }
 
-// releaseFile lets the resume overwrite a file that was kept.
-func (r *reviewer) releaseFile(c *pastCall) {
+// stopKeepingFile lets the resume overwrite a file that was kept.
+func (r *reviewer) stopKeepingFile(c *pastCall) {
 	c.keepsFile = false
 	r.decideRetry(c)
 	r.updatePrediction()

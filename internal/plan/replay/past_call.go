@@ -34,10 +34,10 @@ type pastCall struct {
 	skippedPosition int    // the position of the entry that says so
 
 	// What has the present resume found while it decides which calls run again? This is not in the journal.
-	startsOver       bool // it has arranged that the call runs again
-	keepsFirstAnswer bool // the answer has changed, but the first one stays if the user chooses to continue
-	fileInDoubt      bool // somebody has changed the file that the call wrote
-	mayRepeat        bool // the real run may make the change again, although the prediction does not
+	startOverArranged bool // it has arranged that the call runs again
+	keepsFirstAnswer  bool // the answer has changed, but the first one stays if the user chooses to continue
+	fileInDoubt       bool // somebody has changed the file that the call wrote
+	repeatsIfReached  bool // the real run may make the change again, although the prediction does not
 }
 
 // isFinished reports whether the call has ended without a failed task.
@@ -46,7 +46,7 @@ func (c *pastCall) isFinished() bool { return c.Kind != ChangeBegun && c.Kind !=
 func (c *pastCall) onlyReads() bool { return c.Kind == Read || c.Kind == GuestSelection }
 
 // isMarkedForRepeat reports whether the journal or the present resume says that the call runs again.
-func (c *pastCall) isMarkedForRepeat() bool { return c.invalidated || c.startsOver }
+func (c *pastCall) isMarkedForRepeat() bool { return c.invalidated || c.startOverArranged }
 
 // address links an amendment to its call. The scope is the part of the script that made the call, such as a step.
 type address struct{ scope, key string }

@@ -62,7 +62,7 @@ func (p *past) markCallsUndone(from, ranAt int) {
 		c.invalidated = true                       // the call runs again
 		c.undone = true                            // the reason that the plan shows
 		c.surelyUndone = c.surelyUndone || certain // otherwise the user may be asked
-		if isAlwaysUndo && c.Kind == ChangeDone && !c.isMessage() {
+		if isAlwaysUndo && c.Kind == ChangeDone && !c.isNotification() {
 			certain = false // rule 2
 		}
 	}
@@ -77,7 +77,7 @@ func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	stepsOfUndo := p.stepsAround(scope)
 	isAlwaysUndo := p.entries[ranAt].Value == AlwaysUndo
 	changes := lists.Filter(p.entries[registeredAt:ranAt], func(e Entry) bool {
-		return e.Kind == ChangeBegun && !e.isMessage() && p.isInside(e.Scope, scope)
+		return e.Kind == ChangeBegun && !e.isNotification() && p.isInside(e.Scope, scope)
 	})
 	for i, change := range changes {
 		innerSteps := slices.DeleteFunc(p.stepsAround(change.Scope), func(step string) bool { return slices.Contains(stepsOfUndo, step) })

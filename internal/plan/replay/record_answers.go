@@ -15,8 +15,8 @@ import (
 // reviewer of a resume, so the answers are collected and written like that reviewer's decisions.
 func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 	r := newReviewer(cfg, run)
-	r.selectCallsToRecheck() // fills needsAnswer
-	if len(r.needsAnswer) == 0 {
+	r.selectCallsToRecheck() // fills needsPresentAnswer
+	if len(r.needsPresentAnswer) == 0 {
 		return nil
 	}
 	r.fetchMissingAnswers()
@@ -37,7 +37,7 @@ func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 // fetchMissingAnswers replays the script up to its stop. On the way, it asks the hosts for each needed answer that
 // r.hostAnswers lacks.
 func (r *reviewer) fetchMissingAnswers() {
-	r.executeDryRun(&dryRun{replaysAll: true, endsWithRecord: true}, nil)
+	r.executeDryRun(&dryRun{replaysAll: true, stopsAtNewCall: true}, nil)
 }
 
 // cacheAge is how long Proxmox VE may take to show a change: pvestatd reports every ten seconds.

@@ -41,11 +41,11 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	record := r.executeDryRun(&dryRun{replaysAll: true}, nil)
 
 	// 2. Predict the resume, with any edits of the script in effect.
-	r.releaseEditedFiles(record)
+	r.stopKeepingEditedFiles(record)
 	r.updatePrediction()
 	r.reopenEditedSteps()
-	r.releaseEditedFiles(r.predictedResume) // It reaches the writes in the reopened steps too.
-	beforeRetries := r.predictedResume      // later predictions also differ from the record through retried calls
+	r.stopKeepingEditedFiles(r.predictedResume) // It reaches the writes in the reopened steps too.
+	beforeRetries := r.predictedResume          // later predictions also differ from the record through retried calls
 
 	// 3. Find the work that runs again because of failures, undos and edits.
 	hasNewFailure := r.past.hasUnreviewedFailure()
@@ -55,12 +55,12 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.reviewAlwaysUndos()
 	r.reviewAdditions(beforeRetries)
 	r.reviewEdits(beforeRetries)
-	r.startOver()
+	r.arrangeStartOvers()
 
 	// 4. Knowing that work, judge what other people have changed on the hosts. More work may start over.
 	r.reviewAnswers()
 	r.reviewFiles()
-	r.startOver()
+	r.arrangeStartOvers()
 
 	if hasNewFailure {
 		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again
@@ -98,7 +98,7 @@ func newReviewer(cfg Config, run DryRunFunc) *reviewer {
 	r.omissionNotes = map[*pastCall]string{}
 	r.findings = &findings{
 		descriptions: map[address]Description{}, outputUsed: map[address]bool{}, sourceDigests: map[string]string{},
-		hostAnswers: map[string]Answer{}, adjustedAnswers: map[address]Answer{}, needsAnswer: map[address]bool{},
+		hostAnswers: map[string]Answer{}, adjustedAnswers: map[address]Answer{}, needsPresentAnswer: map[address]bool{},
 	}
 	for _, c := range r.past.callAt {
 		isCall := c != nil && slices.Contains([]Kind{Read, GuestSelection, ChangeBegun, ChangeDone, TaskFailed}, c.Kind)

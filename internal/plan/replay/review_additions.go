@@ -11,7 +11,7 @@ import (
 //  2. If there are such changes, a new command may also need earlier commands again. A copy that is inserted into
 //     "mount, unmount" needs the mount.
 //
-// The input is a dry run, which has executed the edited script without changes, and lists its calls as "visits".
+// The input is a dry run, which has executed the edited script without changes.
 
 // reviewAdditions finds the inserted changes, and puts the work around them in doubt.
 func (r *reviewer) reviewAdditions(dry *dryRun) {
@@ -22,7 +22,7 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 	// Once a call runs again, its new result may lead to new calls, which are not insertions. Each item of a parallel
 	// reaches that point on its own. The code outside parallels counts as the item "".
 	hasNewResults := map[string]bool{}
-	for i, v := range dry.visits {
+	for i, v := range dry.calls {
 		item := r.past.itemAround(v.scope)
 		switch {
 		case r.wasMadeBefore(v.address):
@@ -30,13 +30,13 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 		case slices.Contains(editedCalls, v.address):
 			hasNewResults[item] = true
 		case v.wouldChange && !hasNewResults[item]:
-			r.markWorkAround(v, dry.visits[:i], dry.visits[i+1:])
+			r.markWorkAround(v, dry.calls[:i], dry.calls[i+1:])
 		}
 	}
 }
 
 // markWorkAround applies the two rules to one inserted change.
-func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
+func (r *reviewer) markWorkAround(added *dryRunCall, earlier, later []*dryRunCall) {
 	description := r.descriptions[added.address]
 	followers := r.replayedChangesOn(description.Machine, later)
 	for _, c := range followers {
@@ -52,9 +52,9 @@ func (r *reviewer) markWorkAround(added *visit, earlier, later []*visit) {
 	}
 }
 
-// replayedChangesOn returns the finished changes of a machine among visits, if the resume would not make them again.
-func (r *reviewer) replayedChangesOn(machine Subject, visits []*visit) (changes []*pastCall) {
-	for _, v := range visits {
+// replayedChangesOn returns the finished changes of a machine among calls, if the resume would not make them again.
+func (r *reviewer) replayedChangesOn(machine Subject, calls []*dryRunCall) (changes []*pastCall) {
+	for _, v := range calls {
 		c := r.past.calls[v.address] // nil for a new call, or new content for a file that the user chose to keep
 		if c != nil && v.replayed && r.isFinishedChange(c) && machine.mayAlter(r.machineOf(c)) {
 			changes = append(changes, c)

@@ -23,7 +23,7 @@ func (r *reviewer) reviewAlwaysUndos() {
 		}
 		r.factsOf(c).MayHavePrepared = true // This records the doubt, so that actionFor follows the user's choice.
 		if r.actionFor(c) == resume.StartOver {
-			c.startsOver = true // The call stays invalidated. This tells the rest of the review that the repeat is arranged.
+			c.startOverArranged = true // The call stays invalidated. This tells the rest of the review that the repeat is arranged.
 			continue
 		}
 		r.restoreResult(c)

@@ -29,7 +29,7 @@ func (r *reviewer) hasAnswerAtStop(c *pastCall) bool { return r.answerAtStop(c) 
 // presentAnswer returns the zero Answer if the call was not checked again. Calls with equal arguments share one answer
 // from the host, unless they have an adjusted one.
 func (r *reviewer) presentAnswer(c *pastCall) Answer {
-	if !r.needsAnswer[c.address()] {
+	if !r.needsPresentAnswer[c.address()] {
 		return Answer{}
 	}
 	if own, has := r.adjustedAnswers[c.address()]; has {

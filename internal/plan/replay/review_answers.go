@@ -102,7 +102,7 @@ func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerStatus {
 func (r *reviewer) stepMadeChanges(read *pastCall) bool {
 	step := r.past.stepAround(read.Scope)
 	return slices.ContainsFunc(r.recordedCalls, func(other *pastCall) bool {
-		return other.Kind == ChangeDone && !other.isMessage() && r.past.isInside(other.Scope, step)
+		return other.Kind == ChangeDone && !other.isNotification() && r.past.isInside(other.Scope, step)
 	})
 }
 

@@ -40,8 +40,8 @@ func (r *reviewer) dryRunWithSubstitutes(results []Entry) *dryRun {
 // executeDryRun runs the script with the settings in dry, and fills dry with the outcome.
 func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
 	dry.findings = r.findings
-	dry.reached = map[address]*visit{}
-	dry.repeats = map[string]int{}
+	dry.reached = map[address]*dryRunCall{}
+	dry.unreplayedCalls = map[string]int{}
 	cfg := r.cfg
 	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
 	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decisions), more)
@@ -56,8 +56,8 @@ func entriesIn(all []pendingEntry) []Entry {
 	return lists.Map(all, func(e pendingEntry) Entry { return e.Entry })
 }
 
-// leavesSameWork reports whether a dry run would make the same changes as r.predictedResume.
-func (r *reviewer) leavesSameWork(dry *dryRun) bool {
+// plansIdenticalChanges reports whether a dry run would make the same changes as r.predictedResume.
+func (r *reviewer) plansIdenticalChanges(dry *dryRun) bool {
 	return slices.Equal(r.predictedResume.plannedChanges(), dry.plannedChanges())
 }
 

@@ -12,7 +12,7 @@ import "github.com/pxrun/pxrun/internal/base/lists"
 func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
 	matchedUpTo := map[string]int{} // for each scope, the position in the journal that the walk has reached
-	for _, call := range dry.visits {
+	for _, call := range dry.calls {
 		if unedited := r.past.calls[call.address]; unedited != nil {
 			if unedited.Kind != Read { // A read may enter the journal late, so its position does not show the order.
 				matchedUpTo[call.scope] = unedited.position
@@ -27,7 +27,7 @@ func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 
 // changeBeforeEdit returns the recorded change that a new call replaces, or nil if the call was merely inserted. The only
 // candidate is the next change in the journal. It must be gone from the script, and be on a machine that the new call may change.
-func (r *reviewer) changeBeforeEdit(newCall *visit, matchedUpTo int) *pastCall {
+func (r *reviewer) changeBeforeEdit(newCall *dryRunCall, matchedUpTo int) *pastCall {
 	if !newCall.wouldChange {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
 // wasEditedOrRemoved reports whether the edited script no longer makes a change that the run has begun.
 func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 	if c.keepsFile {
-		// The user chose not to overwrite the file that c wrote. releaseEditedFiles handles edits of such writes.
+		// The user chose not to overwrite the file that c wrote. stopKeepingEditedFiles handles edits of such writes.
 		return false
 	}
 	failed := !c.isFinished() && r.past.isSinceLastReview(c) // an earlier resume has dealt with older failures

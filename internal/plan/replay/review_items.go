@@ -47,7 +47,7 @@ func (r *reviewer) itemFor(c *pastCall) (item resume.Item, isListed bool) {
 // mattersIfReached reports whether a call is listed even though the script seems not to make it any more. The prediction
 // guesses the output of commands, so the real run may take another branch and reach the call. That matters if the call would
 // then repeat a change, or if it writes a file that the user has chosen to keep.
-func (c *pastCall) mattersIfReached() bool { return c.mayRepeat || c.keepsFile }
+func (c *pastCall) mattersIfReached() bool { return c.repeatsIfReached || c.keepsFile }
 
 // itemLabel names a call and its step.
 func (r *reviewer) itemLabel(c *pastCall) string {
@@ -88,7 +88,7 @@ func (r *reviewer) withOtherCausesOfRepeat(c *pastCall, facts resume.History) re
 		facts.OutputLost = true
 	}
 	// The prediction does not repeat the change, but the real run would do so in another branch.
-	if c.mayRepeat && resume.Decide(facts, r.choice).Action == resume.Skip {
+	if c.repeatsIfReached && resume.Decide(facts, r.choice).Action == resume.Skip {
 		facts.FollowsChange = true
 	}
 	return facts

@@ -27,7 +27,7 @@ func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pas
 	if len(calls) == 0 || slices.ContainsFunc(knownFailures, inScope) || r.recordExplainsError(position, calls) {
 		return nil // there is nothing to guess
 	}
-	if raised.Value == runtimeError {
+	if raised.Value == scriptBug {
 		return r.guessCauseOfScriptBug(calls)
 	}
 	return r.guessCheck(calls)

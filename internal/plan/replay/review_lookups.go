@@ -44,7 +44,7 @@ func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
 // journal has invalidated must run again, unless its step is completed.
 func (r *reviewer) isFinishedChange(c *pastCall) bool {
 	countsAsDone := !c.invalidated || r.isInCompletedStep(c)
-	return c.Kind == ChangeDone && !c.isMessage() && countsAsDone
+	return c.Kind == ChangeDone && !c.isNotification() && countsAsDone
 }
 
 // isInCompletedStep reports whether the resume is predicted to reach the call inside a step that stays completed.

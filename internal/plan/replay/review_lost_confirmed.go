@@ -43,7 +43,7 @@ func (r *reviewer) isInputOfRecordedWork(read *pastCall) bool {
 	withOtherText := r.dryRunWithAnswer(read, present.WithOtherText)
 	withLongerText := r.dryRunWithAnswer(read, present.WithLongerText)
 	affectsRecordedCalls := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
-	isSavedForLater := len(r.callsMissedBy(withLongerText)) == 0 && !r.leavesSameWork(withLongerText)
+	isSavedForLater := len(r.callsMissedBy(withLongerText)) == 0 && !r.plansIdenticalChanges(withLongerText)
 	return affectsRecordedCalls && !isSavedForLater
 }
 

@@ -21,8 +21,8 @@ import (
 // maxMixedAnswer is the size of the largest answer that is compared word by word.
 const maxMixedAnswer = 2 << 20
 
-// alsoShowsOwnChanges reports whether an answer that differs from the one at the stop may also show the run's own changes.
-func (r *reviewer) alsoShowsOwnChanges(c *pastCall) bool {
+// hasChangedDuringRun reports whether an answer that differs from the one at the stop may also show the run's own changes.
+func (r *reviewer) hasChangedDuringRun(c *pastCall) bool {
 	stop := r.answerAtStop(c)
 	return stop != "" && stop != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 }
@@ -30,7 +30,7 @@ func (r *reviewer) alsoShowsOwnChanges(c *pastCall) bool {
 // removeOwnChanges takes the run's own changes out of a present answer. In the example, that gives "running, 4 cores".
 func (r *reviewer) removeOwnChanges(c *pastCall) {
 	present := r.presentAnswer(c)
-	if !r.alsoShowsOwnChanges(c) || present.Failed || len(present.Value) > maxMixedAnswer {
+	if !r.hasChangedDuringRun(c) || present.Failed || len(present.Value) > maxMixedAnswer {
 		return
 	}
 	constructed := textdiff.Revert(r.firstAnswer(c), r.answerAtStop(c), present.Value)
@@ -63,14 +63,14 @@ func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) 
 // actsLikeFirstAnswer reports whether the script behaves with the present answer as it did with the first answer, and
 // differently with the answer at the stop. In the example, that would be so if somebody had started the guest again.
 func (r *reviewer) actsLikeFirstAnswer(c *pastCall) bool {
-	if !r.alsoShowsOwnChanges(c) {
+	if !r.hasChangedDuringRun(c) {
 		return false
 	}
 	atStop := r.dryRunWithAnswer(c, r.answerAtStop(c))
-	findsWorkDone := !atStop.failed() && len(atStop.visits) < len(r.predictedResume.visits) // the script makes fewer calls
+	findsWorkDone := !atStop.failed() && len(atStop.calls) < len(r.predictedResume.calls) // the script makes fewer calls
 	if !findsWorkDone {
 		return false
 	}
 	now := r.dryRunWithAnswer(c, r.presentAnswer(c).Value)
-	return !now.failed() && len(now.visits) == len(r.predictedResume.visits) && r.leavesSameWork(now)
+	return !now.failed() && len(now.calls) == len(r.predictedResume.calls) && r.plansIdenticalChanges(now)
 }

@@ -29,41 +29,41 @@ type newAnswers struct {
 func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) {
 	for _, c := range changed {
 		dry := r.dryRunWithPresentAnswers(c)
-		overwritten := r.runMayHaveOverwritten(c)
+		overwritten := r.mayHaveChangedDuringRun(c)
 		failsHalfway := dry.failed() && len(dry.plannedChanges()) > 0
 		errorMayHideWork := overwritten && failsHalfway // the rest of the script might restore the value
 		switch {
-		case r.passesCheck(dry): // rule 1
+		case r.unblocksResume(dry): // rule 1
 			answers.harmless = append(answers.harmless, c)
-		case r.altersWork(dry) || errorMayHideWork: // rule 2
+		case r.altersUnfinishedWork(dry) || errorMayHideWork: // rule 2
 			r.addDoubtfulAnswer(&answers, c, dry)
-		case !overwritten && r.leavesSameWork(dry): // rule 3
+		case !overwritten && r.plansIdenticalChanges(dry): // rule 3
 			answers.harmless = append(answers.harmless, c)
 		}
 	}
-	if len(answers.doubts) == 0 && r.altersWork(r.dryRunWithPresentAnswers(changed...)) {
+	if len(answers.doubts) == 0 && r.altersUnfinishedWork(r.dryRunWithPresentAnswers(changed...)) {
 		return newAnswers{doubts: changed} // the answers only matter together, as in "if a and b"
 	}
 	return answers
 }
 
-// runMayHaveOverwritten reports whether the run itself may have changed the value after reading it. A run repeats its
+// mayHaveChangedDuringRun reports whether the run itself may have changed the value after reading it. A run repeats its
 // reads when it stops. If it still got the first answer then, the change is somebody else's.
-func (r *reviewer) runMayHaveOverwritten(c *pastCall) bool {
+func (r *reviewer) mayHaveChangedDuringRun(c *pastCall) bool {
 	return r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
 }
 
-// passesCheck reports whether a dry run gets past a check that would stop the resume before its first change.
-func (r *reviewer) passesCheck(dry *dryRun) bool {
+// unblocksResume reports whether a dry run gets past a check that would stop the resume before its first change.
+func (r *reviewer) unblocksResume(dry *dryRun) bool {
 	return dry.getsFurther(r.predictedResume) && len(r.predictedResume.plannedChanges()) == 0
 }
 
-// altersWork reports whether only one of the two dry runs fails, or their unfinished changes differ.
-func (r *reviewer) altersWork(dry *dryRun) bool {
-	if r.passesCheck(dry) {
+// altersUnfinishedWork reports whether only one of the two dry runs fails, or their unfinished changes differ.
+func (r *reviewer) altersUnfinishedWork(dry *dryRun) bool {
+	if r.unblocksResume(dry) {
 		return false
 	}
-	finishedWithOtherArguments := r.replacedIn(dry)
+	finishedWithOtherArguments := r.findReplacements(dry)
 	unfinished := lists.Filter(dry.plannedChanges(), func(at address) bool { return finishedWithOtherArguments[at] == nil })
 	return dry.failed() != r.predictedResume.failed() || !slices.Equal(unfinished, r.predictedResume.plannedChanges())
 }
@@ -72,7 +72,7 @@ func (r *reviewer) altersWork(dry *dryRun) bool {
 func (r *reviewer) addDoubtfulAnswer(answers *newAnswers, c *pastCall, dry *dryRun) {
 	answers.doubts = append(answers.doubts, c)
 	r.omissionNotes[c] = r.describeOmitted(dry)
-	if r.mayBeSavedValue(c, dry) {
+	if r.mayNeedFirstAnswer(c, dry) {
 		answers.savedValues = append(answers.savedValues, c)
 		c.keepsFirstAnswer = true
 	}

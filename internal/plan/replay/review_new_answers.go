@@ -21,7 +21,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	answers := r.classifyNewAnswers(changed)
 	for _, c := range answers.doubts {
 		r.askAboutNewAnswer(c)
-		c.startsOver = false // The user's choice replaces any earlier decision to start over.
+		c.startOverArranged = false // The user's choice replaces any earlier decision to start over.
 	}
 	doubtsToUpdate := answers.doubts
 	if r.choice == resume.ChoiceContinue && len(answers.doubts) > 0 {

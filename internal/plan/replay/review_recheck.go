@@ -6,7 +6,7 @@ import "slices"
 // pxrun checks the recorded calls again, both when the run stops and before it is resumed: it repeats each read, and plans
 // each change without making it. This file selects the calls to check.
 
-// selectCallsToRecheck adds the calls to r.needsAnswer. Normally these are all finished calls, except for the early rounds
+// selectCallsToRecheck adds the calls to r.needsPresentAnswer. Normally these are all finished calls, except for the early rounds
 // of polling loops. If the run has crashed and nobody has intervened, only the work that runs again needs a check.
 func (r *reviewer) selectCallsToRecheck() {
 	ahead := lookAheadOfReads(r.recordedCalls)
@@ -21,7 +21,7 @@ func (r *reviewer) selectCallsToRecheck() {
 			continue
 		}
 		if !r.untouchedSinceCrash || c.isWorkToRepeat(changeWasLost) || c.mayGuideRepeatedWork(ahead[i], isLost) {
-			r.needsAnswer[c.address()] = true
+			r.needsPresentAnswer[c.address()] = true
 		}
 	}
 }

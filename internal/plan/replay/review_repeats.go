@@ -18,7 +18,7 @@ import (
 //  1. Its result, or that of an earlier change in its scope, is lost. A scope is a part of the script, such as a step.
 //  2. Its record has been invalidated, for example by the decision to start over.
 
-// markUnpredictedRepeats sets mayRepeat on those of these changes that the dry run has not repeated itself.
+// markUnpredictedRepeats sets repeatsIfReached on those of these changes that the dry run has not repeated itself.
 func (r *reviewer) markUnpredictedRepeats() {
 	// r.past is the journal as it is now. This is the journal as it will be, once the decisions of this resume are added.
 	afterDecisions := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decisions)))
@@ -34,7 +34,7 @@ func (r *reviewer) markUnpredictedRepeats() {
 		followsLostResult := r.past.restartsWithAnyOf(c.Scope, scopesWithLostResult)
 		repeatedByDryRun := r.predictedResume.reaches(c) && !r.predictedResume.reusesResultOf(c)
 		if !repeatedByDryRun {
-			c.mayRepeat = followsLostResult || afterDecisions.calls[c.address()].invalidated
+			c.repeatsIfReached = followsLostResult || afterDecisions.calls[c.address()].invalidated
 		}
 	}
 }

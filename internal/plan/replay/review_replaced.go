@@ -10,13 +10,11 @@ import "cmp"
 //
 //	r.predictedResume, with the recorded results:  read 1.0, install 1.0 (already finished)
 //	withNewReads, with the present results:        read 1.1, install 1.1 (would run)
-//
-// A visit is one call in a dry run.
 
-// replacedIn maps the address of each replacement to the finished change that it replaces.
-func (r *reviewer) replacedIn(withNewReads *dryRun) map[address]*pastCall {
+// findReplacements maps the address of each replacement to the finished change that it replaces.
+func (r *reviewer) findReplacements(withNewReads *dryRun) map[address]*pastCall {
 	// The calls are paired by their order within each scope, which is a step or a parallel item.
-	oldCalls, newCalls := r.predictedResume.visitsByScope(), withNewReads.visitsByScope()
+	oldCalls, newCalls := r.predictedResume.callsByScope(), withNewReads.callsByScope()
 	if len(oldCalls) != len(newCalls) {
 		return nil
 	}
@@ -34,14 +32,14 @@ func (r *reviewer) replacedIn(withNewReads *dryRun) map[address]*pastCall {
 	return replaced
 }
 
-func (r *reviewer) differOnlyInArguments(oldCall, newCall *visit) bool {
+func (r *reviewer) differOnlyInArguments(oldCall, newCall *dryRunCall) bool {
 	before, now := r.descriptions[oldCall.address], r.descriptions[newCall.address]
 	return oldCall.scope == newCall.scope && before.Function == now.Function && before.Machine == now.Machine
 }
 
 // skipReplacements records each replacement as finished. In the example, the resume then skips "install 1.1".
 func (r *reviewer) skipReplacements(withNewReads *dryRun) {
-	replaced := r.replacedIn(withNewReads)
+	replaced := r.findReplacements(withNewReads)
 	for _, at := range withNewReads.plannedChanges() {
 		if old := replaced[at]; old != nil {
 			r.moveRecordTo(at, old)

@@ -74,7 +74,7 @@ func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
 	isOmitted := func(later *pastCall) bool {
 		return r.predictedResume.reusesResultOf(later) && !ifFound.reaches(later)
 	}
-	sameRest := ifFound.failed() == r.predictedResume.failed() && r.leavesSameWork(ifFound)
+	sameRest := ifFound.failed() == r.predictedResume.failed() && r.plansIdenticalChanges(ifFound)
 	return sameRest && slices.ContainsFunc(r.laterChangesAffecting(c), isOmitted)
 }
 

@@ -7,9 +7,9 @@ package replay
 //  2. The script reads the version v1, runs "backup v1", installs v2, and fails. Even if somebody has installed v3 since, the
 //     backup is still named v1.
 
-// mayBeSavedValue reports whether one of the cases applies. withPresentAnswer is an execution of the script that has made no
+// mayNeedFirstAnswer reports whether one of the cases applies. withPresentAnswer is an execution of the script that has made no
 // changes, and in which the read has returned its present answer.
-func (r *reviewer) mayBeSavedValue(read *pastCall, withPresentAnswer *dryRun) bool {
+func (r *reviewer) mayNeedFirstAnswer(read *pastCall, withPresentAnswer *dryRun) bool {
 	switch {
 	case withPresentAnswer.failed(): // The script rejects the present answer, and keeping the first one would hide that.
 		return false
@@ -19,13 +19,13 @@ func (r *reviewer) mayBeSavedValue(read *pastCall, withPresentAnswer *dryRun) bo
 		return r.sharesMachineWithAny(read, r.laterChangesAffecting(read))
 	}
 	// Case 2. The run has repeated the read when it stopped, and has recorded v2.
-	changedDuringRun := r.alsoShowsOwnChanges(read)
+	changedDuringRun := r.hasChangedDuringRun(read)
 	return changedDuringRun && r.finishedCommandUsedAnswer(withPresentAnswer)
 }
 
 // finishedCommandUsedAnswer reports whether a new command, such as "backup v3", would take the place of a finished one.
 func (r *reviewer) finishedCommandUsedAnswer(withPresentAnswer *dryRun) bool {
-	for newCall := range r.replacedIn(withPresentAnswer) {
+	for newCall := range r.findReplacements(withPresentAnswer) {
 		if r.descriptions[newCall].IsCommand {
 			return true
 		}

@@ -10,15 +10,15 @@ import (
 // example, if a configuration file is written again, the restart after it runs again too. This file finds those
 // followers among the recorded calls (r.recordedCalls), and records that they start over.
 
-// startOver adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in the list, so the same
+// arrangeStartOvers adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in the list, so the same
 // loop reaches them after they were marked.
-func (r *reviewer) startOver() {
+func (r *reviewer) arrangeStartOvers() {
 	before := len(r.decisions)
 	for _, c := range r.recordedCalls {
-		if r.actionFor(c) != resume.StartOver || c.startsOver {
+		if r.actionFor(c) != resume.StartOver || c.startOverArranged {
 			continue
 		}
-		c.startsOver = true
+		c.startOverArranged = true
 		r.addDecisions(c.amendment(Invalidated, ""))
 		if !r.facts[c].FollowsChange { // a follower has no followers of its own
 			r.markFollowers(c)

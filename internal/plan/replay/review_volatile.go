@@ -9,7 +9,7 @@ import (
 // A volatile read of a Lua runbook, such as the command date, gives another result ("answer") every time. A resume
 // keeps the first answer without asking, unless the new answer changes the outcome of a condition or a check.
 //
-// To find that out, a dry run executes the script with the new answer and makes no change. Its calls ("visits") are
+// To find that out, a dry run executes the script with the new answer and makes no change. Its calls are
 // compared with those of r.predictedResume, the dry run with the first answer. A call that merely has the new date in a file
 // name counts as the same call.
 
@@ -20,34 +20,34 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 		return false
 	}
 	dry := r.dryRunWithAnswer(c, now.Value)
-	before, after := r.predictedResume.visitsByScope(), dry.visitsByScope()
+	before, after := r.predictedResume.callsByScope(), dry.callsByScope()
 	for i := range min(len(before), len(after)) {
 		old := before[i]
 		if old.address == after[i].address {
 			continue // the same call with the same arguments
 		}
-		if !differOnlyIn(r.descriptions[old.address], r.descriptions[after[i].address], read.FirstAnswer.Text, now.Text) {
+		if !equalApartFromAnswers(r.descriptions[old.address], r.descriptions[after[i].address], read.FirstAnswer.Text, now.Text) {
 			return false
 		}
-		if r.steersDryRun(old) {
+		if r.resultMayAffectScript(old) {
 			return true // the calls have matched so far, and the later ones cannot be compared
 		}
 	}
 	return len(before) == len(after) && dry.failed() == r.predictedResume.failed()
 }
 
-// steersDryRun reports whether the script may depend on the call's result. With different arguments the call has no
+// resultMayAffectScript reports whether the script may depend on the call's result. With different arguments the call has no
 // recorded result, so the rest of the dry run is then meaningless.
-func (r *reviewer) steersDryRun(v *visit) bool {
+func (r *reviewer) resultMayAffectScript(v *dryRunCall) bool {
 	wasChange := v.replayed && v.record.Kind == ChangeDone
 	calledForEffect := r.descriptions[v.address].Reads == ""
 	isRead := !v.wouldChange && !wasChange && !calledForEffect
 	return isRead || v.inCompletedStep || r.outputUsed[v.address]
 }
 
-// differOnlyIn reports whether two calls are equal without the words of two answers. Numbers are ignored, since scripts
+// equalApartFromAnswers reports whether two calls are equal without the words of two answers. Numbers are ignored, since scripts
 // calculate with times. With the answers "Mon 10:00" and "Tue 09:30", `mkdir /backup/Mon-10` equals `mkdir /backup/Tue-09`.
-func differOnlyIn(a, b Description, first, present string) bool {
+func equalApartFromAnswers(a, b Description, first, present string) bool {
 	withoutAnswers := strings.NewReplacer(strings.TrimSpace(first), " ", strings.TrimSpace(present), " ")
 	ownWords := func(d Description) []string {
 		callText := withoutAnswers.Replace(d.Label)

@@ -57,7 +57,7 @@ func (s *Scope) entryForError(onPurpose bool) Entry {
 	case onPurpose:
 		return Entry{Kind: UnexplainedError, Scope: s.name}
 	default:
-		return Entry{Kind: UnexplainedError, Scope: s.name, Value: runtimeError}
+		return Entry{Kind: UnexplainedError, Scope: s.name, Value: scriptBug}
 	}
 }
 
