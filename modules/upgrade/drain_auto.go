@@ -20,9 +20,9 @@ import (
 // drainAuto is the mode that drains a node only if the node's update requires a drain.
 const drainAuto = "auto"
 
-// minimalWork decides from a node's planned changes whether the node needs a drain in the mode drainAuto. drainRecord
+// workInAutoMode decides from a node's planned changes whether the node needs a drain in the mode drainAuto. drainRecord
 // is nil for a node in service. kept means that the run has already committed to leaving the node's guests in place.
-func minimalWork(host module.RollHost, drainRecord *ledger, kept bool) rolling.Work {
+func workInAutoMode(host module.RollHost, drainRecord *ledger, kept bool) rolling.Work {
 	work := workOf(host)
 	changes := forecast.Work(host)  // what the rolling block's other tasks plan on the node
 	demand := sumOfDemands(changes) // what their packages require
@@ -64,7 +64,7 @@ func (a drainArgs) workFor(t module.Target, h module.RollHost, drainRecord *ledg
 	if a.Mode != drainAuto {
 		return workOf(h)
 	}
-	w := minimalWork(h, drainRecord, expect.KeptInPlace(t, h.Name))
+	w := workInAutoMode(h, drainRecord, expect.KeptInPlace(t, h.Name))
 	w.MayStay = w.MayStay && !module.Performing(t) // during the run, an undecided node is drained
 	return w
 }

@@ -72,7 +72,7 @@ func (w *world) describeAutoSavings(s rolling.Situation, r module.Roll, usual ro
 	for i, n := range s.Nodes {
 		h, _ := r.Find(n.Name)
 		const keptInPlace = false
-		work := minimalWork(h, w.ledgers[n.Name], keptInPlace)
+		work := workInAutoMode(h, w.ledgers[n.Name], keptInPlace)
 		if work.MayStay {
 			verb = "may avoid"
 		}

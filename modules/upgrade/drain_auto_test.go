@@ -40,7 +40,7 @@ func TestTheLeastForANode(t *testing.T) {
 		if tt.script {
 			h.Work = append(h.Work, traits.Planned("", forecast.Opaque, module.Change{}))
 		}
-		require.Equal(t, "1 package, "+want, minimalWork(h, tt.open, tt.kept).String())
+		require.Equal(t, "1 package, "+want, workInAutoMode(h, tt.open, tt.kept).String())
 	}
 }
 
@@ -79,7 +79,7 @@ func TestNewPinsAreNoNewLists(t *testing.T) {
 	} {
 		c := module.Change{Host: "pve1", Predicted: tt.predicted, Code: tt.code}
 		h := module.RollHost{Work: []module.Planned{traits.Planned("", forecast.Downloads, c)}}
-		require.Equal(t, tt.refreshes, forecast.Work(h).Some(refreshes), name)
+		require.Equal(t, tt.refreshes, forecast.Work(h).Some(fetchesPackageLists), name)
 
 		s := packages.State{Versions: map[string]string{"pve-docs": tt.have}}
 		s.Boot.Rejected = packages.Rejections{packages.Reject("pve-docs", "2", "3")}

@@ -16,7 +16,7 @@ import (
 //
 //  1. predictDrain shows it in the plan. expect.KeepInPlace commits the run to it.
 //  2. planWithoutDrain replaces the drain during the run. It moves no guest, but still writes a drain record.
-//  3. refuseUndrained stops the installation if the update turns out to need a drain after all.
+//  3. refuseIfDrainNeeded stops the installation if the update turns out to need a drain after all.
 
 // predictDrain returns the forecast that stands for the drain, or for its omission, in a rolling block's plan.
 func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.Change, error) {
@@ -100,8 +100,8 @@ func (e emptying) inPlaceEntries() (entries []ledgerGuest) {
 	return entries
 }
 
-// refuseUndrained refuses an installation that now requires a drain, although the approved plan showed none.
-func refuseUndrained(host, heading string, d packages.Demand) module.Refusals {
+// refuseIfDrainNeeded refuses an installation that now requires a drain, although the approved plan showed none.
+func refuseIfDrainNeeded(host, heading string, d packages.Demand) module.Refusals {
 	drainReasons := d.Drain
 	if len(drainReasons) == 0 {
 		return nil

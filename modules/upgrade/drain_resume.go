@@ -23,16 +23,16 @@ import (
 // The nodes in away are not contacted. Cluster-wide reads use another node than avoid, if there is one.
 func readClusterWithRecords(ctx context.Context, t module.Target, avoid string, away []string) (*world, error) {
 	const withLinks = false
-	return readClusterAndRecords(ctx, t, avoid, away, withLinks)
+	return readClusterWithOptionalLinks(ctx, t, avoid, away, withLinks)
 }
 
 // readClusterForCourse is readClusterWithRecords for a whole rolling block. Only a plan needs corosync's links, to
 // preview the gates. In a run, the gates read the links themselves.
 func readClusterForCourse(ctx context.Context, t module.Target, block module.Roll) (*world, error) {
-	return readClusterAndRecords(ctx, t, "", slices.Concat(block.Away, block.Failed), block.Planning)
+	return readClusterWithOptionalLinks(ctx, t, "", slices.Concat(block.Away, block.Failed), block.Planning)
 }
 
-func readClusterAndRecords(ctx context.Context, t module.Target, avoid string, away []string, withLinks bool) (*world, error) {
+func readClusterWithOptionalLinks(ctx context.Context, t module.Target, avoid string, away []string, withLinks bool) (*world, error) {
 	records := &drainRecordCollector{t: t, open: map[string]*ledger{}, latest: map[string]*ledger{}, errs: map[string]error{}}
 	// lookThrough reads the cluster. It runs one command on each node through records.connect, which fills records.
 	w, err := lookThrough(ctx, t, avoid, away, withLinks, records.connect)

@@ -23,7 +23,7 @@ type gateOptions = gates.Options
 // was closed at first.
 func mayGoDown(ctx context.Context, t module.Target, node string, o gateOptions) (refused module.Refusals, waited bool, err error) {
 	o.Coming = o.Empty
-	if o, err = withOutage(ctx, t, node, inBlock(ctx, t, node, o)); err != nil {
+	if o, err = withRebootOutage(ctx, t, node, inBlock(ctx, t, node, o)); err != nil {
 		return nil, false, err
 	}
 	refused, waited, err = gates.Check(ctx, t, node, o)

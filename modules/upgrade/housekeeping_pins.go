@@ -37,8 +37,8 @@ func reconcilePins(ctx context.Context, t module.Target, before packages.State) 
 	return rejected.UpdatePins(ctx, t, t.Host().Name)
 }
 
-// awaitsBlockedVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
-func awaitsBlockedVersions(s packages.State) bool {
+// pinUpdateMayChangeVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
+func pinUpdateMayChangeVersions(s packages.State) bool {
 	versionsFixed := s.Terms.Pinned
 	return s.NewPinsMayChangeUpgrade() && !versionsFixed
 }

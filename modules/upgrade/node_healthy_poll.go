@@ -16,11 +16,11 @@ const maxPartialPolls = 14
 // healthPoll repeats a node's health checks. Most polls read only what the failing checks depend on: during Ceph's
 // recovery, only its status. Such a poll can prolong a wait, but only a full reading can let the checks pass.
 type healthPoll struct {
-	readAll     func(context.Context) gates.Facts
-	readAwaited func(context.Context, []gates.Verdict) (gates.Facts, bool)
-	readStatus  func(context.Context) (*ceph.Status, error)
-	judge       func(gates.Facts) []gates.Verdict
-	isAwaited   func(gates.Verdict) bool
+	readAll        func(context.Context) gates.Facts
+	readAwaited    func(context.Context, []gates.Verdict) (gates.Facts, bool)
+	readCephStatus func(context.Context) (*ceph.Status, error)
+	judge          func(gates.Facts) []gates.Verdict
+	isAwaited      func(gates.Verdict) bool
 
 	facts        gates.Facts
 	verdicts     []gates.Verdict
@@ -37,9 +37,9 @@ func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts fu
 		readAwaited: func(ctx context.Context, failing []gates.Verdict) (gates.Facts, bool) {
 			return poller.ReadAwaited(ctx, failing)
 		},
-		readStatus: func(ctx context.Context) (*ceph.Status, error) { return gates.ReadCephStatus(ctx, t, host) },
-		judge:      func(f gates.Facts) []gates.Verdict { return judgeHealth(t, host, args, f) },
-		isAwaited:  counts,
+		readCephStatus: func(ctx context.Context) (*ceph.Status, error) { return gates.ReadCephStatus(ctx, t, host) },
+		judge:          func(f gates.Facts) []gates.Verdict { return judgeHealth(t, host, args, f) },
+		isAwaited:      counts,
 	}
 }
 
@@ -72,7 +72,7 @@ func (p *healthPoll) pollFailing(ctx context.Context) (stillFailing bool) {
 
 // pollRecovery reads Ceph's status, and reports whether Ceph is still recovering.
 func (p *healthPoll) pollRecovery(ctx context.Context) bool {
-	status, err := p.readStatus(ctx)
+	status, err := p.readCephStatus(ctx)
 	if err != nil { // the full reading explains the failure
 		return false
 	}

@@ -22,7 +22,7 @@ func TestOnlyAFullReadingEndsTheWaitForCeph(t *testing.T) {
 			fullReadings++
 			return gates.Facts{Err: nodeErr, Ceph: &gates.CephFacts{Status: new(status)}}
 		},
-		readStatus: func(context.Context) (*ceph.Status, error) { return new(status), statusErr },
+		readCephStatus: func(context.Context) (*ceph.Status, error) { return new(status), statusErr },
 		judge: func(f gates.Facts) []gates.Verdict {
 			return []gates.Verdict{
 				{Reading: module.Reading{Gate: gates.WellAnswers, OK: f.Err == nil}},

@@ -95,7 +95,7 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 		if rs := unsubscribed(host, gate, s, args.limits()); len(rs) > 0 {
 			return nil, rs
 		}
-	case awaitsBlockedVersions(s):
+	case pinUpdateMayChangeVersions(s):
 		c.Summary, c.Predicted = "download updates", blockedVersionsFirst
 		c.Code = reasons.OutdatedPins
 	case s.EstimatedFromStaging(): // described below

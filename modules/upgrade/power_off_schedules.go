@@ -63,13 +63,13 @@ func (h *emergencyStop) updateScheduledNodes(scheduled []string, v *powerView) e
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, node := range scheduled {
-		lastBootID := cmp.Or(h.boots[node], h.nodes[node].bootID) // h.nodes is the state when the stop began
+		lastBootID := cmp.Or(h.scheduledBootIDs[node], h.nodes[node].bootID) // h.nodes is the state when the stop began
 		switch n, reachable := v.nodes[node]; {
 		case !reachable: // nothing new is known
 		case n.poweringOff:
 			h.poweringOff = union(h.poweringOff, []string{node})
 		case n.offScheduled:
-			h.boots[node] = n.bootID
+			h.scheduledBootIDs[node] = n.bootID
 		case n.bootID == lastBootID: // the schedule is gone without a reboot
 			return errPowerOffCancelled
 		default:

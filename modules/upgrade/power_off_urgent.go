@@ -33,7 +33,7 @@ const urgentTimeout = 5 * time.Second
 // planUrgent returns one change for steps 1 to 4, which covers any state of the cluster and so cannot become stale.
 // Step 5 is a separate change for each node, so that the summary shows which nodes power off and which may not.
 func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module.Change, error) {
-	h := &emergencyStop{clusterStop: s, boots: map[string]string{}}
+	h := &emergencyStop{clusterStop: s, scheduledBootIDs: map[string]string{}}
 	summary := fmt.Sprintf("shut down all guests and power off %s within %s, even if gates are closed or other runs are active",
 		strings.Join(s.declaredNodes, ", "), humanize.Duration(s.args.Deadline))
 	c := powerStep(s.declaredNodes[0], "deadline", summary, h.stopCluster, s.declaredNodes, s.args.Deadline)
@@ -81,10 +81,10 @@ type emergencyStop struct {
 	t              module.Target
 	scheduleOffset time.Duration // from the start of the pxrun command to the start of the schedule
 
-	mu          sync.Mutex
-	scheduled   []string          // the nodes that have accepted their schedule
-	poweringOff []string          // the nodes that were seen powering off
-	boots       map[string]string // by node, the boot ID with which its scheduled power-off was seen
+	mu               sync.Mutex
+	scheduled        []string          // the nodes that have accepted their schedule
+	poweringOff      []string          // the nodes that were seen powering off
+	scheduledBootIDs map[string]string // by node, the boot ID with which its scheduled power-off was seen
 }
 
 // spent returns the time since the start of the schedule.

@@ -19,7 +19,7 @@ import (
 func (r clusterRestore) restoreOnbootOrShutDown(ctx context.Context, t module.Target, g guest.Guest) error {
 	if r.startsUnwanted(g) {
 		return runOn(ctx, t, g.Node, "shut down "+g.String(), transport.Command{
-			Script: stopStrayScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,
+			Script: shutDownUnwantedScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), g.SID()}, Mutates: true, Timeout: awaitBootLimit,
 		})
 	}
 	return runOn(ctx, t, g.Node, "turn on onboot of "+g.String(), restoreOnbootCommand(g))
@@ -30,7 +30,7 @@ func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
 	return g.OnBoot && !r.record.Has(power.Ran, g.SID())
 }
 
-// stopStrayScript shuts a guest down if the node's boot has started it. $1 is qm or pct, $2 the guest's ID, and $3 its
+// shutDownUnwantedScript shuts a guest down if the node's boot has started it. $1 is qm or pct, $2 the guest's ID, and $3 its
 // HA ID (vm:100).
-const stopStrayScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
+const shutDownUnwantedScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
 exec "$1" shutdown "$2"`

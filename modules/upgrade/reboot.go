@@ -212,7 +212,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 			refusals = append(refusals, own)
 		}
 		if next.predicted == "" && len(refusals) == 0 && !tended(ctx, t, host) {
-			refusals = previewRestart(ctx, t, host, args)
+			refusals = checkRebootGatesOnce(ctx, t, host, args)
 		} else if len(refusals) == 0 {
 			refusals = previewReboot(ctx, t, args, next.expected)
 		}
@@ -226,7 +226,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 	next.own = r.isOwn(s)
 	mayArm := args.Fallback && next.predicted != "" && next.predicted != comingSettings
 	if next.restart && (next.unpin || mayArm) {
-		if next.cycle, err = planFallback(ctx, t, host); err != nil {
+		if next.cycle, err = checkFallbackSupport(ctx, t, host); err != nil {
 			return nil, err
 		}
 	}

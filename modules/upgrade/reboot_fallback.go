@@ -94,8 +94,8 @@ func (s start) skippedNewKernel() bool {
 	return rebootRequested && s.BootID != p.BootID
 }
 
-// planFallback warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
-func planFallback(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
+// checkFallbackSupport warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
+func checkFallbackSupport(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
 	r, err := members.Try(ctx, t, host, fallback.SurveyCommand())
 	if err != nil {
 		return false, fmt.Errorf("%s: cannot inspect the boot loader: %w", host, err)

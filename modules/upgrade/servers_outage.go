@@ -48,8 +48,8 @@ func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	return e.w.servers.WithNodeDown(o, e.node, nodeAfterDrain)
 }
 
-// withOutage adds the outage of a reboot to the options of its gates.
-func withOutage(ctx context.Context, t module.Target, node string, o gateOptions) (gateOptions, error) {
+// withRebootOutage adds the outage of a reboot to the options of its gates.
+func withRebootOutage(ctx context.Context, t module.Target, node string, o gateOptions) (gateOptions, error) {
 	inCluster := t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, node)
 	guestsRemain := o.Empty && len(o.Stay) > 0 // the node must be empty, except for the guests in Stay
 	if !inCluster || !guestsRemain {
@@ -116,8 +116,8 @@ func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (o i
 	return o
 }
 
-// previewRestart reads the gates of a reboot once, for a plan.
-func previewRestart(ctx context.Context, t module.Target, node string, args rebootArgs) module.Refusals {
-	o, _ := withOutage(ctx, t, node, gateOptionsOf(ctx, t, node, args)) // the gates refuse a cluster that cannot be read
+// checkRebootGatesOnce reads the gates of a reboot once, for a plan.
+func checkRebootGatesOnce(ctx context.Context, t module.Target, node string, args rebootArgs) module.Refusals {
+	o, _ := withRebootOutage(ctx, t, node, gateOptionsOf(ctx, t, node, args)) // the gates refuse a cluster that cannot be read
 	return gates.Look(ctx, t, node, o).Refusals(o.Gate)
 }

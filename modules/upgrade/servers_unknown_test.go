@@ -66,7 +66,7 @@ func TestARollbackWithoutQuorumStillFindsClients(t *testing.T) {
 		"infrastructure:vm100:clients": canned.All(canned.Unseen("pve2"), canned.Off("pve3")),
 		unlocatedOnPve2:                canned.Unread("configs"),
 	} {
-		o, err := withOutage(t.Context(), withShareClient(t, "pve2", located, fault), "pve1", gateOptions{Empty: true, Stay: []string{"vm:100"}})
+		o, err := withRebootOutage(t.Context(), withShareClient(t, "pve2", located, fault), "pve1", gateOptions{Empty: true, Stay: []string{"vm:100"}})
 		require.NoError(t, err)
 		require.Equal(t, []string{want}, harmNames(o.Outage))
 	}

@@ -43,7 +43,7 @@ type world struct {
 	cephUnread module.Refusals
 	// unreadQueries is the unread output of the server locator, the list of VMs and the migration checks.
 	unreadQueries unparsedByNode
-	// ledgers are those of the nodes that are out of service; only readClusterAndRecords reads them.
+	// ledgers are those of the nodes that are out of service; only readClusterWithOptionalLinks reads them.
 	ledgers map[string]*ledger
 	// latest also has the last closed ledger of the other nodes.
 	latest map[string]*ledger

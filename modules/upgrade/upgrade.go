@@ -250,7 +250,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		c.Predicted = "the package lists are " + old(s.ListAge)
 	case len(s.Unfinished) > 0 || s.Interrupted:
 		c.Predicted = "dpkg was interrupted: the remaining work is known after the repair"
-	case awaitsBlockedVersions(s):
+	case pinUpdateMayChangeVersions(s):
 		c.Predicted = blockedVersionsFirst
 		c.Code = reasons.OutdatedPins
 	case downloadPlanned(t):

@@ -38,7 +38,7 @@ func (a upgradeCheckArgs) planDelayedComparison(t module.Target, nodes []package
 	if changes := a.planOutdatedRefreshes(t, nodes, outdated); len(changes) > 0 {
 		return append(changes, compareLater)
 	}
-	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return pinsPlanned(t, n.Name) }) {
+	if slices.ContainsFunc(nodes, func(n packages.Node) bool { return awaitsAptPins(t, n.Name) }) {
 		compareLater.Predicted = blockedVersionsFirst
 		compareLater.Code = reasons.OutdatedPins
 		return []module.Change{compareLater}
@@ -72,7 +72,7 @@ const upgradedAlready = "the node is already upgraded; if other nodes find even 
 // planOutdatedRefreshes refreshes the outdated nodes, except those that may catch up through new apt pins alone.
 func (a upgradeCheckArgs) planOutdatedRefreshes(t module.Target, nodes []packages.Node, outdated []string) (changes []module.Change) {
 	for _, n := range nodes {
-		heldBackByPins := pinsPlanned(t, n.Name) && n.NewPinsMayAddPackages()
+		heldBackByPins := awaitsAptPins(t, n.Name) && n.NewPinsMayAddPackages()
 		if slices.Contains(outdated, n.Name) && !heldBackByPins {
 			changes = append(changes, a.planRefresh(n.Name))
 		}
@@ -141,19 +141,19 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 
 // refreshPlanned reports whether an earlier task of the plan is expected to fetch the package lists of a host.
 func refreshPlanned(t module.Target, host string) bool {
-	return forecast.Of(t).On(host).Some(refreshes)
+	return forecast.Of(t).On(host).Some(fetchesPackageLists)
 }
 
-// refreshes reports whether a planned change is expected to fetch package lists.
-func refreshes(c forecast.Change) bool {
+// fetchesPackageLists reports whether a planned change is expected to fetch package lists.
+func fetchesPackageLists(c forecast.Change) bool {
 	// A download is Predicted for one of two reasons: it first fetches new lists, or it waits for new apt pins.
 	downloadAwaitsLists := c.Does(forecast.Downloads) && c.Predicted != "" && c.Code != reasons.OutdatedPins
 	madeByPlanRefresh := c.Does(forecast.Compares) && c.ID == c.Host+"/lists"
 	return downloadAwaitsLists || (madeByPlanRefresh && c.Code != reasons.AlreadyUpgraded)
 }
 
-// pinsPlanned reports whether the download on a host waits for new apt pins, which block versions that were
+// awaitsAptPins reports whether the download on a host waits for new apt pins, which block versions that were
 // rolled back.
-func pinsPlanned(t module.Target, host string) bool {
+func awaitsAptPins(t module.Target, host string) bool {
 	return forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return c.Code == reasons.OutdatedPins })
 }
