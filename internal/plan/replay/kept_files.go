@@ -21,7 +21,7 @@ func (c *Call) SetFile(hostsAndPath []string) {
 // memory and for the journal.
 func (r *reviewer) keepFile(fileID string) {
 	for _, write := range r.recordedCalls {
-		if d := r.describe(write); d.fileID() == fileID && r.factsOf(write).Finished {
+		if d := r.describe(write); d.fileID() == fileID && write.facts.Finished {
 			write.keepsFile = true
 			r.decisions = append(r.decisions, pendingEntry{Entry: write.amendment(FileKept, d.fileWrite.key)})
 		}

@@ -70,7 +70,7 @@ func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*dryRunCall) b
 func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
 	r.descriptions[c.address()] = r.descriptions[newWrite]
 	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
-	r.putFileInDoubt(c)
+	c.putFileInDoubt()
 	if r.choice == resume.ChoiceStartOver {
 		r.stopKeepingFile(c)
 	}

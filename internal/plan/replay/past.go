@@ -100,8 +100,10 @@ func (p *past) addCall(position int, e Entry) {
 		p.lastChange[e.On] = position
 	default:
 	}
-	p.callAt[position] = &pastCall{Entry: e, position: position}
-	p.calls[e.address()] = p.callAt[position]
+	c := &pastCall{Entry: e, position: position}
+	c.facts.Finished = c.isFinished()
+	p.callAt[position] = c
+	p.calls[e.address()] = c
 }
 
 func (p *past) completeStep(position int, step string) {

@@ -1,6 +1,10 @@
 package replay
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // A resume learns from the journal which calls a Lua script has made. The journal is only appended to, so whatever is
 // learnt about a call later is a further entry, an amendment. For example, a script reads a file, and the run then fails:
@@ -34,10 +38,12 @@ type pastCall struct {
 	skippedPosition int    // the position of the entry that says so
 
 	// What has the present resume found while it decides which calls run again? This is not in the journal.
-	startOverArranged bool // it has arranged that the call runs again
-	keepsFirstAnswer  bool // the answer has changed, but the first one stays if the user chooses to continue
-	fileInDoubt       bool // somebody has changed the file that the call wrote
-	repeatsIfReached  bool // the real run may make the change again, although the prediction does not
+	facts             resume.History // the input of resume.Decide
+	omissionNote      string         // tells the user which work the script would omit with a new answer
+	startOverArranged bool           // it has arranged that the call runs again
+	keepsFirstAnswer  bool           // the answer has changed, but the first one stays if the user chooses to continue
+	fileInDoubt       bool           // somebody has changed the file that the call wrote
+	repeatsIfReached  bool           // the real run may make the change again, although the prediction does not
 }
 
 // isFinished reports whether the call has ended without a failed task.

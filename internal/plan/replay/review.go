@@ -24,9 +24,6 @@ type Review struct {
 	skipped map[address]bool
 }
 
-// noChoice means that the user has not answered the questions of the resume.
-const noChoice resume.Choice = ""
-
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
 func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFunc) Review {
 	r := newReviewer(cfg, run)
@@ -75,27 +72,24 @@ type reviewer struct {
 	cfg       Config
 	runScript DryRunFunc
 	choice    resume.Choice
-	// untouchedSinceCrash means that the run crashed and nobody has intervened since. Only a lost result or a changed
-	// file then causes a question.
+	// untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts or the script since.
+	// The user is then only asked about a lost result or a changed file.
 	untouchedSinceCrash bool
-	// log holds the recorded entries without this review's decisions. recordedCalls has each call's latest entry, in order.
+
+	// What the earlier processes have recorded.
 	log           *Log
 	past          *past
-	recordedCalls []*pastCall
-	facts         map[*pastCall]*resume.History // the input of resume.Decide
-	// omissionNotes explain, for a read in doubt, what the choices would do.
-	omissionNotes map[*pastCall]string
-	// decisions holds the decisions so far. predictedResume is the dry run that includes them.
-	decisions       []pendingEntry
-	predictedResume *dryRun
-	// refusal becomes Review.Refusal.
-	refusal error
+	recordedCalls []*pastCall // the latest entry of each call, in order
+
+	// What the review has concluded so far.
+	decisions       []pendingEntry // for the journal
+	predictedResume *dryRun        // what the script would do, as of the last updatePrediction
+	refusal         error
 }
 
 func newReviewer(cfg Config, run DryRunFunc) *reviewer {
 	log := New(cfg).Log
-	r := &reviewer{cfg: cfg, runScript: run, log: log, past: log.past, facts: map[*pastCall]*resume.History{}}
-	r.omissionNotes = map[*pastCall]string{}
+	r := &reviewer{cfg: cfg, runScript: run, log: log, past: log.past}
 	r.findings = &findings{
 		descriptions: map[address]Description{}, outputUsed: map[address]bool{}, sourceDigests: map[string]string{},
 		hostAnswers: map[string]Answer{}, adjustedAnswers: map[address]Answer{}, needsPresentAnswer: map[address]bool{},
@@ -109,20 +103,9 @@ func newReviewer(cfg Config, run DryRunFunc) *reviewer {
 	return r
 }
 
-// factsOf gives the facts about a call, for the caller to add to.
-func (r *reviewer) factsOf(c *pastCall) *resume.History {
-	if r.facts[c] == nil {
-		r.facts[c] = &resume.History{Finished: c.isFinished()}
-	}
-	return r.facts[c]
-}
-
 // actionFor returns what the facts so far and the user's choice mean for a call.
 func (r *reviewer) actionFor(c *pastCall) resume.Action {
-	if r.facts[c] == nil {
-		return resume.Skip
-	}
-	return resume.Decide(*r.facts[c], r.choice).Action
+	return resume.Decide(c.facts, r.choice).Action
 }
 
 // addDecisions adds entries for the journal. Their values may come from hosts, and so stay on the controller, unless
@@ -134,8 +117,8 @@ func (r *reviewer) addDecisions(entries ...Entry) {
 }
 
 // askAboutNewAnswer replaces the facts about a read by those for which resume.Decide asks the user.
-func (r *reviewer) askAboutNewAnswer(c *pastCall) {
-	*r.factsOf(c) = resume.History{Finished: true, AnswerChanged: true}
+func (c *pastCall) askAboutNewAnswer() {
+	c.facts = resume.History{Finished: true, AnswerChanged: true}
 }
 
 // decideRetry discards the recorded result of a call, so that the resume executes the call.

@@ -40,14 +40,14 @@ func (r *reviewer) markWorkAround(added *dryRunCall, earlier, later []*dryRunCal
 	description := r.descriptions[added.address]
 	followers := r.replayedChangesOn(description.Machine, later)
 	for _, c := range followers {
-		r.factsOf(c).MayFollow = true
+		c.facts.MayFollow = true
 	}
 	if len(followers) == 0 || !description.IsCommand {
 		return
 	}
 	for _, c := range r.replayedChangesOn(description.Machine, earlier) {
 		if r.describe(c).IsCommand && r.past.isInStepOf(added.scope, c.Scope) {
-			r.factsOf(c).MayHavePrepared = true
+			c.facts.MayHavePrepared = true
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (r *reviewer) reviewAlwaysUndos() {
 		if !r.isCommandInDoubtAfterUndo(c) {
 			continue
 		}
-		r.factsOf(c).MayHavePrepared = true // This records the doubt, so that actionFor follows the user's choice.
+		c.facts.MayHavePrepared = true // This records the doubt, so that actionFor follows the user's choice.
 		if r.actionFor(c) == resume.StartOver {
 			c.startOverArranged = true // The call stays invalidated. This tells the rest of the review that the repeat is arranged.
 			continue
@@ -39,7 +39,7 @@ func (r *reviewer) reviewAlwaysUndos() {
 func (r *reviewer) isCommandInDoubtAfterUndo(c *pastCall) bool {
 	perhapsUndone := c.Kind == ChangeDone && c.undone && !c.surelyUndone
 	isCommandOutsideSteps := r.describe(c).IsCommand && r.past.stepAround(c.Scope) == ""
-	return perhapsUndone && isCommandOutsideSteps && r.factsOf(c).Finished
+	return perhapsUndone && isCommandOutsideSteps && c.facts.Finished
 }
 
 // restoreResult makes a call count as finished again. It queues a copy of the call's entry for the journal, where the copy

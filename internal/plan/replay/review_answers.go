@@ -37,7 +37,7 @@ func (r *reviewer) isWorthComparing(c *pastCall) bool {
 	hasPresentAnswer := r.presentAnswer(c).Value != ""
 	userAcceptedDifference := c.keepsFile
 	isNoLongerMade := c.invalidated && !r.predictedResume.reaches(c)
-	return hasPresentAnswer && r.factsOf(c).Finished && !userAcceptedDifference && !isNoLongerMade
+	return hasPresentAnswer && c.facts.Finished && !userAcceptedDifference && !isNoLongerMade
 }
 
 // reviewAnswer passes a call to the review that suits its answers.

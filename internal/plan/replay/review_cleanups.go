@@ -26,17 +26,17 @@ func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
 	if stepHasCleanedUp := step != "" && slices.ContainsFunc(cleanups, inStep); stepHasCleanedUp {
 		for _, c := range lists.Filter(r.recordedCalls, inStep) {
-			r.factsOf(c).CleanedUp = true
+			c.facts.CleanedUp = true
 		}
 		for _, c := range perhapsReverted {
 			if !inStep(c) && r.isNearFailure(c, failure) && r.describe(c).IsCommand {
-				r.factsOf(c).MayHavePrepared = true
+				c.facts.MayHavePrepared = true
 			}
 		}
 		return
 	}
 	for _, c := range slices.Concat(perhapsReverted, cleanups) {
-		r.factsOf(c).ChangesAfterFailure = true
+		c.facts.ChangesAfterFailure = true
 	}
 }
 
@@ -62,5 +62,5 @@ func (r *reviewer) isNearFailure(c, failure *pastCall) bool {
 
 // isSuccessfulChange reports whether the journal shows a change as finished, and the review has not blamed it for an error.
 func (r *reviewer) isSuccessfulChange(c *pastCall) bool {
-	return r.isFinishedChange(c) && r.factsOf(c).Finished
+	return r.isFinishedChange(c) && c.facts.Finished
 }

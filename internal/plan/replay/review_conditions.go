@@ -56,7 +56,7 @@ func (r *reviewer) checksRepeatedChange(read *pastCall, failed *dryRun) bool {
 // it and set its password", where only the password has failed. If the read were repeated, the password would never be set.
 func (r *reviewer) leavesWorkHalfDone(dry *dryRun) bool {
 	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
-	isUnfinished := func(c *pastCall) bool { return !r.factsOf(c).Finished }
+	isUnfinished := func(c *pastCall) bool { return !c.facts.Finished }
 	return len(skipped) > 1 && slices.ContainsFunc(skipped, isUnfinished)
 }
 

@@ -56,7 +56,7 @@ func (r *reviewer) recordPresentSources(c *pastCall) {
 
 // callsAtStop returns the calls at which the run has stopped: those left unfinished since the previous resume, or else the last call.
 func (r *reviewer) callsAtStop() []*pastCall {
-	unfinished := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.past.isSinceLastReview(c) && !r.factsOf(c).Finished })
+	unfinished := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.past.isSinceLastReview(c) && !c.facts.Finished })
 	if len(unfinished) == 0 {
 		return r.recordedCalls[len(r.recordedCalls)-1:]
 	}
@@ -66,10 +66,9 @@ func (r *reviewer) callsAtStop() []*pastCall {
 // noteEdit notes the facts about one edited call. Edited alone makes the call run again. HostFinished, which is named
 // after its use in HCL runbooks, turns that into the question of rule 3.
 func (r *reviewer) noteEdit(c *pastCall, isRepair bool) {
-	facts := r.factsOf(c)
-	facts.Edited = true
-	facts.HostFinished = r.describe(c).IsCommand && !isRepair
-	if userDecides := resume.Decide(*facts, noChoice).Action == resume.Ask; userDecides {
+	c.facts.Edited = true
+	c.facts.HostFinished = r.describe(c).IsCommand && !isRepair
+	if userDecides := resume.Decide(c.facts, resume.NoChoice).Action == resume.Ask; userDecides {
 		r.markPreparations(c)
 	}
 }
@@ -84,7 +83,7 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 	for _, c := range r.recordedCalls {
 		isEarlierCommand := c.position < edited.position && r.isFinishedChange(c) && r.describe(c).IsCommand
 		if isEarlierCommand && r.past.isInStepOf(edited.Scope, c.Scope) && r.shareMachine(c, edited) {
-			r.factsOf(c).MayHavePrepared = true
+			c.facts.MayHavePrepared = true
 		}
 	}
 }

@@ -16,7 +16,7 @@ func (r *reviewer) reviewFailures() {
 	// This dry run comes first, because it needs the recorded results that decideRetry discards.
 	withoutFailures := r.dryRunWithSubstitutes(substitutes)
 	for _, c := range failed {
-		r.factsOf(c).Finished = false
+		c.facts.Finished = false
 		r.decideRetry(c)
 	}
 	// All failed calls are marked by now, so none of them can be mistaken for a cleanup.

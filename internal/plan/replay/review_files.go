@@ -17,7 +17,7 @@ import (
 // reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
 func (r *reviewer) reviewFiles() {
 	for _, c := range lists.Filter(r.recordedCalls, r.isFileInDoubt) {
-		r.putFileInDoubt(c)
+		c.putFileInDoubt()
 		if r.choice == resume.ChoiceContinue {
 			r.keepFile(r.describe(c).fileID())
 		}
@@ -25,9 +25,9 @@ func (r *reviewer) reviewFiles() {
 }
 
 // putFileInDoubt makes the user's choice decide whether the call writes its file again.
-func (r *reviewer) putFileInDoubt(c *pastCall) {
+func (c *pastCall) putFileInDoubt() {
 	c.fileInDoubt = true
-	*r.factsOf(c) = resume.History{Finished: true, WorkReverted: true} // with only these facts, resume.Decide asks
+	c.facts = resume.History{Finished: true, WorkReverted: true} // with only these facts, resume.Decide asks
 }
 
 // isFileInDoubt reports whether c has written a file that somebody else seems to have changed.
@@ -35,11 +35,10 @@ func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 	if !r.describe(c).writesFile() || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
-	facts := r.factsOf(c)
-	if c.keepsFile || facts.Edited || r.hasEditedSources(c) {
+	if c.keepsFile || c.facts.Edited || r.hasEditedSources(c) {
 		return false // The user has already decided, by keeping the file or by editing the call.
 	}
-	if facts.WorkReverted {
+	if c.facts.WorkReverted {
 		return true // An earlier part of the review has found that somebody else made the change.
 	}
 	inDryRun := r.predictedResume.reached[c.address()] // It is nil if the dry run of the resume did not reach the call.

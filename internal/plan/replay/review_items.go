@@ -24,12 +24,11 @@ func (r *reviewer) items() (items []resume.Item) {
 }
 
 func (r *reviewer) itemFor(c *pastCall) (item resume.Item, isListed bool) {
-	facts := *r.factsOf(c)
-	changedOnHost := facts.AnswerChanged || facts.WorkReverted // what the call has read or written is different now
-	if c.onlyReads() && facts.Finished && !changedOnHost {
+	changedOnHost := c.facts.AnswerChanged || c.facts.WorkReverted // what the call has read or written is different now
+	if c.onlyReads() && c.facts.Finished && !changedOnHost {
 		return resume.Item{}, false // there is nothing to say about a read that still holds
 	}
-	decision := r.shownDecision(c, facts)
+	decision := r.shownDecision(c)
 	asks := decision.Action == resume.Ask
 	if !r.isStillMade(c) && !asks && !c.mattersIfReached() {
 		return resume.Item{}, false
@@ -37,9 +36,9 @@ func (r *reviewer) itemFor(c *pastCall) (item resume.Item, isListed bool) {
 	item = resume.Item{Decision: decision, Work: r.itemLabel(c), Host: r.describe(c).Host}
 	if changedOnHost && asks { // host output may be secret, but a plan with a question is not stored
 		item.Old, item.New = r.differenceOf(c)
-		item.Work += r.omissionNotes[c]    // says what the script would omit with the new result
+		item.Work += c.omissionNote        // says what the script would omit with the new result
 		item.KeepsOld = c.keepsFirstAnswer // if the user chooses to continue
-		item.OldLost = facts.AnswerChanged && r.isFirstAnswerLost(c)
+		item.OldLost = c.facts.AnswerChanged && r.isFirstAnswerLost(c)
 	}
 	return item, true
 }
@@ -64,19 +63,20 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 }
 
 // shownDecision returns the action and the reason that the plan shows for a call.
-func (r *reviewer) shownDecision(c *pastCall, facts resume.History) resume.Decision {
+func (r *reviewer) shownDecision(c *pastCall) resume.Decision {
 	switch {
 	case c.fileInDoubt: // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
 	case c.keepsFile: // the user has already chosen to keep such a file
 		return resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted}
 	}
-	return resume.Decide(r.withOtherCausesOfRepeat(c, facts), r.choice)
+	return resume.Decide(r.withOtherCausesOfRepeat(c), r.choice)
 }
 
 // withOtherCausesOfRepeat keeps the plan from saying "skip" about a change that runs again. The review's facts miss three
 // causes of that. For each, the returned copy has the fact that explains it best to the user.
-func (r *reviewer) withOtherCausesOfRepeat(c *pastCall, facts resume.History) resume.History {
+func (r *reviewer) withOtherCausesOfRepeat(c *pastCall) resume.History {
+	facts := c.facts
 	// An undo or an earlier resume has noted in the journal that the change must run again.
 	if c.Kind == ChangeDone && c.invalidated && !r.predictedResume.reusesResultOf(c) {
 		facts.Undone = c.undone

@@ -1,6 +1,10 @@
 package replay
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // A resumed Lua runbook normally reuses the result ("answer") that each read first returned. That answer is lost if it was
 // secret, or is stored on another controller. This file decides whether the host's present answer may take its place.
@@ -16,12 +20,12 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	present := r.presentAnswer(c)
 	confirmed := r.isConfirmed(c) // the journal shows, for example by a checksum, that both answers are equal
 	if !confirmed {
-		nobodyChooses := !r.cfg.Attended && r.choice == noChoice
+		nobodyChooses := !r.cfg.Attended && r.choice == resume.NoChoice
 		if r.untouchedSinceCrash && nobodyChooses {
 			return // An automatic resume cannot ask. The answer stays lost, so the script will fail with ErrLost.
 		}
 		r.refuseIfOverwritten(c) // as with the password
-		r.askAboutNewAnswer(c)
+		c.askAboutNewAnswer()
 	}
 	// If the resume goes ahead at all, it uses the present answer, whatever the user chooses.
 	r.replaceLostAnswer(c, present, confirmed)
@@ -63,6 +67,6 @@ func (r *reviewer) replaceLostAnswer(c *pastCall, present Answer, confirmed bool
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 	return slices.ContainsFunc(r.recordedCalls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()
-		return isSameRead && earlier.position < c.position && r.factsOf(earlier).AnswerChanged && r.past.isPolledAgain(earlier)
+		return isSameRead && earlier.position < c.position && earlier.facts.AnswerChanged && r.past.isPolledAgain(earlier)
 	})
 }

@@ -71,7 +71,7 @@ func (r *reviewer) altersUnfinishedWork(dry *dryRun) bool {
 // addDoubtfulAnswer adds a read to the doubts, and notes the details for the question to the user.
 func (r *reviewer) addDoubtfulAnswer(answers *newAnswers, c *pastCall, dry *dryRun) {
 	answers.doubts = append(answers.doubts, c)
-	r.omissionNotes[c] = r.describeOmitted(dry)
+	c.omissionNote = r.describeOmitted(dry)
 	if r.mayNeedFirstAnswer(c, dry) {
 		answers.savedValues = append(answers.savedValues, c)
 		c.keepsFirstAnswer = true

@@ -20,7 +20,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	}
 	answers := r.classifyNewAnswers(changed)
 	for _, c := range answers.doubts {
-		r.askAboutNewAnswer(c)
+		c.askAboutNewAnswer()
 		c.startOverArranged = false // The user's choice replaces any earlier decision to start over.
 	}
 	doubtsToUpdate := answers.doubts
@@ -76,7 +76,7 @@ func (r *reviewer) updateRetryDescriptions() {
 	before, after := withFirstAnswers.plannedChanges(), withPresentAnswers.plannedChanges()
 	for i, at := range before {
 		recorded := r.past.calls[at]
-		isRetry := recorded != nil && !r.factsOf(recorded).Finished
+		isRetry := recorded != nil && !recorded.facts.Finished
 		isGone := !withPresentAnswers.failed() && withPresentAnswers.reached[at] == nil
 		if !isRetry || !isGone {
 			continue

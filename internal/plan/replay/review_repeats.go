@@ -64,7 +64,7 @@ func (p *past) restartsWithAnyOf(scope string, restarted []string) bool {
 func (r *reviewer) skippedCalls() map[address]bool {
 	skipped := map[address]bool{}
 	for _, c := range r.recordedCalls {
-		skipped[c.address()] = r.shownDecision(c, *r.factsOf(c)).Action == resume.Skip
+		skipped[c.address()] = r.shownDecision(c).Action == resume.Skip
 	}
 	return skipped
 }

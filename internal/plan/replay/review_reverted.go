@@ -99,7 +99,7 @@ func (r *reviewer) wouldSkipRevertedChange(read *pastCall) bool {
 
 // noteReverted records that somebody has reverted the work of a call, and applies the user's choice.
 func (r *reviewer) noteReverted(c *pastCall) {
-	r.factsOf(c).WorkReverted = true // must come first, because actionFor decides from these facts
+	c.facts.WorkReverted = true // must come first, because actionFor decides from these facts
 	if r.actionFor(c) == resume.StartOver {
 		r.decideRetry(c)
 		return

@@ -20,7 +20,7 @@ func (r *reviewer) arrangeStartOvers() {
 		}
 		c.startOverArranged = true
 		r.addDecisions(c.amendment(Invalidated, ""))
-		if !r.facts[c].FollowsChange { // a follower has no followers of its own
+		if !c.facts.FollowsChange { // a follower has no followers of its own
 			r.markFollowers(c)
 		}
 	}
@@ -31,18 +31,17 @@ func (r *reviewer) arrangeStartOvers() {
 
 // markFollowers marks the later work on the same machine as c, so that it starts over too.
 func (r *reviewer) markFollowers(c *pastCall) {
-	facts := r.facts[c]
-	if c.Kind != ChangeDone && !facts.AnswerChanged && !facts.WorkReverted {
+	if c.Kind != ChangeDone && !c.facts.AnswerChanged && !c.facts.WorkReverted {
 		return // a read that is merely repeated does not affect later work
 	}
 	around := r.past.stepsAround(c.Scope)
 	for _, later := range r.callsAfter(c) {
 		step := r.past.stepAround(later.Scope)
 		// A step that starts over because it has cleaned up after a failure leaves the other steps alone.
-		independent := facts.CleanedUp && step != "" && !slices.Contains(around, step)
+		independent := c.facts.CleanedUp && step != "" && !slices.Contains(around, step)
 		isWork := r.isFinishedChange(later) || later.Kind == Read
 		if isWork && !independent && r.shareMachine(c, later) {
-			r.factsOf(later).FollowsChange = true
+			later.facts.FollowsChange = true
 		}
 	}
 }
