@@ -80,6 +80,8 @@ func (dry *dryRun) reusesResultOf(c *pastCall) bool {
 	return v != nil && v.replayed
 }
 
+func (dry *dryRun) executesAgain(c *pastCall) bool { return dry.reaches(c) && !dry.reusesResultOf(c) }
+
 func (dry *dryRun) reaches(c *pastCall) bool { return dry.reached[c.address()] != nil }
 
 func (dry *dryRun) failed() bool { return dry.err != nil }

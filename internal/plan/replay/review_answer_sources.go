@@ -50,6 +50,17 @@ func (r *reviewer) hasNewAnswer(c *pastCall) bool {
 	return now != "" && !isStateVerdict(now) && now != r.firstAnswer(c)
 }
 
+// mayHaveChangedDuringRun reports whether the run itself may have changed the data after reading it. That is ruled out if
+// the read still gave its first answer at the stop.
+func (r *reviewer) mayHaveChangedDuringRun(c *pastCall) bool {
+	return r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
+}
+
+// hasChangedDuringRun also requires evidence: the answer at the stop is known.
+func (r *reviewer) hasChangedDuringRun(c *pastCall) bool {
+	return r.hasAnswerAtStop(c) && r.mayHaveChangedDuringRun(c)
+}
+
 // laterChangesAffecting lists the later changes that may have altered the answer of a call.
 func (r *reviewer) laterChangesAffecting(c *pastCall) []*pastCall {
 	subject := r.describe(c).Reads

@@ -11,14 +11,6 @@ import "slices"
 // r.predictedResume is an execution of the script that changes nothing, and shows which calls the resume would make.
 // r.untouchedSinceCrash says that the run has crashed and nobody has intervened since, so every difference is its own work.
 
-// answerStatus is the outcome of comparing the answers of one call.
-type answerStatus int
-
-const (
-	answerHandled     answerStatus = iota // the call needs no further review
-	answerUnexplained                     // somebody else seems to have changed the data
-)
-
 // reviewAnswers reviews each call. Unexplained answers are judged together, because they may only matter in combination.
 func (r *reviewer) reviewAnswers() {
 	var unexplained []*pastCall
@@ -26,7 +18,34 @@ func (r *reviewer) reviewAnswers() {
 		if !r.isWorthComparing(c) {
 			continue
 		}
-		if status := r.reviewAnswer(c); status == answerUnexplained {
+		first, present := r.firstAnswer(c), r.presentAnswer(c).Value
+		switch {
+		case r.isFirstAnswerLost(c): // It was secret, or is stored on another controller.
+			r.reviewLostAnswer(c)
+		case r.predictedResume.executesAgain(c): // The script will not see the first answer anyway.
+		case isStateVerdict(present): // The call declares a state, such as a file's content, which is InEffect or NotInEffect.
+			r.reviewDeclaredState(c)
+		case r.hasAdjustedAnswer(c):
+			// The call lists guests, and its present answer already leaves out the run's own changes. It must not be made again,
+			// because only its replay checks that the guests are still the same ones.
+			if present != first && !r.untouchedSinceCrash {
+				unexplained = append(unexplained, c)
+			}
+		case present == first: // This can hide a change: a directory was missing, the run created it, and it is missing again.
+			r.reviewUnchangedAnswer(c)
+
+		// From here on the answers differ, and each case is a harmless explanation.
+		case r.isInCompletedStep(c) && r.stepMadeChanges(c): // The answer has served the changes of its own step.
+		case r.isConditionOfRepeatedWork(c): // A resume that repeats "if the user is missing, add it" must repeat the test too.
+			r.decideRetry(c)
+			r.updatePrediction()
+		case r.untouchedSinceCrash || r.isOwnChange(c): // The run has caused the difference, so the first answer stays.
+		case r.isOnlyVolatile(c): // The answer differs every time, like a date, so the first answer stays.
+		case !c.isMarkedForRepeat() && r.actsLikeFirstAnswer(c): // The script ignores the details that differ.
+			r.reviewUnchangedAnswer(c)
+
+		default: // Somebody else seems to have changed the data.
+			r.removeOwnChanges(c)
 			unexplained = append(unexplained, c)
 		}
 	}
@@ -38,64 +57,6 @@ func (r *reviewer) isWorthComparing(c *pastCall) bool {
 	userAcceptedDifference := c.keepsFile
 	isNoLongerMade := c.invalidated && !r.predictedResume.reaches(c)
 	return hasPresentAnswer && c.facts.Finished && !userAcceptedDifference && !isNoLongerMade
-}
-
-// reviewAnswer passes a call to the review that suits its answers.
-func (r *reviewer) reviewAnswer(c *pastCall) answerStatus {
-	// The first answer was secret, or is stored on another controller. The present answer may have to stand in for it.
-	if r.isFirstAnswerLost(c) {
-		r.reviewLostAnswer(c)
-		return answerHandled
-	}
-	// The resume makes the call again anyway, so the script will not see the first answer.
-	if predicted := r.predictedResume.reached[c.address()]; predicted != nil && !predicted.replayed {
-		return answerHandled
-	}
-	first, present := r.firstAnswer(c), r.presentAnswer(c).Value
-	// The call declares a state, such as a file's content. Its present answer is only InEffect or NotInEffect.
-	if isStateVerdict(present) {
-		r.reviewDeclaredState(c)
-		return answerHandled
-	}
-	// The call lists guests. Its present answer already leaves out the run's own changes, so any difference is somebody
-	// else's. The call must not be made again, because only its replay checks that the guests are still the same ones.
-	if r.hasAdjustedAnswer(c) {
-		if present != first && !r.untouchedSinceCrash {
-			return answerUnexplained
-		}
-		return answerHandled
-	}
-	// Even equal answers can reveal a change: a directory was missing, the run created it, and now it is missing again.
-	if present == first {
-		r.reviewUnchangedAnswer(c)
-		return answerHandled
-	}
-	return r.reviewDifferentAnswer(c)
-}
-
-// reviewDifferentAnswer tries the harmless explanations for a difference, and acts on the first that fits.
-func (r *reviewer) reviewDifferentAnswer(c *pastCall) answerStatus {
-	// The answer was needed for the changes of its own step, and that step is complete.
-	if r.isInCompletedStep(c) && r.stepMadeChanges(c) {
-		return answerHandled
-	}
-	// The read is the test in "if the user is missing, add it". The resume repeats that work, so it must repeat the test too.
-	if r.isConditionOfRepeatedWork(c) {
-		r.decideRetry(c)
-		r.updatePrediction()
-		return answerHandled
-	}
-	// The run itself has caused the difference, or the answer differs every time, like a date. The first answer stays.
-	if r.untouchedSinceCrash || r.isOwnChange(c) || r.isOnlyVolatile(c) {
-		return answerHandled
-	}
-	// The answers differ only in details that the script ignores, so they count as equal.
-	if !c.isMarkedForRepeat() && r.actsLikeFirstAnswer(c) {
-		r.reviewUnchangedAnswer(c)
-		return answerHandled
-	}
-	r.removeOwnChanges(c) // leaves only other people's changes in the present answer
-	return answerUnexplained
 }
 
 // stepMadeChanges reports whether the step around a read has changed anything. If not, the read serves later work.

@@ -41,8 +41,7 @@ func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 	if c.facts.WorkReverted {
 		return true // An earlier part of the review has found that somebody else made the change.
 	}
-	inDryRun := r.predictedResume.reached[c.address()] // It is nil if the dry run of the resume did not reach the call.
-	resumeSkipsWrite := inDryRun != nil && (inDryRun.replayed || inDryRun.inCompletedStep)
+	resumeSkipsWrite := r.predictedResume.reusesResultOf(c) || r.isInCompletedStep(c)
 	return !resumeSkipsWrite && r.shouldBeInEffect(c)
 }
 

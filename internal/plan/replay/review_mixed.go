@@ -21,12 +21,6 @@ import (
 // maxMixedAnswer is the size of the largest answer that is compared word by word.
 const maxMixedAnswer = 2 << 20
 
-// hasChangedDuringRun reports whether an answer that differs from the one at the stop may also show the run's own changes.
-func (r *reviewer) hasChangedDuringRun(c *pastCall) bool {
-	stop := r.answerAtStop(c)
-	return stop != "" && stop != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
-}
-
 // removeOwnChanges takes the run's own changes out of a present answer. In the example, that gives "running, 4 cores".
 func (r *reviewer) removeOwnChanges(c *pastCall) {
 	present := r.presentAnswer(c)

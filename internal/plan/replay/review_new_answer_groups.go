@@ -11,46 +11,40 @@ import (
 // read's first answer and its present answer. This file finds out whether the difference matters.
 //
 // It compares two dry runs, which execute the script without making changes: r.predictedResume with the first answer, and
-// dry with the present one. The first rule that applies decides:
-//  1. The script now passes a check that would have stopped it. Somebody has made a repair, so the answer is harmless.
-//  2. The script has other work left to do, or an error may hide that. The answer is a doubt, and the user must choose.
-//  3. The script makes exactly the same changes, and has not overwritten the value itself. The answer is harmless.
-//  4. Otherwise the read keeps its first answer. For example, the only difference is that a finished "install 1.0" would
-//     now be "install 1.1".
+// dry with the present one. The first row that applies decides:
+//
+//	with the present answer, the script                          so the read
+//	1. passes the check that blocked it, thanks to a repair      is harmless, and gets the present answer
+//	2. has other unfinished work, or fails and may hide some     is a doubt, and the user must choose
+//	3. plans identical changes, and did not alter the value      is harmless
+//	4. differs otherwise, say only in a finished "install 1.0"   keeps its first answer
+//
+// The script may have altered the value itself, as in "read a limit, lower it, do some work, restore the limit". The last
+// of these calls needs the first answer.
 
-// newAnswers groups the reads whose answers have changed. A read in none of the lists keeps its first answer.
-type newAnswers struct {
-	harmless    []*pastCall // get the present answer without a question
-	doubts      []*pastCall // need a choice
-	savedValues []*pastCall // the doubts that keep their first answer if the user chooses to continue
-}
-
-// classifyNewAnswers applies the rules to each read whose answer has changed.
-func (r *reviewer) classifyNewAnswers(changed []*pastCall) (answers newAnswers) {
+// classifyNewAnswers applies the table to the reads whose answers have changed.
+func (r *reviewer) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*pastCall) {
 	for _, c := range changed {
 		dry := r.dryRunWithPresentAnswers(c)
-		overwritten := r.mayHaveChangedDuringRun(c)
+		mayBeOwnChange := r.mayHaveChangedDuringRun(c)
 		failsHalfway := dry.failed() && len(dry.plannedChanges()) > 0
-		errorMayHideWork := overwritten && failsHalfway // the rest of the script might restore the value
+		errorMayHideRestore := mayBeOwnChange && failsHalfway
 		switch {
-		case r.unblocksResume(dry): // rule 1
-			answers.harmless = append(answers.harmless, c)
-		case r.altersUnfinishedWork(dry) || errorMayHideWork: // rule 2
-			r.addDoubtfulAnswer(&answers, c, dry)
-		case !overwritten && r.plansIdenticalChanges(dry): // rule 3
-			answers.harmless = append(answers.harmless, c)
+		case r.unblocksResume(dry): // row 1
+			harmless = append(harmless, c)
+		case r.altersUnfinishedWork(dry) || errorMayHideRestore: // row 2
+			doubts = append(doubts, c)
+			c.omissionNote = r.describeOmitted(dry)
+			c.keepsFirstAnswer = r.mayNeedFirstAnswer(c, dry)
+		case !mayBeOwnChange && r.plansIdenticalChanges(dry): // row 3
+			harmless = append(harmless, c)
+		default: // row 4
 		}
 	}
-	if len(answers.doubts) == 0 && r.altersUnfinishedWork(r.dryRunWithPresentAnswers(changed...)) {
-		return newAnswers{doubts: changed} // the answers only matter together, as in "if a and b"
+	if len(doubts) == 0 && r.altersUnfinishedWork(r.dryRunWithPresentAnswers(changed...)) {
+		return nil, changed // the answers only matter together, as in "if a and b"
 	}
-	return answers
-}
-
-// mayHaveChangedDuringRun reports whether the run itself may have changed the value after reading it. A run repeats its
-// reads when it stops. If it still got the first answer then, the change is somebody else's.
-func (r *reviewer) mayHaveChangedDuringRun(c *pastCall) bool {
-	return r.answerAtStop(c) != r.firstAnswer(c) && len(r.laterChangesAffecting(c)) > 0
+	return harmless, doubts
 }
 
 // unblocksResume reports whether a dry run gets past a check that would stop the resume before its first change.
@@ -66,16 +60,6 @@ func (r *reviewer) altersUnfinishedWork(dry *dryRun) bool {
 	finishedWithOtherArguments := r.findReplacements(dry)
 	unfinished := lists.Filter(dry.plannedChanges(), func(at address) bool { return finishedWithOtherArguments[at] == nil })
 	return dry.failed() != r.predictedResume.failed() || !slices.Equal(unfinished, r.predictedResume.plannedChanges())
-}
-
-// addDoubtfulAnswer adds a read to the doubts, and notes the details for the question to the user.
-func (r *reviewer) addDoubtfulAnswer(answers *newAnswers, c *pastCall, dry *dryRun) {
-	answers.doubts = append(answers.doubts, c)
-	c.omissionNote = r.describeOmitted(dry)
-	if r.mayNeedFirstAnswer(c, dry) {
-		answers.savedValues = append(answers.savedValues, c)
-		c.keepsFirstAnswer = true
-	}
 }
 
 // describeOmitted names the remaining work that a dry run with a new answer leaves out, or returns "".

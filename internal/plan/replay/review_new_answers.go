@@ -3,6 +3,7 @@ package replay
 import (
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -18,32 +19,29 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	if len(changed) == 0 {
 		return
 	}
-	answers := r.classifyNewAnswers(changed)
-	for _, c := range answers.doubts {
+	harmless, doubts := r.classifyNewAnswers(changed)
+	for _, c := range doubts {
 		c.askAboutNewAnswer()
 		c.startOverArranged = false // The user's choice replaces any earlier decision to start over.
 	}
-	doubtsToUpdate := answers.doubts
-	if r.choice == resume.ChoiceContinue && len(answers.doubts) > 0 {
-		doubtsToUpdate = r.keepSavedAnswers(answers)
-		r.keepChangesFinishedDespite(doubtsToUpdate)
+	doubtsToUpdate := doubts
+	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
+		for _, c := range doubts {
+			if c.keepsFirstAnswer { // The script has overwritten a setting, for example, and must restore the first value.
+				r.acceptAsOwnChange(c)
+			}
+		}
+		doubtsToUpdate = lists.Filter(doubts, func(c *pastCall) bool { return !c.keepsFirstAnswer })
+		// A finished "install 1.0" stays finished, although the present answers turn it into "install 1.1".
+		r.skipReplacements(r.dryRunWithPresentAnswers(doubtsToUpdate...))
 	}
 	// Harmless answers are updated too, because the real run may use them in a branch that no dry run has taken.
-	for _, c := range slices.Concat(doubtsToUpdate, answers.harmless) {
+	for _, c := range slices.Concat(doubtsToUpdate, harmless) {
 		r.usePresentAnswer(c)
 	}
 	if len(doubtsToUpdate) > 0 {
 		r.updateRetryDescriptions()
 	}
-}
-
-// keepSavedAnswers makes an exception for a script that reads a setting, overwrites it and restores it later. Such a read
-// keeps its first answer, which is the value to restore.
-func (r *reviewer) keepSavedAnswers(answers newAnswers) (otherDoubts []*pastCall) {
-	for _, c := range answers.savedValues {
-		r.acceptAsOwnChange(c)
-	}
-	return slices.DeleteFunc(answers.doubts, func(c *pastCall) bool { return slices.Contains(answers.savedValues, c) })
 }
 
 // acceptAsOwnChange records the present answer as if the run had left it behind when it stopped. The script keeps its
@@ -52,11 +50,6 @@ func (r *reviewer) acceptAsOwnChange(c *pastCall) {
 	if now := r.presentAnswer(c); !now.Secret {
 		r.addDecisions(c.amendment(AnswerAtStop, now.Value))
 	}
-}
-
-// keepChangesFinishedDespite makes the resume skip a finished "install 1.0" that the present answers turn into "install 1.1".
-func (r *reviewer) keepChangesFinishedDespite(changedReads []*pastCall) {
-	r.skipReplacements(r.dryRunWithPresentAnswers(changedReads...))
 }
 
 // usePresentAnswer replaces the recorded answer. A secret or an error is not stored, so such a read runs again instead.

@@ -3,6 +3,7 @@ package replay
 import (
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -28,12 +29,11 @@ func (r *reviewer) markUnpredictedRepeats() {
 		if !afterDecisions.isRepeatableChange(c) {
 			continue
 		}
-		if r.isResultLost(c) && !slices.Contains(scopesWithLostResult, c.Scope) {
-			scopesWithLostResult = append(scopesWithLostResult, c.Scope)
+		if r.isResultLost(c) {
+			scopesWithLostResult = lists.AppendNew(scopesWithLostResult, c.Scope)
 		}
 		followsLostResult := r.past.restartsWithAnyOf(c.Scope, scopesWithLostResult)
-		repeatedByDryRun := r.predictedResume.reaches(c) && !r.predictedResume.reusesResultOf(c)
-		if !repeatedByDryRun {
+		if !r.predictedResume.executesAgain(c) {
 			c.repeatsIfReached = followsLostResult || afterDecisions.calls[c.address()].invalidated
 		}
 	}

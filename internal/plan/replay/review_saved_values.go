@@ -19,8 +19,7 @@ func (r *reviewer) mayNeedFirstAnswer(read *pastCall, withPresentAnswer *dryRun)
 		return r.sharesMachineWithAny(read, r.laterChangesAffecting(read))
 	}
 	// Case 2. The run has repeated the read when it stopped, and has recorded v2.
-	changedDuringRun := r.hasChangedDuringRun(read)
-	return changedDuringRun && r.finishedCommandUsedAnswer(withPresentAnswer)
+	return r.hasChangedDuringRun(read) && r.finishedCommandUsedAnswer(withPresentAnswer)
 }
 
 // finishedCommandUsedAnswer reports whether a new command, such as "backup v3", would take the place of a finished one.
