@@ -19,11 +19,11 @@ import (
 // is cached, so that all dry runs get the same one.
 func (s *session) callInDryRun(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) int {
 	inParallel := s.wide
-	cached, dryRunEnded := call.KnownAnswer(inParallel)
+	dryRunEnded := call.CountUnreplayed(inParallel)
 	if dryRunEnded != nil { // The script has passed its last recorded call, or seems to loop forever. Stop it for good.
 		s.endScript(l, dryRunEnded)
 	}
-	if cached != "" {
+	if cached := call.KnownAnswer(); cached != "" {
 		return s.replayResults(l, name, cached)
 	}
 	values, err := s.callFunc(l, f, name, args, call)

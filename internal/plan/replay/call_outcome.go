@@ -63,8 +63,7 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 func (c *Call) hasEverBegunChange() bool { return c.begun || c.ChangedBefore() }
 
 func (c *Call) pendingRead(o Outcome) pendingEntry {
-	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead()}
-	read.mayBeCondition = !o.Harmless // a fixed query or a sleep never counts as the condition of a command
+	read := pendingEntry{Entry: c.readEntry(Read, o), private: o.isPrivateRead(), mayBeCondition: !o.Harmless}
 	if o.SecretText != "" {
 		read.privateChecksum = c.scope.checksumOf(o.SecretText)
 	}

@@ -18,15 +18,15 @@ type DryRunFunc func(*Scope) error
 // dryRun holds the settings and the results of one dry run.
 type dryRun struct {
 	*findings
-	// replaysAll replays every recorded call, including failures. stopsAtNewCall also ends the script after the last recorded call.
-	replaysAll, stopsAtNewCall bool
+	replaysAll     bool // even failed calls and work that starts over return their recorded results
+	stopsAtNewCall bool // the script ends at the first call that the journal lacks
 
 	// calls has the calls in their order, and reached has the same calls by address.
 	calls   []*dryRunCall
 	reached map[address]*dryRunCall
 	// divergedSteps has the completed steps that now make other calls.
 	divergedSteps   []string
-	unreplayedCalls map[string]int // counts the reads that were not replayed, by digest
+	unreplayedCalls map[string]int // their number, by digest
 	err             error
 	// hitScriptBug says that the script has ended with a Lua runtime error.
 	hitScriptBug bool

@@ -5,8 +5,13 @@ import "errors"
 // Suppose that a Lua script has read "v1" from a file and then failed, and that the file now says "v2". Before the resume, a
 // review finds out whether that matters. It does so with dry runs: executions of the script that change nothing.
 //
-// The interpreter announces each call of a dry run with Visit. If the review needs the call's present answer ("v2"), the
-// interpreter fetches it with a Probe, and stores it with SetAnswer or SetAdjustedAnswer. KnownAnswer returns what SetAnswer stored.
+// The interpreter takes each call of a dry run through these methods:
+//  1. Visit lists the call, and says whether the review needs its present answer ("v2").
+//  2. If so, the interpreter asks the host through Probe, and gives the answer to the review with SetAnswer.
+//  3. The script gets the recorded result ("v1") from Replay.
+//  4. A call that is new or must run again is not replayed. It passes CountUnreplayed, and gets the KnownAnswer if there is one.
+//
+// Calls with the same function and arguments have the same Digest, and share the host's answer. An address stands for one call.
 
 // IsDryRun reports whether the pass is a dry run.
 func (l *Log) IsDryRun() bool { return l.dryRun != nil }
@@ -40,7 +45,8 @@ func (c *Call) Recorded() (value string, changed bool) {
 	return c.scope.valueOf(was.Entry), was.Kind == ChangeDone
 }
 
-// Probe returns a call that fetches the present answer. Unlike other calls in a dry run, its tasks are really planned.
+// Probe returns a second call with the same Digest, which fetches the present answer. Its tasks are planned against the host,
+// whereas a dry run merely assumes that other tasks make a change.
 func (c *Call) Probe() *Call {
 	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, isProbe: true}
 }
@@ -63,7 +69,7 @@ func (c *Call) SetAnswer(a Answer) {
 }
 
 // SetAdjustedAnswer stores a present answer that leaves out the run's own changes. If the run has stopped guest 100 and a person
-// has stopped guest 101, the adjusted list of guests shows only 101 as stopped.
+// has stopped guest 101, the adjusted list of guests shows only 101 as stopped. The review prefers it to the host's answer.
 func (c *Call) SetAdjustedAnswer(a Answer) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
@@ -80,26 +86,32 @@ func (c *Call) SetSourceDigest(digest string) {
 // ErrDryRunEnded ends a dry run that cannot show anything more.
 var ErrDryRunEnded = errors.New("the trial has ended")
 
-// KnownAnswer returns the stored answer to a read that the dry run does not replay, or "". It also counts the read, and returns
-// ErrDryRunEnded if the script must not continue.
-func (c *Call) KnownAnswer(inParallel bool) (string, error) {
+// CountUnreplayed counts a call that gets no recorded result. It returns ErrDryRunEnded if the script must stop at this call.
+func (c *Call) CountUnreplayed(inParallel bool) error {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	dry := c.scope.dryRun
 	dry.unreplayedCalls[c.Digest]++
-	// Some dry runs are only about the recorded calls. In a parallel, other items may still have such calls.
-	isPastRecordedCalls := dry.stopsAtNewCall && c.recordedCall() == nil && !inParallel
+	if dry.stopsAtNewCall && !c.IsRecorded() && !inParallel { // other parallel items may still have recorded calls
+		return ErrDryRunEnded
+	}
 	// A script may wait in a loop for the effect of a change, which a dry run never makes.
-	const maxRepeatsOfRead, maxDistinctReads = 500, maxPending
-	seemsEndless := dry.unreplayedCalls[c.Digest] > maxRepeatsOfRead || len(dry.unreplayedCalls) > maxDistinctReads
-	if isPastRecordedCalls || seemsEndless {
-		return "", ErrDryRunEnded
+	const maxEqualCalls, maxDistinctCalls = 500, maxPending
+	if dry.unreplayedCalls[c.Digest] > maxEqualCalls || len(dry.unreplayedCalls) > maxDistinctCalls {
+		return ErrDryRunEnded
 	}
-	answer := dry.hostAnswers[c.Digest].Value
-	if isStateVerdict(answer) { // A verdict such as "this file content is still in effect" is for the review, not for the script.
-		return "", nil
+	return nil
+}
+
+// KnownAnswer returns the data that SetAnswer has stored for an equal call, or "".
+func (c *Call) KnownAnswer() string {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	answer := c.scope.dryRun.hostAnswers[c.Digest].Value
+	if isStateVerdict(answer) { // For a write, the answer is "in effect" or "not in effect", which the script must not get.
+		return ""
 	}
-	return answer, nil
+	return answer
 }
 
 // NoteOutputUsed records that the script has read the output of a replayed command.

@@ -19,7 +19,7 @@ type pendingEntry struct {
 	private bool
 	// privateChecksum is the checksum of a secret answer. It stays on the controller.
 	privateChecksum string
-	// mayBeCondition says that the entry is a read of text, which may decide whether a command runs.
+	// mayBeCondition says that the entry is a read that may decide whether a command runs: not a fixed query or a sleep.
 	mayBeCondition bool
 }
 

@@ -8,68 +8,49 @@ import (
 // A Lua script reads the free space of a disk, and then calls error("disk is full"). A resume normally gives a script the recorded
 // results of its calls, so the script would fail again, even after the disk was cleaned. The resume must repeat that read.
 //
-// This file writes the journal entry that leads the resume to the read. The entry names the scope in which the error arose.
-// A scope is a step of the script, or the code outside all steps. Its reads since its last change wait in s.pending.
+// This file records the error, so that the resume finds that read. A scope is a step of the script, or the code outside all
+// steps. s.pending has the scope's reads since its last change, which are not yet in the journal.
 
-// Abort ends a scope with an error. It is called for each scope that the error leaves, from the inside out.
+// Abort is called for each scope that an error leaves, from the inside out. Only the scope in which the error arose records it.
 //
-//	the error comes from                  raisedHere  onPurpose
-//	error, assert or fail in this scope   true        true
-//	a bug in this scope, such as nil + 1  true        false
-//	a call or an inner step               false
+// raisedHere means that the scope's own Lua code has raised the error, and not a call or an inner step. The code has then done
+// so either onPurpose, with error, assert or fail, or through a bug such as nil + 1.
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Both values depend on s.failed and s.pending as they were before this error.
-	aroseHere := raisedHere || s.mayHaveFailedInRead()
-	entry := s.entryForError(onPurpose)
+	isStep := s.outer != nil
+	followsRead := slices.ContainsFunc(s.pending, pendingEntry.mayExplainError)
+	followsFailure := s.failed // of a task or an inner step, which has its own record
 
 	s.markFailed()
-	if s.outer != nil {
+	if isStep {
 		s.movePendingToOuter()
 	}
 	if s.IsDryRun() && raisedHere { // A dry run predicts a resume, and its caller wants to know how the script would end.
 		s.dryRun.hitScriptBug = !onPurpose
 	}
-	if s.InCompletedStep() || !aroseHere { // A completed step is only being replayed, and records nothing.
+	if s.InCompletedStep() {
+		return nil // The step is only being replayed.
+	}
+	// A read can raise an error too. Outside steps that needs no entry: the read is never written, so a resume repeats it anyway.
+	mayComeFromRead := isStep && followsRead && !followsFailure
+	if !raisedHere && !mayComeFromRead {
 		return nil
+	}
+
+	entry := Entry{Kind: UnexplainedError, Scope: s.name} // The resume must search for the cause.
+	if followsRead || followsFailure {
+		entry.Kind = ExplainedError // The resume retries the read or the failed work.
+	} else if !onPurpose {
+		entry.Value = scriptBug
 	}
 	return s.write(ctx, []pendingEntry{{Entry: entry}})
 }
 
-// mayHaveFailedInRead reports whether a read of this step may itself have raised the error.
-func (s *Scope) mayHaveFailedInRead() bool {
-	if s.failed { // A task or an inner step has failed instead, and has recorded the error.
-		return false
-	}
-	if isStep := s.outer != nil; !isStep { // Outside a step, pending reads are not written, so a resume repeats them anyway.
-		return false
-	}
-	return s.hasReadThatMayExplainError()
-}
-
-// entryForError calls an error explained if it follows a read, or a failed task or step, which the resume then retries.
-// For an unexplained error, the resume must search for the cause.
-func (s *Scope) entryForError(onPurpose bool) Entry {
-	switch {
-	case s.hasReadThatMayExplainError() || s.failed:
-		return Entry{Kind: ExplainedError, Scope: s.name}
-	case onPurpose:
-		return Entry{Kind: UnexplainedError, Scope: s.name}
-	default:
-		return Entry{Kind: UnexplainedError, Scope: s.name, Value: scriptBug}
-	}
-}
-
-func (s *Scope) hasReadThatMayExplainError() bool {
-	return slices.ContainsFunc(s.pending, pendingEntry.mayExplainError)
-}
-
-// mayExplainError reports whether the entry is a read whose result may have made the script give up.
+// mayExplainError reports whether the entry is a read whose result may have made the script give up. A sleep, for example, is not.
 func (e pendingEntry) mayExplainError() bool {
-	returnsText := e.mayBeCondition
 	concernsHostOrGuest := e.On != ""
-	return e.Kind == Read && (returnsText || concernsHostOrGuest || e.Value == TimedOut)
+	return e.Kind == Read && (e.mayBeCondition || concernsHostOrGuest || e.Value == TimedOut)
 }
 
 // markFailed marks the scope and all scopes around it.
