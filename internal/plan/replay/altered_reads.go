@@ -1,6 +1,9 @@
 package replay
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A resume executes a Lua script again from its first line. This file decides which recorded reads must then return
 // their recorded result ("answer"), because the run itself has changed the data since. For example, a script reads a
@@ -73,10 +76,6 @@ func (e Entry) isSleep() bool { return e.Kind == Read && e.On == "" }
 // followsChange reports whether a read may have seen the effect of an earlier change.
 func (p *past) followsChange(read *pastCall) bool {
 	hasSubject := read.On != "" // otherwise no change can affect it
-	for _, e := range p.entries[:read.position] {
-		if e.Kind == ChangeDone && !e.isNotification() && hasSubject {
-			return true
-		}
-	}
-	return false
+	isChange := func(e Entry) bool { return e.Kind == ChangeDone && !e.isNotification() }
+	return hasSubject && slices.ContainsFunc(p.entries[:read.position], isChange)
 }

@@ -3,6 +3,8 @@ package replay
 import (
 	"context"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // The Lua interpreter takes each call of a script through these methods:
@@ -124,7 +126,7 @@ func (c *Call) holdBackConditions() {
 	isCondition := func(e pendingEntry) bool {
 		return e.mayBeCondition && e.Scope == s.name && !c.Changes.mayAlter(e.On)
 	}
-	c.conditions = slices.DeleteFunc(slices.Clone(s.pending), func(e pendingEntry) bool { return !isCondition(e) })
+	c.conditions = lists.Filter(s.pending, isCondition)
 	s.pending = slices.DeleteFunc(s.pending, isCondition)
 }
 

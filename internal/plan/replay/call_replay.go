@@ -30,8 +30,8 @@ func (c *Call) Replay(line func() string) (string, error) {
 		return mustExecute, nil
 	}
 	startsOver := s.isInWorkThatStartsOver(recorded)
-	onlyInspectsRecord := s.dryRun != nil && s.dryRun.replaysAll                   // such a dry run ignores rule 3
-	if startsOver && !onlyInspectsRecord && !s.past.mustPreserveAnswer(recorded) { // rule 3
+	replaysAll := s.dryRun != nil && s.dryRun.replaysAll                   // a dry run that only retraces the recorded calls
+	if startsOver && !replaysAll && !s.past.mustPreserveAnswer(recorded) { // rule 3
 		return mustExecute, nil
 	}
 	value := s.valueOf(recorded.Entry)
@@ -55,8 +55,8 @@ func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
 	return recorded.invalidated || s.resultsOutdated
 }
 
-// isSkippedInRestartedStep reports whether the plan has shown a change as skipped, and TryRestartStep has let its step run again since.
-// Such a change stays finished. Call it with mu held.
+// isSkippedInRestartedStep reports whether the approved plan shows a change as skipped, although TryRestartStep has since made its
+// completed step run again. The user has not approved a repeat, so the change stays finished. Call it with mu held.
 func (s *Scope) isSkippedInRestartedStep(recorded *pastCall) bool {
 	return recorded.Kind == ChangeDone && s.restartedSteps[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
 }

@@ -6,51 +6,49 @@ package replay
 // The Lua interpreter supplies these facts, in the two types of this file, during a dry run: an execution of the script that
 // changes nothing, and in which a call may be given another result to see how the script reacts.
 
-// Answer is the result of a read.
+// Answer is the result of a read, in several forms. The examples are for a file that contains abc.
 type Answer struct {
-	// Value is the stored form, and Text the form for people.
-	Value, Text    string
-	Failed, Secret bool
-	// DoNotRecord keeps the answer out of the record that is made when a run stops, as for an unreachable host.
-	DoNotRecord bool
-	// These are variants of Value with altered strings: "abc" becomes "0" in the first, and "abc1" in the second. A dry run
-	// with a variant shows which later calls depend on the text.
-	WithOtherText, WithLongerText string
-	// SingleString is the answer if it is a single string, and otherwise "".
-	SingleString string
-	// ChecksumText is the text from which a checksum is made. Only an answer that was just read from the host has it.
-	ChecksumText string
+	Value        string // JSON, which is stored and compared; "" if the answer is unknown
+	Text         string // abc, as the user sees it
+	SingleString string // abc; "" if the result is not exactly one string
+	ChecksumText string // the JSON to make a checksum of; "" unless the answer was just read from the host
+
+	// A dry run that gets one of these instead of Value shows which later calls depend on the text.
+	WithOtherText  string // Value with "0" in place of "abc"
+	WithLongerText string // Value with "abc1" in place of "abc"
+
+	Failed      bool // the read has raised an error
+	DoNotRecord bool // that error says nothing about the data, like a lost connection, so RecordAnswers omits it
+	Secret      bool // the answer contains a known secret
 }
 
-// The answers for a call that declares a state, such as the content of a file.
+// A call such as host:write reads no data, but declares a state. When it is checked again, Answer.Value is one of these verdicts.
 const (
 	InEffect    = "in effect"
 	NotInEffect = "not in effect"
 )
 
-// isStateVerdict reports whether an answer only says whether a declared state is in effect, and so has no data from a host.
 func isStateVerdict(value string) bool { return value == InEffect || value == NotInEffect }
 
-// Description has the facts about a call that the journal lacks.
+// Description has the facts about a call that the journal lacks. The examples are for host:run("apt update") on pve1.
 type Description struct {
-	// Function is the name of the Lua function. Label and Host describe the call in the plan of a resume.
-	Function, Label, Host string
-	// Machine is the host or guest that the call works on. Reads is what it reads, such as a file, or "" for a change.
-	Machine, Reads Subject
-	// Arguments are the texts from which the digest of the call is made.
-	Arguments []string
-	// fileWrite identifies the write of a file by its hosts and path, regardless of the content.
-	fileWrite address
-	// FirstAnswer is the recorded result.
-	FirstAnswer Answer
-	// IsCommand is true for a command, and Unchecked if its exit status raises no error. HasOutput means that it printed text.
-	IsCommand, Unchecked, HasOutput bool
-	// Cached says that the answer comes from a cache, which shows a change only after cacheAge.
-	Cached bool
-	// Volatile says that the answer contains the time or random numbers.
-	Volatile bool
-	// ResultIfSuccess is the recorded result with the exit status 0; "" unless the command had another status. For a missing
-	// file, it is the result for an empty file. A dry run with it shows whether the bad result stopped the script.
+	Function  string   // "host:run"
+	Arguments []string // the texts from which the call's digest is made
+	Label     string   // "host:run apt update", for the user
+	Host      string   // "pve1", for the user
+	Machine   Subject  // "host/pve1"
+	Reads     Subject  // what the call reads, such as a file; "" if it is only made for its effect
+	fileWrite address  // stands for "the Nth write of this path on these hosts", whatever the content; zero for other calls
+
+	IsCommand bool
+	Unchecked bool // the command has check = false, so a bad exit status raises no error
+	HasOutput bool // the command has printed text
+	Volatile  bool // the command prints the time or random numbers
+	Cached    bool // Proxmox VE answers from a cache, which shows a change only after cacheAge
+
+	FirstAnswer Answer // the recorded result
+	// ResultIfSuccess is a corrected FirstAnswer.Value: a bad exit status becomes 0, and a missing file becomes an empty one. It is
+	// "" if there is nothing to correct. A dry run with it shows whether the bad result has stopped the script.
 	ResultIfSuccess string
 }
 

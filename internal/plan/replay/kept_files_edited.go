@@ -7,12 +7,12 @@ import (
 )
 
 // Somebody has repaired /etc/app.conf by hand, and an earlier resume has kept that file instead of writing it again. If the
-// user now edits the script's write of the file, the edit must reach the host. This file decides whether to "release" a kept
-// file, so that it is overwritten. The first rule that applies decides:
-//  1. A source of the write, such as a template, was edited. The file is released.
+// user now edits the script's write of the file, the edit must reach the host. This file decides whether the file stays kept
+// or is overwritten. The first rule that applies decides:
+//  1. A source of the write, such as a template, was edited. The file is overwritten.
 //  2. The script is unedited, or the write has the arguments that it had originally or in the last resume. The file stays kept.
 //  3. An earlier call has a new result, which may explain the new arguments. The user is asked again.
-//  4. Only the edit explains the new arguments. The file is released.
+//  4. Only the edit explains the new arguments. The file is overwritten.
 //
 // A call's address depends on its arguments, so an edit gives the write a new address. r.descriptions has an entry for each
 // address that the present script calls. A recorded call without such an entry counts as removed from the script.

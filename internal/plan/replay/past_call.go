@@ -69,9 +69,7 @@ func (c *pastCall) amendment(kind Kind, value string) Entry {
 }
 
 // withAnswer returns the amendment that replaces the call's recorded result.
-func (c *pastCall) withAnswer(value string) Entry {
-	return Entry{Kind: AnswerReplaced, Scope: c.Scope, Key: c.Key, Value: value}
-}
+func (c *pastCall) withAnswer(value string) Entry { return c.amendment(AnswerReplaced, value) }
 
 // applyAmendment folds an amendment into its call.
 func (p *past) applyAmendment(position int, e Entry) {

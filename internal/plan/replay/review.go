@@ -7,21 +7,20 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A resume executes a Lua runbook again from its first line. Before that, a review decides for each recorded call
-// whether it is skipped, is retried, starts over, or needs a choice by the user.
+// A Lua script has written a file, restarted a service, and failed in a third call. Its resume executes the script again from
+// the first line. Before that, a review decides about each recorded call. Normally it skips the first two calls and retries the
+// third. If the user has edited the write, the write and the restart start over. If somebody has changed the file, the user is asked.
 //
-// The review learns how the script behaves from dry runs, which execute it with recorded or substituted results and
-// change nothing. Each review_*.go file collects one kind of facts about the calls, and resume.Decide turns the facts
-// into an action. The decisions are journal entries, which the resumed script then follows.
+// The review learns how the script behaves from dry runs, which execute it on recorded results and change nothing. It notes
+// facts about each call, such as "edited", and resume.Decide turns them into an action. Each decision becomes a journal entry,
+// such as Retry, which the resumed script and all later dry runs follow.
 
 // Review is what a resume has decided before its first change.
 type Review struct {
-	Items []resume.Item
-	// Refusal is an *OverwrittenError if no choice makes the resume safe.
-	Refusal error
-	entries []pendingEntry
-	// skipped has the calls that Items does not announce as running again.
-	skipped map[address]bool
+	Items   []resume.Item    // the decisions and questions, as the plan shows them
+	Refusal error            // an *OverwrittenError if no choice makes the resume safe
+	entries []pendingEntry   // the decisions, for the journal
+	skipped map[address]bool // true for the calls that the plan does not announce as running again
 }
 
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
@@ -33,18 +32,19 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.choice = choice
 	r.untouchedSinceCrash = afterCrash && !cfg.Edited
 
-	// 1. Replay the whole record, to describe its calls and to fetch their present results from the hosts.
+	// 1. Replay all recorded calls, to learn what each one does and what the hosts answer to it now.
 	r.selectCallsToRecheck()
-	record := r.executeDryRun(&dryRun{replaysAll: true}, nil)
+	fullReplay := r.executeDryRun(&dryRun{replaysAll: true}, nil)
 
-	// 2. Predict the resume, with any edits of the script in effect.
-	r.stopKeepingEditedFiles(record)
+	// 2. Let the user's edits take effect where calls would be skipped: in completed steps, and in the writes of files that an
+	// earlier resume was told to keep.
+	r.stopKeepingEditedFiles(fullReplay)
 	r.updatePrediction()
 	r.reopenEditedSteps()
-	r.stopKeepingEditedFiles(r.predictedResume) // It reaches the writes in the reopened steps too.
-	beforeRetries := r.predictedResume          // later predictions also differ from the record through retried calls
+	r.stopKeepingEditedFiles(r.predictedResume) // again, for the writes in the steps that were just reopened
 
 	// 3. Find the work that runs again because of failures, undos and edits.
+	beforeRetries := r.predictedResume // A retry may lead the script to new calls, which must not be mistaken for edits.
 	hasNewFailure := r.past.hasUnreviewedFailure()
 	if hasNewFailure {
 		r.reviewFailures()
@@ -128,7 +128,9 @@ func (r *reviewer) decideRetry(call *pastCall) { r.addDecisions(call.amendment(R
 func (l *Log) RecordReview(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer func(file string) { l.privateFile = file }(l.privateFile)
-	l.privateFile += "-review" // the pass may store other values for the same calls
+	// The review gets a private file of its own, because the script may later store other values for the same calls.
+	scriptFile := l.privateFile
+	defer func() { l.privateFile = scriptFile }()
+	l.privateFile += "-review"
 	return l.write(ctx, l.cfg.Review.entries)
 }

@@ -36,7 +36,7 @@ func (r *reviewer) borrowGoodOutputs() []Entry {
 // neededSubstitutes returns the substitutes without which the script does not get as far as with all of them.
 func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Entry {
 	return lists.Filter(substitutes, func(e Entry) bool {
-		others := lists.Filter(substitutes, func(o Entry) bool { return o.Scope != e.Scope || o.Key != e.Key })
+		others := lists.Filter(substitutes, func(o Entry) bool { return o.address() != e.address() })
 		return withAll.getsFurther(r.dryRunWithSubstitutes(others))
 	})
 }

@@ -25,7 +25,7 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 		if r.isFinishedChange(c) && r.hasEditedSources(c) {
 			editedOrRemoved = append(editedOrRemoved, c)
 			addressAfterEdit[c] = c.address()
-			r.recordPresentSources(c)
+			r.addDecisions(c.amendment(SourcesAtStop, r.sourceDigests[c.address().digest()])) // the next resume then sees no edit
 		}
 	}
 	if len(addressAfterEdit) == 0 {
@@ -37,7 +37,9 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 			r.descriptions[c.address()] = r.descriptions[newAddress] // from now on, r.describe(c) gives the edited call
 			isRepair := len(editedOrRemoved) == 1 && r.sharesMachineWithAny(c, stoppedAt)
 			r.noteEdit(c, isRepair)
-			r.moveRecordIfSkipped(c, newAddress)
+			if r.actionFor(c) == resume.Skip && newAddress != c.address() {
+				r.moveRecordTo(newAddress, c) // otherwise the call would look new, and would run against the user's choice
+			}
 		}
 	}
 	r.updatePrediction()
@@ -47,11 +49,6 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 func (r *reviewer) hasEditedSources(c *pastCall) bool {
 	before, now := r.log.valueOf(c.sourcesAtStop), r.sourceDigests[c.address().digest()]
 	return before != "" && now != "" && !identity.Equal(before, now)
-}
-
-// recordPresentSources stores the digest of a task's source files, so that the next resume does not see the same edit again.
-func (r *reviewer) recordPresentSources(c *pastCall) {
-	r.addDecisions(c.amendment(SourcesAtStop, r.sourceDigests[c.address().digest()]))
 }
 
 // callsAtStop returns the calls at which the run has stopped: those left unfinished since the previous resume, or else the last call.
@@ -85,13 +82,5 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 		if isEarlierCommand && r.past.isInStepOf(edited.Scope, c.Scope) && r.shareMachine(c, edited) {
 			c.facts.MayHavePrepared = true
 		}
-	}
-}
-
-// moveRecordIfSkipped carries out the user's choice not to run an edited call. Without a record at its new address, the
-// call would look new, and would run.
-func (r *reviewer) moveRecordIfSkipped(c *pastCall, newAddress address) {
-	if r.actionFor(c) == resume.Skip && newAddress != c.address() {
-		r.moveRecordTo(newAddress, c)
 	}
 }

@@ -52,14 +52,10 @@ func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
 
 // runHadChangedAnswer reports whether there is evidence that a read no longer gave its first answer when the run stopped.
 func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
-	atStop := r.answerAtStop(c)
-	if r.untouchedSinceCrash || atStop == r.firstAnswer(c) {
+	if r.untouchedSinceCrash || r.answerAtStop(c) == r.firstAnswer(c) {
 		return false
 	}
-	if checkedAtStop := atStop != ""; checkedAtStop {
-		return true
-	}
-	return r.guardsFinishedWork(c) // without a record, only the script's logic can show it
+	return r.hasAnswerAtStop(c) || r.guardsFinishedWork(c) // without a record, only the script's logic can show it
 }
 
 // guardsFinishedWork reports whether the script has made changes only because a read found something missing, as in

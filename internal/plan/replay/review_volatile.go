@@ -10,8 +10,8 @@ import (
 // keeps the first answer without asking, unless the new answer changes the outcome of a condition or a check.
 //
 // To find that out, a dry run executes the script with the new answer and makes no change. Its calls are
-// compared with those of r.predictedResume, the dry run with the first answer. A call that merely has the new date in a file
-// name counts as the same call.
+// compared with those of r.predictedResume, the dry run with the first answer. "mkdir /backup/Tue" in place of
+// "mkdir /backup/Mon" counts as the same call.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
@@ -30,14 +30,13 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 			return false
 		}
 		if r.resultMayAffectScript(old) {
-			return true // the calls have matched so far, and the later ones cannot be compared
+			return true // The dry run lacks the recorded result of this call, so only the calls up to here can be compared.
 		}
 	}
 	return len(before) == len(after) && dry.failed() == r.predictedResume.failed()
 }
 
-// resultMayAffectScript reports whether the script may depend on the call's result. With different arguments the call has no
-// recorded result, so the rest of the dry run is then meaningless.
+// resultMayAffectScript reports whether the script's later calls may depend on the result of v.
 func (r *reviewer) resultMayAffectScript(v *dryRunCall) bool {
 	wasChange := v.replayed && v.record.Kind == ChangeDone
 	calledForEffect := r.descriptions[v.address].Reads == ""

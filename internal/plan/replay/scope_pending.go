@@ -1,7 +1,5 @@
 package replay
 
-import "strings"
-
 // A resume needs the result of a Lua script's read only if a change has followed it, or its step has completed. Until
 // then, the read's journal entry is pending: it waits in a buffer of its Scope, such as its step. This file manages that
 // buffer. The unexported methods must be called with mu held.
@@ -65,9 +63,7 @@ func (p Poll) Discard() {
 		if e.Kind == FileKept {
 			continue // a replayed write keeps its number
 		}
-		// A key is "digest#n" for the nth call with the same arguments. The next attempt must get the same n.
-		digest, _, _ := strings.Cut(e.Key, "#")
-		s.callCounts[address{e.Scope, digest}]--
+		s.callCounts[address{e.Scope, e.address().digest()}]-- // Equal calls are numbered, and the next attempt must get the same number.
 		s.pendingSize -= len(e.Value)
 	}
 	s.pending = s.pending[:p.pendingBefore]
