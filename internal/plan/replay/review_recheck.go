@@ -10,7 +10,7 @@ import "slices"
 // of polling loops. If the run has crashed and nobody has intervened, only the work that runs again needs a check.
 func (r *reviewer) selectCallsToRecheck() {
 	ahead := lookAheadOfReads(r.recordedCalls)
-	changeWasLost := false // this call or an earlier one is a change whose result is lost
+	changeWasLost := false // A change whose result is lost runs again, together with all work after it.
 	for i, c := range r.recordedCalls {
 		isLost := r.isResultLost(c)
 		if c.Kind == ChangeDone && isLost {
@@ -20,7 +20,11 @@ func (r *reviewer) selectCallsToRecheck() {
 		if !c.isFinished() || isEarlyPollingRound {
 			continue
 		}
-		if !r.untouchedSinceCrash || c.isWorkToRepeat(changeWasLost) || c.mayGuideRepeatedWork(ahead[i], isLost) {
+		isWork := c.Kind == ChangeDone || c.isSleep()
+		runsAgain := isWork && (c.invalidated || changeWasLost) // An undo, for example, invalidates a call.
+		// A read before an interrupted change may be its condition, as in "if the user is missing, add it".
+		mayGuideRepeatedWork := c.Kind == Read && (c.invalidated || isLost || ahead[i].findsInterruptedChange)
+		if !r.untouchedSinceCrash || runsAgain || mayGuideRepeatedWork {
 			r.needsPresentAnswer[c.address()] = true
 		}
 	}
@@ -28,18 +32,6 @@ func (r *reviewer) selectCallsToRecheck() {
 
 // isResultLost reports whether the call's result was secret, or is stored on another controller.
 func (r *reviewer) isResultLost(c *pastCall) bool { return r.log.valueOf(c.Entry) == "" }
-
-// isWorkToRepeat reports whether the call is a change or a sleep that runs again. That happens if its record is invalidated,
-// for example by an undo. A change whose result is lost also runs again, together with all work after it.
-func (c *pastCall) isWorkToRepeat(changeWasLost bool) bool {
-	return (c.Kind == ChangeDone || c.isSleep()) && (c.invalidated || changeWasLost)
-}
-
-// mayGuideRepeatedWork reports whether the call is a read whose recorded result is invalidated or lost, or that may be the
-// condition of an interrupted change, as in "if the user is missing, add it".
-func (c *pastCall) mayGuideRepeatedWork(ahead readLookahead, isLost bool) bool {
-	return c.Kind == Read && (c.invalidated || isLost || ahead.findsInterruptedChange)
-}
 
 // readLookahead describes the calls that follow a read in its scope (such as a step), up to the first that is not a read.
 // In "read A, read B, read A, interrupted change", the first read finds the same call, and all three find the change.

@@ -10,8 +10,8 @@ import (
 // example, if a configuration file is written again, the restart after it runs again too. This file finds those
 // followers among the recorded calls (r.recordedCalls), and records that they start over.
 
-// arrangeStartOvers adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in the list, so the same
-// loop reaches them after they were marked.
+// arrangeStartOvers adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in the list,
+// so the same loop reaches them after they were marked.
 func (r *reviewer) arrangeStartOvers() {
 	before := len(r.decisions)
 	for _, c := range r.recordedCalls {
