@@ -7,16 +7,16 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
-	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// With drain = "auto", a node whose update does not disturb guests is upgraded "in place", without a drain
-// (drain_auto.go decides that). This file carries the decision through the run:
+// With drain = "auto", a node whose update does not disturb guests is upgraded "in place": its
+// guests keep running on it. decideDrain makes that decision, and this file carries it out:
 //
-//  1. predictDrain shows it in the plan. expect.KeepInPlace commits the run to it.
-//  2. planWithoutDrain replaces the drain during the run. It moves no guest, but still writes a drain record.
-//  3. refuseIfDrainNeeded stops the installation if the update turns out to need a drain after all.
+//  1. In the plan, predictDrain shows the decision. Through expect.KeepInPlace, the approval makes it binding.
+//  2. In the run, planWithoutDrain replaces the drain (type emptying). It still writes a drain record (type ledger), so that
+//     pxrun can check after the upgrade that the same guests run.
+//  3. Before the installation, refuseIfDrainNeeded checks that the update still needs no drain.
 
 // predictDrain returns the forecast that stands for the drain, or for its omission, in a rolling block's plan.
 func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.Change, error) {
@@ -26,11 +26,8 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 		Predicted: "the target nodes are chosen again when the node is drained",
 		Apply:     rejectForecast,
 	}
-	// Decide as if the node were in service. Only if that avoids the drain is the record worth reading, because a
-	// node that is already drained cannot be upgraded in place.
-	var noDrainRecord *ledger
-	work := a.decideDrain(t, noDrainRecord)
-	if work.InPlace {
+	work := a.decideDrain(t, nil) // without the drain record, to save a read
+	if work.InPlace {             // the record can overturn this result: a node that is already drained stays drained
 		drainRecord, err := readLedger(ctx, t, node)
 		if err != nil {
 			return nil, err
@@ -55,20 +52,17 @@ func rejectForecast(context.Context, module.Target) error {
 
 func inPlaceID(node string) string { return node + "/in-place" }
 
-// planWithoutDrain checks the gates, and returns the change that writes the drain record and the baseline. waited says
-// that the gates did not pass at once.
+// planWithoutDrain checks the gates, and returns the change that writes the drain record. If it has waited for a gate,
+// guests may have moved meanwhile, and the caller must plan again.
 func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
 	expect.KeepInPlace(t, e.node)
-	existing := e.old                               // the drain record of an earlier attempt, or nil
-	if existing != nil && existing.Run == t.Run() { // this run has already written it
+	if alreadyRecorded := e.old != nil && e.old.Run == t.Run(); alreadyRecorded {
 		return nil, false, nil
 	}
-	const performing = true // the run, unlike its plan, may wait longer for locked guests
-	// mayGoDown checks the gates of a drain. With StaysUp, they count on the node's vote and Ceph daemons. Settle is
-	// how long they may take to pass.
+	timeoutDuringRun := e.gateWait(true) // unlike a plan, a run may wait longer for locked guests
+	// These are the gates of a drain, except that StaysUp lets them count on the node's vote and Ceph daemons.
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
-		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: e.gateWait(performing),
-		Policy: e.args.gatePolicy(t),
+		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: timeoutDuringRun, Policy: e.args.gatePolicy(t),
 	})
 	if err != nil {
 		return nil, false, err
@@ -76,33 +70,33 @@ func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []mo
 	if len(refusals) > 0 {
 		return nil, waited, refusals
 	}
-	record := ledger{Run: t.Run(), Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
-	if existing != nil {
-		record = *existing
-		record.TakeOver(t.Run())
-	}
-	record.Elsewhere = e.elsewhere()             // the guests that run on other nodes
-	c := e.note(record.With(e.inPlaceEntries())) // the change that writes the drain record
-	c.Summary = "leave the guests of " + e.node + " running: its update needs no drain"
-	c.Impact.Routine = false // routine changes are hidden, but the user should see that there is no drain
-	c.Undo.Summary = "delete the upgrade record of " + e.node
-	c.Undo.State = e.node + " has a record of an unfinished upgrade"
-	return []module.Change{c}, waited, nil
+	writeRecord := e.note(e.inPlaceRecord(t.Run()))
+	writeRecord.Summary = "leave the guests of " + e.node + " running: its update needs no drain"
+	writeRecord.Impact.Routine = false // routine changes are hidden, but the user should see that there is no drain
+	writeRecord.Undo.Summary = "delete the upgrade record of " + e.node
+	writeRecord.Undo.State = e.node + " has a record of an unfinished upgrade"
+	return []module.Change{writeRecord}, waited, nil
 }
 
-// inPlaceEntries returns an entry of the drain record for each guest that runs on the node.
-func (e emptying) inPlaceEntries() (entries []ledgerGuest) {
+// inPlaceRecord returns a drain record in which every running guest stays on the node.
+func (e emptying) inPlaceRecord(run string) ledger {
+	record := ledger{Run: run, Node: e.node, Since: e.w.Now.Unix(), InPlace: true}
+	if recordOfEarlierRun := e.old; recordOfEarlierRun != nil {
+		record = *recordOfEarlierRun
+		record.TakeOver(run)
+	}
+	record.Elsewhere = e.elsewhere() // the guests that run on other nodes
+	var entries []ledgerGuest
 	for _, g := range e.w.Guests {
 		if runs, known := e.w.Runs(g); g.Node == e.node && known && runs {
 			entries = append(entries, ledgerGuest{SID: g.SID(), Guest: g.String(), Fate: rolling.Stays, InPlace: true})
 		}
 	}
-	return entries
+	return record.With(entries)
 }
 
 // refuseIfDrainNeeded refuses an installation that now requires a drain, although the approved plan showed none.
-func refuseIfDrainNeeded(host, heading string, d packages.Demand) module.Refusals {
-	drainReasons := d.Drain
+func refuseIfDrainNeeded(host, heading string, drainReasons []string) module.Refusals {
 	if len(drainReasons) == 0 {
 		return nil
 	}

@@ -9,17 +9,17 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/fallback"
-	"github.com/pxrun/pxrun/internal/pve/powercycle"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
-// This file implements the argument fallback_kernel of the module reboot, which protects a node from a kernel that does
-// not boot. pxrun pins the new kernel for one boot, and the running kernel for all later boots. If the new kernel
-// fails, the next reset therefore brings the old one back. After a hang, pxrun may cause that reset through the BMC.
+// The argument fallback_kernel of the module reboot protects a node from a kernel that does not boot. Suppose that a node
+// runs 6.8 and has just installed 6.14. Before the reboot, pinFallbackChange pins 6.14 for one boot, and 6.8 for all later
+// boots. Afterwards, the node's boot state (type start) shows one of three outcomes:
 //
-// pinFallbackChange comes before the reboot, and unpinFallbackChange after it. The type start is a node's boot state.
-// Its fields pinned and sent are the notes that pxrun has left there about the pins and about its last reboot.
+//   - 6.14 runs. unpinFallbackChange removes the pins.
+//   - 6.14 has failed, and a reset has brought 6.8 back (fellBack). unpinFallbackChange also blocks 6.14 on all nodes.
+//   - The boot loader has not tried 6.14 (skippedNewKernel). The module refuses to continue.
 
 // pinFallbackChange returns the change that boots the new kernel once, and the running kernel on later boots.
 func pinFallbackChange(host string, s start, next string, args rebootArgs) module.Change {
@@ -39,8 +39,7 @@ func pinFallbackChange(host string, s start, next string, args rebootArgs) modul
 }
 
 // unpinFallbackChange returns the change that checks which kernel has booted, and removes the fallback pins.
-// planned is the boot state at the time of the plan, and d what the module has decided from it.
-func unpinFallbackChange(host string, planned start, args rebootArgs, d decision) module.Change {
+func unpinFallbackChange(host string, stateAtPlan start, args rebootArgs, d decision) module.Change {
 	c := module.Change{
 		ID: host + "/unpin", Host: host, Action: module.Update, Predicted: d.predicted,
 		Summary: "check the kernel, and remove the kernel pins on " + host,
@@ -49,21 +48,21 @@ func unpinFallbackChange(host string, planned start, args rebootArgs, d decision
 		// then be planned again without them.
 		Invalidates: func() bool { return !d.restart },
 	}
-	p := planned.pinned
-	if planned.fellBack() {
-		c.Summary = fmt.Sprintf("block kernel %s, which has failed on %s, and stay on %s", p.New, host, p.Old)
-		c.Facts = []any{p.New, p.Old}
+	planShowsFailure := stateAtPlan.fellBack()
+	if planShowsFailure {
+		pins := stateAtPlan.pinned
+		c.Summary = fmt.Sprintf("block kernel %s, which has failed on %s, and stay on %s", pins.New, host, pins.Old)
+		c.Facts = []any{pins.New, pins.Old}
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
-		s, err := awaitKernelCheck(ctx, t, host, args)
+		stateNow, err := awaitKernelCheck(ctx, t, host, args)
 		if err != nil {
 			return err
 		}
-		err = removeFallbackPins(ctx, t, host, s)
-		// A failed kernel that the plan has shown only causes a warning. But a run on the node itself (d.own) resumes with
-		// nobody reading its plan, so it must fail to be noticed.
-		userKnows := planned.fellBack() && !d.own
-		if failed, ok := errors.AsType[fellBackError](err); ok && userKnows {
+		err = removeFallbackPins(ctx, t, host, stateNow)
+		failed, kernelFailed := errors.AsType[fellBackError](err)
+		pxrunRunsOnNode := d.own // such a run resumes with nobody reading its plan, so it must fail to be noticed
+		if kernelFailed && planShowsFailure && !pxrunRunsOnNode {
 			t.Warn(host, failed.what()+". To roll back the rest of the upgrade: pxrun apply rollback")
 			return nil
 		}
@@ -90,50 +89,9 @@ func (s start) skippedNewKernel() bool {
 	if p == nil || !p.Untried {
 		return false
 	}
-	rebootRequested := s.sent != nil && s.sent.BootID == p.BootID
-	return rebootRequested && s.BootID != p.BootID
-}
-
-// checkFallbackSupport warns of what the fallback cannot do on a host, and reports whether a hang may end in a power cycle.
-func checkFallbackSupport(ctx context.Context, t module.Target, host string) (mayCycle bool, _ error) {
-	r, err := members.Try(ctx, t, host, fallback.SurveyCommand())
-	if err != nil {
-		return false, fmt.Errorf("%s: cannot inspect the boot loader: %w", host, err)
-	}
-	if limit := fallback.Limit(r.Out()); limit != "" {
-		t.Warn(host, "fallback_kernel is limited: "+limit)
-		return false, nil
-	}
-	if !module.Performing(t) {
-		verifyPowerSwitch(ctx, t, host) // only for the warning: the decisive check is the one right before the reboot
-	}
-	return powercycle.Allowed(t, host) != nil, nil
-}
-
-const manualPowerCycleWarning = "if the new kernel hangs, you must power-cycle the node manually: "
-
-// verifyPowerSwitch checks the host's BMC and returns its power switch. It returns nil if pxrun must not cycle the
-// power, and warns if the site allows a power cycle but the check fails.
-func verifyPowerSwitch(ctx context.Context, t module.Target, host string) *powercycle.Switch {
-	bmc := powercycle.Allowed(t, host)
-	if bmc == nil {
-		return nil
-	}
-	p, err := powercycle.Prove(ctx, t, host, bmc)
-	if err != nil {
-		t.Warn(host, manualPowerCycleWarning+err.Error())
-	}
-	return p
-}
-
-// allowPowerCycle permits a single power cycle. The permission also applies to a process that resumes the run.
-func allowPowerCycle(ctx context.Context, t module.Target, p *powercycle.Switch, after time.Duration) {
-	if p == nil {
-		return
-	}
-	if err := p.Grant(ctx, t, t.Run(), after); err != nil {
-		t.Warn(t.Host().Name, manualPowerCycleWarning+err.Error())
-	}
+	rebootedSincePinning := s.BootID != p.BootID
+	lastRebootRequest := s.sent
+	return rebootedSincePinning && lastRebootRequest != nil && lastRebootRequest.BootID == p.BootID
 }
 
 // awaitKernelCheck waits until pxrun-fallback.service has checked the new kernel, and then reads the node. A node that
@@ -173,10 +131,11 @@ func removeFallbackPins(ctx context.Context, t module.Target, host string, s sta
 	if err != nil {
 		return err
 	}
-	if err := runOn(ctx, t, host, what, fallback.RemoveCommand(rejected.BlockKernelScript(s.Boot, good, bad))); err != nil {
+	blockOnThisNode := rejected.BlockKernelScript(s.Boot, good, bad)
+	if err := runOn(ctx, t, host, what, fallback.RemoveCommand(blockOnThisNode)); err != nil {
 		return err
 	}
-	if err := rejected.UpdatePins(ctx, t, host); err != nil {
+	if err := rejected.UpdatePins(ctx, t, host); err != nil { // makes apt and the boot loader avoid the blocked kernel
 		return err
 	}
 	return &module.RevertedError{Cause: fellBackError{host: host, good: s.Running, bad: bad}}

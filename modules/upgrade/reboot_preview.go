@@ -47,3 +47,9 @@ func mayOpenGates(c forecast.Change) bool {
 	_, setsKernel := forecast.Value[kernel.NeedsReboot](c)
 	return !setsKernel && !c.CacheOnly && !c.Does(forecast.Upgrades|forecast.Downloads)
 }
+
+// checkRebootGatesOnce is for the plan of a reboot that depends on no earlier task. It does not wait for a closed gate.
+func checkRebootGatesOnce(ctx context.Context, t module.Target, node string, args rebootArgs) module.Refusals {
+	o, _ := withRebootOutage(ctx, t, node, gateOptionsOf(ctx, t, node, args)) // the gates refuse a cluster that cannot be read
+	return gates.Look(ctx, t, node, o).Refusals(o.Gate)
+}

@@ -27,10 +27,11 @@ import (
 // outage returns the outage of a drain. plans says what the drain does with each guest.
 func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	const reboots = false // a server that stays on the node keeps running during the drain
-	o := e.w.outage(e.node, func(g guest.Guest) infra.Fate {
+	fateInDrain := func(g guest.Guest) infra.Fate {
 		guestPlan := lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID })
 		return guestPlan.Interruption(reboots)
-	})
+	}
+	o := e.w.outage(e.node, fateInDrain)
 	nodeGoesDown := work.Reboot == rolling.Yes || e.args.Permanent
 	if !nodeGoesDown {
 		return o
@@ -63,12 +64,13 @@ func withRebootOutage(ctx context.Context, t module.Target, node string, o gateO
 	if err != nil {
 		return o, err
 	}
-	o.Outage = w.outage(node, func(g guest.Guest) infra.Fate {
+	fateAtReboot := func(g guest.Guest) infra.Fate {
 		if entry, _ := w.ledgers[node].Find(g.SID()); entry.AtReboot == rolling.Shutdown {
 			return infra.Stops
 		}
 		return infra.WithNode // it runs until the node goes down
-	})
+	}
+	o.Outage = w.outage(node, fateAtReboot)
 	o.Outage = w.servers.WithLostLogins(o.Outage, node, w.servers.RunsOn)
 	return o, nil
 }
@@ -83,7 +85,8 @@ func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Out
 	return o
 }
 
-// outageOfGuests is what the known and the possible clients lose with the guests of a node.
+// outageOfGuests returns the harm that interrupting a node's guests does to their clients. That includes "possible" clients,
+// whose server could not be located and so may be one of these guests.
 func outageOfGuests(servers infra.Servers, node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	isInterrupted := func(g guest.Guest) bool { return g.Node == node && fate(g) != infra.Runs }
 	return servers.WithPossibleGuestClients(servers.Without(node, fate), isInterrupted)
@@ -105,7 +108,8 @@ func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (o i
 		}
 		servers := infra.New(site, gates.ServerRoles(t, site, locations))
 		servers.Coverage = coverage
-		return o.WithHarms(outageOfGuests(servers, node, func(guest.Guest) infra.Fate { return infra.Dies }).Harms...)
+		allDie := func(guest.Guest) infra.Fate { return infra.Dies }
+		return o.WithHarms(outageOfGuests(servers, node, allDie).Harms...)
 	}
 	// Without the configurations, any of the node's guests may be the server that another node uses.
 	for _, client := range infra.ClientNodes(locations) {
@@ -114,10 +118,4 @@ func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (o i
 		}
 	}
 	return o
-}
-
-// checkRebootGatesOnce reads the gates of a reboot once, for a plan.
-func checkRebootGatesOnce(ctx context.Context, t module.Target, node string, args rebootArgs) module.Refusals {
-	o, _ := withRebootOutage(ctx, t, node, gateOptionsOf(ctx, t, node, args)) // the gates refuse a cluster that cannot be read
-	return gates.Look(ctx, t, node, o).Refusals(o.Gate)
 }

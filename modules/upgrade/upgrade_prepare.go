@@ -37,7 +37,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 		}
 	}
 	if expect.KeptInPlace(t, host) { // not drained
-		if rs := refuseIfDrainNeeded(host, heading, s.Demand(s.Upgrade)); len(rs) > 0 {
+		if rs := refuseIfDrainNeeded(host, heading, s.Demand(s.Upgrade).Drain); len(rs) > 0 {
 			return s, rs
 		}
 	}
