@@ -156,9 +156,3 @@ func (plan rollback) recordResult(t module.Target, remaining rollback, r transpo
 	}
 	return missing
 }
-
-// awaitWritablePmxcfs waits until /etc/pve accepts changes.
-func awaitWritablePmxcfs(ctx context.Context, t module.Target) error {
-	const wasWritable = true
-	return backAgain(ctx, t, wasWritable)
-}

@@ -64,7 +64,7 @@ func startDaemons(ctx context.Context, t module.Target, host string) {
 	if started := strings.Fields(r.Out()); len(started) > 0 {
 		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))
 		if slices.Contains(started, "corosync") || slices.Contains(started, "pve-cluster") {
-			_ = awaitWritablePmxcfs(ctx, t) // gives the node time to rejoin the cluster
+			_ = backAgain(ctx, t, true) // waits until /etc/pve is writable, which gives the node time to rejoin the cluster
 		}
 	}
 }

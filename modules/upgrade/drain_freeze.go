@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // A live migration freezes a VM for a moment, and the run's report shows that downtime. When the HA manager migrates a
@@ -33,15 +34,11 @@ func recordMigrationDowntimes(ctx context.Context, t module.Target, migrations [
 		bySource[m.from] = append(bySource[m.from], m)
 	}
 	for _, node := range slices.Sorted(maps.Keys(bySource)) {
-		conn, err := t.Conn(ctx, node)
-		if err != nil {
-			continue
-		}
 		c := transport.Command{Script: migrationDowntimeScript, Timeout: 20 * time.Second}
 		for _, m := range bySource[node] {
 			c.Argv = append(c.Argv, m.sid)
 		}
-		r, err := conn.Run(ctx, c)
+		r, err := members.Try(ctx, t, node, c)
 		answers := strings.Fields(r.Out())
 		if err != nil || len(answers) != len(c.Argv) {
 			continue

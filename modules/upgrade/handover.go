@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -139,7 +140,7 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	quorumLoss := nodes == 2 && options.QuorumLoss
 	remainingGuests := options.Stay
 	h.state = handoverState(h.host, remainingGuests, refusals, single, quorumLoss)
-	return writeReservation(ctx, t, h.host)
+	return writeRunID(ctx, t, h.host, pve.HandoverNote)
 }
 
 // handoverState tells the person what they may do with the node. running lists the guests that remain on it, and
@@ -180,5 +181,5 @@ func (h *manualHandover) await(ctx context.Context, t module.Target) error {
 		t.Warn(h.host, "the node stays out of service. Resume the run when the work is done and the node is up.")
 		return err
 	}
-	return writeConfirmation(ctx, t, h.host)
+	return writeRunID(ctx, t, h.host, confirmedFile)
 }

@@ -54,14 +54,6 @@ func readHandover(ctx context.Context, t module.Target, host string) (heldBy, co
 	return heldBy, strings.TrimSpace(confirmedIn), nil
 }
 
-func writeReservation(ctx context.Context, t module.Target, host string) error {
-	return writeRunID(ctx, t, host, pve.HandoverNote)
-}
-
-func writeConfirmation(ctx context.Context, t module.Target, host string) error {
-	return writeRunID(ctx, t, host, confirmedFile)
-}
-
 // writeRunID stores the ID of the run in a file that survives a power cut.
 func writeRunID(ctx context.Context, t module.Target, host, file string) error {
 	id := []byte(t.Run() + "\n")

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -23,7 +22,7 @@ func packageVersions(s packages.Simulation) []module.Version {
 
 // impactOf summarizes the migrations, downtimes and warnings of the simulated run p for the end of a plan.
 func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
-	impact := module.Impact{Takes: fromSeconds(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
+	impact := module.Impact{Takes: rolling.Duration(p.Seconds), Moves: p.Moves, Warnings: slices.Clone(p.Warnings)}
 	if p.LosesQuorum {
 		impact.Outages = []string{"quorum while a node is down (no guest can start, and backups fail)"}
 	}
@@ -65,13 +64,11 @@ func sumDowntimes(plans []rolling.Plan, unknownDowntime map[string]bool) (stops 
 	}
 	for i, stop := range stops {
 		if !unknownDowntime[stop.Guest] {
-			stops[i].For = fromSeconds(secondsDown[stop.Guest])
+			stops[i].For = rolling.Duration(secondsDown[stop.Guest])
 		}
 	}
 	return stops
 }
-
-func fromSeconds(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
 
 // warningsFromNotes returns one warning for each distinct note about guests, in the order of first appearance.
 func warningsFromNotes(plans []rolling.Plan) []string {
@@ -93,7 +90,7 @@ func warningAbout(guests []string, note string) string {
 	} else if len(guests) > 1 {
 		note = strings.Replace(note, "the guest ", "each guest ", 1)
 	}
-	return someGuests(guests) + ": " + note
+	return humanize.Few(guests, 3) + ": " + note
 }
 
 // migrationOf is empty for a guest that stays on its node.
@@ -103,6 +100,3 @@ func migrationOf(p rolling.Plan) []module.Moved {
 	}
 	return []module.Moved{{Guest: p.Guest, From: p.From, To: p.To}}
 }
-
-// someGuests names a few guests and counts the rest.
-func someGuests(guests []string) string { return humanize.Few(guests, 3) }

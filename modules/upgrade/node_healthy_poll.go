@@ -17,7 +17,7 @@ const maxPartialPolls = 14
 // recovery, only its status. Such a poll can prolong a wait, but only a full reading can let the checks pass.
 type healthPoll struct {
 	readAll        func(context.Context) gates.Facts
-	readAwaited    func(context.Context, []gates.Verdict) (gates.Facts, bool)
+	readAwaited    func(ctx context.Context, failing []gates.Verdict) (_ gates.Facts, ok bool)
 	readCephStatus func(context.Context) (*ceph.Status, error)
 	judge          func(gates.Facts) []gates.Verdict
 	isAwaited      func(gates.Verdict) bool
@@ -27,7 +27,7 @@ type healthPoll struct {
 	partialPolls int // the number of polls since the last full reading
 }
 
-func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts func(gates.Verdict) bool) *healthPoll {
+func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, isAwaited func(gates.Verdict) bool) *healthPoll {
 	var poller gates.Poller
 	return &healthPoll{
 		readAll: func(ctx context.Context) gates.Facts {
@@ -39,7 +39,7 @@ func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, counts fu
 		},
 		readCephStatus: func(ctx context.Context) (*ceph.Status, error) { return gates.ReadCephStatus(ctx, t, host) },
 		judge:          func(f gates.Facts) []gates.Verdict { return judgeHealth(t, host, args, f) },
-		isAwaited:      counts,
+		isAwaited:      isAwaited,
 	}
 }
 
@@ -54,7 +54,7 @@ func (p *healthPoll) refresh(ctx context.Context) {
 	p.verdicts = p.judge(p.facts)
 }
 
-// pollFailing reports whether some checks have failed, and all of them still do.
+// pollFailing makes a partial poll and updates the verdicts. It reports whether some checks had failed, and all of them still do.
 func (p *healthPoll) pollFailing(ctx context.Context) (stillFailing bool) {
 	failing := p.failing()
 	if len(failing) == 0 {

@@ -101,8 +101,7 @@ func (s *clusterStop) saveRecordStep() module.Change {
 
 func (s *clusterStop) stopHAStep() module.Change {
 	apply := func(ctx context.Context, t module.Target) error {
-		command := s.StopHA()
-		return runOnEach(ctx, t, s.up, "stop the HA services", command)
+		return runOnEach(ctx, t, s.up, "stop the HA services", s.StopHA())
 	}
 	return powerStep(s.up[0], "ha", "stop the HA services, so that no guest migrates and no node is fenced", apply)
 }

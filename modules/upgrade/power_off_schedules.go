@@ -17,17 +17,15 @@ import (
 //
 //   - If its boot ID has changed, it has rebooted. It leaves the list, and so gets the schedule again.
 //   - Otherwise somebody has cancelled the power-off, and the whole stop ends.
-//
-// onEach calls a function for each node with a timeout. It is also used for a single node, to get that timeout.
 
 // schedulePowerOff writes the shutdown record to a node, and schedules the node's power-off.
 func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error {
 	if _, err := h.t.Conn(ctx, node); err != nil {
 		return err
 	}
-	recordErr := onEach(ctx, []string{node}, urgentTimeout, func(ctx context.Context, node string) error {
-		return runOn(ctx, h.t, node, "write the shutdown record", power.Append(h.shutdownRecord()))
-	})
+	recordCtx, cancel := context.WithTimeout(ctx, urgentTimeout)
+	recordErr := runOn(recordCtx, h.t, node, "write the shutdown record", power.Append(h.shutdownRecord()))
+	cancel()
 	// The node must power off even without a record. Nodes that were not up at the start have a warning already.
 	if recordErr != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
 		h.warnAndContinue(node, recordErr.Error())
@@ -45,7 +43,9 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 func (h *emergencyStop) keepScheduled(ctx context.Context, node string) {
 	for h.t.Sleep(ctx, time.Second) == nil {
 		if !slices.Contains(h.scheduledNodes(), node) {
-			_ = onEach(ctx, []string{node}, 3*urgentTimeout, h.schedulePowerOff)
+			attemptCtx, cancel := context.WithTimeout(ctx, 3*urgentTimeout)
+			_ = h.schedulePowerOff(attemptCtx, node)
+			cancel()
 		}
 	}
 }

@@ -52,7 +52,7 @@ func nodesExceptDead(t module.Target, dead []string) ([]string, error) {
 			err = fmt.Errorf("dead: %q is not a node of the cluster. The nodes are %s", node, strings.Join(nodes, ", "))
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(dead, node) }), err
+	return without(nodes, dead), err
 }
 
 func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]module.Change, error) {

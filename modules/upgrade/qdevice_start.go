@@ -57,7 +57,7 @@ systemctl -q is-active ` + qdevice + ` || { systemctl start ` + qdevice + ` && e
 // restoreVoteScript is startQDevice for a detached job. It gives up silently after a minute.
 const restoreVoteScript = `if [ -n "$(` + startQDeviceScript + `)" ]; then
 	n=0
-	until [ $n -ge 60 ] || corosync-quorumtool -s | grep -q ' A,V,.*(local)'; do n=$((n + 1)); sleep 1; done
+	until [ $n -ge 60 ] || ` + votingTest + `; do n=$((n + 1)); sleep 1; done
 fi`
 
 // refuseQDeviceStop refuses a plan whose installation stops the QDevice daemon of a node that HA would then fence.
@@ -72,6 +72,7 @@ func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gat
 	if len(offline.Nodes(t)) == 0 { // with all nodes online, quorum does not depend on the QDevice
 		return nil
 	}
+	// The empty Only turns the usual gates off. StopsQDevice is checked regardless.
 	o := gateOptions{Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), Only: []string{}, NoCeph: true, StaysUp: true, StopsQDevice: true}
 	return gates.Look(ctx, t, t.Host().Name, o).Refusals(gate)
 }

@@ -64,7 +64,7 @@ func decideMajor(bootState start, stage major.Stage, args rebootArgs, run string
 	// Proxmox VE 9 is installed, but the node still runs a kernel of 8.
 	args.Mode = packages.RebootAuto
 	d, err := decide(bootState, args, run, "")
-	tryingNewKernel := bootState.pinned != nil // an earlier attempt has pinned the new kernel for one boot
+	tryingNewKernel := bootState.hasFallbackPins() // an earlier attempt has pinned the new kernel for one boot
 	if err != nil || tryingNewKernel {
 		return d, err
 	}

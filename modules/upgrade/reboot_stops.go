@@ -160,8 +160,7 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
 	o := gateOptionsOf(ctx, t, e.node, args)
 	o.Stay = append(o.Stay, running...) // the guests that may still run
-	const performing = true             // the run, unlike its plan, may wait longer for locked guests
-	o.Settle = e.gateWait(performing)   // how long to wait for a closed gate
+	o.Settle = e.gateWait(true)         // how long to wait for a closed gate; a run may wait longer for locked guests
 	refusals, _, err := mayGoDown(ctx, t, e.node, o)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 )
 
 // After a node has returned to service, pxrun checks that its guests run again. Such checks only ask which guests run where.
-// The function look would also read each node's capacity, votes and servers, so this file has cheaper reads for them.
+// readWholeCluster would also read each node's capacity, votes and servers, so this file has cheaper reads for them.
 //
 // The answer has two parts. Any one node can list all guests of the cluster, as a guest.Site. Each node is then asked which of
 // its own guests run, which gives a guest.Node. A world holds both parts.
@@ -55,7 +55,7 @@ func nodesToAskAbout(t module.Target, site *guest.Site, drainRecord ledger) []st
 // readCensus asks all nodes, and writes a census of each to the journal: its running guests and its boot ID. From these, the run
 // can later tell which guests have stopped, and whether their node has rebooted.
 //
-// If the guests cannot be listed at the first try, it falls back to look, which tries other nodes and explains a failure.
+// If the guests cannot be listed at the first try, it falls back to readWholeCluster, which tries other nodes and explains a failure.
 func readCensus(ctx context.Context, t module.Target) (*world, error) {
 	w := &world{}
 	var running map[string]*guest.Node
@@ -64,14 +64,14 @@ func readCensus(ctx context.Context, t module.Target) (*world, error) {
 	both.Go(func() { running = readRunningOn(ctx, t, t.Cluster().Nodes) })
 	both.Wait()
 
-	quorateNodes := w.actors("", nil) // The empty arguments, here and for look, mean that no node is to be avoided.
+	quorateNodes := w.actors("", nil) // No node is to be avoided.
 	if len(quorateNodes) == 0 {
-		return look(ctx, t, "", nil)
+		return readWholeCluster(ctx, t)
 	}
 	w.actor = quorateNodes[0] // This node runs the commands that concern the whole cluster.
 	site, err := moves.ReadFrom(ctx, t, w.actor)
 	if err != nil {
-		return look(ctx, t, "", nil)
+		return readWholeCluster(ctx, t)
 	}
 	w.Site = site
 	w.takeNodes(running) // This adds the answers of the online nodes to site.

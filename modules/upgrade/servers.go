@@ -49,24 +49,17 @@ func (l *serverLocator) add(node string, found []infra.Location, err error) {
 	l.unread.add(node, forms.EssentialUnreadIn(err))
 }
 
-// findServers sets w.servers from the collected locations.
+// findServers sets w.servers from the collected locations, and notes the answers that are missing or were not understood.
 func (w *world) findServers(l *serverLocator) {
-	w.noteLocatorFailures(l)
+	w.unreadQueries = l.unread
+	if failedEverywhere := !l.anyAnswered && l.lastErr != nil; failedEverywhere {
+		w.Unread["the neighbour tables"] = l.lastErr.Error() // Unread lists the missing information
+	}
 	w.servers.Coverage = l.coverage
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)        // what each guest provides
 	w.servers.Exports = infra.FindExports(w.Site, l.locations)           // what the nodes themselves provide
 	w.servers.ManualLogins = infra.FindManualLogins(w.Site, l.locations) // remote disks that a boot does not reconnect
-	var noRecords []*ledger
-	w.addRecordedServers(noRecords...) // only sets the start order
-}
-
-// noteLocatorFailures saves two kinds of failure in the cluster state. The answers that could not be parsed go to
-// unreadQueries. If the query has failed on every node, it is also added to Unread, the list of missing information.
-func (w *world) noteLocatorFailures(l *serverLocator) {
-	w.unreadQueries = l.unread
-	if failedEverywhere := !l.anyAnswered && l.lastErr != nil; failedEverywhere {
-		w.Unread["the neighbour tables"] = l.lastErr.Error()
-	}
+	w.addRecordedServers()                                               // without records, this only sets the start order
 }
 
 // addRecordedServers adds the servers that the drain records list. It then changes the start order of the guests in

@@ -102,7 +102,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		return nil, err
 	}
 	// Versions from old lists are not recorded: the later task "upgrade" refreshes those lists, and records its own result.
-	hasOldLists := func(n packages.Node) bool { return n.ListAge > freshLists }
+	hasOldLists := func(n packages.Node) bool { return n.ListAge > packages.FreshLists }
 	if module.Performing(t) && !slices.ContainsFunc(nodes, hasOldLists) {
 		minorUpgrade.Pin(t, nodes...)
 	}
@@ -157,6 +157,3 @@ func warnOfOldProblems(ctx context.Context, t module.Target, host string, found 
 			strings.Join(known, "; "), strings.Join(found.Names(host), ", ")))
 	}
 }
-
-// freshLists is the default of max_age.
-const freshLists = packages.FreshLists

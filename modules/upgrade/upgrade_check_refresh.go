@@ -46,7 +46,7 @@ func (a upgradeCheckArgs) planDelayedComparison(t module.Target, nodes []package
 	return nil
 }
 
-// forecastRefreshes handles a plan in which an earlier task refreshes the nodes in fetching. Those may find newer
+// forecastRefreshes handles case 1, in which an earlier task refreshes the nodes in fetching. Those may find newer
 // packages, so each other node gets a conditional refresh.
 func (a upgradeCheckArgs) forecastRefreshes(t module.Target, nodes, fetching []packages.Node, outdated []string) (changes []module.Change) {
 	for _, n := range nodes {
@@ -69,7 +69,7 @@ func (a upgradeCheckArgs) forecastRefreshes(t module.Target, nodes, fetching []p
 // catch up with that node, so the plan expects neither new lists nor an upgrade there.
 const upgradedAlready = "the node is already upgraded; if other nodes find even newer packages, you must create a new plan"
 
-// planOutdatedRefreshes refreshes the outdated nodes, except those that may catch up through new apt pins alone.
+// planOutdatedRefreshes handles case 2. It skips the outdated nodes that may catch up through new apt pins alone.
 func (a upgradeCheckArgs) planOutdatedRefreshes(t module.Target, nodes []packages.Node, outdated []string) (changes []module.Change) {
 	for _, n := range nodes {
 		heldBackByPins := awaitsAptPins(t, n.Name) && n.NewPinsMayAddPackages()
@@ -105,14 +105,14 @@ func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 // of service.
 func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
 	runVersions := minorUpgrade.LimitToRunVersions(t, host, packages.State{}).Terms // these do not depend on the state
-	versionsAreFixed := runVersions.Pinned
-	if versionsAreFixed { // newer lists would not change what this run installs
+	if runVersions.Pinned {                                                         // newer lists would not change what this run installs
 		return nil
 	}
 	if err := refreshLists(ctx, t, host, checkHeading); err != nil {
 		return err
 	}
-	return downloadArgs{MaxAge: freshLists, Hold: a.Hold, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}.download(ctx, t, host, checkHeading)
+	args := downloadArgs{MaxAge: packages.FreshLists, Hold: a.Hold, Repos: a.Repos, MinFreeRoot: a.MinFreeRoot}
+	return args.download(ctx, t, host, checkHeading)
 }
 
 // recheck compares the nodes again after a refresh. The node that had the newest lists may now be behind, and is then

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -29,11 +30,7 @@ func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done upg
 			done.Packages = append(done.Packages, c)
 		}
 	}
-	for _, path := range earlier.Kept {
-		if !slices.Contains(done.Kept, path) {
-			done.Kept = append(done.Kept, path)
-		}
-	}
+	done.Kept = lists.AppendNew(done.Kept, earlier.Kept...)
 	text, err := json.Marshal(done)
 	if err != nil {
 		return err
