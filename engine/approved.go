@@ -58,7 +58,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 	if h.Code == reasons.DoneBefore && slices.ContainsFunc(changes, isCommand) {
 		h = &HostPlan{} // The plan of the resume has shown the command as skipped, so its condition approves nothing.
 	}
-	if h.argumentsUnknown || (h.Deferred != "" && h.Code != reasons.SecondPlan && !h.failureDeferred) {
+	if h.argumentsGuessed || (h.Deferred != "" && h.Code != reasons.SecondPlan && !h.failureDeferred) {
 		return nil
 	}
 	known := map[string]*module.Change{}

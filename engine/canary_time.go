@@ -74,7 +74,7 @@ func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 // spareTimeForCanary returns how much of the test fits between the end of the next host's work and the earliest time limit.
 func (p rollingSnapshot) spareTimeForCanary() time.Duration {
 	workEnds := p.now.Add(p.estimate)
-	scheduleEnds := p.beginBy
+	scheduleEnds := p.scheduleEnds
 	testEnds := capAt(workEnds.Add(p.canaryTest.Wait), scheduleEnds)
 	if window := p.block.Hours; window != nil {
 		_, closes := window.At(p.now)

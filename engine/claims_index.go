@@ -37,13 +37,13 @@ type ownedClaim struct {
 // claimConflict is a pair of claims that contradict each other.
 type claimConflict struct{ earlier, later ownedClaim }
 
-// claimIndex holds the claims that no later task has overridden, by object ID. naturals are the created or changed
+// claimIndex holds the claims that no later task has overridden, by object ID. keyedObjects are the created or changed
 // objects with their natural keys: values besides the ID that should be unique, such as a MAC address.
 type claimIndex struct {
 	claims         map[string][]ownedClaim
 	ownersWithWork map[claimOwner]bool // Their plans have changes or are deferred. claims.go uses this to judge a conflict.
-	naturals       []claim.KeyedObject
-	naturalOwners  []claimOwner // the owner of each entry in naturals
+	keyedObjects   []claim.KeyedObject
+	keyedOwners    []claimOwner // the owner of each entry in keyedObjects
 }
 
 // addClaims adds all claims of one owner. It returns one conflict for each object and earlier owner.
@@ -60,8 +60,8 @@ func (index *claimIndex) addClaims(owner claimOwner, sheet *claim.Sheet) (confli
 		}
 	}
 	for _, natural := range sheet.KeyedObjects {
-		index.naturals = append(index.naturals, natural)
-		index.naturalOwners = append(index.naturalOwners, owner)
+		index.keyedObjects = append(index.keyedObjects, natural)
+		index.keyedOwners = append(index.keyedOwners, owner)
 	}
 	return conflicts
 }
@@ -95,12 +95,12 @@ func (o claimOwner) competesWith(other claimOwner) bool {
 func (p *planner) warnOfDuplicateKeys(ctx context.Context) {
 	index := &p.owners
 	removed := func(id string) bool { return slices.ContainsFunc(index.claims[id], ownedClaim.Removes) }
-	for _, duplicate := range claim.FindDuplicates(index.naturals, removed) {
+	for _, duplicate := range claim.FindDuplicates(index.keyedObjects, removed) {
 		original := duplicate.Original.Name + ", which already exists"
 		if claims := index.claims[duplicate.Original.ID]; len(claims) > 0 {
 			original = duplicate.Original.Name + " of task " + claims[0].owner.String()
 		}
-		object, owner := index.naturals[duplicate.At], index.naturalOwners[duplicate.At]
+		object, owner := index.keyedObjects[duplicate.At], index.keyedOwners[duplicate.At]
 		p.warn(ctx, owner, fmt.Sprintf("%s gets the same %s as %s", object.Name, strings.Join(duplicate.Shared, " and "), original))
 	}
 }

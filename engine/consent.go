@@ -68,7 +68,7 @@ func (g *rolling) currentTerms() event.Terms {
 func (g *rolling) decide(host string, takes time.Duration) rollingDecision {
 	cfg := g.r.e.cfg
 	return rollingSnapshot{
-		block: g.b, terms: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, beginBy: cfg.BeginBy, isTakeover: cfg.FinishBegun,
+		block: g.b, progress: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, scheduleEnds: cfg.BeginBy, isTakeover: cfg.FinishBegun,
 		notStarted: g.w.left, idle: g.unclosed, inProgress: g.w.away, candidate: host, estimate: takes,
 		canaryTest:           canaryTestBefore(g.trials, host),
 		soaksEndedByIncident: g.monitor.incident() != nil,

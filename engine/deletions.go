@@ -31,7 +31,7 @@ func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan
 	}
 	hp.footprint.Deletion = summary
 	hp.guessed = true          // Later tasks must not count on the deletion.
-	hp.argumentsUnknown = true // The approval covers the task, whichever object it finds.
+	hp.argumentsGuessed = true // The approval covers the task, whichever object it finds.
 	hp.Changes = announceDeletion(&hp)
 	return hp
 }

@@ -42,11 +42,11 @@ func newFindings() *findings {
 
 // taskFindings holds the findings from one plan of a task, and the inputs needed to plan the task again.
 type taskFindings struct {
-	node      *node
-	evaluated *call
-	hosts     []inventory.Host
-	changes   int64 // the value of findings.changesBegun when the task was planned
-	found     []finding.Finding
+	node               *node
+	evaluated          *call
+	hosts              []inventory.Host
+	changesBegunAtPlan int64 // the value of findings.changesBegun when the task was planned
+	found              []finding.Finding
 }
 
 // findingObject is what a finding is about.
@@ -126,7 +126,7 @@ func (r *run) recheckFindings(ctx context.Context) {
 	ctx, cancel := r.limitFinalReads(ctx)
 	defer cancel()
 	for _, key := range all.keys() {
-		if s := all.last[key]; s.changes < all.changesBegun.Load() && ctx.Err() == nil {
+		if s := all.last[key]; s.changesBegunAtPlan < all.changesBegun.Load() && ctx.Err() == nil {
 			readOnly := &target{e: r.e, b: r.b, n: s.node, hosts: s.hosts, run: r, key: key}
 			r.prefetchReads(ctx, s.node, s.evaluated, s.hosts)
 			_, _ = s.node.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.

@@ -23,11 +23,11 @@ type Ref struct {
 // selection is the part of a runbook that --only selects. It has its own copy of the task list, which is never
 // planned.
 type selection struct {
-	fullBook     *book
-	requested    []Ref           // what the user has named
-	displayNames []string        // the same as short names, for display
-	has          map[Ref]bool    // everything that is selected: what the user has named, and its dependencies
-	tasks        map[string]bool // the paths of the tasks that are selected, wholly or with some items
+	fullBook      *book
+	requested     []Ref           // what the user has named
+	displayNames  []string        // the same as short names, for display
+	selectedRefs  map[Ref]bool    // everything that is selected: what the user has named, and its dependencies
+	selectedPaths map[string]bool // the paths of the tasks that are selected, wholly or with some items
 }
 
 // Only returns the runbook with all tasks left out but those that the selectors name, and what those need (ADR 87).
@@ -36,15 +36,15 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 	if len(selectors) == 0 {
 		return rb, nil
 	}
-	s := &selection{fullBook: &book{rb: rb, byTask: map[*Task]*node{}}, has: map[Ref]bool{}, tasks: map[string]bool{}}
+	s := &selection{fullBook: &book{rb: rb, byTask: map[*Task]*node{}}, selectedRefs: map[Ref]bool{}, selectedPaths: map[string]bool{}}
 	s.fullBook.flatten(rb.Steps, nil)
 	for _, text := range selectors {
 		if err := s.addSelector(text); err != nil {
 			return nil, fmt.Errorf("--only %s: %w", text, err)
 		}
 	}
-	for size := 0; size < len(s.has); { // Repeat until nothing is added.
-		size = len(s.has)
+	for size := 0; size < len(s.selectedRefs); { // Repeat until nothing is added.
+		size = len(s.selectedRefs)
 		s.addDependencies()
 	}
 	if err := s.rejectPartOfBuiltIn(); err != nil {
@@ -59,7 +59,7 @@ func (rb *Runbook) Only(selectors []string) (*Runbook, error) {
 func (s *selection) rejectPartOfBuiltIn() error {
 	for _, n := range s.fullBook.nodes {
 		builtIn := n.task.Procedure // The path of the task's built-in runbook, if it is in one.
-		isMissing := builtIn != "" && !s.tasks[n.task.Path]
+		isMissing := builtIn != "" && !s.selectedPaths[n.task.Path]
 		if !isMissing || !s.anySelected(func(o *node) bool { return o.task.Procedure == builtIn }) {
 			continue
 		}
@@ -137,11 +137,11 @@ func (s *selection) itemRefs(n *node) iter.Seq2[Ref, *Item] {
 	}
 }
 
-func (s *selection) add(r Ref) { s.has[r], s.tasks[r.Path] = true, true }
+func (s *selection) add(r Ref) { s.selectedRefs[r], s.selectedPaths[r.Path] = true, true }
 
-func (s *selection) covers(r Ref) bool { return s.has[r] || s.has[Ref{Path: r.Path}] }
+func (s *selection) covers(r Ref) bool { return s.selectedRefs[r] || s.selectedRefs[Ref{Path: r.Path}] }
 
 // anySelected reports whether a selected task meets a condition.
 func (s *selection) anySelected(is func(*node) bool) bool {
-	return slices.ContainsFunc(s.fullBook.nodes, func(n *node) bool { return s.tasks[n.task.Path] && is(n) })
+	return slices.ContainsFunc(s.fullBook.nodes, func(n *node) bool { return s.selectedPaths[n.task.Path] && is(n) })
 }

@@ -23,7 +23,7 @@ func (s *selection) addDependencies() {
 		if s.isRequiredSafeguard(n) {
 			s.add(Ref{Path: n.task.Path})
 		}
-		if isSelected := s.tasks[n.task.Path]; isSelected {
+		if isSelected := s.selectedPaths[n.task.Path]; isSelected {
 			s.addTasksUsedBy(n)
 		}
 	}
@@ -41,7 +41,7 @@ func (s *selection) addTasksUsedBy(n *node) {
 			}
 		}
 	}
-	s.tasks[n.task.Path] = hasSelectedPart
+	s.selectedPaths[n.task.Path] = hasSelectedPart
 }
 
 // refers returns the tasks and items whose results the task uses for an item, which may be nil.

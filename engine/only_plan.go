@@ -17,7 +17,7 @@ func (b *book) applySelection(n *node) {
 	if s == nil || s.covers(Ref{Path: t.Path}) { // The whole task runs.
 		return
 	}
-	if hasSelectedItems := s.tasks[t.Path]; !hasSelectedItems {
+	if hasSelectedItems := s.selectedPaths[t.Path]; !hasSelectedItems {
 		n.left, n.leftCode = NotSelected, reasons.NotSelected // A task with such a reason is left out of the run.
 		return
 	}
@@ -39,12 +39,12 @@ func (b *book) evaluateSelectedItems(s *selection, t *Task, scope Scope) ([]Item
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(item Item) bool { return !s.has[Ref{t.Path, item.Key}] }), unknown, problems
+	return slices.DeleteFunc(all, func(item Item) bool { return !s.selectedRefs[Ref{t.Path, item.Key}] }), unknown, problems
 }
 
 // skipsRollingBlock reports whether --only selects no task of a rolling block. Its pauses and soaks are then skipped
 // too.
 func (b *book) skipsRollingBlock(block *Rolling) bool {
 	s := b.rb.only // it knows tasks by their paths, since the steps may have been copied since
-	return s != nil && !slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && s.tasks[n.task.Path] })
+	return s != nil && !slices.ContainsFunc(b.nodes, func(n *node) bool { return n.block == block && s.selectedPaths[n.task.Path] })
 }

@@ -37,7 +37,7 @@ func (b *book) describeSelection(changed []Ref) *event.Partial {
 			summary.LeftOut++
 		}
 		wholeTask := Ref{Path: n.task.Path}
-		if isWhollySelected := only.has[wholeTask]; isWhollySelected {
+		if isWhollySelected := only.selectedRefs[wholeTask]; isWhollySelected {
 			if runs && !only.isNamedByUser(wholeTask) {
 				summary.Added = append(summary.Added, only.selectorOf(wholeTask))
 			}
@@ -61,7 +61,7 @@ func (b *book) summarizeItems(summary *event.Partial, n *node, hasChanged map[Re
 		if only.isNamedByUser(ref) {
 			continue
 		}
-		if isDependency := only.has[ref]; isDependency {
+		if isDependency := only.selectedRefs[ref]; isDependency {
 			summary.Added = append(summary.Added, only.selectorOf(ref))
 		} else if b.hasChangeToFollowUp(n, item, hasChanged) {
 			summary.Owed = append(summary.Owed, only.selectorOf(ref))

@@ -74,7 +74,7 @@ func explainUnknownArguments(n *node, withCondition, withoutCondition *call) str
 func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed assumedCall, guess *HostPlan) {
 	earlierChange := p.evidenceOf(t.n, s, assumed.call, guess).Cause
 	guess.guessed = true
-	guess.argumentsUnknown = assumed.guessesArguments
+	guess.argumentsGuessed = assumed.guessesArguments
 	t.sheet = nil // A task that may never run is exempt from the check for conflicts with other tasks.
 	t.late = nil  // It is also exempt from the checks that modules postpone until all tasks are planned.
 	// The assumed call has all its arguments, so to planCall it is merely a task that may not run.

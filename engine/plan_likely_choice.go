@@ -49,7 +49,7 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Sco
 
 	// 4. If the task's arguments are guessed, and not only its condition, defer it unless it will probably make these changes.
 	expectsChanges := trustsGuess && len(guess.Changes) > 0 && !isLikelySkipped
-	if guess.argumentsUnknown && !expectsChanges {
+	if guess.argumentsGuessed && !expectsChanges {
 		if !isLikelySkipped && !p.usesSeriouslyDoubtfulResult(n) {
 			p.keepGuessForComparison(n, guess.Changes, &deferred)
 		}
@@ -91,7 +91,7 @@ func (p *planner) savedPlanTrustedResults(n *node, guess *HostPlan) bool {
 	if showsDeferral := saved.isDeferred() || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion); showsDeferral {
 		return false
 	}
-	showsGuessedArguments := guess.argumentsUnknown && len(saved.Changes) > 0
+	showsGuessedArguments := guess.argumentsGuessed && len(saved.Changes) > 0
 	return saved.isSkipped() || showsGuessedArguments
 }
 
@@ -99,7 +99,7 @@ func (p *planner) savedPlanTrustedResults(n *node, guess *HostPlan) bool {
 // that only for a task such as "file", which declares a state and says what it reads.
 func (p *planner) errorWillStopRun(n *node, s *subject, guess *HostPlan) bool {
 	declaresState := n.usesGeneralModule() && n.spec.Purpose == module.State
-	if !declaresState || guess.argumentsUnknown || guess.footprint.Reads == traits.Anything {
+	if !declaresState || guess.argumentsGuessed || guess.footprint.Reads == traits.Anything {
 		return false
 	}
 	if n.isRescueTask() || n.task.OnFailure != Stop { // The task may never run, or the run continues after its failure.
@@ -117,5 +117,5 @@ func (p *planner) errorWillStopRun(n *node, s *subject, guess *HostPlan) bool {
 func (p *planner) keepGuessForComparison(n *node, changes []module.Change, deferred *HostPlan) {
 	deferred.keepHiddenValues(n, changes) // The values of a sensitive task are stored separately.
 	redacted := n.shown(changes, p.e.cfg.Secrets)
-	deferred.hiddenChanges = redacted
+	deferred.deferredChanges = redacted
 }

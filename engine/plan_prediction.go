@@ -18,8 +18,8 @@ type prediction struct {
 	resultInCurrentState *HostResult
 	// guessed says that the task's condition, hosts, items or arguments are not known, so later tasks must not build on its changes.
 	guessed bool
-	// argumentsUnknown says that more than the condition is guessed. The approval then covers the task, whatever its changes are.
-	argumentsUnknown bool
+	// argumentsGuessed says that more than the condition is guessed. The approval then covers the task, whatever its changes are.
+	argumentsGuessed bool
 	// plannedArgs are the arguments of a task whose module is not specific to Proxmox. The run compares its own with them.
 	plannedArgs any
 
@@ -28,8 +28,8 @@ type prediction struct {
 
 	// usesVolatileRead says that the values of the changes are not compared.
 	usesVolatileRead bool
-	// hiddenChanges are the changes that a deferred task would make with the current outputs. They are compared, but not shown.
-	hiddenChanges []module.Change
+	// deferredChanges are the changes that a deferred task would make with the current outputs. They are compared, but not shown.
+	deferredChanges []module.Change
 	// possiblyVolatileReads names the other reads that the task uses, for the advice after a stale plan.
 	possiblyVolatileReads []string
 

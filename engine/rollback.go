@@ -112,8 +112,8 @@ type rollbackLog struct {
 	history rollbacks.History
 	// upgrade is the run's own runbook.
 	upgrade *Runbook
-	// limit keeps the upgrade's --limit after the rollback has replaced Config.Limit.
-	limit *[]string
+	// userLimit keeps the upgrade's --userLimit after the rollback has replaced Config.Limit.
+	userLimit *[]string
 }
 
 func (l *rollbackLog) add(host string, body any) {

@@ -50,8 +50,8 @@ func (e *Engine) switchToRollback() *Runbook {
 	if !startedAndNotRefused || !found || len(block.Rollback) == 0 {
 		return nil
 	}
-	if e.rollbacks.limit == nil { // Keep the upgrade's own --limit, which is replaced below.
-		e.rollbacks.limit = new(e.cfg.Limit)
+	if e.rollbacks.userLimit == nil { // Keep the upgrade's own --limit, which is replaced below.
+		e.rollbacks.userLimit = new(e.cfg.Limit)
 	}
 	// The upgrade's selection, saved plan and window do not apply to its rollback.
 	e.cfg.Limit = last.Hosts

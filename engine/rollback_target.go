@@ -43,7 +43,7 @@ func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
 // InRun reports whether the user's --limit includes a host.
 func (t *target) InRun(host string) bool {
 	// An automatic rollback saves the user's limit, and then replaces Config.Limit with a narrower one.
-	limit := t.e.rollbacks.limit
+	limit := t.e.rollbacks.userLimit
 	if limit == nil {
 		limit = &t.e.cfg.Limit
 	}

@@ -14,8 +14,7 @@ import (
 //	BeforeHost  asks three times, once before each host.
 //	AfterFirst  starts pve1 without a question, and then asks once for both pve2 and pve3.
 //
-// This file decides whether to ask, and builds the question. p.terms has the saved progress of each host, and p.beginBy is the
-// end of the schedule's time window. A takeover is a resume that no person has started.
+// This file decides whether to ask, and builds the question. A takeover is a resume that no person has started.
 
 func (p rollingSnapshot) needsApproval(candidate event.HostTerms) bool {
 	if candidate.Approved || candidate.Started {
@@ -26,7 +25,7 @@ func (p rollingSnapshot) needsApproval(candidate event.HostTerms) bool {
 	}
 	if p.block.Pause == AfterFirst {
 		// First marks the host that was started without a question.
-		_, firstHasStarted := p.terms.Find(func(h event.HostTerms) bool { return h.Started || h.First })
+		_, firstHasStarted := p.progress.Find(func(h event.HostTerms) bool { return h.Started || h.First })
 		return firstHasStarted && !candidate.First
 	}
 	return p.block.Pause == BeforeHost
@@ -34,7 +33,7 @@ func (p rollingSnapshot) needsApproval(candidate event.HostTerms) bool {
 
 // rejection finds a host whose start somebody has rejected.
 func (p rollingSnapshot) rejection() (event.HostTerms, bool) {
-	return p.terms.Find(func(h event.HostTerms) bool { return h.RejectedBy != "" })
+	return p.progress.Find(func(h event.HostTerms) bool { return h.RejectedBy != "" })
 }
 
 // startOverridesRejection reports whether an earlier rejection needs no approval to override it. That is so if somebody has
@@ -50,7 +49,7 @@ func (p rollingSnapshot) approvalQuestion() event.Paused {
 	if asksOnceForAll := p.block.Pause != BeforeHost; asksOnceForAll {
 		hosts = append(hosts, without(p.notStarted, p.candidate)...)
 	}
-	expires := WithinWindow(p.now.Add(p.block.pauseLimit()), p.beginBy)
+	expires := WithinWindow(p.now.Add(p.block.pauseLimit()), p.scheduleEnds)
 	reason := "an approval is needed before " + strings.Join(hosts, ", ")
 	if h, rejected := p.rejection(); rejected {
 		reason += fmt.Sprintf("; approving overrides the rejection by %s", h.RejectedBy)
@@ -85,6 +84,6 @@ func (p rollingSnapshot) repeatedQuestion(h event.HostTerms) event.Paused {
 	if !p.isTakeover { // The earlier process's window may have shortened the time to answer. A manual resume gets all of it.
 		q.Until = h.Attempt.AskedAt.Add(p.block.pauseLimit())
 	}
-	q.Until = WithinWindow(q.Until, p.beginBy)
+	q.Until = WithinWindow(q.Until, p.scheduleEnds)
 	return q
 }

@@ -28,13 +28,13 @@ import (
 
 // rollingSnapshot holds all inputs of the decision.
 type rollingSnapshot struct {
-	block *Rolling
-	terms event.Terms // the saved progress of this block's hosts
-	now   time.Time
+	block    *Rolling
+	progress event.Terms // the saved progress of this block's hosts
+	now      time.Time
 	// began is when this process began the block, or its window opened.
 	began time.Time
-	// beginBy is the end of the schedule's window.
-	beginBy time.Time
+	// scheduleEnds is the end of the schedule's window.
+	scheduleEnds time.Time
 	// isTakeover means that this process has resumed the run automatically.
 	isTakeover bool
 	// notStarted are the hosts with work that this process has not begun, idle are the hosts without work, and inProgress
@@ -79,19 +79,19 @@ type rollingDecision struct {
 // decide applies the rules. The HostTerms of a host are its saved progress, and Open means started but not finished.
 func (p rollingSnapshot) decide() rollingDecision {
 	hasCandidate := p.candidate != ""
-	candidate := p.terms.Of(p.block.Name, p.candidate)
+	candidate := p.progress.Of(p.block.Name, p.candidate)
 	// Rule 1. Without a candidate, proceed lets preferredHost choose the interrupted host. That host then bypasses all other rules.
-	_, hasInterruptedHost := p.terms.Find(p.mustFinishFirst)
+	_, hasInterruptedHost := p.progress.Find(p.mustFinishFirst)
 	if hasInterruptedHost && (!hasCandidate || p.mustFinishFirst(candidate)) {
 		return rollingDecision{action: proceed}
 	}
-	if h, found := p.terms.Find(p.hasUncountedFailure); found { // rule 2
+	if h, found := p.progress.Find(p.hasUncountedFailure); found { // rule 2
 		return rollingDecision{action: countFailure, host: h.Host}
 	}
-	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Attempt.Rejected }); found && p.isTakeover { // rule 3
+	if h, found := p.progress.Find(func(h event.HostTerms) bool { return h.Attempt.Rejected }); found && p.isTakeover { // rule 3
 		return rollingDecision{action: refuseRest, reason: fmt.Sprintf("%s was not started: rejected by %s", h.Host, h.RejectedBy)}
 	}
-	if h, found := p.terms.Find(func(h event.HostTerms) bool { return h.Open && slices.Contains(p.idle, h.Host) }); found { // rule 4
+	if h, found := p.progress.Find(func(h event.HostTerms) bool { return h.Open && slices.Contains(p.idle, h.Host) }); found { // rule 4
 		return rollingDecision{action: finishIdleHost, host: h.Host}
 	}
 	if !hasCandidate {
@@ -101,10 +101,10 @@ func (p rollingSnapshot) decide() rollingDecision {
 }
 
 func (p rollingSnapshot) decideOnCandidate(candidate event.HostTerms) rollingDecision {
-	if h, found := p.terms.Find(p.hasSoakLeft); found && !p.soaksEndedByIncident { // rule 5
+	if h, found := p.progress.Find(p.hasSoakLeft); found && !p.soaksEndedByIncident { // rule 5
 		return rollingDecision{action: awaitSoak, host: h.Host}
 	}
-	if h, found := p.terms.Find(p.hasOpenQuestion); found && p.needsApproval(candidate) { // rule 6
+	if h, found := p.progress.Find(p.hasOpenQuestion); found && p.needsApproval(candidate) { // rule 6
 		return rollingDecision{action: askApproval, host: h.Host, ask: p.repeatedQuestion(h)}
 	}
 	decision := p.checkTimeWithCanary() // rule 7

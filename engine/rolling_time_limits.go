@@ -15,7 +15,7 @@ import (
 
 // checkTimeLimits checks the limits for the next host, p.candidate, whose work takes about p.estimate.
 func (p rollingSnapshot) checkTimeLimits() rollingDecision {
-	block, scheduleEnds := p.block, p.beginBy
+	block, scheduleEnds := p.block, p.scheduleEnds
 	if !scheduleEnds.IsZero() && !block.earliestStart(p.now).Add(p.estimate).Before(scheduleEnds) {
 		return p.postponef("the work would not finish before the schedule's window ends, %s", formatDayAndTime(scheduleEnds))
 	}
@@ -47,7 +47,7 @@ func (p rollingSnapshot) postponef(format string, args ...any) rollingDecision {
 // firstStart returns the time from which stop_after counts. After a takeover, that may be before this process began.
 func (p rollingSnapshot) firstStart() (began time.Time, anyHostStarted bool) {
 	began = p.began
-	for _, h := range p.terms.Hosts {
+	for _, h := range p.progress.Hosts {
 		if at := h.Attempt.StartedAt; !at.IsZero() {
 			anyHostStarted = true
 			if at.Before(began) {

@@ -39,8 +39,8 @@ func (p *Plan) values() planValues {
 	compared := p.withHosts(func(h *HostPlan) { // This edits a copy of the plan.
 		hasHidden = hasHidden || len(h.hidden) > 0
 		h.Changes = h.withHiddenValues(h.Changes)
-		h.hiddenChanges = h.withHiddenValues(h.hiddenChanges) // the likely changes of a deferred task
-		h.keepComparedValues()                                // Drop the values that differ every time.
+		h.deferredChanges = h.withHiddenValues(h.deferredChanges) // the likely changes of a deferred task
+		h.keepComparedValues()                                    // Drop the values that differ every time.
 	})
 	digest := compared.sum(changeValuesDigest)
 	switch {

@@ -34,8 +34,8 @@ func (h *HostPlan) keepComparedValues() {
 		h.Changes = lists.Map(realChanges, withoutVolatileFields)
 		return
 	}
-	// A task that is planned only during the run shows no changes. Its hiddenChanges are those that it would make now.
-	h.Changes = slices.Concat(h.Changes, h.hiddenChanges)
+	// A task that is planned only during the run shows no changes. Its deferredChanges are those that it would make now.
+	h.Changes = slices.Concat(h.Changes, h.deferredChanges)
 }
 
 // withoutVolatileFields keeps the place and kind of a change, and the old value. The entry for a task's before or after hook

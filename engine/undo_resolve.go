@@ -29,7 +29,7 @@ func (u *undos) resolveUndos(ctx context.Context, ended endingOfUndoWork) {
 		outcome := u.factsOf(p, n).decideUndoAction(end)
 		// A change that expires by itself is renewed until the final decision. While pxrun reverts its own changes, another
 		// decision is still to come.
-		if isDecidedLater := outcome == keepUndo && end == reverting; !isDecidedLater {
+		if isDecidedLater := outcome == keepUndo && end == workFailedBeforeRevert; !isDecidedLater {
 			u.endRenewal(p.ID)
 		}
 		if outcome == runUndo && u.mayRevert() && ctx.Err() == nil {

@@ -16,8 +16,8 @@ import "github.com/pxrun/pxrun/internal/plan/undo"
 type workEnding int
 
 const (
-	notEnded  workEnding = iota
-	reverting            // the work has failed, and pxrun has yet to revert its own temporary changes
+	notEnded               workEnding = iota
+	workFailedBeforeRevert            // the work has failed, and pxrun has yet to revert its own temporary changes
 	workFailed
 	workSucceeded
 )
@@ -52,7 +52,7 @@ func (f undoFacts) decideUndoAction(end workEnding) undoAction {
 	switch {
 	case end == notEnded:
 		return keepUndo
-	case f.always && end != reverting:
+	case f.always && end != workFailedBeforeRevert:
 		return runUndo
 	case end == workSucceeded:
 		return f.actionAfterSuccess()

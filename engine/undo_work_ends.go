@@ -40,8 +40,8 @@ func (u *undos) resolveHostUndos(ctx context.Context, b *Rolling, host string, e
 
 // revertHost reverts the temporary changes on a failed host, newest first, and reports whether the host is as it was.
 func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWas bool) {
-	u.resolveHostUndos(ctx, b, host, reverting)  // the undos from after the drain
-	asItWas = u.revertPreparations(ctx, b, host) // pxrun's own changes, such as the drain
+	u.resolveHostUndos(ctx, b, host, workFailedBeforeRevert) // the undos from after the drain
+	asItWas = u.revertPreparations(ctx, b, host)             // pxrun's own changes, such as the drain
 	// Now the undos from before the drain can run. After an interrupt, the end of the run resolves them.
 	if u.r.stopped() == nil {
 		u.resolveHostUndos(ctx, b, host, workFailed)

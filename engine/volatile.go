@@ -49,7 +49,7 @@ func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
 	case hp.isDeferred():
 		// The task is planned only in the run. The changes that it would make now are hidden from the user, but a saved plan
 		// compares them. They would differ every time, so drop them.
-		hp.hiddenChanges = nil
+		hp.deferredChanges = nil
 	case hp.mayAcceptOtherValues():
 		hp.usesVolatileRead = true
 		hp.showAsReadInRun(read)
@@ -59,7 +59,7 @@ func (p *planner) markUseOfVolatileRead(n *node, hp *HostPlan, read Ref) {
 // mayAcceptOtherValues reports whether the plan has changes that are harmless or hidden. A dangerous change, such as a deletion,
 // must be exactly the one that the user has seen.
 func (h *HostPlan) mayAcceptOtherValues() bool {
-	return h.listsOnlyHarmlessChanges() || len(h.hiddenChanges) > 0
+	return h.listsOnlyHarmlessChanges() || len(h.deferredChanges) > 0
 }
 
 func (h *HostPlan) listsOnlyHarmlessChanges() bool {
