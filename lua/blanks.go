@@ -1,12 +1,25 @@
 package lua
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/pxrun/pxrun/internal/base/input"
+)
 
 // gopher-lua's parser rejects some characters that Lua 5.1 ignores: form feeds, vertical tabs, and the bracket in a line
 // comment such as `--[== title`. This file replaces them with spaces, so that byte offsets do not change.
 //
 // Strings must stay as they are. Besides quotes, Lua has long brackets: [[text]], or [==[text]==] with any number of equal
 // signs. After "--", long brackets make a block comment.
+
+// parserInput returns a script's text as the parser needs it. A first line that starts with #! becomes blank.
+func parserInput(src []byte) []byte {
+	src = input.Normalize(src)
+	if line, _, _ := bytes.Cut(src, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
+		src = append(bytes.Repeat([]byte(" "), len(line)), src[len(line):]...)
+	}
+	return normalizeBlanks(src)
+}
 
 // normalizeBlanks returns a copy of src that the parser accepts. It steps over one string, comment or other byte at a time.
 func normalizeBlanks(src []byte) []byte {

@@ -57,7 +57,7 @@ func (s *session) enter(name string, args []Value) error {
 // LinesOf reads a text and finds lines in it: of a field in the table that the script returns, by the names that lead to it. It goes as
 // far as the table is written out, in the return or in the variable that is returned, and gives 0 if there is none.
 func LinesOf(src []byte) func(names ...string) int {
-	chunk, err := parse.Parse(bytes.NewReader(src), "")
+	chunk, err := parse.Parse(bytes.NewReader(parserInput(src)), "")
 	if err != nil || len(chunk) == 0 {
 		return func(...string) int { return 0 }
 	}

@@ -90,11 +90,7 @@ func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.Funct
 	if len(src) > MaxSource {
 		return nil, fmt.Errorf("the script has %d bytes; the limit is %s", len(src), size(MaxSource))
 	}
-	src = input.Normalize(src)
-	if line, _, _ := bytes.Cut(src, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
-		src = append(bytes.Repeat([]byte(" "), len(line)), src[len(line):]...)
-	}
-	src = normalizeBlanks(src)
+	src = parserInput(src)
 	// The compiler panics on what it cannot express, such as a function with too many locals.
 	defer func() {
 		if p := recover(); p != nil {

@@ -61,11 +61,7 @@ func (s *Script) Uses() []Use {
 }
 
 func (s *Script) statements() []ast.Stmt {
-	text := s.text
-	if bytes.HasPrefix(text, []byte("#")) { // turn a #! line into a comment
-		text = append([]byte("--"), text...)
-	}
-	chunk, _ := parse.Parse(bytes.NewReader(text), s.Name) // it has been compiled
+	chunk, _ := parse.Parse(bytes.NewReader(parserInput(s.text)), s.Name) // it has been compiled
 	return chunk
 }
 
