@@ -38,20 +38,15 @@ func (w *sourceWalk) appendNode(content []byte, node hclsyntax.Node) []byte {
 		}
 		content = append(content, n.Type+" "+strings.Join(n.Labels, "\x00")+"{"...)
 		for _, name := range slices.Sorted(maps.Keys(n.Body.Attributes)) {
-			attr := *n.Body.Attributes[name]
-			if n.Type == "locals" {
-				attr.Name = "local." + name // it is not an SSH setting, whatever its name
+			if isSSHSetting := name == "host_key" && n.Type != "locals"; !isSSHSetting {
+				content = w.appendNode(content, n.Body.Attributes[name])
 			}
-			content = w.appendNode(content, &attr)
 		}
 		for _, inner := range n.Body.Blocks {
 			content = w.appendNode(content, inner)
 		}
 		return append(content, '}')
 	case *hclsyntax.Attribute:
-		if n.Name == "host_key" { // an SSH setting too
-			return content
-		}
 		w.reachReferences(n.Expr)
 		tokens, _ := hclsyntax.LexConfig(append(slices.Clone(w.doc.text(n.Range())), '\n'), "", hcl.InitialPos)
 		for _, t := range tokens {

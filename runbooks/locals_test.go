@@ -221,3 +221,14 @@ func TestLocalsAreInTheFingerprint(t *testing.T) {
 	assert.NotEqual(t, sources("1"), sources("2"))
 	assert.Contains(t, sources("local.domain"), "local.domain")
 }
+
+func TestALocalOfTheSiteIsInTheFingerprintWhateverItsName(t *testing.T) {
+	sources := func(value string) map[string]string {
+		locals := fmt.Sprintf("locals { host_key = %q }\n", value)
+		doc, diags := load(t, twoHosts+locals+withLocals("", "command", "run = local.host_key"), runbooks.Options{})
+		require.Empty(t, diags)
+		rb, _ := doc.Runbook("site")
+		return doc.Sources(rb, "salt")
+	}
+	assert.NotEqual(t, sources("a"), sources("b"))
+}
