@@ -98,7 +98,6 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 	w.applyChoiceToLateDoubts() // The previous process may have stopped with a question, which the user has now answered.
 	for _, n := range b.nodes {
 		w.inLateRetry[n.task.Path] = len(w.failedHosts) > 0 && w.belongsToLateRetry(n)
-		slices.Sort(w.recordedHosts[n.task.Path])
 		w.collectPossibleChanges(n)
 	}
 	return w
@@ -117,6 +116,9 @@ func (w *pastWork) collectRecordedHosts() {
 		if recorded.Ending == progress.Failed && !recorded.Handled {
 			w.failedHosts[key.Host] = true
 		}
+	}
+	for _, hosts := range w.recordedHosts {
+		slices.Sort(hosts)
 	}
 }
 
