@@ -82,6 +82,9 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	if verb == "secret" {
 		return lua.Output{Stdout: fmt.Sprint(password, r.flags["x"])}, nil
 	}
+	if verb == "leak" { // prints a secret once the flag ready is set
+		return lua.Output{Stdout: fmt.Sprintf("y=%t %s", r.flags["y"], map[bool]string{true: password}[r.flags["ready"]])}, nil
+	}
 	if verb == "date" {
 		return lua.Output{Stdout: fmt.Sprint(r.now.Unix())}, nil
 	}

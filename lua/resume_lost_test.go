@@ -147,3 +147,15 @@ func TestWithoutAChecksumOnlyTheWholeAnswerConfirmsItself(t *testing.T) {
 		require.ErrorIs(t, err, want, src)
 	}
 }
+
+func TestAcceptingRevertedWorkStoresNoSecret(t *testing.T) {
+	const src = `if h:query("leak"):find("y=false") then h:run("set y") end h:run("need ready")`
+	r := newRecordedRun(t)
+	_, err := r.process(src)
+	require.Error(t, err)
+	r.flags = map[string]bool{"ready": true}
+	r.choice = resume.ChoiceContinue
+	_, err = r.process(src)
+	require.NoError(t, err)
+	assert.NotContains(t, fmt.Sprintf("%v %s", r.journal, r.files), password)
+}

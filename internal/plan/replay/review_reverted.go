@@ -100,5 +100,5 @@ func (r *reviewer) noteReverted(c *pastCall) {
 		r.decideRetry(c)
 		return
 	}
-	r.addDecisions(c.amendment(AnswerAtStop, r.presentAnswer(c).Value)) // a later resume does not ask the same question
+	r.acceptAsOwnChange(c)
 }
