@@ -32,7 +32,7 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 		kind, ok := m.NewArgs().(rights.Surveyor)
 		return ok && isManagedByPlan(kind)
 	})
-	isDriftCheck := s.driftRunbooks != nil
+	isDriftCheck := s.comparedRunbooks != nil
 	if info.BuiltIn || s.req.Rehearsal || (!managesAccess && !isDriftCheck) {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rig
 			conns[host.Name], _ = conn.(transport.Conn)
 		}
 	}
-	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.driftRunbooks...), isManagedByPlan)
+	return s.surveyAccess(ctx, conns, append([]string{s.book.Name}, s.comparedRunbooks...), isManagedByPlan)
 }
 
 // planGrantsAccess reports whether the plan has a task that grants this kind of access. A skipped task counts too, unless the

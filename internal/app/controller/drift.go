@@ -72,9 +72,9 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		r.Runbook = toPlan[0] // --only selects tasks of one runbook, which driftRunbooks lists first
 	}
 	r.keptSecrets = &runbooks.KeptSecrets{}
-	s := &session{c: c, req: r, signals: signals, driftRunbooks: toPlan}
+	s := &session{c: c, req: r, signals: signals, comparedRunbooks: toPlan}
 	if r.Runbook != "" {
-		s.driftRunbooks = []string{r.Runbook} // Only the named runbook is compared, even if others are planned.
+		s.comparedRunbooks = []string{r.Runbook} // Only the named runbook is compared, even if others are planned.
 	}
 	if s.doc, err = c.Load(ctx, r, WithSecrets); err != nil {
 		return nil, err

@@ -102,5 +102,5 @@ func (s *session) listAllAccessRights(ctx context.Context, nodes []existing.Node
 		conns[node.Name] = node.Conn
 	}
 	everyKind := func(rights.Surveyor) bool { return true }
-	return s.surveyAccess(ctx, conns, s.driftRunbooks, everyKind)
+	return s.surveyAccess(ctx, conns, s.comparedRunbooks, everyKind)
 }

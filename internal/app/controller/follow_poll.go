@@ -34,10 +34,10 @@ type follower struct {
 	sink  event.Sink
 	pull  func() error // copies the run record from the nodes; nil without a site
 
-	offset  int64          // where the next read of the journal starts
-	last    event.Event    // the last event that was sent to the sink
-	done    *event.RunDone // nil until the run has ended
-	changed bool           // whether the run has started a change
+	offset        int64          // where the next read of the journal starts
+	last          event.Event    // the last event that was sent to the sink
+	done          *event.RunDone // nil until the run has ended
+	startedChange bool           // whether the run has started a change
 }
 
 func (f *follower) readsNodes() bool { return f.pull != nil }
@@ -121,7 +121,7 @@ func (f *follower) rememberEvent(e event.Event) {
 	case event.RunStarted:
 		f.done = nil
 	case event.ChangeStarted:
-		f.changed = f.changed || !b.Change.Asks // A question changes nothing.
+		f.startedChange = f.startedChange || !b.Change.Asks // A question changes nothing.
 	case event.RunDone:
 		f.done = &b
 	}

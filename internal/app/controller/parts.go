@@ -73,7 +73,7 @@ func splitByCluster(doc *runbooks.Document, r Request, split Split) (parts []*Pa
 		parts = append(parts, split.newPart(doc, r))
 	}
 	slices.SortStableFunc(parts, func(a, b *Part) int { return cmp.Compare(a.Wave, b.Wave) })
-	return parts, skipOutside(parts, doc.Site, r.Limit)
+	return parts, skipPartsOutsideLimit(parts, doc.Site, r.Limit)
 }
 
 // outsideClusters takes the place of a cluster's name for the hosts and runbooks that belong to no cluster.
@@ -128,9 +128,9 @@ func hasDriftRunbook(doc *runbooks.Document, cluster string) bool {
 	})
 }
 
-// skipOutside marks the parts whose cluster has no host in --limit as skipped. If that would skip every part, the limit
+// skipPartsOutsideLimit marks the parts whose cluster has no host in --limit as skipped. If that would skip every part, the limit
 // is an error, unless it names a host outside all clusters: any part may have tasks for that host, so none is skipped.
-func skipOutside(parts []*Part, site *inventory.Site, limit []string) error {
+func skipPartsOutsideLimit(parts []*Part, site *inventory.Site, limit []string) error {
 	if len(limit) == 0 {
 		return nil
 	}

@@ -43,7 +43,7 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 
 // fillReadiness derives the answer from the plan, and from what assumed has collected during planning.
 func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, assumed *upgradeRewriter) {
-	answer.HeldPackages = assumed.holds // the packages that the upgrade holds back
+	answer.HeldPackages = assumed.heldPackages // the packages that the upgrade holds back
 	addPolicyReview(answer, plan)
 
 	// The problems of the cluster, with one remedy for all of them.

@@ -30,8 +30,8 @@ type upgradeRewriter struct {
 	blocks      map[string]*engine.Rolling // the original rolling blocks, by name
 
 	// Planning fills in these fields, for several hosts in parallel.
-	mu    sync.Mutex
-	holds []string // the packages that the upgrade holds back
+	mu           sync.Mutex
+	heldPackages []string // the packages that the upgrade holds back
 	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
 	refused map[string]module.Refusals
 }
@@ -96,7 +96,7 @@ func (a *upgradeRewriter) rewriteTask(t engine.Task) *engine.Task {
 		t.When = nil // always plan it: its condition may depend on a disabled task
 	}
 	if installsPackages {
-		t.Module = assumingModule{Module: t.Module, shared: a, choices: t.Choices}
+		t.Module = assumingModule{Module: t.Module, rewriter: a, choices: t.Choices}
 	}
 	return &t
 }
@@ -137,7 +137,7 @@ func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []strin
 // assumingModule plans a kernel update in place of the pending updates.
 type assumingModule struct {
 	module.Module
-	shared *upgradeRewriter
+	rewriter *upgradeRewriter
 	// choices lists the remedies for a refusal, and may be nil. The engine usually calls it, but never sees the package faults.
 	choices func(*module.Refusal) []module.Choice
 }
@@ -148,11 +148,11 @@ func (assumingModule) Probes(t module.Target, args any) []module.Probe {
 	return assumer.AssumedProbes(t)
 }
 
-// Plan implements module.Module. It stores the faults that would prevent any upgrade of the host in m.shared, and
+// Plan implements module.Module. It stores the faults that would prevent any upgrade of the host in m.rewriter, and
 // returns the changes of a kernel update.
 func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {
 	assumer, _ := args.(readiness.Assumer)
-	refused, err := assumer.StandingRefusals(ctx, t, m.shared.setsSources)
+	refused, err := assumer.StandingRefusals(ctx, t, m.rewriter.setsSources)
 	if err != nil {
 		return nil, err
 	}
@@ -161,9 +161,9 @@ func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]
 			r.Choices = new(m.choices(r))
 		}
 	}
-	m.shared.mu.Lock()
-	defer m.shared.mu.Unlock()
-	m.shared.refused[t.Host().Name] = refused
-	m.shared.holds = lists.AppendNew(m.shared.holds, assumer.HeldPackages()...)
+	m.rewriter.mu.Lock()
+	defer m.rewriter.mu.Unlock()
+	m.rewriter.refused[t.Host().Name] = refused
+	m.rewriter.heldPackages = lists.AppendNew(m.rewriter.heldPackages, assumer.HeldPackages()...)
 	return assumer.AssumeKernelUpdate(t.Host().Name), nil
 }

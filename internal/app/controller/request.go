@@ -185,7 +185,7 @@ func (s *session) meta(command string) (journal.Meta, error) {
 		m.Cluster = s.book.Cluster.Name
 	}
 	for _, v := range s.req.Vars {
-		if name, value, _ := strings.Cut(v, "="); !sensitive(s.doc, v) {
+		if name, value, _ := strings.Cut(v, "="); !sensitiveVariable(s.doc, v) {
 			m.Vars[strings.TrimSpace(name)] = value
 		}
 	}

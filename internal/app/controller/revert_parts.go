@@ -9,8 +9,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// releasePart is what is to be reverted on one site.
-type releasePart struct {
+// siteUndos is what is to be reverted on one site.
+type siteUndos struct {
 	site   journal.Meta // how to load the site: only Files, VarFiles, Vars, Lab and Accept are set
 	chosen []event.Pending
 }
@@ -25,7 +25,7 @@ type releasePart struct {
 // A lab and the real hosts count as different sites, so a change in one is never reverted in the other.
 func (c *Controller) groupUndosBySite(
 	store *journal.Store, req Request, selection Selection, chosen []event.Pending,
-) ([]releasePart, error) {
+) ([]siteUndos, error) {
 	runs, err := store.List()
 	if err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (c *Controller) groupUndosBySite(
 	if err != nil {
 		return nil, err
 	}
-	var parts []releasePart
+	var parts []siteUndos
 	byID := map[string]journal.Info{}
 	for _, r := range runs {
 		byID[r.ID] = r
@@ -44,7 +44,7 @@ func (c *Controller) groupUndosBySite(
 			return nil, Invalid("run %s changed real hosts, so --lab cannot be used: "+
 				"omit --lab, or specify runs from the lab\nSee: pxrun release", p.Run)
 		}
-		parts = addToReleasePart(parts, req, byID[p.Run], p)
+		parts = addSiteUndos(parts, req, byID[p.Run], p)
 	}
 	siteGiven := len(req.Files) > 0
 	for _, id := range selection.runs(store) {
@@ -54,11 +54,11 @@ func (c *Controller) groupUndosBySite(
 		}
 		siteRecorded := len(run.Files) > 0
 		if siteGiven || (siteRecorded && mayHaveLeftMore(run, pending, byID)) {
-			parts = addToReleasePart(parts, req, run)
+			parts = addSiteUndos(parts, req, run)
 		}
 	}
 	if len(parts) == 0 && siteGiven {
-		parts = addToReleasePart(parts, req, journal.Info{})
+		parts = addSiteUndos(parts, req, journal.Info{})
 	}
 	return parts, nil
 }
@@ -70,17 +70,17 @@ func mayHaveLeftMore(run journal.Info, pending []event.Pending, runsByID map[str
 	return run.State == journal.Interrupted || slices.ContainsFunc(pending, drainsSameMachines)
 }
 
-// addToReleasePart makes sure that the site of a run has a part, and puts undos at the front of that part. The run's
+// addSiteUndos makes sure that the site of a run has a part, and puts undos at the front of that part. The run's
 // recorded files are used only if they still exist and the command line names none.
-func addToReleasePart(parts []releasePart, req Request, run journal.Info, undos ...event.Pending) []releasePart {
+func addSiteUndos(parts []siteUndos, req Request, run journal.Info, undos ...event.Pending) []siteUndos {
 	site := journal.Meta{Lab: run.Lab || req.Lab}
 	if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(run.Files, run.VarFiles), isMissingFile) {
 		site.Files, site.VarFiles, site.Vars = run.Files, run.VarFiles, run.Vars
 	}
-	i := slices.IndexFunc(parts, func(p releasePart) bool { return sameSite(p.site, site) })
+	i := slices.IndexFunc(parts, func(p siteUndos) bool { return sameSite(p.site, site) })
 	if i < 0 {
 		i = len(parts)
-		parts = append(parts, releasePart{site: site})
+		parts = append(parts, siteUndos{site: site})
 	}
 	parts[i].chosen = slices.Concat(undos, parts[i].chosen)
 	parts[i].site.Accept = lists.AppendNew(parts[i].site.Accept, run.Accept...)

@@ -37,9 +37,9 @@ type review struct {
 	store *board.Store
 	// board is as it was before the review; nil if it could not be read.
 	board *schedule.Board
-	// known are the conditions before the review, and reports the clusters that it has read.
-	known   schedule.Conditions
-	reports map[string]health.Report
+	// previous are the conditions before the review, and reports the clusters that it has read.
+	previous schedule.Conditions
+	reports  map[string]health.Report
 }
 
 // AcceptedProblems is what the site and a command accept for the command's cluster now.
@@ -66,7 +66,7 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 		return err
 	}
 	v.board = b
-	if v.known, err = b.Conditions(); err != nil {
+	if v.previous, err = b.Conditions(); err != nil {
 		c.View.Warn(err.Error())
 	}
 	ofGuests, err := v.trackPolicyGuests(ctx)
@@ -116,8 +116,8 @@ func (v review) message(news []string) notify.Message {
 
 // activeConditions returns the names of the true conditions that have a prefix, with the prefix removed.
 func (v review) activeConditions(prefix string) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(v.known)) {
-		if rest, found := strings.CutPrefix(name, prefix); found && v.known[name].Holds {
+	for _, name := range slices.Sorted(maps.Keys(v.previous)) {
+		if rest, found := strings.CutPrefix(name, prefix); found && v.previous[name].Holds {
 			names = append(names, rest)
 		}
 	}

@@ -29,7 +29,7 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (condition
 	var heldPackages []string
 	for _, answer := range v.readiness(ctx) {
 		answer = v.nextRun(ctx).withoutIntendedPause(answer)
-		conditions = slices.Concat(conditions, obstacleConditions(answer, v.known), incompleteCheckConditions(answer))
+		conditions = slices.Concat(conditions, obstacleConditions(answer, v.previous), incompleteCheckConditions(answer))
 		heldPackages = append(heldPackages, answer.HeldPackages...) // as in `apt-mark hold`
 	}
 	return append(conditions, v.heldBackConditions(ctx, heldPackages, now)...)

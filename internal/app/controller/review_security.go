@@ -19,7 +19,7 @@ import (
 // The periodic review of a cluster notifies the user of that after two weeks.
 //
 // A review returns schedule.Conditions, which are named flags. The board stores them with the time of their last change, and
-// the next review finds them in v.known. A flag's News is sent only when the flag changes. Each fix has two flags:
+// the next review finds them in v.previous. A flag's News is sent only when the flag changes. Each fix has two flags:
 const (
 	missingPrefix  = "security missing " // This flag is set silently when the fix is first missed, and starts the two weeks.
 	heldBackPrefix = "security held "    // This flag is set when the fix is overdue, and sends the notification.
@@ -76,7 +76,7 @@ func (v review) overdueFixes(missing []health.MissingFix, heldPackages []string,
 	schedules := UpgradeSchedules(v.doc, v.req.Cluster)
 	for _, fix := range missing {
 		fix.HeldByArgument = slices.Contains(heldPackages, fix.Package)
-		missedBefore := v.known[missingPrefix+fix.Key()]
+		missedBefore := v.previous[missingPrefix+fix.Key()]
 		if missedBefore.Holds && isOverdue(fix, missedBefore.Since, now, schedules) && !accepted.Allows(heldBackProblem(fix)) {
 			overdue = append(overdue, fix)
 		}

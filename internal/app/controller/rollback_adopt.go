@@ -23,7 +23,7 @@ func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
 	if !s.isRollback() || !allTasks || plan.Blocked() != nil {
 		return
 	}
-	upgrade := s.upgrade
+	upgrade := s.upgradeToRollBack
 	if upgrade == nil { // a saved plan or a resume has not looked for it
 		upgrade = s.findUpgrade(ctx)
 	}

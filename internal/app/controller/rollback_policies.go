@@ -27,7 +27,7 @@ func (s *session) inheritPolicies(ctx context.Context) error {
 		return nil
 	}
 	upgrade := s.findUpgrade(ctx)
-	s.upgrade = upgrade // for refuseOlderUpgrade
+	s.upgradeToRollBack = upgrade // for refuseOlderUpgrade
 	inherited := s.policiesOf(upgrade)
 	if len(inherited) == 0 {
 		return nil
@@ -137,15 +137,15 @@ func (s *session) warnOfUnreadRecords(err error) {
 // refuseOlderUpgrade keeps a rollback from reversing the wrong upgrade. Suppose that the last upgrade changed only pve1,
 // which is now off. The other nodes know nothing of it, and would roll back the upgrade before it.
 func (s *session) refuseOlderUpgrade(plan *engine.Plan) error {
-	if s.upgrade == nil || s.namedUpgrade() != "" {
+	if s.upgradeToRollBack == nil || s.namedUpgrade() != "" {
 		return nil
 	}
-	for upgradedNode := range s.upgrade.History.Rollback.Installs {
+	for upgradedNode := range s.upgradeToRollBack.History.Rollback.Installs {
 		isOff := slices.ContainsFunc(plan.Offline, func(n offline.Skipped) bool { return n.Node == upgradedNode })
 		if !isOff {
 			return nil
 		}
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("the last upgrade, run %s, changed only nodes that are powered off.\n"+
-		"Power on these nodes, or specify an earlier upgrade to roll back with --arg run=ID. See: pxrun runs", s.upgrade.ID))
+		"Power on these nodes, or specify an earlier upgrade to roll back with --arg run=ID. See: pxrun runs", s.upgradeToRollBack.ID))
 }

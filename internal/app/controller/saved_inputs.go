@@ -138,7 +138,7 @@ func (s *session) applyWords(file string) string {
 		}
 	}
 	for _, v := range s.req.Vars {
-		if name := assignedName(v); sensitive(s.doc, v) {
+		if name := assignedName(v); sensitiveVariable(s.doc, v) {
 			words += " --var " + name + "=..."
 		}
 	}

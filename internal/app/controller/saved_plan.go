@@ -112,7 +112,7 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 		Accept: s.req.Accept, Guests: s.req.guests, Timestamp: s.req.timestamp,
 	}
 	for _, v := range s.req.Vars {
-		if !sensitive(s.doc, v) {
+		if !sensitiveVariable(s.doc, v) {
 			saved.Vars = append(saved.Vars, v)
 		}
 	}
@@ -141,8 +141,8 @@ func (c *Controller) withholdPlan(file string) error {
 	return nil
 }
 
-// sensitive reports whether the NAME=VALUE of a variable must not be stored.
-func sensitive(doc *runbooks.Document, assignment string) bool {
+// sensitiveVariable reports whether the NAME=VALUE of a variable must not be stored.
+func sensitiveVariable(doc *runbooks.Document, assignment string) bool {
 	for _, v := range doc.Variables {
 		if v.Name == assignedName(assignment) {
 			return v.Sensitive || secret.HasKey(assignment)
@@ -196,7 +196,7 @@ func (s *session) digestSources() error {
 		return err
 	}
 	s.planKey = key
-	s.source = s.doc.Digest(key)
+	s.siteDigest = s.doc.Digest(key)
 	return nil
 }
 
@@ -205,15 +205,15 @@ func (c *Controller) planKey() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := digestKey(filepath.Join(dir, "plan.key"))
+	key, err := readOrCreateKey(filepath.Join(dir, "plan.key"))
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the key for saved plans: %w", err)
 	}
 	return key, nil
 }
 
-// digestKey reads the key, or makes it. Of two processes that make it at once one wins, and both use what is there then.
-func digestKey(file string) ([]byte, error) {
+// readOrCreateKey reads the key, or makes it. Of two processes that make it at once one wins, and both use what is there then.
+func readOrCreateKey(file string) ([]byte, error) {
 	key, err := os.ReadFile(file)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return key, err

@@ -42,7 +42,7 @@ type scriptPass struct {
 	series     *engine.Series
 	previews   bool
 	silent     bool
-	trial      bool               // see replay.DryRunFunc
+	dryRun     bool               // see replay.DryRunFunc
 	probing    chan struct{}      // has an element while a probe is planned
 	identities *identity.Digester // nil outside a trial
 	printed    atomic.Bool
@@ -57,10 +57,10 @@ type scriptPass struct {
 
 	binding sync.Mutex // one call of bindBlocks at a time
 
-	asking sync.Mutex // one question at a time
-	all    bool       // the answer to all further ones is yes
+	asking      sync.Mutex // one question at a time
+	approvedAll bool       // the answer to all further ones is yes
 
-	unasked sync.Once // warns of requests that nobody has approved
+	warnUnapproved sync.Once // warns of requests that nobody has approved
 }
 
 func (s *session) newScriptRun(series *engine.Series) *scriptRun {
@@ -149,7 +149,7 @@ func (s *scriptRun) globals() map[string]lua.Value {
 	if s.declared() {
 		args = scripts.Values(s.current.Args)
 	}
-	return map[string]lua.Value{"args": args, "checking": s.previews && !s.trial}
+	return map[string]lua.Value{"args": args, "checking": s.previews && !s.dryRun}
 }
 
 // declared reports whether the current script is the body of a runbook block, not a file of the command line.
@@ -211,7 +211,7 @@ func (s *scriptRun) environment() lua.Environment {
 	}
 	env.Task, env.Steps = s.Task, &scriptSteps{run: s, begun: map[string]time.Time{}}
 	env.SaveReport, env.Notify = s.saveReport, s.sendMessage
-	env.OnLookup = func(excluded string) { s.updateNotes(func(n *scriptNotes) { n.excluded = excluded }) }
+	env.OnLookup = func(excluded string) { s.updateNotes(func(n *scriptNotes) { n.hiddenByLimit = excluded }) }
 	env.Send = s.sendHTTPRequest
 	return env
 }

@@ -29,7 +29,7 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 	if previewed {
 		s.approvedPlan.limitBlocks(p) // under every rule, work on no more hosts at once than the plan showed
 	}
-	if answeredAll := s.all; answeredAll || s.req.approvesAnyPlan() {
+	if answeredAll := s.approvedAll; answeredAll || s.req.approvesAnyPlan() {
 		return nil
 	}
 	if !previewed {
@@ -38,7 +38,7 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 		}
 		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
 	}
-	task := withCall(p, call)
+	task := withArgsDigest(p, call)
 	unshown := s.approvedPlan.consumeApproved(task, s.stemOf) // stemOf gives the name by which tasks are matched
 	switch {
 	case len(unshown) == 0:
@@ -57,13 +57,13 @@ func (s *scriptRun) canAskForApproval() bool {
 	return s.c.Prompter != nil && inForeground && !s.req.inCombinedPlan
 }
 
-// ask prompts for the approval of one task. The user may also approve all further tasks, which sets s.all.
+// ask prompts for the approval of one task. The user may also approve all further tasks, which sets s.approvedAll.
 func (s *scriptRun) ask(ctx context.Context, p *engine.Plan) error {
 	if s.approvedPlan != nil {
 		s.warn("the script is about to make a change that was not in its plan")
 	}
 	return s.c.View.Suspend(func() (err error) {
-		s.all, err = s.c.Prompter.ApproveTask(ctx, p)
+		s.approvedAll, err = s.c.Prompter.ApproveTask(ctx, p)
 		return err
 	})
 }
@@ -75,8 +75,8 @@ func (r Request) approvesAnyPlan() bool {
 	return r.AutoApprove && !appliesReviewedPlan
 }
 
-// withCall returns a copy of a plan whose tasks carry the digest of the call's arguments, as those of the approved plan do.
-func withCall(p *engine.Plan, call *replay.Call) *engine.Plan {
+// withArgsDigest returns a copy of a plan whose tasks carry the digest of the call's arguments, as those of the approved plan do.
+func withArgsDigest(p *engine.Plan, call *replay.Call) *engine.Plan {
 	if call == nil {
 		return p
 	}

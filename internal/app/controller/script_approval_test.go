@@ -51,7 +51,7 @@ func TestWithoutAPersonAScriptKeepsToItsPlan(t *testing.T) {
 		if c.unseen {
 			s.req.Saved = nil
 		}
-		s.approvedPlan = newShownChanges(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
+		s.approvedPlan = newChecklist(planOfChanges(touch, write("x"), remove("snap-1")), s.stemOf, nil)
 		s.approvedPlan.incomplete = c.incomplete
 		err := s.approveChanges(t.Context(), c.run, c.call)
 		if c.approved {
@@ -73,7 +73,7 @@ func TestAnErrorInACompletePreviewKeepsTheRunFromStarting(t *testing.T) {
 
 func TestAScriptTakesNoMoreHostsOutThanItsPlanShowed(t *testing.T) {
 	s := (&session{c: &Controller{}, req: Request{AutoApprove: true}}).newScriptRun(nil)
-	s.approvedPlan = newShownChanges(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 1, Limit: 1}}}, s.stemOf, nil)
+	s.approvedPlan = newChecklist(&engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 1, Limit: 1}}}, s.stemOf, nil)
 	now := &engine.Plan{Blocks: []engine.BlockPlan{{Name: "nodes", AtOnce: 2}}}
 	assert.NoError(t, s.approveChanges(t.Context(), now, nil))
 	assert.Equal(t, 1, now.Blocks[0].Limit)
@@ -84,7 +84,7 @@ func TestTheCertainPartOfAnIncompletePlanIsBinding(t *testing.T) {
 		return planOfChanges(module.Change{Host: "a", Action: module.Run, Summary: text, Impact: module.Impact{Opaque: true}})
 	}
 	s := (&session{c: &Controller{}, req: Request{AutoApprove: true, Saved: &SavedPlan{}}}).newScriptRun(nil)
-	s.approvedPlan = newShownChanges(command("rm 1"), s.stemOf, nil)
+	s.approvedPlan = newChecklist(command("rm 1"), s.stemOf, nil)
 	s.approvedPlan.incomplete = true
 	s.approvedPlan.calls = map[string]plannedCall{"job/task": {Certainty: preview.Certainty{Fixed: true}}}
 	other := &replay.Call{Digest: "other"}

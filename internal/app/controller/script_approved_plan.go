@@ -18,42 +18,42 @@ import (
 //  3. the same commands and new values (describeEffect).
 //
 // Throughout, "was" is an entry of the approved plan, and "now" is one that the run has just planned. The parameter
-// stemOf turns a task's path into its stem; see hostChanges.
+// stemOf turns a task's path into its stem; see checklistEntry.
 
-// shownChanges are the parts of a script's approved plan that its run has not come to yet.
-type shownChanges struct {
-	remaining  []hostChanges
+// checklist are the parts of a script's approved plan that its run has not come to yet.
+type checklist struct {
+	remaining  []checklistEntry
 	blocks     []engine.BlockPlan // the rolling blocks
 	incomplete bool               // the plan has warned that the run may make further changes
 	// calls says, by task path, how certain the plan was that the script would make the call.
 	calls map[string]plannedCall
-	// readings are the clock values that the script has read in the plan. The run gets the same values.
-	readings []replay.Entry
+	// clockReadings are the clock values that the script has read in the plan. The run gets the same values.
+	clockReadings []replay.Entry
 }
 
-// hostChanges is what one task does on one host.
-type hostChanges struct {
+// checklistEntry is what one task does on one host.
+type checklistEntry struct {
 	path string
 	// stem is the path without the number that tells repeated tasks apart. Tasks are matched by stem, because parallel
 	// functions may be numbered differently in the run.
 	stem string
-	// call is the digest of the script's arguments.
-	call string
+	// argsDigest is the digest of the script's arguments.
+	argsDigest string
 	engine.HostPlan
 }
 
 // forAllHosts reports whether h is the single entry of a task whose whole planning was deferred to the run.
-func (h hostChanges) forAllHosts() bool { return h.Host == "" }
+func (h checklistEntry) forAllHosts() bool { return h.Host == "" }
 
-func newShownChanges(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *shownChanges {
-	return &shownChanges{remaining: changesByHost(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, readings: readings}
+func newChecklist(p *engine.Plan, stemOf func(string) string, readings []replay.Entry) *checklist {
+	return &checklist{remaining: checklistEntries(p, stemOf), blocks: p.Blocks, incomplete: len(p.Incomplete) > 0, clockReadings: readings}
 }
 
 // consumeApproved removes a task's changes from the approved list, and returns those that the plan did not show. A
 // command that was shown once may run once.
-func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
-	for _, now := range changesByHost(p, stemOf) {
-		i := slices.IndexFunc(s.remaining, func(was hostChanges) bool { return was.covers(now) })
+func (s *checklist) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
+	for _, now := range checklistEntries(p, stemOf) {
+		i := slices.IndexFunc(s.remaining, func(was checklistEntry) bool { return was.covers(now) })
 		switch {
 		case i < 0:
 			unshown = append(unshown, now.describe()...)
@@ -65,7 +65,7 @@ func (s *shownChanges) consumeApproved(p *engine.Plan, stemOf func(string) strin
 }
 
 // covers reports whether the approved entry h meets all three conditions for now.
-func (h hostChanges) covers(now hostChanges) bool {
+func (h checklistEntry) covers(now checklistEntry) bool {
 	if !h.sameTask(now) || !h.Covers(now.Changes) {
 		return false
 	}
@@ -79,8 +79,8 @@ func (h hostChanges) covers(now hostChanges) bool {
 	return true
 }
 
-func (h hostChanges) sameTask(now hostChanges) bool {
-	return h.stem == now.stem && h.call == now.call && (h.forAllHosts() || (h.Host == now.Host && h.Item == now.Item))
+func (h checklistEntry) sameTask(now checklistEntry) bool {
+	return h.stem == now.stem && h.argsDigest == now.argsDigest && (h.forAllHosts() || (h.Host == now.Host && h.Item == now.Item))
 }
 
 // describeEffect is the command of a change, or else its new values.
@@ -96,7 +96,7 @@ func describeEffect(c module.Change) string {
 }
 
 // limitBlocks caps the parallelism of rolling blocks at the approved value, because the run plans each block again.
-func (s *shownChanges) limitBlocks(p *engine.Plan) {
+func (s *checklist) limitBlocks(p *engine.Plan) {
 	for i, now := range p.Blocks {
 		for _, shown := range s.blocks {
 			if shown.Name == now.Name && shown.Limit > 0 {
@@ -106,24 +106,24 @@ func (s *shownChanges) limitBlocks(p *engine.Plan) {
 	}
 }
 
-// changesByHost flattens a plan into checklist entries. Work that can only be planned during the run (Deferred) gets an
+// checklistEntries flattens a plan into checklist entries. Work that can only be planned during the run (Deferred) gets an
 // entry without changes. A prompt to the user (Change.Asks) needs no approval, and is left out.
-func changesByHost(p *engine.Plan, stemOf func(path string) string) (all []hostChanges) {
+func checklistEntries(p *engine.Plan, stemOf func(path string) string) (all []checklistEntry) {
 	for _, t := range p.Tasks {
 		if t.Deferred != "" {
-			all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred, Code: t.Code}})
+			all = append(all, checklistEntry{t.Step, stemOf(t.Step), t.Call, engine.HostPlan{Deferred: t.Deferred, Code: t.Code}})
 		}
 		for _, h := range t.Hosts {
 			h.Changes = slices.DeleteFunc(slices.Clone(h.Changes), func(c module.Change) bool { return c.Asks })
 			if len(h.Changes) > 0 || h.Deferred != "" {
-				all = append(all, hostChanges{t.Step, stemOf(t.Step), t.Call, h})
+				all = append(all, checklistEntry{t.Step, stemOf(t.Step), t.Call, h})
 			}
 		}
 	}
 	return all
 }
 
-func (h hostChanges) describe() (lines []string) {
+func (h checklistEntry) describe() (lines []string) {
 	if h.Deferred != "" {
 		return []string{"was not planned: task " + h.stem}
 	}

@@ -40,7 +40,7 @@ func (s *scriptRun) addSafeguards(t *engine.Task) error {
 	}
 	hosts, _, _ := t.Hosts(engine.Scope{}) // a script gives them as values
 	for _, host := range hosts {
-		if other := s.otherClusterOf(host); other != "" && !s.trial && s.firstUse(host) {
+		if other := s.otherClusterOf(host); other != "" && !s.dryRun && s.firstUse(host) {
 			text := fmt.Sprintf("the script uses this node of the cluster %q, but the run is for the cluster %q", other, s.book.Cluster.Name)
 			_ = s.bus.Emit(context.Background(), "", host, event.Warning{Text: text})
 		}
@@ -51,8 +51,8 @@ func (s *scriptRun) addSafeguards(t *engine.Task) error {
 // firstUse reports whether this is the script's first use of a node of another cluster.
 func (s *scriptRun) firstUse(host string) (first bool) {
 	s.updateNotes(func(n *scriptNotes) {
-		if first = !slices.Contains(n.foreign, host); first {
-			n.foreign = append(n.foreign, host)
+		if first = !slices.Contains(n.warnedHosts, host); first {
+			n.warnedHosts = append(n.warnedHosts, host)
 		}
 	})
 	return first

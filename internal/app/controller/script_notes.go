@@ -8,10 +8,10 @@ import (
 // scriptNotes collects facts that may explain a surprising result of a Lua script, such as a refused task whose error
 // the script has caught. They are shown as warnings when the script ends.
 type scriptNotes struct {
-	unstarted []unstartedTask
-	skipped   string   // the last command or request that --check did not perform
-	excluded  string   // the host that --limit hid from the last call of hosts()
-	foreign   []string // nodes of other clusters that have had their warning
+	unstarted     []unstartedTask
+	skipped       string   // the last command or request that --check did not perform
+	hiddenByLimit string   // the host that --limit hid from the last call of hosts()
+	warnedHosts   []string // nodes of other clusters that have had their warning
 }
 
 // unstartedTask is a task that was refused or not approved.
@@ -28,8 +28,8 @@ func (n scriptNotes) warnings(failed error) []string {
 			all = append(all, fmt.Sprintf("task %s did not start: %s", t.name, t.err))
 		}
 	}
-	if n.excluded != "" && failed != nil {
-		all = append(all, fmt.Sprintf("hosts() did not return %s because --limit excludes it; add it to --limit, or skip hosts that are not found", n.excluded))
+	if n.hiddenByLimit != "" && failed != nil {
+		all = append(all, fmt.Sprintf("hosts() did not return %s because --limit excludes it; add it to --limit, or skip hosts that are not found", n.hiddenByLimit))
 	}
 	if n.skipped != "" {
 		all = append(all, fmt.Sprintf(

@@ -44,7 +44,7 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	if failedBeforeAnyTask { // there is no plan to show
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
-	s.approvedPlan = newShownChanges(plan, pass.stemOf, callLog.Readings())
+	s.approvedPlan = newChecklist(plan, pass.stemOf, callLog.Readings())
 	s.approvedPlan.calls = pass.calls
 	return plan, nil
 }

@@ -69,7 +69,7 @@ func (s *scriptRun) newLog() *replay.Scope {
 		return replay.New(cfg)
 	}
 	if s.approvedPlan != nil && !s.req.approvesAnyPlan() {
-		cfg.Planned = s.approvedPlan.readings // the script sees the same times as in the approved plan
+		cfg.Planned = s.approvedPlan.clockReadings // the script sees the same times as in the approved plan
 	}
 	cfg.Write = s.writeBatch
 	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }

@@ -88,7 +88,7 @@ func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *eng
 }
 
 func (s *scriptRun) warnOnceOfUnapprovedRequests(ctx context.Context) (err error) {
-	s.unasked.Do(func() {
+	s.warnUnapproved.Do(func() {
 		const text = "requests are sent without approval, since there is no terminal; use --auto-approve, or --check to preview them"
 		err = s.bus.Emit(ctx, "", "", event.Warning{Text: text})
 	})

@@ -60,7 +60,7 @@ func (s *session) newDryRunner(ctx context.Context, series *engine.Series) repla
 		pass := s.newScriptRun(series)
 		pass.previews = true
 		pass.silent = true
-		pass.trial = true // This sends the script's tasks to trySteps.
+		pass.dryRun = true // This sends the script's tasks to trySteps.
 		pass.identities = identities
 		tracker := &preview.Tracker{}
 		pass.clock = preview.NewClock(tracker, began)

@@ -12,8 +12,8 @@ import (
 // An incomplete plan warns that the script may do more than it shows, so its approval covers additional changes. It
 // does not cover a substitute: if the plan was sure that the script runs `rm /tmp/a`, the run must not execute
 // `rm /tmp/b` instead. s.remaining are the approved changes that the run has not made yet.
-func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
-	for _, now := range changesByHost(p, stemOf) {
+func (s *checklist) replacesFixed(p *engine.Plan, stemOf func(string) string) bool {
+	for _, now := range checklistEntries(p, stemOf) {
 		for _, was := range s.remaining {
 			if shownAsCertain := s.calls[was.path].Fixed; shownAsCertain && now.replaces(was) {
 				return true
@@ -24,9 +24,9 @@ func (s *shownChanges) replacesFixed(p *engine.Plan, stemOf func(string) string)
 }
 
 // replaces reports whether h is the same task as was, but with other arguments for its command or for the same object.
-func (h hostChanges) replaces(was hostChanges) bool {
+func (h checklistEntry) replaces(was checklistEntry) bool {
 	sameNameAndHost := h.stem == was.stem && h.Host == was.Host
-	sameArguments := h.call == was.call
+	sameArguments := h.argsDigest == was.argsDigest
 	if !sameNameAndHost || sameArguments {
 		return false
 	}

@@ -21,7 +21,7 @@ func recordedWords(words []string, redact func(string) string) (public, withheld
 		case isPublic:
 			public = append(public, word)
 		case namedWord.MatchString(word): // The word has the form NAME=VALUE.
-			withheld = append(withheld, withheldArgumentNote(word))
+			withheld = append(withheld, withheldEntry(word))
 		default: // A secret without a name cannot be supplied again.
 			withheld = append(withheld, secretScriptArgsEntry)
 		}
@@ -29,8 +29,8 @@ func recordedWords(words []string, redact func(string) string) (public, withheld
 	return public, withheld
 }
 
-// withheldArgumentNote turns "password=x" into "--arg password".
-func withheldArgumentNote(assignment string) string { return flagArg + assignedName(assignment) }
+// withheldEntry turns "password=x" into "--arg password".
+func withheldEntry(assignment string) string { return flagArg + assignedName(assignment) }
 
 // secretOfWord returns the value in NAME=VALUE if the name suggests a secret, and an empty secret otherwise. It has to guess,
 // because scripts do not declare their arguments.
@@ -48,7 +48,7 @@ var switchValue = lazy.Compile(`^(?i:true|false|yes|no|on|off|0|1)$`)
 // onlyWithheld reports whether each NAME=VALUE argument of a resume supplies a value that was withheld.
 func onlyWithheld(arguments, withheld []string) bool {
 	for _, argument := range arguments {
-		if !slices.Contains(withheld, withheldArgumentNote(argument)) {
+		if !slices.Contains(withheld, withheldEntry(argument)) {
 			return false
 		}
 	}

@@ -47,9 +47,9 @@ type session struct {
 	guestIdentities guestIdentities   // lets a resume detect guests that were replaced
 
 	// For detecting edits of the site after a plan was saved or recorded.
-	source  string          // the digest of the site's files
-	planKey []byte          // the key of that digest
-	reads   *checkout.Reads // the files that were read; nil unless a plan file is written or applied
+	siteDigest string          // the digest of the site's files
+	planKey    []byte          // the key of that digest
+	reads      *checkout.Reads // the files that were read; nil unless a plan file is written or applied
 
 	// Only for a resume.
 	past         *event.History // what the earlier processes of the run have done
@@ -59,17 +59,17 @@ type session struct {
 
 	// Only for a Lua script.
 	script       *runbooks.Script
-	scriptDigest string        // of a script file that is not part of the site
-	plannedAt    time.Time     // the time that the script saw in its preview
-	approvedPlan *shownChanges // the changes of that preview; nil without one
+	scriptDigest string     // of a script file that is not part of the site
+	plannedAt    time.Time  // the time that the script saw in its preview
+	approvedPlan *checklist // the changes of that preview; nil without one
 
 	// Each of these serves one kind of command.
-	warnings      *warningLog     // a plan: its warnings
-	driftRunbooks []string        // a drift check: the runbooks that it compares
-	uncached      bool            // a diagnosis: package queries bypass the cache
-	urgent        bool            // an emergency shutdown: it takes no lease and writes no record to nodes
-	runsToRevert  []journal.Meta  // a release: the runs whose temporary changes it reverts
-	upgrade       *journal.Record // a rollback: the run that it reverses, if that is known
+	warnings          *warningLog     // a plan: its warnings
+	comparedRunbooks  []string        // a drift check: the runbooks that it compares
+	uncached          bool            // a diagnosis: package queries bypass the cache
+	urgent            bool            // an emergency shutdown: it takes no lease and writes no record to nodes
+	runsToRevert      []journal.Meta  // a release: the runs whose temporary changes it reverts
+	upgradeToRollBack *journal.Record // a rollback: the run that it reverses, if that is known
 }
 
 // connect prepares the connections of the run.

@@ -22,8 +22,8 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.Bus = s.bus
 	cfg.Interrupts = s.signals.C
 	cfg.Shutdown = s.signals.shutdown
-	cfg.Source = s.source   // the digest of the site's files, which reveals edits after a plan
-	cfg.PlanKey = s.planKey // the secret key of that digest
+	cfg.Source = s.siteDigest // the digest of the site's files, which reveals edits after a plan
+	cfg.PlanKey = s.planKey   // the secret key of that digest
 	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates
 	cfg.Declaring = s.loadUndoRunbook // finds the runbook that declares another run's undo

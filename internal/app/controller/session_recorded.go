@@ -57,7 +57,7 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	// A plan from another machine may have used another key for its digest of the site, so the digests cannot be compared.
 	// Adopt the plan's digest; checkCheckout compares the files instead.
 	if s.req.Saved.hasManifest() {
-		s.source = s.req.Saved.plan.Source
+		s.siteDigest = s.req.Saved.plan.Source
 	}
 	s.hasJournal, s.run = true, run
 	s.past = past

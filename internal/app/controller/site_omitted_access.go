@@ -19,7 +19,7 @@ import (
 // refuseOmittedAccess refuses a plan that revokes access only because the file that declares the access is not read.
 func (s *session) refuseOmittedAccess(ctx context.Context, plan *engine.Plan) error {
 	revoking := lists.Filter(plan.Tasks, s.mayRevoke)
-	isDriftCheck := s.driftRunbooks != nil // its plan is never applied
+	isDriftCheck := s.comparedRunbooks != nil // its plan is never applied
 	if len(revoking) == 0 || isDriftCheck {
 		return nil
 	}

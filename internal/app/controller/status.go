@@ -40,13 +40,13 @@ type Monitor struct {
 // monitoredSite is a site with its connections, and with what the monitor remembers between two reads.
 type monitoredSite struct {
 	Site
-	doc       *runbooks.Document // nil until it is open
-	clusters  []*inventory.Cluster
-	net       Network
-	backups   sync.Map // of *health.BackupLists, by cluster
-	reports   sync.Map // the latest health.Report, by cluster
-	states    sync.Map // the latest []pve.NodeState, by cluster
-	readiness sync.Map // of *cachedReadiness, by cluster
+	doc        *runbooks.Document // nil until it is open
+	clusters   []*inventory.Cluster
+	net        Network
+	backups    sync.Map // of *health.BackupLists, by cluster
+	rawReports sync.Map // the latest health.Report, by cluster
+	states     sync.Map // the latest []pve.NodeState, by cluster
+	readiness  sync.Map // of *cachedReadiness, by cluster
 	// boards has the *schedule.Board of the last reading of each cluster; nil if that was not read.
 	boards sync.Map
 }

@@ -23,7 +23,7 @@ func (m *Monitor) staleAcceptances(s *monitoredSite, cluster string) []health.St
 
 // latestHealthReports returns one report for each cluster that has been read so far.
 func (s *monitoredSite) latestHealthReports() (reports []health.Report) {
-	for _, value := range s.reports.Range {
+	for _, value := range s.rawReports.Range {
 		report, _ := value.(health.Report)
 		reports = append(reports, report)
 	}

@@ -115,7 +115,7 @@ func (m *Monitor) addRunsAndSchedules(
 func (m *Monitor) finishClusterReport(
 	s *monitoredSite, cluster *inventory.Cluster, raw health.Report, lookout *records.Lookout,
 ) health.Report {
-	s.reports.Store(cluster.Name, raw) // This comes first, because staleAcceptances reads it.
+	s.rawReports.Store(cluster.Name, raw) // This comes first, because staleAcceptances reads it.
 	withAcceptedProblemsMarked := raw.WithPolicy(m.policy(s, cluster.Name))
 	shown := withAcceptedProblemsMarked.Folded() // Consequences are grouped under their cause.
 	shown.StaleAcceptances = m.staleAcceptances(s, cluster.Name)

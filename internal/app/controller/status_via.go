@@ -18,8 +18,8 @@ func (c *Controller) ReadStatusVia(ctx context.Context, net Network, doc *runboo
 	site := &monitoredSite{Site: Site{Request: r}, doc: doc, net: net}
 	m := c.Monitor()
 	status := m.readCluster(ctx, site, cluster, net.Conn)
-	// readCluster returns the merged report, and stores the original in site.reports.
-	stored, _ := site.reports.Load(cluster.Name)
+	// readCluster returns the merged report, and stores the original in site.rawReports.
+	stored, _ := site.rawReports.Load(cluster.Name)
 	unmerged, _ := stored.(health.Report)
 	status.Report = unmerged.WithPolicy(m.policy(site, cluster.Name)) // marks the problems that the site accepts
 	return status

@@ -107,7 +107,7 @@ func unconfirmedOptionsError(m journal.Meta, entries []string) error {
 func (s *session) withheld() []string {
 	var entries []string
 	for _, v := range s.req.Vars {
-		if sensitive(s.doc, v) {
+		if sensitiveVariable(s.doc, v) {
 			entries = append(entries, flagVar+assignedName(v))
 		}
 	}
