@@ -8,30 +8,23 @@ import (
 // config file, the plan of the second task describes a state that will be gone by then. Such a plan is marked as
 // conditional: "if needed after task install" (ADR 123).
 //
-// The planner takes two steps for each task n on each host:
-//
-//  1. evidenceOf stores the task's footprint (what it reads, writes and deletes) in the task's plan hp. It then searches
-//     p.changed, the possible changes so far, for a cause: a change that may affect what the task reads.
-//  2. If there is a cause, makeConditional marks hp. If the task deletes an object that does not exist yet, it also adds
-//     that deletion to hp, because an approval covers only the deletions that the plan shows.
+// The installation is the cause: an earlier change that may affect what the task reads. The planner looks for a cause in
+// p.changed, which has the possible changes of all tasks so far.
 
-// evidenceOf returns the inputs of certainty.Decide for c, which is the task as evaluated for the host s.
-func (p *planner) evidenceOf(n *node, s *subject, c *call, hp *HostPlan) certainty.Evidence {
-	hasUnknownPart := c.unknown != "" // That part is either the task's `when` condition, or else its arguments.
-	evidence := certainty.Evidence{UnknownArguments: hasUnknownPart && !c.unknownCondition, UnknownCondition: c.unknownCondition}
-	if !p.plan.Conditional { // The plans of older versions mark no conditions.
-		return evidence
+// setFootprintAndFindCause stores in hp what the call c reads, writes and deletes. It returns the cause, or nil.
+func (p *planner) setFootprintAndFindCause(n *node, s *subject, c *call, hp *HostPlan) *certainty.Change {
+	if !p.considersEarlierTasks() {
+		return nil
 	}
 	if c.runs() {
-		hp.footprint = n.footprint(c.args)
-		hp.whatItReads = n.readerOf(s.machines[0].Name, hp.footprint)
+		hp.setFootprint(n, s.machines[0].Name, c.args)
 	}
-	evidence.Cause = p.findEarlierCause(n, s.name, hp.whatItReads)
-	// The footprint of a general-purpose module, such as file, already has the deletion. For others, the arguments show it.
-	if evidence.Cause != nil && c.args != nil && !n.usesGeneralModule() {
+	cause := p.findEarlierCause(n, s.name, hp.whatItReads)
+	// makeConditional needs the deletion. Only general-purpose modules, such as file, put it in the footprint themselves.
+	if cause != nil && c.args != nil && !n.usesGeneralModule() {
 		hp.footprint.Deletion = n.deletionOf(n.task.Module.Args().Encode(c.args))
 	}
-	return evidence
+	return cause
 }
 
 // findEarlierCause returns an earlier change that may affect what the task reads, or else the host facts that its
@@ -74,6 +67,7 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 		return
 	}
 	p.rateUnchangedResult(n, hp, cause) // This notes how doubtful the prediction "no changes" is.
+	// There is nothing to delete now, but the earlier task may create it. An approval covers only the deletions in the plan.
 	if hp.footprint.Deletion != "" {
 		hp.Condition = "if it exists after task " + earlier.task.Name
 		hp.Changes = announceDeletion(hp)

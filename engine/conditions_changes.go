@@ -23,8 +23,7 @@ func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item 
 	skippedForNow := hp.isSkipped() && hp.isConditional() // An earlier change may yet make its "when" true.
 	if hp.isDeferred() || skippedForNow {                 // Derive the footprint from the arguments that are known.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(s.name), item, p.results.view()))
-		hp.footprint = n.footprint(args)
-		hp.whatItReads = n.readerOf(s.machines[0].Name, hp.footprint)
+		hp.setFootprint(n, s.machines[0].Name, args)
 	}
 	p.addChanges(n, hp)
 }

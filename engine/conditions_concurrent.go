@@ -112,8 +112,7 @@ func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Ch
 func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Change) {
 	if h.Skipped != "" { // The task may run after all, so find out what it would read and write.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))
-		h.footprint = n.footprint(args)
-		h.whatItReads = n.readerOf(n.actsOn(p.b, h.Host).Name, h.footprint)
+		h.setFootprint(n, n.actsOn(p.b, h.Host).Name, args)
 	}
 	p.makeConditional(n, h, cause)
 	p.addChanges(n, h)

@@ -80,14 +80,12 @@ func knownArguments(t *Task, s Scope) any {
 		}
 	}
 	args, unknown, problems := t.Args(s)
-	canEvaluatePartly := t.KnownArgs != nil
-	if problems.HasErrors() {
-		if t.OnFailure == KeepGoing && canEvaluatePartly {
-			return t.KnownArgs(s)
-		}
+	switch {
+	case problems.HasErrors() && t.OnFailure == KeepGoing && t.KnownArgs != nil:
+		return t.KnownArgs(s)
+	case problems.HasErrors():
 		return nil
-	}
-	if unknown != nil && canEvaluatePartly {
+	case unknown != nil && t.KnownArgs != nil:
 		return t.KnownArgs(s)
 	}
 	return args

@@ -22,8 +22,7 @@ func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan
 	}
 	hp := HostPlan{Host: deferred.Host, Item: deferred.Item, Condition: "depends on the result of " + n.describeUsedTasks()}
 	args, _ := n.argumentsOf(scope)
-	hp.footprint = n.footprint(args)
-	hp.whatItReads = n.readerOf(n.actsOn(p.b, hp.Host).Name, hp.footprint)
+	hp.setFootprint(n, n.actsOn(p.b, hp.Host).Name, args)
 
 	summary := n.deletionOf(n.task.Values(scope))
 	if summary == "" {

@@ -23,10 +23,9 @@ func (n *node) footprint(args any) traits.Footprint {
 	if f, declared := n.task.Module.(traits.Footprinter); declared {
 		return f.Footprint()
 	}
-	if n.usesGeneralModule() && args == nil {
-		args = n.task.Module.NewArgs()
-	}
 	switch {
+	case n.usesGeneralModule() && args == nil:
+		return footprintOf(n.task.Module.NewArgs())
 	case n.usesGeneralModule():
 		return footprintOf(args)
 	case n.spec.Purpose == module.Check:
@@ -62,4 +61,10 @@ func (b *book) changeOf(n *node, subject, host string, f traits.Footprint) certa
 func (n *node) performsAction() bool {
 	_, works := n.task.Module.NewArgs().(claim.Imperative)
 	return works || n.spec.Purpose != module.State
+}
+
+// setFootprint stores what task n reads and writes with these arguments. machine is the plan's host, or its delegate.
+func (h *HostPlan) setFootprint(n *node, machine string, args any) {
+	h.footprint = n.footprint(args)
+	h.whatItReads = n.readerOf(machine, h.footprint)
 }

@@ -69,7 +69,11 @@ func (p *planner) planUnknownItems(ctx context.Context, n *node, s *subject, rea
 	deferred.itemsUnknown = true
 	p.recordPossibleChanges(n, s, &deferred, nil)
 	plans := []HostPlan{deferred}
-	plans = append(plans, p.planEachItem(ctx, n, s, p.guessItems(n, s))...)
+	if p.showsLikelyChanges() {
+		s.assumption = n.describeAssumption()
+		likelyItems, _, _ := p.e.itemsOf(p.b, n, s.name, p.likely.view()) // the run reports what is wrong with them
+		plans = append(plans, p.planEachItem(ctx, n, s, likelyItems)...)
+	}
 	return append(plans, p.guessDeletion(n, s, plans)...)
 }
 

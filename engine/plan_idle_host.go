@@ -39,10 +39,5 @@ func (p *planner) planItemUnlessIdle(ctx context.Context, n *node, s *subject, i
 // wasLeftUndoneOn reports whether an interrupted run has left a task undone, either within its work on the host or between
 // that host and the next.
 func (p *planner) wasLeftUndoneOn(n *node, host string) bool {
-	if slices.Contains(p.unfinished[host], n) {
-		return true
-	}
-	savedProgress := p.e.earlierTerms()
-	isDueBetweenHosts := p.b.owesBetween(savedProgress, n, host)
-	return isDueBetweenHosts
+	return slices.Contains(p.unfinished[host], n) || p.b.owesBetween(p.e.earlierTerms(), n, host)
 }

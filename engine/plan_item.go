@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
@@ -71,27 +72,26 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 	return p.planEvaluated(ctx, t, s, scope, c, hp)
 }
 
-// planEvaluated completes hp according to what the evaluation of the call has shown. evidence.Cause is an earlier change of
-// the run that may affect the task.
+// planEvaluated completes hp according to what the evaluation of the call has shown.
 func (p *planner) planEvaluated(ctx context.Context, t *target, s *subject, scope Scope, c *call, hp HostPlan) HostPlan {
 	n := t.n
-	evidence := p.evidenceOf(n, s, c, &hp)
+	earlierChange := p.setFootprintAndFindCause(n, s, c, &hp)
 	switch {
-	case c.problems.HasErrors() && evidence.Cause != nil: // The call is invalid, but the earlier change may fix that.
-		hp.Deferred = p.describeCurrentFailure(evidence.Cause, c.problems)
+	case c.problems.HasErrors() && earlierChange != nil: // The call is invalid, but the earlier change may fix that.
+		hp.Deferred = p.describeCurrentFailure(earlierChange, c.problems)
 	case c.problems.HasErrors():
 		p.failInvalidCall(n, s.name, scope.Item, c, &hp)
 	case c.skip != "": // Its condition is false.
 		hp.Skipped = c.skip
 		hp.result = &HostResult{Status: event.Skipped}
-		if evidence.Cause != nil {
-			p.makeConditional(n, &hp, evidence.Cause)
+		if earlierChange != nil {
+			p.makeConditional(n, &hp, earlierChange)
 		}
 	case c.unknown != "" || s.assumption != "": // Its values, or its hosts or items, are known only during the run.
 		hp = p.planLikelyChanges(ctx, t, s, scope, c)
 		p.markVolatile(n, &hp)
 	default:
-		p.planCall(ctx, t, c, evidence, &hp)
+		p.planCall(ctx, t, c, certainty.Evidence{UnknownCondition: c.unknownCondition, Cause: earlierChange}, &hp)
 		p.markVolatile(n, &hp)
 		if p.considersEarlierTasks() && n.usesGeneralModule() && len(hp.Changes) > 0 {
 			hp.plannedArgs = c.args // For files, commands and the like, the run checks that it uses the approved values.

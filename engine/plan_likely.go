@@ -14,8 +14,8 @@ import (
 // restart's changes, and shows them with a caveat that says what it has assumed.
 //
 // Expressions can be evaluated in two scopes. In the certain scope, task.conf.changed is unknown. In the likely scope (p.likely),
-// every planned change counts as made, so it is true. planLikelyChanges guesses a task's condition and arguments, guessItems its
-// for_each, and guessHosts its hosts. A call is a task (node) evaluated for one host (subject) and item.
+// every planned change counts as made, so it is true. planLikelyChanges guesses a task's condition and arguments,
+// planUnknownItems its for_each, and guessHosts its hosts.
 
 // showsLikelyChanges reports whether the plan shows the likely changes of tasks that depend on results.
 func (p *planner) showsLikelyChanges() bool {
@@ -30,36 +30,31 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	if !p.showsLikelyChanges() {
 		return deferred
 	}
-	assumed := assumedCall{call: c, caveat: s.assumption, guessesArguments: s.assumption != ""}
+	guess := HostPlan{Host: s.name, Item: c.item, Condition: s.assumption}
+	guess.guessed = true
+	guess.argumentsGuessed = s.assumption != ""
+	assumed := c
 
 	// 1. If the condition is unknown, assume that it is true.
 	if c.unknownCondition {
-		assumed.caveat = n.conditionText()
-		assumed.call = n.evaluate(certain, nil) // nil leaves out the condition.
+		guess.Condition = n.conditionText()
+		assumed = n.evaluate(certain, nil) // nil leaves out the condition.
 	}
 	// 2. If the arguments are unknown, evaluate them in the likely scope.
 	likely := p.likelyScope(n, s, certain.Item)
-	if !assumed.call.known() {
-		deferred.Deferred = cmp.Or(explainUnknownArguments(n, c, assumed.call), deferred.Deferred)
-		assumed.caveat = cmp.Or(assumed.caveat, n.describeAssumption())
-		assumed.call = n.evaluate(likely, nil)
-		assumed.guessesArguments = true
+	if !assumed.known() {
+		deferred.Deferred = cmp.Or(explainUnknownArguments(n, c, assumed), deferred.Deferred)
+		guess.Condition = cmp.Or(guess.Condition, n.describeAssumption())
+		assumed = n.evaluate(likely, nil)
+		guess.argumentsGuessed = true
 	}
 	// 3. If they are unknown even there, defer the task. The plan still says whether it deletes something.
-	if !assumed.call.known() {
+	if !assumed.known() {
 		return p.withDeletion(n, certain, deferred)
 	}
 	// 4. Ask the module for the changes, and show them if the guess is good enough.
-	guess := HostPlan{Host: s.name, Item: c.item, Condition: assumed.caveat}
 	p.planGuess(ctx, t, s, assumed, &guess)
 	return p.chooseGuessOrDeferral(n, s, certain, likely, guess, deferred)
-}
-
-// assumedCall is a call that was evaluated under an assumption.
-type assumedCall struct {
-	call             *call
-	caveat           string // for example, "based on the expected result of ..."
-	guessesArguments bool   // false if only the task's condition was assumed
 }
 
 // explainUnknownArguments says why a task's arguments are unknown. In a rescue section, it also says why the task may not run.
@@ -71,15 +66,14 @@ func explainUnknownArguments(n *node, withCondition, withoutCondition *call) str
 }
 
 // planGuess asks the module for the changes of an assumed call, and stores them in guess.
-func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed assumedCall, guess *HostPlan) {
-	earlierChange := p.evidenceOf(t.n, s, assumed.call, guess).Cause
-	guess.guessed = true
-	guess.argumentsGuessed = assumed.guessesArguments
+func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed *call, guess *HostPlan) {
+	caveat := guess.Condition
+	earlierChange := p.setFootprintAndFindCause(t.n, s, assumed, guess)
 	t.sheet = nil // A task that may never run is exempt from the check for conflicts with other tasks.
 	t.late = nil  // It is also exempt from the checks that modules postpone until all tasks are planned.
 	// The assumed call has all its arguments, so to planCall it is merely a task that may not run.
-	p.planCall(ctx, t, assumed.call, certainty.Evidence{UnknownCondition: true, Cause: earlierChange}, guess)
-	guess.Condition = assumed.caveat // planCall may have replaced it.
+	p.planCall(ctx, t, assumed, certainty.Evidence{UnknownCondition: true, Cause: earlierChange}, guess)
+	guess.Condition = caveat // planCall may have replaced it.
 }
 
 // isForGuess recognises the target of planGuess by its missing sheet.
@@ -103,16 +97,6 @@ func (p *planner) likelyItemsByKey(n *node, s *subject) map[string]*Item {
 		}
 	}
 	return s.likelyItems
-}
-
-// guessItems gives the likely items of a task whose for_each is not known yet.
-func (p *planner) guessItems(n *node, s *subject) []*Item {
-	if !p.showsLikelyChanges() {
-		return nil
-	}
-	s.assumption = n.describeAssumption()
-	items, _, _ := p.e.itemsOf(p.b, n, s.name, p.likely.view()) // the run reports what is wrong with them
-	return items
 }
 
 // guessHosts plans a task for its likely hosts, because its real hosts are not known yet.

@@ -116,6 +116,5 @@ func (p *planner) errorWillStopRun(n *node, s *subject, guess *HostPlan) bool {
 // somebody else then alters the output from which they were computed, the saved plan is refused as stale.
 func (p *planner) keepGuessForComparison(n *node, changes []module.Change, deferred *HostPlan) {
 	deferred.keepHiddenValues(n, changes) // The values of a sensitive task are stored separately.
-	redacted := n.shown(changes, p.e.cfg.Secrets)
-	deferred.deferredChanges = redacted
+	deferred.deferredChanges = n.shown(changes, p.e.cfg.Secrets)
 }

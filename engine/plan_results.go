@@ -13,7 +13,8 @@ import (
 //   - The known result, in planner.results, has only what is certain. If it has gaps, it is marked as a Forecast.
 //   - The likely result, in planner.likely, assumes that every planned change is made.
 //
-// The run uses neither of them.
+// The run uses neither of them. Later tasks may use a partial result, which is known for only some hosts or items, unless the
+// plan is a check for drift or must match the saved plan of an older version (see considersEarlierTasks).
 
 // putResults stores both predictions. A task has one plan for each host and for_each item; plans must be grouped by host.
 func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
@@ -69,7 +70,7 @@ func cutPlansOfHost(plans []HostPlan, host string) (leading, rest []HostPlan) {
 
 // lacksResult reports whether a task's result on one host counts as unknown. A partial result needs only the keys of the items.
 func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
-	if n.task.Items != nil && p.usesPartialResults() {
+	if n.task.Items != nil && p.considersEarlierTasks() {
 		return plans[0].itemsUnknown
 	}
 	return slices.ContainsFunc(plans, func(h HostPlan) bool { return h.result == nil })
@@ -85,12 +86,8 @@ func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
 	case n.hasOneResultForAllHosts():
 		return false
 	}
-	return p.usesPartialResults() || n.isInRollingBlock()
+	return p.considersEarlierTasks() || n.isInRollingBlock()
 }
-
-// usesPartialResults reports whether later tasks may use a result that is known for only some hosts or items. A check for
-// drift does not, and neither does a plan that must match the saved plan of an older version.
-func (p *planner) usesPartialResults() bool { return p.considersEarlierTasks() }
 
 // spreadResult gives all hosts the one result of a cluster-wide or run_once task. A run_once task is planned for one host after
 // another until one is sure to run it, so the last result normally counts.
