@@ -45,9 +45,8 @@ func (g *rolling) startCanaryTest(ctx context.Context, host string, limit time.D
 		return
 	}
 	g.trial = &activeCanaryTest{Trial: t, rolling: g, limit: limit, passed: make(chan struct{}), stopChecks: g.monitor.start(ctx)}
-	r, block := g.r, g.b
-	drainTask := r.b.drainTaskOf(block)
-	r.records[drainTask.index].trial.Store(g.trial) // for pendingCanaryTest
+	drainTask := g.r.b.drainTaskOf(g.b)
+	g.r.records[drainTask.index].trial.Store(g.trial) // for pendingCanaryTest
 }
 
 // canaryPassed returns a channel that is closed when the active canary test passes, or nil if no test is active.

@@ -24,9 +24,8 @@ import (
 // overlapsSoak reports whether the block may use the second order. It may not if an approval or a task must come between the
 // soak and the next drain.
 func (b *Rolling) overlapsSoak(t module.Trial) bool {
-	pauses := b.Pause == BeforeHost || b.Pause == AfterFirst
 	needsGuestsOfSecond := t.Loads
-	return needsGuestsOfSecond && len(b.Between) == 0 && !pauses
+	return needsGuestsOfSecond && len(b.Between) == 0 && !b.asksForApprovals()
 }
 
 // canaryTestTime returns how much longer the upgrade of the hosts takes because of the canary tests.
@@ -74,8 +73,7 @@ func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 // spareTimeForCanary returns how much of the test fits between the end of the next host's work and the earliest time limit.
 func (p rollingSnapshot) spareTimeForCanary() time.Duration {
 	workEnds := p.now.Add(p.estimate)
-	scheduleEnds := p.scheduleEnds
-	testEnds := capAt(workEnds.Add(p.canaryTest.Wait), scheduleEnds)
+	testEnds := capAt(workEnds.Add(p.canaryTest.Wait), p.scheduleEnds)
 	if window := p.block.Hours; window != nil {
 		_, closes := window.At(p.now)
 		testEnds = capAt(testEnds, closes)

@@ -32,8 +32,7 @@ func (g *rolling) releaseIdleLease() (retake func() error) {
 	if isTopLevel := slices.Contains(r.b.rb.Steps, Step(block)); !isTopLevel { // Other steps may run beside a nested block.
 		return nil
 	}
-	retake = r.unlock()
-	return retake
+	return r.unlock()
 }
 
 // reacquireLease takes the lease again. If another run holds the lease, it retries until the window closes.

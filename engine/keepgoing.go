@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -95,8 +94,8 @@ func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) 
 		Args:          args,
 		Makes:         depends.Describe(n.task.Module, label, value, nil).Makes,
 		Paths:         depends.Paths(n.task.Module, label, value),
-		IsSafetyCheck: traits.Of(n.task.Module).Guards, // The task protects later ones.
-		After:         b.failedDependency(n, s),        // the earlier setback that has caused this one, or nil
+		IsSafetyCheck: n.isSafetyGate(),
+		After:         b.failedDependency(n, s), // the earlier setback that has caused this one, or nil
 	}
 	if s.Item != nil {
 		setback.Item = s.Item.Key

@@ -23,7 +23,7 @@ func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []
 	results := p.likely.view()                     // These assume that every planned change is made.
 	sources := p.sourcesOutside(n, n.task.Follows) // The tasks whose "changed" n uses.
 	if hosts := p.hostsAffectedByScope(n, sources, plans, results); len(hosts) > 0 {
-		p.warn(ctx, claimOwner{node: n}, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
+		p.warnAboutTask(ctx, n, "task "+n.task.Name+" reacts only to changes on its own host. Earlier versions of pxrun would also "+
 			"have acted on "+humanize.Few(hosts, 5)+". To get the old behaviour, use \"any_changed\" instead of \"changed\". "+
 			"To keep the current behaviour without this warning, use task.NAME.results[self.name].changed")
 		return
@@ -48,7 +48,7 @@ func (p *planner) warnOfLegacyFailureScope(ctx context.Context, n *node, plans [
 		results[source.task.Name] = failed
 	}
 	if hosts := p.hostsAffectedByScope(n, sources, plans, results); len(hosts) > 0 {
-		p.warn(ctx, claimOwner{node: n}, "task "+n.task.Name+" reacts only to a failure on its own host. "+
+		p.warnAboutTask(ctx, n, "task "+n.task.Name+" reacts only to a failure on its own host. "+
 			"Earlier versions of pxrun would have acted on "+
 			humanize.Few(hosts, 5)+" after a failure on any host. To get the old behaviour, use \"any_failed\" instead of \"failed\"")
 	}

@@ -48,18 +48,26 @@ func (e *Engine) unresponsiveNodes(ctx context.Context, b *book, names []string)
 	})
 	for i, err := range failures {
 		away, ok := errors.AsType[*transport.UnreachableError](err)
-		if ok && away.Phase != "host key" && away.Phase != "authenticate" {
+		if ok && !failedAtLogin(away) {
 			silent = append(silent, names[i])
 		}
 	}
 	return silent
 }
 
+func failedAtLogin(err *transport.UnreachableError) bool {
+	return err.Phase == "host key" || err.Phase == "authenticate"
+}
+
 func (b *book) excludeOfflineNodes(nodes []offlineNode) {
 	b.offline = nodes
+	b.removeHostsFromTasks(b.isOffline)
+}
+
+func (b *book) removeHostsFromTasks(remove func(host string) bool) {
 	for _, n := range b.nodes {
 		n.mu.Lock()
-		n.hosts = slices.DeleteFunc(slices.Clone(n.hosts), b.isOffline)
+		n.hosts = slices.DeleteFunc(slices.Clone(n.hosts), remove)
 		n.mu.Unlock()
 	}
 }

@@ -23,7 +23,7 @@ func (s *selection) addDependencies() {
 		if s.isRequiredSafeguard(n) {
 			s.add(Ref{Path: n.task.Path})
 		}
-		if isSelected := s.selectedPaths[n.task.Path]; isSelected {
+		if s.selectedPaths[n.task.Path] {
 			s.addTasksUsedBy(n)
 		}
 	}

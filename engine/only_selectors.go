@@ -19,8 +19,7 @@ import (
 // selectorForm matches TASK or TASK[KEY]. KEY may be in single or double quotes.
 var selectorForm = lazy.Compile(`^([^\[]+)(?:\[(?:"(.+)"|'(.+)'|(.+))\])?$`)
 
-// addSelector handles one value of --only. It selects the tasks or items (s.add), notes that the user has asked for them,
-// unlike their dependencies (s.requested), and keeps one name for the summary (s.displayNames).
+// addSelector handles one value of --only.
 func (s *selection) addSelector(text string) error {
 	if s.selectItemSteps(text) {
 		return nil
@@ -42,8 +41,7 @@ func (s *selection) addSelector(text string) error {
 		if items, known := s.items(n); key != "" && known && !slices.ContainsFunc(items, hasKey(key)) {
 			return unknownItemError(key, items)
 		}
-		s.requested = append(s.requested, r)
-		s.add(r)
+		s.addRequested(r)
 	}
 	name := parts[1]
 	if len(nodes) == 1 {
@@ -51,6 +49,12 @@ func (s *selection) addSelector(text string) error {
 	}
 	s.displayNames = lists.AppendNew(s.displayNames, name)
 	return nil
+}
+
+// addRequested selects what the user has named, as opposed to a dependency.
+func (s *selection) addRequested(r Ref) {
+	s.requested = append(s.requested, r)
+	s.add(r)
 }
 
 // selectItemSteps handles a for_each that was expanded into one step for each item, so that the key is part of a task's path.
@@ -67,8 +71,7 @@ func (s *selection) selectItemSteps(text string) (found bool) {
 		isInsideItem := strings.HasPrefix(rest, "/") && strings.Contains(given, "[")
 		if rest == "" || rest[0] == '[' || isInsideItem {
 			found = true
-			s.requested = append(s.requested, r)
-			s.add(r)
+			s.addRequested(r)
 		}
 	}
 	if found {

@@ -50,7 +50,7 @@ func (b *book) takesSecrets(n *node) bool {
 // condition. In doubt, it is true.
 func (b *book) argumentsUseResults(n *node) bool {
 	n.resultArguments.once.Do(func() {
-		hasScripts := len(n.task.Checks) > 0 || n.task.Before != nil || n.task.After != nil
+		hasScripts := len(n.task.Checks) > 0 || n.hasBeforeOrAfterScript()
 		cannotBeTested := hasScripts || n.task.Args == nil
 		n.resultArguments.used = cannotBeTested || !b.evaluatesFromInventory(n)
 	})

@@ -35,11 +35,8 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 	for _, host := range unreachable {
 		_, err := e.links.get(ctx, b.rb.Site, host)
 		away, ok := errors.AsType[*transport.UnreachableError](err)
-		if !ok || isExcluded(host) {
-			continue
-		}
 		// A machine that fails only at the login is not dead. It may still run the guests that the recovery would restore.
-		if away.Phase == "host key" || away.Phase == "authenticate" {
+		if !ok || isExcluded(host) || failedAtLogin(away) {
 			continue
 		}
 		e.links.exclude(away)
@@ -47,9 +44,5 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 		b.setbacks().Add(salvage.Setback{Subject: "node " + host, Node: host, Why: oneLineReason(nil, why), Failed: true})
 		e.tell(ctx, noStep, host, event.Warning{Text: "the recovery continues without this node: " + why})
 	}
-	for _, task := range b.nodes {
-		task.mu.Lock()
-		task.hosts = slices.DeleteFunc(slices.Clone(task.hosts), isExcluded)
-		task.mu.Unlock()
-	}
+	b.removeHostsFromTasks(isExcluded)
 }

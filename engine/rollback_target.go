@@ -36,9 +36,8 @@ func (n *node) downgrades() bool {
 	return isDowngradeModule && n.isSelectedForRun()
 }
 
-// RollsItselfBack reports whether the task is part of the automatic rollback of this run's own upgrade. The engine runs
-// that rollback as a separate runbook, which has the flag rescue.
-func (t *target) RollsItselfBack() bool { return t.b.rb.rescue }
+// RollsItselfBack reports whether the task is part of the automatic rollback of this run's own upgrade.
+func (t *target) RollsItselfBack() bool { return t.b.isRollback() }
 
 // InRun reports whether the user's --limit includes a host.
 func (t *target) InRun(host string) bool {

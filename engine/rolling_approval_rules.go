@@ -39,9 +39,10 @@ func (p rollingSnapshot) rejection() (event.HostTerms, bool) {
 // startOverridesRejection reports whether an earlier rejection needs no approval to override it. That is so if somebody has
 // started the block again, and has configured it not to ask.
 func (p rollingSnapshot) startOverridesRejection() bool {
-	asksForApprovals := p.block.Pause == BeforeHost || p.block.Pause == AfterFirst
-	return !asksForApprovals && !p.isTakeover
+	return !p.block.asksForApprovals() && !p.isTakeover
 }
+
+func (b *Rolling) asksForApprovals() bool { return b.Pause == BeforeHost || b.Pause == AfterFirst }
 
 // approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
 func (p rollingSnapshot) approvalQuestion() event.Paused {

@@ -27,8 +27,7 @@ func (u *undos) resolveUndos(ctx context.Context, ended endingOfUndoWork) {
 			continue
 		}
 		outcome := u.factsOf(p, n).decideUndoAction(end)
-		// A change that expires by itself is renewed until the final decision. While pxrun reverts its own changes, another
-		// decision is still to come.
+		// A change that expires by itself is renewed until the final decision.
 		if isDecidedLater := outcome == keepUndo && end == workFailedBeforeRevert; !isDecidedLater {
 			u.endRenewal(p.ID)
 		}
