@@ -11,7 +11,7 @@ func (r *run) beginActivity(host string, a watch.Activity) (end func()) {
 
 // BeginActivity implements watch.ActivityKeeper.
 func (t *target) BeginActivity(host string, a watch.Activity) (end func()) {
-	if t.run == nil {
+	if t.isPlanning() {
 		return func() {}
 	}
 	return t.run.beginActivity(host, a)
@@ -19,7 +19,7 @@ func (t *target) BeginActivity(host string, a watch.Activity) (end func()) {
 
 // Activity implements watch.ActivityKeeper.
 func (t *target) Activity(host string) watch.Activity {
-	if t.run == nil {
+	if t.isPlanning() {
 		return watch.Idle
 	}
 	value, _ := t.run.activity.Load(host)

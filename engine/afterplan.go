@@ -36,10 +36,10 @@ func (p *planner) runLateChecks(ctx context.Context) {
 	if len(p.late.all) == 0 {
 		return
 	}
-	plans := map[approvedKey]*HostPlan{}
+	plans := map[taskHostItem]*HostPlan{}
 	for _, tp := range p.plan.Tasks {
 		for i, h := range tp.Hosts {
-			plans[approvedKey{tp.Step, h.Host, h.Item}] = &tp.Hosts[i]
+			plans[taskHostItem{tp.Step, h.Host, h.Item}] = &tp.Hosts[i]
 		}
 	}
 	for _, late := range p.late.all {

@@ -50,17 +50,14 @@ func (h *HostPlan) rejectChangedContent(changes []module.Change) error {
 // hasCertainValues reports whether the plan has promised the values that this file compares.
 func (h *HostPlan) hasCertainValues() bool {
 	usesGeneralModule := h.plannedArgs != nil // The plan keeps the arguments of no other module.
-	isConditional := h.Condition != ""
-	isPlannedDuringRun := h.Deferred != ""
-	return usesGeneralModule && !isConditional && !isPlannedDuringRun
+	return usesGeneralModule && !h.isConditional() && !h.isDeferred()
 }
 
 // contentOf returns the script or the file content of a change, or "". Both may come from a local file.
 func (h *HostPlan) contentOf(c module.Change) string {
-	isHook := c.Hook != ""
 	isForecast := c.Predicted != ""
 	switch {
-	case isHook || isForecast || c.Varies: // The content may legitimately differ from the plan.
+	case isFromHook(c) || isForecast || c.Varies: // The content may legitimately differ from the plan.
 		return ""
 	case c.Impact.Opaque: // a command or script
 		return c.Text()

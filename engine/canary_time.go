@@ -73,13 +73,13 @@ func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 // spareTimeForCanary returns how much of the test fits between the end of the next host's work and the earliest time limit.
 func (p rollingSnapshot) spareTimeForCanary() time.Duration {
 	workEnds := p.now.Add(p.estimate)
-	testEnds := capAt(workEnds.Add(p.canaryTest.Wait), p.scheduleEnds)
+	testEnds := WithinWindow(workEnds.Add(p.canaryTest.Wait), p.scheduleEnds)
 	if window := p.block.Hours; window != nil {
 		_, closes := window.At(p.now)
-		testEnds = capAt(testEnds, closes)
+		testEnds = WithinWindow(testEnds, closes)
 	}
 	if p.block.StopAfter > 0 {
-		testEnds = capAt(testEnds, p.began.Add(p.block.StopAfter))
+		testEnds = WithinWindow(testEnds, p.began.Add(p.block.StopAfter))
 	}
 	return testEnds.Sub(workEnds)
 }

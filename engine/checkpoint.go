@@ -29,7 +29,7 @@ const SecondPlan = "gets a plan and an approval of its own when the tasks before
 // deferAfterCheckpoint reports whether the plan ends at c, and if so lists the remaining tasks as deferred. An
 // unattended takeover (Config.FinishBegun) always ends its plan there, because nobody would review those tasks.
 func (p *planner) deferAfterCheckpoint(c *Checkpoint, rest []Step) bool {
-	if p.e.cfg.Compare { // A drift comparison changes nothing, so it can plan all steps.
+	if p.isDriftCheck() { // A drift comparison changes nothing, so it can plan all steps.
 		return false
 	}
 	if p.isEmptySoFar() && !p.e.cfg.FinishBegun {
@@ -77,7 +77,7 @@ func (r *run) planAfterCheckpoint(ctx context.Context, c *Checkpoint) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(r.goOn(ctx), r.approveSecondPlan(ctx, c, plan)); err != nil {
+	if err := errors.Join(r.interruption(ctx), r.approveSecondPlan(ctx, c, plan)); err != nil {
 		return err
 	}
 	r.adoptSecondPlan(ctx, plan)
@@ -123,7 +123,7 @@ func (r *run) adoptSecondPlan(ctx context.Context, plan *Plan) {
 	forgetPlannedHosts(r.b.nodes[len(r.b.nodes)-len(plan.Tasks):])
 	r.e.links.anew()
 	// Replace the placeholders of deferAfterCheckpoint.
-	maps.DeleteFunc(r.approved, func(_ approvedKey, h *HostPlan) bool { return h.Code == reasons.SecondPlan })
+	maps.DeleteFunc(r.approved, func(_ taskHostItem, h *HostPlan) bool { return h.Code == reasons.SecondPlan })
 	maps.Copy(r.approved, approve(plan))
 	r.courses = plan.Blocks // the approved plans of the rolling blocks
 	copy(r.plan.Tasks[len(r.plan.Tasks)-len(plan.Tasks):], plan.Tasks)
@@ -133,7 +133,7 @@ func (r *run) adoptSecondPlan(ctx context.Context, plan *Plan) {
 // approveSecondPlan shows a second plan, and asks unless it is approved already.
 func (r *run) approveSecondPlan(ctx context.Context, c *Checkpoint, p *Plan) (err error) {
 	approved := false
-	if r.e.cfg.Review != nil && r.goOn(ctx) == nil {
+	if r.e.cfg.Review != nil && r.interruption(ctx) == nil {
 		if approved, err = r.e.cfg.Review(p); err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func (c *Checkpoint) approvalQuestion(p *Plan) string {
 			lines = append(lines, t.Step+", planned just before it runs")
 		}
 		for _, h := range t.Hosts {
-			if h.Deferred != "" {
+			if h.isDeferred() {
 				lines = append(lines, fmt.Sprintf("%s on %s, planned just before it runs", t.Step, h.Host))
 			}
 			for _, change := range h.Changes {

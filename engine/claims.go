@@ -41,7 +41,7 @@ func (p *planner) checkClaims(ctx context.Context, n *node, plans []HostPlan) {
 		owner := claimOwner{n, h.Host, h.Item}
 		conflicts := p.owners.addClaims(owner, sheet)
 		p.reportClaimConflicts(ctx, n, h, conflicts, shared)
-		p.owners.ownersWithWork[owner] = len(h.Changes) > 0 || h.Deferred != ""
+		p.owners.ownersWithWork[owner] = len(h.Changes) > 0 || h.isDeferred()
 	}
 }
 
@@ -82,14 +82,14 @@ func (p *planner) wasConditional(first, second *node) bool {
 	if !resumesSameRunbook || first == second || runInParallel(p.b.rb.Steps, first.task, second.task) {
 		return false
 	}
-	usedResults := len(first.task.refers(nil)) + len(second.task.refers(nil))
+	usedResults := len(first.referencedResults()) + len(second.referencedResults())
 	return usedResults > 0
 }
 
 // allowOverride warns that the task planned in h overrides the claim of an earlier task.
 func (p *planner) allowOverride(ctx context.Context, h *HostPlan, was, now ownedClaim) {
 	p.warn(ctx, now.owner, fmt.Sprintf("%s: %s overrides %s of task %s", now.Name, now.Claim, was.Claim, was.owner))
-	earlierTaskWillChange := p.owners.ownersWithWork[was.owner] && !p.e.cfg.Compare // A drift comparison changes nothing.
+	earlierTaskWillChange := p.owners.ownersWithWork[was.owner] && !p.isDriftCheck() // A drift comparison changes nothing.
 	if earlierTaskWillChange {
 		h.markAsForecast(fmt.Sprintf("it sets %s back to %s after task %s", now.Name, now.Claim, was.owner.node.task.Name))
 	}
@@ -108,9 +108,9 @@ func (h *HostPlan) markAsForecast(why string) {
 	}
 }
 
-// warn emits a warning once for a task and host. A plan that only looks for work (p.weighs) emits none.
+// warn emits a warning once for a task and host. A plan that only looks for work emits none.
 func (p *planner) warn(ctx context.Context, by claimOwner, text string) {
-	if !p.weighs && !by.node.warned(by.host+"\n"+text) {
+	if !p.onlyLooksForWork() && !by.node.warned(by.host+"\n"+text) {
 		p.e.tell(ctx, by.node.task.Path, by.host, event.Warning{Text: text})
 	}
 }

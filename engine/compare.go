@@ -24,7 +24,7 @@ func (n *node) reasonNotCompared() string {
 // shouldAssumeChange reports whether later tasks are planned as if the change had been made. No plan assumes that of a hook's
 // script or of a question. A drift comparison also ignores the changes that are not drift, such as commands.
 func (p *planner) shouldAssumeChange(n *node, c module.Change) bool {
-	if p.e.cfg.Compare && (c.Imperative || n.spec.Purpose != module.State) {
+	if p.isDriftCheck() && (c.Imperative || n.spec.Purpose != module.State) {
 		return false
 	}
 	return !isFromHook(c) && !c.Asks
@@ -33,7 +33,7 @@ func (p *planner) shouldAssumeChange(n *node, c module.Change) bool {
 // readCurrentResult reads the current outputs of a task whose objects exist but have drifted, so that a comparison can
 // also cover the tasks that use those outputs. In all other cases it returns nil, and those tasks are deferred.
 func (p *planner) readCurrentResult(ctx context.Context, n *node, t *target, args any, changes []module.Change) *HostResult {
-	if !p.e.cfg.Compare || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Imperative || c.Action != module.Update }) {
+	if !p.isDriftCheck() || slices.ContainsFunc(changes, func(c module.Change) bool { return c.Imperative || c.Action != module.Update }) {
 		return nil
 	}
 	outputs, err := n.read(ctx, t, args)

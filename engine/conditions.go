@@ -67,7 +67,7 @@ func (p *planner) makeConditional(n *node, hp *HostPlan, cause *certainty.Change
 		return
 	}
 	p.rateUnchangedResult(n, hp, cause) // This notes how doubtful the prediction "no changes" is.
-	// There is nothing to delete now, but the earlier task may create it. An approval covers only the deletions in the plan.
+	// The earlier task may create the object that this task deletes. An approval covers only the deletions in the plan.
 	if hp.footprint.Deletion != "" {
 		hp.Condition = "if it exists after task " + earlier.task.Name
 		hp.Changes = announceDeletion(hp)

@@ -21,7 +21,7 @@ const unlessDoneElsewhere = "unless another host has done so"
 func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 	for i := range plans {
 		h := &plans[i]
-		if h.Condition != "" || len(h.Changes) == 0 || !slices.ContainsFunc(h.footprint.WritePaths, certainty.IsShared) {
+		if h.isConditional() || len(h.Changes) == 0 || !slices.ContainsFunc(h.footprint.WritePaths, certainty.IsShared) {
 			continue
 		}
 		others := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
@@ -44,7 +44,7 @@ type concurrentBlock struct {
 // markConcurrent goes over the tasks of a parallel or rolling block once more. A task that stands later in the block may
 // run earlier there, on another host or in another branch.
 func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.Change, n *node, host string) bool) {
-	if !p.plan.Conditional { // The plans of older versions mark no conditions.
+	if !p.considersEarlierTasks() {
 		return
 	}
 	block := concurrentBlock{planner: p, mayPrecede: mayPrecede, hasTask: map[int]bool{}, causes: map[string]*certainty.Change{}}
@@ -80,11 +80,10 @@ func (b concurrentBlock) markAffectedPlans(n *node, plans []HostPlan) (markedAny
 }
 
 func (b concurrentBlock) mayBecomeConditional(n *node, h *HostPlan) bool {
-	isCertain := h.Condition == "" && h.Deferred == "" && h.Error == ""
+	isCertain := !h.isConditional() && !h.isDeferred() && h.Error == ""
 	doneBeforeResume := h.Code == reasons.DoneBefore
-	onlySupportsOtherTasks := n.spec.Serves // such as a drain
 	blockSkipsHost := b.planner.idle[h.Host] != nil
-	return isCertain && !doneBeforeResume && !onlySupportsOtherTasks && !blockSkipsHost
+	return isCertain && !doneBeforeResume && !n.drainsOrReturnsHost() && !blockSkipsHost
 }
 
 // findCause looks for a change that affects the task's own reads, the facts of other hosts that it uses, or a result that it uses.
@@ -100,7 +99,7 @@ func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Ch
 	if len(causes) == 0 {
 		return nil
 	}
-	for _, r := range n.task.refers(nil) {
+	for _, r := range n.referencedResults() {
 		if cause := causes[r.Path]; cause != nil {
 			return cause
 		}
@@ -110,7 +109,7 @@ func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Ch
 
 // makeConditionalLate makes a plan conditional after its result was already published to later tasks as certain.
 func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Change) {
-	if h.Skipped != "" { // The task may run after all, so find out what it would read and write.
+	if h.isSkipped() { // The task may run after all, so find out what it would read and write.
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(h.Host), nil, p.results.view()))
 		h.setFootprint(n, n.actsOn(p.b, h.Host).Name, args)
 	}

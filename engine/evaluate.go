@@ -47,8 +47,7 @@ func (n *node) callOf(s Scope) *call {
 // mayCacheCall excludes the tasks of rolling blocks, and those with inputs that the cache does not track.
 func (n *node) mayCacheCall(s Scope) bool {
 	_, itemsAreFixed := n.fixedItems()
-	isFollowUp := len(n.task.Follows) > 0
-	if n.isInRollingBlock() || isFollowUp || !itemsAreFixed {
+	if n.isInRollingBlock() || n.hasFollowUpSources() || !itemsAreFixed {
 		return false
 	}
 	usesFactsOfOtherHosts := n.task.NeedsFacts && len(n.factHostsOf(s.Host.Name)) > 0

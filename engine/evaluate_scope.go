@@ -8,7 +8,7 @@ import (
 )
 
 // The expressions of a task (node) are evaluated in a Scope: a host, a for_each item, facts, and the results of earlier
-// tasks. This file decides which results a task may see. node.block is the rolling block around a task, or nil.
+// tasks. This file decides which results a task may see.
 
 // scope makes the scope of a host and item.
 func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results map[string]TaskResult) Scope {
@@ -17,7 +17,7 @@ func (e *Engine) scope(b *book, n *node, h *inventory.Host, item *Item, results 
 		Item:     item,
 		Results:  b.visibleResults(n, h.Name, results),
 		Facts:    e.links.facts(h.Name),
-		AllHosts: n.whole() || n.once(), // A cluster-wide or run_once task acts for all hosts.
+		AllHosts: n.hasOneResultForAllHosts(),
 		FactsOf:  e.factsFor(n, h.Name),
 	}
 }
@@ -31,7 +31,7 @@ func (b *book) visibleResults(n *node, host string, results map[string]TaskResul
 	}
 	own := maps.Clone(results)
 	for _, other := range b.nodes {
-		if other.block != n.block || other.once() { // All hosts share the result of a run_once task.
+		if other.block != n.block || other.hasRunOnce() { // All hosts share the result of a run_once task.
 			continue
 		}
 		name := other.task.Name
@@ -49,7 +49,7 @@ func (b *book) visibleResults(n *node, host string, results map[string]TaskResul
 // conditionPrecedesBlock reports whether the run can evaluate a task when its rolling block begins, because the task uses no
 // result from within that block.
 func (n *node) conditionPrecedesBlock(b *book) bool {
-	return !slices.ContainsFunc(n.task.refers(nil), func(r Ref) bool {
+	return !slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
 		source := b.byPath(r.Path)
 		return source != nil && source.block == n.block
 	})

@@ -134,6 +134,16 @@ func (r *run) recheckFindings(ctx context.Context) {
 	}
 }
 
+// limitFinalReads returns the context for reads that only serve the run's summary. An interrupt or a timeout ends it.
+func (r *run) limitFinalReads(ctx context.Context) (context.Context, func()) {
+	ctx, stopWatching := r.stopper.waiting(ctx)
+	ctx, cancel := context.WithTimeout(ctx, crossOffWithin) // two minutes
+	return ctx, func() {
+		cancel()
+		stopWatching()
+	}
+}
+
 // keys returns the keys of all.last in the order of the runbook.
 func (all *findings) keys() []taskHostItem {
 	return slices.SortedFunc(maps.Keys(all.last), func(a, b taskHostItem) int {

@@ -63,6 +63,11 @@ func (t *target) checkGates(ctx context.Context) error {
 	return nil
 }
 
+// runCheckBlocks returns an error unless the task's own check blocks allow its changes.
+func (n *node) runCheckBlocks(ctx context.Context, t *target, c *call, changes []module.Change) error {
+	return n.pass(ctx, t, c, changes)
+}
+
 // evaluateGate checks one gate by planning the gate's task. It returns nil if the gate passes or is skipped.
 func (t *target) evaluateGate(ctx context.Context, item *Item) error {
 	ctx, cancel := t.n.timeout(ctx)

@@ -14,7 +14,7 @@ import (
 // HandOver implements module.Attended. It pauses the run until a person confirms that the manual work on a host is
 // done. A process that takes over the run reuses the earlier process's question or confirmation.
 func (t *target) HandOver(ctx context.Context, h module.Handover) error {
-	if !t.acts || t.e.cfg.Consent == nil { // The task is only being planned, or nobody can be asked.
+	if !t.mayWrite() || t.e.cfg.Consent == nil { // The task is only being planned, or nobody can be asked.
 		return module.ErrUnattended
 	}
 	paused, since := event.Paused{Reason: h.State, Handover: true}, t.e.cfg.Clock.Now()
@@ -39,7 +39,7 @@ func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 		defer reminders.Wait()
 		defer stop()
 		reminders.Go(func() { t.e.sendReminders(waiting, h, paused.Block, since) })
-		return t.e.ask(waiting, PausePoint{Host: h.Host}, paused, func(body event.Body) { t.e.tell(ctx, "", h.Host, body) })
+		return t.e.ask(waiting, PausePoint{Host: h.Host}, paused, func(body event.Body) { t.e.tell(ctx, noStep, h.Host, body) })
 	})
 }
 
@@ -54,7 +54,7 @@ func (e *Engine) sendReminders(ctx context.Context, h module.Handover, block str
 			return
 		}
 		waited = next
-		e.tell(ctx, "", h.Host, event.Paused{
+		e.tell(ctx, noStep, h.Host, event.Paused{
 			Block: block, Reason: fmt.Sprintf("%s has been in maintenance for %s", h.Host, humanize.Duration(waited)),
 			Answer: "pxrun approve " + e.cfg.RunID, Handover: true, Overdue: true,
 		})

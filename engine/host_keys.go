@@ -36,7 +36,7 @@ func (t *target) TrustHostKey(ctx context.Context, host string, key transport.Ho
 	switch {
 	case err != nil:
 		return err
-	case !t.acts:
+	case !t.mayWrite():
 		return &transport.ReadOnlyError{Command: "a new host key for " + host}
 	case t.e.cfg.HostKeys == nil:
 		return errNoHostKeys

@@ -28,7 +28,7 @@ func (g *rolling) endWatch(ctx context.Context) {
 		return
 	}
 	if hasFailedAlready := blockState.reason != "" && !blockState.postponed; hasFailedAlready { // Keep the first cause.
-		r.e.tell(ctx, "", "", event.Warning{Text: err.Error()})
+		r.e.tell(ctx, noStep, noHost, event.Warning{Text: err.Error()})
 		return
 	}
 	blockState.reason, blockState.postponed = "", false // The incident replaces a postponement.
@@ -76,7 +76,7 @@ func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 		err = r.runFinalIncidentCheck(work, w, watch.Complete)
 		release()
 		if err != nil {
-			r.e.tell(ctx, "", "", event.Warning{Text: err.Error()}) // no task reports this error
+			r.e.tell(ctx, noStep, noHost, event.Warning{Text: err.Error()}) // no task reports this error
 			return err
 		}
 	}

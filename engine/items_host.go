@@ -36,8 +36,7 @@ func (p *planner) itemsOf(ctx context.Context, n *node, host string) ([]*Item, *
 	}
 	scope := p.readFactsForItems(ctx, n, host)
 	items, unknown, problems := n.evaluateItems(scope)
-	ignoresEarlierTasks := !p.plan.Conditional // This is a check for drift, or the saved plan of an older version.
-	if unknown != nil || ignoresEarlierTasks {
+	if unknown != nil || !p.considersEarlierTasks() {
 		return items, unknown, problems
 	}
 	earlierChange := n.changeOfFacts(host, p.changed.Affecting, p.comesBefore(n, host))

@@ -69,6 +69,11 @@ func (b *book) initSetbacks() {
 	}
 }
 
+// setbacks returns the failures that the run has continued past. It is nil unless a task uses keep_going.
+func (b *book) setbacks() *salvage.SetbackLog { return b.ledger }
+
+func (b *book) usesKeepGoing() bool { return b.setbacks() != nil }
+
 // SetbackLog implements salvage.Keeper.
 func (t *target) SetbackLog() *salvage.SetbackLog { return t.b.ledger }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // With keep_going, a run continues past a failed task. But if the task that mounts /mnt/backup has failed, a later task
-// must not write into that folder. So the run lists each failure or refusal as a setback in book.ledger, and checks each
+// must not write into that folder. So the run lists each failure or refusal as a setback, and checks each
 // later task (a node) against that list:
 //
 //  1. A task is skipped if it needs something that has failed: the guest in which it runs, a task whose result it uses, or a
@@ -32,16 +32,16 @@ func (b *book) failedDependency(n *node, s Scope) *salvage.Setback {
 	if !n.keepsGoing() || s.Host == nil {
 		return nil
 	}
-	if g := s.Host.Guest; g != nil && b.ledger.Guest(g.ID) != nil {
-		return b.ledger.Guest(g.ID)
+	if g := s.Host.Guest; g != nil && b.setbacks().Guest(g.ID) != nil {
+		return b.setbacks().Guest(g.ID)
 	}
-	return b.ledger.Find(func(failed salvage.Setback) bool { return b.dependsOnSetback(n, s, failed) })
+	return b.setbacks().Find(func(failed salvage.Setback) bool { return b.dependsOnSetback(n, s, failed) })
 }
 
 // dependsOnSetback reports whether a task uses the result of an earlier task that has failed, or names one of its paths.
 func (b *book) dependsOnSetback(n *node, s Scope, failed salvage.Setback) bool {
 	earlier := b.byPath(failed.Task)
-	concernsOtherHost := failed.Host != "" && failed.Host != s.Host.Name && !n.whole() // A cluster-wide task needs all hosts.
+	concernsOtherHost := failed.Host != "" && failed.Host != s.Host.Name && !n.isClusterWide() // A cluster-wide task needs all hosts.
 	if earlier == nil || earlier.index >= n.index || concernsOtherHost {
 		return false
 	}
@@ -81,11 +81,11 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 // setbackThatForbids returns the setback because of which task n must not make the change, or nil.
 func (b *book) setbackThatForbids(n *node, c module.Change) *salvage.Setback {
 	mayDestroy := c.Risk == module.RiskDestructive || c.Impact.Opaque // Opaque marks the user's own commands.
-	disruptsGuests := c.Risk == module.RiskDisruptive && !b.ledger.NoGuestRunsYet.Load()
+	disruptsGuests := c.Risk == module.RiskDisruptive && !b.setbacks().NoGuestRunsYet.Load()
 	if !mayDestroy && !disruptsGuests {
 		return nil
 	}
-	return b.ledger.Find(func(setback salvage.Setback) bool {
+	return b.setbacks().Find(func(setback salvage.Setback) bool {
 		earlier := b.byPath(setback.Task)
 		if earlier == nil || earlier.index > n.index {
 			return false

@@ -82,8 +82,7 @@ func (b *book) canContinueWithout(failure *transport.UnreachableError) bool {
 func (n *node) stopsRunWithout(host string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	isExcluded := n.left != "" // by --tags or --only
-	if isExcluded || n.task.OnFailure == Continue || n.keepsGoing() {
+	if n.isDeselected() || n.task.OnFailure == Continue || n.keepsGoing() {
 		return false
 	}
 	return slices.Contains(n.hosts, host) || slices.Contains(n.task.DelegatesOf(n.hosts...), host)

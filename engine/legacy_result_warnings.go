@@ -14,10 +14,7 @@ import (
 // warnOfLegacyResultScope warns if a task would have acted differently in older versions of pxrun. There, a result's
 // changed, failed and status meant "on any host". Now they refer to the current host.
 func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []HostPlan) {
-	if p.weighs || p.e.cfg.Compare { // This plan only looks for work or for drift.
-		return
-	}
-	if n.whole() || n.once() { // A cluster-wide or run_once task acts for all hosts.
+	if p.onlyLooksForWork() || p.isDriftCheck() || n.hasOneResultForAllHosts() {
 		return
 	}
 	results := p.likely.view()                     // These assume that every planned change is made.
@@ -58,7 +55,7 @@ func (p *planner) warnOfLegacyFailureScope(ctx context.Context, n *node, plans [
 // have always referred to the current host.
 func (p *planner) sourcesOutside(n *node, paths []string) (sources []*node) {
 	for _, path := range paths {
-		if source := p.b.byPath(path); source != nil && (n.block == nil || source.block != n.block) {
+		if source := p.b.byPath(path); source != nil && (!n.isInRollingBlock() || source.block != n.block) {
 			sources = append(sources, source)
 		}
 	}

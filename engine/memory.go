@@ -57,3 +57,8 @@ func (t *target) Counter(name string) *atomic.Int64 {
 	n, _ := found.(*atomic.Int64)
 	return n
 }
+
+// dropCachedReads empties the read cache of each host that the target has used.
+func (t *target) dropCachedReads() { t.lookAgain() }
+
+func (e *Engine) dropAllCachedReads() { e.links.forget(everyHost) }

@@ -83,5 +83,5 @@ func (t *target) OfflineNodes() []string {
 
 // selectedTasks returns the tasks that neither --tags nor --only excludes.
 func (b *book) selectedTasks() []*node {
-	return lists.Filter(b.nodes, func(n *node) bool { return n.left == "" })
+	return lists.Filter(b.nodes, (*node).isSelectedForRun)
 }

@@ -32,7 +32,7 @@ func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node
 	}
 	t := &target{e: e, b: b, n: finders[0], hosts: b.inventory(b.rb.Cluster.Nodes)}
 	policy := t.AcceptPolicy().With(checks.Overrides{Tolerate: e.toleratedNodes(b, finders)})
-	rolls := slices.ContainsFunc(finders, func(n *node) bool { return n.block != nil })
+	rolls := slices.ContainsFunc(finders, (*node).isInRollingBlock)
 	finder, _ := t.n.task.Module.NewArgs().(offline.Finder)
 	var found []offlineNode
 	for _, name := range finder.FindOffline(ctx, t, silent) {
@@ -63,7 +63,7 @@ func (b *book) offlineFinders() []*node {
 func (e *Engine) toleratedNodes(b *book, tasks []*node) (names []string) {
 	for _, n := range tasks {
 		hosts, _, _ := e.hostsOf(b, n, Scope{})
-		if n.block == nil || len(hosts) == 0 {
+		if !n.isInRollingBlock() || len(hosts) == 0 {
 			continue
 		}
 		args, _ := n.argumentsOf(e.scope(b, n, b.host(hosts[0]), nil, nil))
@@ -86,7 +86,7 @@ func (b *book) hasBlockOnlyFor(silent []string, name string) bool {
 	return slices.ContainsFunc(b.offlineFinders(), func(n *node) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return n.block != nil && hasNodeAndOnlySilentOnes(n.hosts, name, silent)
+		return n.isInRollingBlock() && hasNodeAndOnlySilentOnes(n.hosts, name, silent)
 	})
 }
 

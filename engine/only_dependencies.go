@@ -54,11 +54,11 @@ func (t *Task) refers(item *Item) []Ref {
 
 // isRequiredSafeguard reports whether a selected task must not run without n, by rules 2 to 4.
 func (s *selection) isRequiredSafeguard(n *node) bool {
-	if isInBlock := len(n.handlingBlocks) > 0; isInBlock && s.anySelected(n.cleansUpAfter) {
+	if n.isInBlock() && s.anySelected(n.cleansUpAfter) {
 		return true
 	}
 	if rollingBlock := n.block; rollingBlock != nil {
-		isSupporting := n.yields() || n.spec.Purpose == module.Check
+		isSupporting := n.isSupportingTask() || n.spec.Purpose == module.Check
 		return isSupporting && s.anySelected(func(other *node) bool { return other.block == rollingBlock })
 	}
 	return n.isSafetyGate() && s.gateProtectsSelection(n)

@@ -10,7 +10,7 @@ import (
 )
 
 // A command's output exists only once, but later tasks still need it after a resume. This file stores the outputs of commands
-// and the other general-purpose modules on the controller (Config.Outputs), by task, host and item (approvedKey). Outputs that
+// and the other general-purpose modules on the controller (Config.Outputs), by task, host and item. Outputs that
 // may be secret are not stored. For a read-only command, a digest then lets the resume recognize the same output again.
 
 // storedOutputs is the form in which the outputs of a task are kept for a resume.
@@ -25,16 +25,16 @@ type storedOutputs struct {
 
 // saveCommandOutput stores what a command has printed. That must precede the journal's note that the command is done.
 func (r *run) saveCommandOutput(ctx context.Context, act *target) {
-	command := act.asked // The task, evaluated for one host and item.
+	command := act.currentCall()
 	if command != nil && act.output != nil && act.output.value != nil {
-		key := approvedKey{act.n.task.Path, command.host, command.item}
+		key := taskHostItem{act.n.task.Path, command.host, command.item}
 		r.saveOutputs(ctx, act.n, key, command.args, act.n.encode(act.output.value))
 	}
 }
 
 // saveOutputs stores the outputs that later tasks use, so that a resume can give them the same. Nothing is stored that
 // is a secret or may become one.
-func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args any, outputs cty.Value) {
+func (r *run) saveOutputs(ctx context.Context, n *node, key taskHostItem, args any, outputs cty.Value) {
 	store := r.e.cfg.Outputs
 	if store == nil || !n.usesGeneralModule() || r.b.scripted || !n.outputsUsed() {
 		return
@@ -53,13 +53,13 @@ func (r *run) saveOutputs(ctx context.Context, n *node, key approvedKey, args an
 }
 
 // outputsKey names the stored outputs of a task for a host and item.
-func (n *node) outputsKey(key approvedKey) string {
+func (n *node) outputsKey(key taskHostItem) string {
 	text, _ := json.Marshal([]string{key.step, n.hostKey(key.host), key.item}) //nolint:errchkjson // only strings
 	return string(text)
 }
 
 // loadStored gives what saveOutputs has stored; the zero value if that is nothing, or cannot be read.
-func (e *Engine) loadStored(n *node, key approvedKey) (stored storedOutputs) {
+func (e *Engine) loadStored(n *node, key taskHostItem) (stored storedOutputs) {
 	if e.cfg.Outputs == nil {
 		return stored
 	}
@@ -71,7 +71,7 @@ func (e *Engine) loadStored(n *node, key approvedKey) (stored storedOutputs) {
 }
 
 // loadOutputs gives the stored outputs of a task; cty.NilVal if it has none. The task then runs again, and says why.
-func (e *Engine) loadOutputs(n *node, key approvedKey) cty.Value {
+func (e *Engine) loadOutputs(n *node, key taskHostItem) cty.Value {
 	if !n.outputsUsed() {
 		return cty.NilVal
 	}

@@ -36,7 +36,7 @@ func (n *node) describeAssumption() string {
 // describeUsedTasks names the tasks whose results the task uses.
 func (n *node) describeUsedTasks() string {
 	var names []string
-	for _, r := range n.task.refers(nil) {
+	for _, r := range n.referencedResults() {
 		names = lists.AppendNew(names, path.Base(r.Path))
 	}
 	if len(names) == 0 {

@@ -123,7 +123,7 @@ func (p *planner) concernsLaterItems(n *node, c module.Change) bool {
 
 // dropFailedHosts notes the hosts that a task takes out of the run, so that later tasks are planned without them.
 func (p *planner) dropFailedHosts(n *node, hosts []string, plans []HostPlan) {
-	if n.task.OnFailure != Continue || n.isInRollingBlock() || p.e.cfg.Compare {
+	if n.task.OnFailure != Continue || n.isInRollingBlock() || p.isDriftCheck() {
 		return
 	}
 	for _, h := range plans {

@@ -22,7 +22,7 @@ func (t *target) printed(args any) string {
 	return printer.Printed(t.Secrets().Redact)
 }
 
-func (r *run) printValue(ctx context.Context, key approvedKey, text string) {
+func (r *run) printValue(ctx context.Context, key taskHostItem, text string) {
 	if text != "" {
 		r.e.tell(ctx, key.step, key.host, event.Note{Text: text, Result: true, Printed: true, Item: key.item})
 	}
@@ -32,7 +32,7 @@ func (r *run) printValue(ctx context.Context, key approvedKey, text string) {
 func (r *run) printPlannedValues(ctx context.Context, p *Plan) {
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
-			r.printValue(ctx, approvedKey{t.Step, h.Host, h.Item}, h.Printed)
+			r.printValue(ctx, taskHostItem{t.Step, h.Host, h.Item}, h.Printed)
 		}
 	}
 }

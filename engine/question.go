@@ -52,7 +52,7 @@ func (r *run) askConfirmation(ctx context.Context, at PausePoint) error {
 // askBeforeWindowEnds shortens the wait if the run's maintenance window ends first. Events use ctx, which outlasts waiting.
 func (e *Engine) askBeforeWindowEnds(ctx, waiting context.Context, at PausePoint) error {
 	now, windowEnd := e.cfg.Clock.Now(), e.cfg.BeginBy
-	deadline := capAt(now.Add(answerDays*24*time.Hour), windowEnd) // A run without a window has no cap.
+	deadline := WithinWindow(now.Add(answerDays*24*time.Hour), windowEnd) // A run without a window has no cap.
 	if !now.Before(deadline) {
 		return ErrUnansweredInWindow
 	}

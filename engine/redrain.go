@@ -42,6 +42,12 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, host string, mach
 	}
 }
 
+// drainTaskOf returns the task that orders a rolling block's hosts and takes them out of service, or nil.
+func (b *book) drainTaskOf(block *Rolling) *node {
+	n, _ := b.roller(block)
+	return n
+}
+
 // redrain plans and applies the drain task n again.
 func (r *run) redrain(ctx context.Context, n *node, host string, machines []inventory.Host, o *outcome) (changed bool, err error) {
 	withoutTimeout := ctx // The cleanup after a failure must work even if the drain has timed out.

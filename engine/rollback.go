@@ -103,7 +103,7 @@ func (k *rollback) failureOn(host string) string {
 // reportRollback records a new state of the rollback, in memory and in the journal.
 func (e *Engine) reportRollback(ctx context.Context, report rollbacks.Report) {
 	e.rollbacks.add("", report)
-	e.tell(ctx, "", "", report)
+	e.tell(ctx, noStep, noHost, report)
 }
 
 // rollbackLog records what all processes of the run have installed and rolled back.

@@ -39,6 +39,9 @@ func (n *node) downgrades() bool {
 // RollsItselfBack reports whether the task is part of the automatic rollback of this run's own upgrade.
 func (t *target) RollsItselfBack() bool { return t.b.isRollback() }
 
+// isRollback reports whether the runbook is the automatic rollback of a failed upgrade.
+func (b *book) isRollback() bool { return b.rb.rescue }
+
 // InRun reports whether the user's --limit includes a host.
 func (t *target) InRun(host string) bool {
 	// An automatic rollback saves the user's limit, and then replaces Config.Limit with a narrower one.

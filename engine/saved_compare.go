@@ -65,7 +65,7 @@ func (p *Plan) mergedWith(saved *Plan, merge func(now, saved module.Change) modu
 // changesNothing reports whether a task is OK or skipped on all hosts, and its plan is not deferred to the run.
 func (t TaskPlan) changesNothing() bool {
 	return t.Deferred == "" && !slices.ContainsFunc(t.Hosts, func(h HostPlan) bool {
-		h.Changes = acts(h.Changes) // acts drops the entries that only ask the user something. h is a copy.
+		h.Changes = withoutQuestions(h.Changes) // h is a copy.
 		return h.status() != event.OK && h.status() != event.Skipped
 	})
 }
@@ -76,7 +76,7 @@ func (p *Plan) changesByKey() map[changeKey]module.Change {
 	all := map[changeKey]module.Change{}
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
-			for _, c := range acts(h.Changes) {
+			for _, c := range withoutQuestions(h.Changes) {
 				all[changeKey{t.Step, h.Host, h.Item, c.ID}] = c
 			}
 		}

@@ -13,8 +13,7 @@ import (
 // that an earlier call would have changed. Package preview tracks that, but does not know the engine's types. This file
 // describes the plan of one call to it, and the plan of a whole script to the digest of a saved plan.
 //
-// acts(changes) omits the entries that only ask the user something. Change.Predicted is the reason why a change is only a
-// forecast, or "" if it is certain.
+// Change.Predicted is the reason why a change is only a forecast, or "" if it is certain.
 
 // effect lists the site's hosts that the plan of one call may change. The effect is unsure unless a change is certain.
 func (p *Plan) effect(site *inventory.Site) preview.Effect {
@@ -22,10 +21,10 @@ func (p *Plan) effect(site *inventory.Site) preview.Effect {
 	hasCertainChange := false
 	for _, t := range p.Tasks {
 		for _, h := range t.Hosts {
-			if plannedOnlyInRun := h.Deferred != ""; plannedOnlyInRun {
+			if h.isDeferred() {
 				hosts = append(hosts, h.Host)
 			}
-			for _, c := range acts(h.Changes) {
+			for _, c := range withoutQuestions(h.Changes) {
 				hosts = append(hosts, c.Host)
 				hasCertainChange = hasCertainChange || c.Predicted == ""
 			}
@@ -47,15 +46,14 @@ func previewedTasks(b *book, p *Plan) (tasks []preview.Task) {
 		if n == nil || planned.Skipped != "" {
 			continue
 		}
-		isClusterWide := n.whole()
-		task := preview.Task{Module: planned.Module, Hosts: planned.On, ClusterWide: isClusterWide, Drains: n.drains()}
+		task := preview.Task{Module: planned.Module, Hosts: planned.On, ClusterWide: n.isClusterWide(), Drains: n.drains()}
 		for _, h := range planned.Hosts {
 			if c := n.calls[callKey{h.Host, h.Item}]; c != nil && c.args != nil {
 				task.Args = n.task.Module.Args().Encode(c.args)
 			}
 			hasNothingToDo := len(h.Changes) == 0
 			task.IdleOnSomeHost = task.IdleOnSomeHost || hasNothingToDo
-			for _, c := range acts(h.Changes) {
+			for _, c := range withoutQuestions(h.Changes) {
 				isUsersCommand := c.Impact.Opaque
 				migratesGuests := c.Impact.Moves+len(c.Impact.Migrations) > 0
 				task.Changes = true

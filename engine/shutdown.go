@@ -47,7 +47,7 @@ func (e *Engine) untilShutdown(ctx context.Context) (context.Context, func()) {
 // emitHandedOver emits the last event of a process that leaves the run to another process.
 func (e *Engine) emitHandedOver(ctx context.Context) error {
 	last := event.HandedOver{BeginBy: e.cfg.BeginBy, Restart: e.restartingMachine()}
-	if err := e.cfg.Bus.Emit(context.WithoutCancel(ctx), "", "", last); err != nil {
+	if err := e.cfg.Bus.Emit(context.WithoutCancel(ctx), noStep, noHost, last); err != nil {
 		return &UnrecordedError{err}
 	}
 	return ErrHandedOver

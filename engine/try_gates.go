@@ -64,16 +64,15 @@ func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 			all = append(all, gateOrHook{Subject: subject, node: n, hook: h, afterChanges: followsChanges || h == task.After})
 		}
 		// 3. The task itself, if the site has written it as a gate or in a hook.
-		isInHook := task.Aside
 		isGate := n.spec.Name == "gate" || n.spec.Name == "assert"
-		if own(task) && (isInHook || isGate) {
+		if own(task) && (n.isHookTask() || isGate) {
 			subject := tryout.Subject{Name: task.Name, Path: task.Path, Module: n.spec.Name, Declared: task.Range}
 			all = append(all, gateOrHook{Subject: subject, node: n, afterChanges: followsChanges})
 		}
 
 		// The changes that count are a drain, the site's own tasks, and the work of a rolling block. TryGates accounts for hooks.
-		mayChange := n.spec.Purpose != module.Check && (own(task) || n.block != nil)
-		followsChanges = followsChanges || n.drains() || (mayChange && !isInHook)
+		mayChange := n.spec.Purpose != module.Check && (own(task) || n.isInRollingBlock())
+		followsChanges = followsChanges || n.drains() || (mayChange && !n.isHookTask())
 	}
 	return all
 }
@@ -84,8 +83,8 @@ func (e *Engine) tryOnHosts(ctx context.Context, b *book, one gateOrHook) []tryo
 	if answer, known := answerOfEvaluation(unknown != nil, problems); !known {
 		return []tryout.Result{{Subject: one.Subject, Answer: answer}}
 	}
-	isClusterWide := one.hook == nil && one.node.whole()
-	if len(hosts) > 1 && (isClusterWide || one.node.once()) {
+	isClusterWide := one.hook == nil && one.node.isClusterWide()
+	if len(hosts) > 1 && (isClusterWide || one.node.hasRunOnce()) {
 		hosts = hosts[:1]
 	}
 	each := iter.Mapper[string, []tryout.Result]{MaxGoroutines: e.cfg.Parallelism}

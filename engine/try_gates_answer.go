@@ -44,7 +44,7 @@ func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) 
 		return answer
 	}
 	t := &target{e: e, b: b, n: n, hosts: b.inventory([]string{n.actsOn(b, s.Host.Name).Name})}
-	if n.block != nil {
+	if n.isInRollingBlock() {
 		t.block = &module.Block{Name: n.block.Name, Planning: true}
 	}
 	ctx, cancel := withTimeout(ctx)

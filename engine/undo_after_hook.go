@@ -48,7 +48,7 @@ func (s siteUndo) runMatchingAfterHook(ctx context.Context, beforeTask *node, ho
 		return fmt.Errorf("no hook follows task %s any more", beforeTask.declaredPath())
 	}
 	finishedHooks := &s.r.e.finishedHooks
-	key := event.Owed{Step: tasks[0].task.Path, Host: host}
+	key := taskOnHost{Step: tasks[0].task.Path, Host: host}
 	if _, ran := finishedHooks.Load(key); ran {
 		return nil
 	}
@@ -87,7 +87,7 @@ func (s siteUndo) performTasks(ctx context.Context, tasks []*node, host string) 
 	return firstErr
 }
 
-// withoutOuterBlocks copies a task, and keeps only those of its enclosing blocks (place) that lie inside its hook. The blocks
+// withoutOuterBlocks copies a task, and keeps only those of its enclosing blocks that lie inside its hook. The blocks
 // around the hook are not running, so they cannot rescue a failure.
 func (s siteUndo) withoutOuterBlocks(n *node) *node {
 	hook := n.task.Point
@@ -109,5 +109,5 @@ func (s siteUndo) performTask(ctx context.Context, n *node, host string) error {
 // resolveOwnUndos resolves the undos that an after hook has registered itself.
 func (s siteUndo) resolveOwnUndos(ctx context.Context, err error) error {
 	s.r.undos.resolveUndos(ctx, func(undo.Origin, *node) workEnding { return endingOf(err == nil) })
-	return errors.Join(err, s.r.blocked())
+	return errors.Join(err, s.r.failureOrStop())
 }

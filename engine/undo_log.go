@@ -86,8 +86,7 @@ func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUn
 // that plans and changes several times within one task (Replans). Call it with mu held.
 func (l *undoLog) isRegistered(n *node, c module.Change) bool {
 	return n.spec.Replans && slices.ContainsFunc(l.pending, func(p pendingUndo) bool {
-		madeByThisProcess := p.changeNumber > 0
-		return madeByThisProcess && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
+		return !p.predatesThisProcess() && p.ID == c.ID && reflect.DeepEqual(p.Undo, *c.Undo)
 	})
 }
 

@@ -27,7 +27,7 @@ func (u *undos) resolveUndos(ctx context.Context, ended endingOfUndoWork) {
 			continue
 		}
 		outcome := u.factsOf(p, n).decideUndoAction(end)
-		// A change that expires by itself is renewed until the final decision.
+		// A change that expires by itself is renewed until the final decision. Another decision follows the revert.
 		if isDecidedLater := outcome == keepUndo && end == workFailedBeforeRevert; !isDecidedLater {
 			u.endRenewal(p.ID)
 		}
@@ -51,7 +51,7 @@ func (u *undos) dropObsolete(ctx context.Context, ended endingOfUndoWork) {
 		}
 	}
 	if len(dropped) > 1 { // One event covers them all, so that a crash in the loop below cannot leave some of them pending.
-		_ = u.r.e.cfg.Bus.Emit(ctx, "", "", obsolete)
+		_ = u.r.e.cfg.Bus.Emit(ctx, noStep, noHost, obsolete)
 	}
 	for _, p := range dropped {
 		_ = u.dropWhere(ctx, p.isSameUndo)
@@ -76,7 +76,7 @@ func (u *undos) runUndo(ctx context.Context, p pendingUndo) {
 
 // pendingScriptUndos are the pending undos of this run's hooks and scripts, oldest first.
 func (u *undos) pendingScriptUndos() []pendingUndo {
-	return slices.DeleteFunc(u.listPending(), func(p pendingUndo) bool { return p.Undo.Origin == nil || p.Run != u.r.e.cfg.RunID })
+	return slices.DeleteFunc(u.listPending(), func(p pendingUndo) bool { return p.isBuiltIn() || p.Run != u.r.e.cfg.RunID })
 }
 
 // mayRevert is false once the run has lost its lease, is handed over, or was interrupted twice.

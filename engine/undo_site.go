@@ -40,7 +40,7 @@ func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) 
 	if r.b.host(o.Host) == nil || (hosts != nil && !slices.Contains(hosts, o.Host)) {
 		return fmt.Errorf("%s is not a host of task %s", o.Host, o.Task)
 	}
-	e.links.forget(everyHost) // Drop the cached reads.
+	e.dropAllCachedReads()
 	return siteUndo{r}.runCode(ctx, n, o, p.Run)
 }
 
@@ -123,7 +123,7 @@ func (s siteUndo) callFunction(ctx context.Context, n *node, o undo.Origin) erro
 func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.Origin) (*target, any, error) {
 	r := s.r
 	subject := o.Host
-	if hosts, _, _ := r.e.hostsOf(r.b, n, Scope{}); n.whole() && len(hosts) > 0 {
+	if hosts, _, _ := r.e.hostsOf(r.b, n, Scope{}); n.isClusterWide() && len(hosts) > 0 {
 		subject = hosts[0] // A cluster-wide task is evaluated for its first host.
 	}
 	r.gatherFacts(ctx, n, subject, nil)
@@ -154,7 +154,7 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 
 // actingHost returns the host on which the task acts for the host subject: its delegate, or else subject itself.
 func (n *node) actingHost(subject string) string {
-	if !n.whole() {
+	if !n.isClusterWide() {
 		return n.machineOf(subject)
 	}
 	return subject

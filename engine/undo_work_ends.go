@@ -18,7 +18,7 @@ import (
 // resolveTaskUndos resolves the undos of a task's before and after hooks, for one host (subject) and item.
 func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, item *Item, end workEnding) {
 	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
-		sameHost := n.whole() || o.Host == subject // A cluster-wide task ends for all hosts at once.
+		sameHost := n.isClusterWide() || o.Host == subject // A cluster-wide task ends for all hosts at once.
 		sameItem := item == nil || o.Item == item.Key
 		isFromHookOfTask := from == n && o.Hook != ""
 		if !isFromHookOfTask || !sameHost || !sameItem {
@@ -51,7 +51,7 @@ func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWa
 
 // resolveRunbookUndos resolves the remaining undos of the book's tasks.
 func (u *undos) resolveRunbookUndos(ctx context.Context) {
-	finished := u.r.blocked() == nil && ctx.Err() == nil
+	finished := u.r.failureOrStop() == nil && ctx.Err() == nil
 	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
 		if from == nil {
 			return notEnded

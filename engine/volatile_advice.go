@@ -39,7 +39,7 @@ func (p *Plan) volatileAdvice(now *Plan) (advice []string) {
 // mayDifferFromSaved compares each change of a task with the saved one. That includes the changes that the plan computes
 // but does not show, because it leaves the task to the run.
 func (h *HostPlan) mayDifferFromSaved(step string, saved map[changeKey]module.Change) bool {
-	shown := acts(h.Changes) // This omits the entries that only ask the user a question.
+	shown := withoutQuestions(h.Changes)
 	for _, c := range slices.Concat(shown, h.deferredChanges) {
 		if isSensitive := h.hidden[c.ID] != nil; isSensitive { // Its values are not saved, so they may differ.
 			return true
