@@ -83,7 +83,7 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	}
 	plan, err := s.planWithObligations(ctx) // Obligations are what earlier runs have left open, such as a soak.
 	if err == nil {
-		err = doubtError(plan)
+		err = doubtError(plan.Resume)
 	}
 	if len(DoubtsOf(err)) > 0 {
 		return err // Do not abandon the run: the resume discards this attempt, asks the user, and plans again.

@@ -23,7 +23,7 @@ func (s *session) awaitController(ctx context.Context, m journal.Meta, past even
 	if len(m.Resumed) > 0 {
 		owner = m.Resumed[len(m.Resumed)-1].Controller
 	}
-	name, _, _ := strings.Cut(owner[strings.LastIndex(owner, "@")+1:], ".") // root@pve1.example.com gives pve1
+	name, _, _ := strings.Cut(machineOf(owner), ".") // root@pve1.example.com gives pve1
 	h, known := s.doc.Site.Host(name)
 	// If the run itself has rebooted that node, awaitRecovery has already waited for it.
 	interrupted := interruptedChanges(past)

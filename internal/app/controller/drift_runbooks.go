@@ -21,12 +21,9 @@ import (
 
 // driftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
 func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
-	doc, problems, err := c.Read(ctx, r, WithoutSecrets)
+	doc, err := c.loadWithoutWarnings(ctx, r, WithoutSecrets)
 	if err != nil {
 		return nil, nil, err
-	}
-	if problems.HasErrors() {
-		return nil, nil, c.showProblems(problems)
 	}
 	names = []string{} // To the caller, nil would mean all runbooks.
 	cluster := r.Cluster

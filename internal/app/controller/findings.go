@@ -47,7 +47,7 @@ func (cache findingsCache) dropOtherLabs(id string) {
 // coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
 func (s *session) coversWholeRunbook() bool {
 	resumesRollback := s.past != nil && s.past.Rollback.Last.State.Binds()
-	return !resumesRollback && len(s.req.Limit)+len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
+	return !resumesRollback && len(s.req.Limit) == 0 && s.req.selectsAllTasks()
 }
 
 // saveFindings caches the findings of a plan or a finished run, if it covered the whole runbook.

@@ -31,7 +31,7 @@ func (c *Controller) Follow(ctx context.Context, r Request, word string, sink ev
 	}
 	f := &follower{c: c, store: store, sink: sink}
 	local, named := namedRun(store, word)
-	runsHere := named && local.State == journal.Running && local.Remote == nil
+	runsHere := named && isRunningHere(local)
 	if hasSite := len(r.Files) > 0; hasSite && !runsHere {
 		r.Lab = r.Lab || local.Lab
 		err = c.withSession(ctx, r, func(s *session) error { return f.followOnNodes(ctx, s, word) })

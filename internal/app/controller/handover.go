@@ -29,7 +29,7 @@ func (c *Controller) HandOver(ctx context.Context) (ids []string, err error) {
 	}
 	for _, run := range runs {
 		switch {
-		case run.State != journal.Running || run.Remote != nil: // not running on this machine
+		case !isRunningHere(run):
 		case !run.Detached: // scheduled runs count as detached too
 			c.View.Warn(fmt.Sprintf("run %s of %s was not handed over, because it runs in a terminal or is still planning", run.ID, run.LastBy()))
 		default:

@@ -24,6 +24,14 @@ const (
 	secretScriptArgsEntry = "words"
 )
 
+// setExtra sets an entry of m.Extra. It replaces the map, which other copies of the metadata share.
+func setExtra(m *journal.Meta, key, value string) {
+	extra := map[string]string{}
+	maps.Copy(extra, m.Extra)
+	extra[key] = value
+	m.Extra = extra
+}
+
 // siteRoot is the folder that paths in a record on the nodes are relative to.
 func siteRoot(files []string) string {
 	if len(files) == 0 {
@@ -68,7 +76,7 @@ func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 		case m.Command == "run":
 			out.Withheld = append(out.Withheld, secretScriptArgsEntry)
 		default:
-			out.Withheld = append(out.Withheld, flagArg+assignedName(arg))
+			out.Withheld = append(out.Withheld, withheldEntry(arg))
 		}
 	}
 	return out

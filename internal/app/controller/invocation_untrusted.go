@@ -34,9 +34,7 @@ func localizeMeta(m journal.Meta, local *journal.Meta, files []string) journal.M
 	out.Vars = filter.filterVars(m.Vars)
 	out.VarFiles = filter.filterVarFiles(m.VarFiles)
 	if runsScriptFile := m.Command == "run"; runsScriptFile {
-		out.Extra = map[string]string{}
-		maps.Copy(out.Extra, m.Extra)
-		out.Extra[extraScript] = filter.filterScript(m)
+		setExtra(&out, extraScript, filter.filterScript(m))
 	} else {
 		out.Arguments = filter.filterArguments(m.Arguments)
 	}

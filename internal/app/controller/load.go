@@ -28,6 +28,15 @@ func (c *Controller) Load(ctx context.Context, r Request, secrets bool) (*runboo
 	return doc, nil
 }
 
+// loadWithoutWarnings is Load for a command that shows the site's warnings at another load, or does not need them.
+func (c *Controller) loadWithoutWarnings(ctx context.Context, r Request, secrets bool) (*runbooks.Document, error) {
+	doc, problems, err := c.Read(ctx, r, secrets)
+	if problems.HasErrors() {
+		return nil, c.showProblems(problems)
+	}
+	return doc, err
+}
+
 // showProblems shows problems, and fails if one of them is an error.
 func (c *Controller) showProblems(problems diag.List) error { return Check(c.View, problems) }
 

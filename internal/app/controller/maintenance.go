@@ -8,10 +8,7 @@ import (
 
 // Maintenance completes a request so that Plan or Apply take a node out of service for manual work.
 func (c *Controller) Maintenance(ctx context.Context, r Request, node string) (Request, error) {
-	doc, problems, err := c.Read(ctx, Request{Files: r.Files, Vars: r.Vars, VarFiles: r.VarFiles}, WithoutSecrets)
-	if problems.HasErrors() { // the run shows the warnings
-		err = c.showProblems(problems)
-	}
+	doc, err := c.loadWithoutWarnings(ctx, Request{Files: r.Files, Vars: r.Vars, VarFiles: r.VarFiles}, WithoutSecrets)
 	if err != nil {
 		return r, err
 	}

@@ -67,7 +67,7 @@ func (s *session) refreshNodeStates(ctx context.Context, lastKnown nodestate.Nod
 func (m *Monitor) lastKnownStates(fromNodes nodestate.Nodes, pendingUndos []event.Pending) (known nodestate.Nodes) {
 	for _, p := range slices.Backward(pendingUndos) {
 		node := p.Undo.Host
-		if p.ID != nodestate.DrainID(node) || fromNodes.Of(node).State != nodestate.Unknown {
+		if !isDrain(p) || fromNodes.Of(node).State != nodestate.Unknown {
 			continue
 		}
 		store, err := m.c.Store()

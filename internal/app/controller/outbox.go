@@ -93,8 +93,7 @@ func (c *Controller) PostAboutSite(ctx context.Context, r Request, m notify.Mess
 	if r.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
-	var noBoard *board.Store
-	box := c.Outbox(doc, r, outsideClusters, noBoard)
+	box := c.Outbox(doc, r, outsideClusters, nil)
 	box.Shared = nil // use only the local part
 	box.Post(box.Items(m, notify.Recipients(box.Targets, m.Event))...)
 	box.Flush(ctx)

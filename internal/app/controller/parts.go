@@ -182,11 +182,8 @@ func requireSingleCluster(doc *runbooks.Document, runbook, cluster string) error
 }
 
 // runbookInfo is zero for a runbook that the document lacks.
-func runbookInfo(doc *runbooks.Document, runbook string) (info runbooks.RunbookInfo) {
-	if i := slices.IndexFunc(doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == runbook }); i >= 0 {
-		info = doc.Runbooks[i]
-	}
-	return info
+func runbookInfo(doc *runbooks.Document, runbook string) runbooks.RunbookInfo {
+	return lists.First(doc.Runbooks, func(r runbooks.RunbookInfo) bool { return r.Name == runbook })
 }
 
 func clusterNames(site *inventory.Site) []string {

@@ -68,7 +68,7 @@ func mustNameSiteRunbook(r Request) bool {
 
 // applyTaskSelection reduces the runbook to the tasks of --only. It only validates the tags, which the engine applies.
 func (s *session) applyTaskSelection(r Request) (err error) {
-	if s.script != nil && len(r.Only)+len(r.Tags)+len(r.SkipTags) > 0 {
+	if s.script != nil && !r.selectsAllTasks() {
 		return Invalid("runbook %q is a script, so --only, --tags and --skip-tags cannot be used.\n"+
 			"Use --limit, or pass an argument to the script", s.book.Name)
 	}

@@ -31,8 +31,7 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 		return nil, &journal.NotFoundError{Prefix: id}
 	}
 	local, err := store.Info(id)
-	runsHere := err == nil && local.State == journal.Running && local.Remote == nil
-	if runsHere { // no node can have a newer journal
+	if err == nil && isRunningHere(local) { // no node can have a newer journal
 		return store.Load(id)
 	}
 	r.Lab = r.Lab || local.Lab
@@ -108,6 +107,9 @@ func namedRun(store *journal.Store, word string) (journal.Info, bool) {
 	return info, err == nil
 }
 
+// isRunningHere is false for a journal that was copied from the nodes.
+func isRunningHere(run journal.Info) bool { return run.State == journal.Running && run.Remote == nil }
+
 func isLabRun(store *journal.Store, word string) bool {
 	info, _ := namedRun(store, word)
 	return info.Lab
@@ -125,13 +127,10 @@ func matchPartialID(word string) func(string) bool {
 
 // withSession loads a site, connects to it, and calls f. A lab that is not running has no records, so f is not called then.
 func (c *Controller) withSession(ctx context.Context, r Request, f func(*session) error) (err error) {
-	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: []string{}, Lab: r.Lab}
-	doc, problems, err := c.Read(ctx, site, WithSecrets)
+	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: NoRunbooks(), Lab: r.Lab}
+	doc, err := c.loadWithoutWarnings(ctx, site, WithSecrets)
 	if err != nil {
 		return err
-	}
-	if problems.HasErrors() { // warnings are for the commands that run something
-		return c.showProblems(problems)
 	}
 	site.Cluster = r.Cluster
 	if r.Cluster != "" {

@@ -143,6 +143,8 @@ type Script struct {
 // unattended reports whether no person has started this process.
 func (r Request) unattended() bool { return r.Schedule != "" || r.Takeover }
 
+func (r Request) selectsAllTasks() bool { return len(r.Tags)+len(r.SkipTags)+len(r.Only) == 0 }
+
 // hasClaim reports whether the scheduler runs the request under a claim on the board. Only the scheduler sets Superseded.
 func (r Request) hasClaim() bool { return r.Superseded != nil }
 
@@ -216,8 +218,7 @@ func hasUnreliableSitePaths(m journal.Meta) bool {
 // withRecordedSite puts the files, variables and accepted problems of a recorded run before those of r.
 func (r Request) withRecordedSite(m journal.Meta) Request {
 	vars := lists.Map(slices.Sorted(maps.Keys(m.Vars)), func(name string) string { return name + "=" + m.Vars[name] })
-	vars = append(vars, r.Vars...)
-	r.Vars = vars
+	r.Vars = slices.Concat(vars, r.Vars)
 	r.Files = slices.Concat(m.Files, r.Files)
 	r.VarFiles = slices.Concat(m.VarFiles, r.VarFiles)
 	r.Accept = lists.AppendNew(slices.Clone(m.Accept), r.Accept...)

@@ -78,7 +78,7 @@ func (s *session) checkWithController(ctx context.Context, afterBoot *Controller
 	if r.Runbook != "" {
 		r.SecretsOf = []string{r.Runbook}
 	}
-	doc, problems, err := afterBoot.Read(ctx, r, true)
+	doc, problems, err := afterBoot.Read(ctx, r, WithSecrets)
 	if err != nil {
 		return err
 	}

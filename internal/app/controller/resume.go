@@ -72,10 +72,9 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 
 // rejectUnresumable refuses runs that cannot be resumed as r asks.
 func (c *Controller) rejectUnresumable(run journal.Info, r Request) error {
-	runsHere := run.State == journal.Running && run.Remote == nil
 	isScriptFile := run.Command == "run"
 	switch {
-	case runsHere:
+	case isRunningHere(run):
 		return WithJournalExitCode(&journal.BusyError{ID: run.ID})
 	case rolledBack(run):
 		return c.refuseRolledBack(run)

@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -164,8 +163,7 @@ func adoptLocalOptions(m *journal.Meta, local journal.Meta, script string) {
 	m.Vars = local.Vars
 	m.Unconfirmed = nil // the user has repeated the options that were not trusted
 	if isScriptFile := m.Command == "run"; isScriptFile {
-		m.Extra = maps.Clone(m.Extra)
-		m.Extra[extraScript] = script
+		setExtra(m, extraScript, script)
 	} else {
 		m.Arguments = local.Arguments
 	}

@@ -68,7 +68,7 @@ func (c *Controller) ResumeAfterBoot(ctx context.Context, id string, signals *In
 
 // awaitsBootUnit reports whether a run has stopped, and expects the systemd unit to resume it.
 func awaitsBootUnit(run journal.Info) bool {
-	return run.State == journal.Interrupted && run.HandedOver != nil && run.HandedOver.Unit
+	return run.State == journal.Interrupted && isResumedByBootUnit(run)
 }
 
 // wasResumedBetween compares two readings of a run. Generation counts the processes that have written to its record.
@@ -95,7 +95,7 @@ func requestAfterBoot(record *journal.Record, now time.Time) (Request, error) {
 // reportFailedResume writes the cause to the log that `pxrun runs follow` shows, marks the run as no longer waiting,
 // and sends a notification.
 func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Store, m journal.Meta, cause error) error {
-	r := Request{SecretsOf: []string{}}.withRecordedSite(m)
+	r := Request{SecretsOf: NoRunbooks()}.withRecordedSite(m)
 	text := fmt.Sprintf("run %s was not resumed after the boot, and a node may be out of service: %s\nTo continue: pxrun resume %[1]s%[3]s",
 		m.ID, c.Secrets.Redact(transport.Explain(cause)), c.Flags)
 	writeErr := os.WriteFile(filepath.Join(store.Folder(m.ID), journal.StderrLog), []byte(text+"\n"), 0o600)

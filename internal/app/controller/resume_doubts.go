@@ -120,9 +120,9 @@ func ParseChoice(text string) (resume.Choice, error) {
 	return choice, nil
 }
 
-// doubtError is a *resume.DoubtError if the plan needs a choice.
-func doubtError(plan *engine.Plan) error {
-	doubts := lists.Filter(plan.Resume, func(item resume.Item) bool { return item.Action == resume.Ask })
+// doubtError is a *resume.DoubtError if one of the items needs a choice, and otherwise nil.
+func doubtError(items []resume.Item) error {
+	doubts := lists.Filter(items, func(item resume.Item) bool { return item.Action == resume.Ask })
 	if len(doubts) == 0 {
 		return nil
 	}

@@ -71,10 +71,9 @@ func (s *session) rejectChangedGuests(ctx context.Context, run *journal.Run) err
 // describeChangedGuests compares the present guests of a cluster with the recorded ones. Directly after a crash, it
 // ignores the tags: the run itself may have changed them, and had no chance to record that.
 func (s *session) describeChangedGuests(cluster string, recorded map[int]guestIdentity, present []guest.Guest) (problems []string) {
-	followsCrash := s.followsCrash
 	for _, g := range present {
 		var selectors []string
-		if !followsCrash {
+		if !s.followsCrash {
 			selectors = s.req.guests.tagsOf(cluster, g.ID)
 		}
 		if text := recorded[g.ID].difference(identityOfGuest(g), selectors); text != "" {
@@ -148,10 +147,7 @@ func (g guestIdentities) recordIn(m *journal.Meta) {
 	all := recordedIdentities(*m)
 	maps.Copy(all, g)
 	text, _ := json.Marshal(all) //nolint:errchkjson // only strings and numbers
-	extra := map[string]string{}
-	maps.Copy(extra, m.Extra)
-	extra[extraGuestIdentities] = string(text)
-	m.Extra = extra
+	setExtra(m, extraGuestIdentities, string(text))
 }
 
 func identityOfGuest(g guest.Guest) guestIdentity {

@@ -26,7 +26,7 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 		return nil
 	}
 	// The arguments of an automatic resume are never new: they only supply the secrets that were not recorded.
-	newArguments := !asked.unattended() && addsArguments(run.Arguments, asked.Arguments)
+	newArguments := !asked.unattended() && !containsAll(run.Arguments, asked.Arguments)
 	sources := s.doc.Sources(s.book, run.ID)
 	s.edited = newArguments || len(changedSources(run.Sources, sources, nil)) > 0
 
@@ -59,11 +59,6 @@ func changedSources(approved, now map[string]string, ignoredVars []string) []str
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
 		return approved[name] == now[name] || slices.Contains(ignored, name)
 	})
-}
-
-// addsArguments reports whether a resume gives an argument that its run did not have.
-func addsArguments(had, given []string) bool {
-	return slices.ContainsFunc(given, func(argument string) bool { return !slices.Contains(had, argument) })
 }
 
 // mayAcceptChanges reports whether a resume may use edited files. After a failure or a cancellation, an edit is the

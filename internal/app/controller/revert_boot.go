@@ -26,10 +26,7 @@ func (s *session) secureNextBoots(ctx context.Context, chosen []event.Pending) e
 			continue
 		}
 		policy := s.c.AcceptedProblems(s.doc, Request{Cluster: h.Cluster, Accept: s.req.Accept})
-		accepted := func(problem string) bool {
-			_, excused := policy.Excuses(checks.Parse(problem, h.Name))
-			return excused
-		}
+		accepted := func(problem string) bool { return policy.Allows(checks.Parse(problem, h.Name)) }
 		err = upgrade.SecureNextBoot(ctx, conn, h.Name, accepted, func(text string) { s.c.View.Info(h.Name + ": " + text) })
 		own, refused := errors.AsType[module.Refusals](err)
 		if err != nil && !refused {

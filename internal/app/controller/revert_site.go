@@ -88,11 +88,7 @@ func (c *Controller) recordedHere(run string) bool {
 		return false
 	}
 	info, err := store.Info(run)
-	if err != nil {
-		return false
-	}
-	isCopy, beganHere := info.Remote != nil, info.BeganHere()
-	return beganHere && !isCopy
+	return err == nil && info.BeganHere() && info.Remote == nil
 }
 
 // outputsOfRun returns task outputs that an earlier run has stored under key, or nil.

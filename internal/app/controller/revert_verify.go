@@ -54,7 +54,7 @@ func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []
 		node, _ := s.doc.Site.Host(before.Node)
 		record := *before.Record
 		record.Node = node.Name // a damaged record has no name
-		remains, err := record.ReadRemainders(ctx, s.peersOf(node), s.net.Conn)
+		remains, err := record.ReadRemainders(ctx, s.together(node), s.net.Conn)
 		switch {
 		case unfit.has(node.Name), slices.Contains(subjectsOf(kept), node.Name): // the release has failed already
 		case err != nil:
@@ -72,13 +72,6 @@ func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []
 		}
 	}
 	return found, failed
-}
-
-func (s *session) peersOf(node inventory.Host) []string {
-	if cluster, ok := s.doc.Site.Cluster(node.Cluster); ok {
-		return cluster.Nodes
-	}
-	return []string{node.Name}
 }
 
 // releaseOrphan returns a node to service for which no journal has the undos.

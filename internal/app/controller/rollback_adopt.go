@@ -19,8 +19,7 @@ import (
 // adoptRollback records that this run continues the unfinished rollback of another run. The module downgrade records
 // only the nodes on which it still has packages to change.
 func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
-	allTasks := len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
-	if !s.isRollback() || !allTasks || plan.Blocked() != nil {
+	if !s.isRollback() || !s.req.selectsAllTasks() || plan.Blocked() != nil {
 		return
 	}
 	upgrade := s.upgradeToRollBack

@@ -38,7 +38,7 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 			return err
 		}
 		approved = true
-		return call.BeginChange(ctx, runsCommands(p))
+		return call.BeginChange(ctx, runsCommands(p.Tasks))
 	}
 	result, err := s.series.Do(ctx, steps, beforeChanges)
 	if s.previews && result.Changed {
@@ -87,10 +87,10 @@ type plannedCall struct {
 	preview.Certainty        // whether the run is sure to make the same call
 }
 
-// runsCommands reports whether a plan has a bare command. A resume cannot see on the host whether such a change was made.
-func runsCommands(p *engine.Plan) bool {
+// runsCommands reports whether a task has a bare command. A resume cannot see on the host whether such a change was made.
+func runsCommands(tasks []engine.TaskPlan) bool {
 	isCommand := func(c module.Change) bool { return c.Impact.Opaque }
-	return slices.ContainsFunc(p.Tasks, func(t engine.TaskPlan) bool {
+	return slices.ContainsFunc(tasks, func(t engine.TaskPlan) bool {
 		return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, isCommand) })
 	})
 }

@@ -99,7 +99,7 @@ func ScriptFiles(m journal.Meta) []string {
 	return nil
 }
 
-// fileMeta is what resume needs to know of this invocation.
+// fileMeta returns the journal metadata of `pxrun run`, from which a resume restores the command line.
 func (s *session) fileMeta() (journal.Meta, error) {
 	m, err := s.meta("run")
 	if err != nil {
@@ -111,9 +111,10 @@ func (s *session) fileMeta() (journal.Meta, error) {
 	}
 	words, withheld := recordedWords(s.req.Script.Words, s.c.Secrets.RedactCommand)
 	m.Arguments, m.Withheld = words, append(m.Withheld, withheld...)
-	m.Extra = map[string]string{extraScript: file, extraHTTP: strconv.FormatBool(s.req.Script.HTTP), extraTime: s.req.Script.Timeout.String(), extraDigest: s.scriptDigest}
-	s.req.guests.recordIn(&m)
-	s.req.recordTimestamp(&m)
+	setExtra(&m, extraScript, file)
+	setExtra(&m, extraHTTP, strconv.FormatBool(s.req.Script.HTTP))
+	setExtra(&m, extraTime, s.req.Script.Timeout.String())
+	setExtra(&m, extraDigest, s.scriptDigest)
 	return m, nil
 }
 

@@ -35,7 +35,7 @@ func (s *session) reviewScript(ctx context.Context) error {
 		return Fail(engine.ExitRefused, refusal)
 	}
 	s.scriptReview.Items = lists.Map(s.scriptReview.Items, s.shortenItem)
-	return doubtError(&engine.Plan{Resume: s.scriptReview.Items}) // It is nil if no item needs a choice.
+	return doubtError(s.scriptReview.Items)
 }
 
 const recordAnswersWithin = 30 * time.Second
@@ -99,7 +99,7 @@ func (s *scriptRun) planProbedTask(ctx context.Context, steps []engine.Step) (en
 	countBefore := len(s.series.Planned().Tasks)
 	result, err := s.series.Do(ctx, steps, nil)
 	ownTasks := s.series.Planned().Tasks[countBefore:]
-	if runsCommands(&engine.Plan{Tasks: ownTasks}) {
+	if runsCommands(ownTasks) {
 		return result, errNoState
 	}
 	return result, err

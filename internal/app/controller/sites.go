@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -46,11 +47,7 @@ func splitSitePaths(paths []string) (folders, shared []string) {
 		if len(found) == 0 {
 			shared = append(shared, path)
 		}
-		for _, folder := range found {
-			if !slices.Contains(folders, folder) {
-				folders = append(folders, folder)
-			}
-		}
+		folders = lists.AppendNew(folders, found...)
 	}
 	return folders, shared
 }

@@ -78,7 +78,7 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 		return nil
 	}
 	r, name := s.Request, s.Request.Cluster
-	r.Cluster, r.SecretsOf = "", []string{} // only the inventory's secrets are needed
+	r.Cluster, r.SecretsOf = "", NoRunbooks()
 	doc, problems, err := m.c.Read(ctx, r, WithSecrets)
 	if err != nil {
 		return err

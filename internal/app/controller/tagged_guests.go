@@ -34,10 +34,7 @@ func (g taggedGuests) recordIn(m *journal.Meta) {
 		return
 	}
 	text, _ := json.Marshal(g) //nolint:errchkjson // only strings and numbers
-	extra := map[string]string{}
-	maps.Copy(extra, m.Extra)
-	extra[extraGuests] = string(text)
-	m.Extra = extra
+	setExtra(m, extraGuests, string(text))
 }
 
 // recordedGuests is nil for a damaged entry. The run's fingerprints then refuse other guests.
@@ -90,12 +87,9 @@ func (s *session) selectTags(ctx context.Context, tags map[string][]string) (err
 	if r.guests, err = s.readTaggedGuests(ctx, tags); err != nil {
 		return err
 	}
-	doc, problems, err := s.c.Read(ctx, r, WithSecrets)
+	doc, err := s.c.loadWithoutWarnings(ctx, r, WithSecrets)
 	if err != nil {
 		return err
-	}
-	if problems.HasErrors() { // the first load has shown the warnings
-		return s.c.showProblems(problems)
 	}
 	s.doc = doc
 	s.req = r

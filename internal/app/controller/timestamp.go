@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"maps"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/journal"
@@ -27,13 +26,9 @@ func (c *Controller) timestampOf(r Request) time.Time {
 }
 
 func (r Request) recordTimestamp(m *journal.Meta) {
-	if r.timestamp.IsZero() {
-		return
+	if !r.timestamp.IsZero() {
+		setExtra(m, extraTimestamp, r.timestamp.UTC().Format(time.RFC3339))
 	}
-	extra := map[string]string{}
-	maps.Copy(extra, m.Extra)
-	extra[extraTimestamp] = r.timestamp.UTC().Format(time.RFC3339)
-	m.Extra = extra
 }
 
 // recordedTimestamp falls back on the start of the run, because older versions did not record the value.

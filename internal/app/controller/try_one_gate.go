@@ -35,12 +35,9 @@ type GateRequest struct {
 // TryGate runs one gate once on one host. There are several results if the gate has for_each. They are not redacted.
 func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]tryout.Result, error) {
 	r.SecretsOf = NoRunbooks()
-	doc, problems, err := c.Read(ctx, r, WithoutSecrets)
+	doc, err := c.loadWithoutWarnings(ctx, r, WithoutSecrets)
 	if err != nil {
 		return nil, err
-	}
-	if problems.HasErrors() { // warnings are shown by the load that follows
-		return nil, c.showProblems(problems)
 	}
 	host, ok := doc.Site.Host(g.Host)
 	if !ok {
@@ -62,8 +59,7 @@ func (c *Controller) TryGate(ctx context.Context, r Request, g GateRequest) ([]t
 	if err != nil {
 		return nil, err
 	}
-	var noCallers []string
-	results, err := c.tryRunbook(ctx, r, wanted, noCallers)
+	results, err := c.tryRunbook(ctx, r, wanted, nil)
 	if err == nil && len(results) == 0 {
 		return nil, Invalid("the gate %q does not apply to %s", g.Gate, host.Name)
 	}

@@ -78,9 +78,8 @@ func (c *Controller) loadUrgent(ctx context.Context, r Request) *runbooks.Docume
 // markUrgent marks the run as urgent if it runs the whole of an urgent runbook. An urgent run takes no lease and writes no
 // record to nodes, so nothing can delay it, and no controller resumes it when the power returns.
 func (s *session) markUrgent(began time.Time) {
-	runsAllTasks := len(s.req.Tags)+len(s.req.SkipTags)+len(s.req.Only) == 0
 	s.began = began
-	s.urgent = runsAllTasks && s.book.Urgent()
+	s.urgent = s.req.selectsAllTasks() && s.book.Urgent()
 	if s.urgent && len(s.book.Steps) == 1 { // the runbook has only the urgent task; further steps would need an approval
 		s.req.AutoApprove = true
 	}

@@ -113,7 +113,7 @@ func (s *session) withheld() []string {
 	}
 	for _, arg := range slices.Concat(s.req.Arguments, s.c.environmentArguments()) {
 		if s.sensitiveArgument(arg) {
-			entries = append(entries, flagArg+assignedName(arg))
+			entries = append(entries, withheldEntry(arg))
 		}
 	}
 	return entries
