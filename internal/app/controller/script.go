@@ -24,43 +24,52 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// scriptRun is a script under way. It is what the script's functions lead to; the changes are the engine's.
+// A pass is one execution of a Lua runbook. There are three kinds:
+//
+//   - A preview only plans the script's tasks, and so produces the plan (previewScript).
+//   - A dry run is a silent preview, with which a resume checks the earlier work (newDryRunner).
+//   - The real run applies the tasks (runScript).
+//
+// A script can call another Lua runbook, as in task("backup"). Each of the two scripts then has its own scriptRun, and they
+// share the scriptPass.
+
+// scriptRun implements the Lua functions of one script, such as task and print.
 type scriptRun struct {
 	*session
 	*scriptPass
-	// current is the session's script, or that of a runbook which it has called.
 	current *runbooks.Script
-	// prefix begins the names of its steps and tasks; "" for the session's own script.
-	prefix  string
-	callers []string
-	// calledIn are the steps in which the callers have called it.
-	calledIn []string
+
+	// These fields are set only if another script has called the current one.
+	prefix   string   // starts the names of its steps and tasks, such as "backup/"
+	callers  []string // the chain of called runbooks, for detecting recursion
+	calledIn []string // the callers' Lua steps that enclose the call
 }
 
-// scriptPass is what the scripts of one preview, or of one run, share.
+// scriptPass is the state of one pass.
 type scriptPass struct {
-	series     *engine.Series
-	previews   bool
-	silent     bool
-	dryRun     bool               // see replay.DryRunFunc
-	probing    chan struct{}      // has an element while a probe is planned
-	identities *identity.Digester // nil outside a trial
-	printed    atomic.Bool
-	clock      *preview.Clock // nil for the real one
-	changed    atomic.Int64   // tasks that have changed something
+	series   *engine.Series // plans or applies the tasks
+	previews bool           // the tasks are only planned
+	silent   bool           // print shows nothing
+	printed  atomic.Bool    // the script has called print, even silently
+	clock    *preview.Clock // nil for the real clock
+	changed  atomic.Int64   // counts the tasks with changes
 
+	dryRun     bool
+	probing    chan struct{}      // lets a dry run plan only one task at a time
+	identities *identity.Digester // digests task arguments in a dry run
+
+	// Repeated tasks are numbered: the paths "job/file" and "job/file-2" both have the stem "job/file".
 	mu    sync.Mutex
-	names map[string]int         // how many tasks have begun of each name, steps included
-	stems map[string]string      // those names by the tasks' paths
-	calls map[string]plannedCall // the calls that have asked for the tasks, by the same paths
+	names map[string]int         // the number of tasks, by stem
+	stems map[string]string      // by task path
+	calls map[string]plannedCall // by task path
 	notes scriptNotes
 
-	binding sync.Mutex // one call of bindBlocks at a time
+	binding sync.Mutex // serializes bindBlocks
 
-	asking      sync.Mutex // one question at a time
-	approvedAll bool       // the answer to all further ones is yes
-
-	warnUnapproved sync.Once // warns of requests that nobody has approved
+	asking         sync.Mutex // serializes the prompts for approval
+	approvedAll    bool       // the user has approved all further tasks
+	warnUnapproved sync.Once  // warns of HTTP requests that are sent without approval
 }
 
 func (s *session) newScriptRun(series *engine.Series) *scriptRun {
@@ -69,11 +78,11 @@ func (s *session) newScriptRun(series *engine.Series) *scriptRun {
 	return &scriptRun{session: s, scriptPass: pass, current: s.script}
 }
 
-// ScriptTime is how long a script may take where nobody says.
+// ScriptTime is the default timeout of a script.
 const ScriptTime = 24 * time.Hour
 
-// runScript runs the script and ends the run. With an obstacle, it only ends the run.
-func (s *session) runScript(ctx context.Context, obstacle error) error {
+// runScript runs the script and ends the run. If its plan is blocked, the run ends with that error instead.
+func (s *session) runScript(ctx context.Context, blocked error) error {
 	s.signals.SetWorking(true)
 	defer s.signals.SetWorking(false)
 	if s.req.Script.Stepwise {
@@ -85,8 +94,8 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 		}
 	}
 	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
-	if obstacle != nil {
-		summary, err := run.series.End(ctx, obstacle)
+	if blocked != nil {
+		summary, err := run.series.End(ctx, blocked)
 		return exitAfterReport(engine.ExitCode(summary, err), err)
 	}
 	err := s.detachNow(ctx)
@@ -102,7 +111,7 @@ func (s *session) runScript(ctx context.Context, obstacle error) error {
 	summary, err := run.series.End(ctx, err)
 	code := engine.ExitCode(summary, err)
 	if killedAfterChanges := s.past != nil && !s.past.Ended && s.past.Changes > 0; killedAfterChanges && code == engine.ExitFailed {
-		code = engine.ExitPartly // as without the kill
+		code = engine.ExitPartly // the changes of the killed process count too
 	}
 	if err != nil {
 		return Fail(code, &ScriptError{err})
@@ -133,7 +142,7 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 	return nil
 }
 
-// call has limits for a script that waits for hours and does little itself.
+// call returns the interpreter's settings. The limits suit a script that waits for hours and computes little.
 func (s *scriptRun) call() lua.Call {
 	return lua.Call{
 		Limits:  lua.Limits{Time: cmp.Or(s.current.Timeout, ScriptTime), Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20},
@@ -155,12 +164,13 @@ func (s *scriptRun) globals() map[string]lua.Value {
 // declared reports whether the current script is the body of a runbook block, not a file of the command line.
 func (s *scriptRun) declared() bool { return s.current.Args != cty.NilVal }
 
-// verdictError is a script that has ended itself with fail or retry.
+// verdictError reports that a script has called fail() or retry().
 type verdictError struct{ lua.Verdict }
 
 func (e *verdictError) Error() string { return fmt.Sprintf("%s: %s", e.Outcome, e.Reading) }
 
-// verdict is what pass, retry and fail mean where nobody waits for an answer.
+// verdict handles a script that ends like a gate, with pass(), retry() or fail(). A runbook is not retried, so only
+// pass() is a success.
 func (s *scriptRun) verdict(v *lua.Verdict) error {
 	switch {
 	case v == nil:

@@ -29,7 +29,7 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 	if previewed {
 		s.approvedPlan.limitBlocks(p) // under every rule, work on no more hosts at once than the plan showed
 	}
-	if answeredAll := s.approvedAll; answeredAll || s.req.approvesAnyPlan() {
+	if s.approvedAll || s.req.approvesAnyPlan() {
 		return nil
 	}
 	if !previewed {
@@ -39,7 +39,7 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
 	}
 	task := withArgsDigest(p, call)
-	unshown := s.approvedPlan.consumeApproved(task, s.stemOf) // stemOf gives the name by which tasks are matched
+	unshown := s.approvedPlan.consumeApproved(task, s.stemOf)
 	switch {
 	case len(unshown) == 0:
 		return nil

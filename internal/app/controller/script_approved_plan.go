@@ -20,7 +20,7 @@ import (
 // Throughout, "was" is an entry of the approved plan, and "now" is one that the run has just planned. The parameter
 // stemOf turns a task's path into its stem; see checklistEntry.
 
-// checklist are the parts of a script's approved plan that its run has not come to yet.
+// checklist holds the approved changes that the run has not made yet.
 type checklist struct {
 	remaining  []checklistEntry
 	blocks     []engine.BlockPlan // the rolling blocks
@@ -34,11 +34,10 @@ type checklist struct {
 // checklistEntry is what one task does on one host.
 type checklistEntry struct {
 	path string
-	// stem is the path without the number that tells repeated tasks apart. Tasks are matched by stem, because parallel
-	// functions may be numbered differently in the run.
-	stem string
-	// argsDigest is the digest of the script's arguments.
-	argsDigest string
+	// stem is the path without the number that tells repeated tasks apart: "job/file" for "job/file-2". Tasks are matched
+	// by stem, because parallel functions may be numbered differently in the run.
+	stem       string
+	argsDigest string // of the arguments that the script has passed
 	engine.HostPlan
 }
 

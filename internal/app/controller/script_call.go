@@ -25,7 +25,7 @@ import (
 
 // runSteps executes the steps of one call. path names the call in the report.
 func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
-	if isDryRun := s.dryRun; isDryRun {
+	if s.dryRun {
 		return s.trySteps(ctx, steps)
 	}
 	call := replay.CallOf(ctx)

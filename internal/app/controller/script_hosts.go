@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // A Lua runbook chooses its hosts while it runs, so the loader cannot check its tasks. This file does that at run time:
@@ -40,20 +41,22 @@ func (s *scriptRun) addSafeguards(t *engine.Task) error {
 	}
 	hosts, _, _ := t.Hosts(engine.Scope{}) // a script gives them as values
 	for _, host := range hosts {
-		if other := s.otherClusterOf(host); other != "" && !s.dryRun && s.firstUse(host) {
+		if other := s.otherClusterOf(host); other != "" && !s.dryRun {
 			text := fmt.Sprintf("the script uses this node of the cluster %q, but the run is for the cluster %q", other, s.book.Cluster.Name)
-			_ = s.bus.Emit(context.Background(), "", host, event.Warning{Text: text})
+			s.warnOncePerHost(host, text)
 		}
 	}
 	return nil
 }
 
-// firstUse reports whether this is the script's first use of a node of another cluster.
-func (s *scriptRun) firstUse(host string) (first bool) {
+// warnOncePerHost emits a warning, unless the host has had one in this pass.
+func (s *scriptRun) warnOncePerHost(host, text string) {
+	var warned bool
 	s.updateNotes(func(n *scriptNotes) {
-		if first = !slices.Contains(n.warnedHosts, host); first {
-			n.warnedHosts = append(n.warnedHosts, host)
-		}
+		warned = slices.Contains(n.warnedHosts, host)
+		n.warnedHosts = lists.AppendNew(n.warnedHosts, host)
 	})
-	return first
+	if !warned {
+		_ = s.bus.Emit(context.Background(), "", host, event.Warning{Text: text})
+	}
 }
