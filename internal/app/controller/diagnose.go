@@ -92,8 +92,7 @@ func (c *Controller) planPendingUpdates(ctx context.Context, site *monitoredSite
 	siteFiles := s.doc.Names
 	// The rewriter keeps the built-in tasks unchanged, and disables the site's own code.
 	rewriter.keeps = func(t engine.Task) bool {
-		isHook := t.Point != nil
-		return !isHook && t.Module.Spec().Name != "gate" && !slices.Contains(siteFiles, t.Range.Filename)
+		return !belongsToHook(&t) && t.Module.Spec().Name != "gate" && !slices.Contains(siteFiles, t.Range.Filename)
 	}
 	book := *s.book
 	book.Site = site.doc.Site // the inventory to which the connections belong

@@ -66,29 +66,8 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 	}
 	report.LeftOut = leftOut
 
-	// Load the site, check the user's selection of guests, tags and hosts, and connect.
-	r.SecretsOf = toPlan // Read only the secrets of these runbooks.
-	if len(r.Only) > 0 {
-		r.Runbook = toPlan[0] // --only selects tasks of one runbook, which driftRunbooks lists first
-	}
-	r.keptSecrets = &runbooks.KeptSecrets{}
-	s := &session{c: c, req: r, signals: signals, comparedRunbooks: toPlan}
-	if r.Runbook != "" {
-		s.comparedRunbooks = []string{r.Runbook} // Only the named runbook is compared, even if others are planned.
-	}
-	if s.doc, err = c.Load(ctx, r, WithSecrets); err != nil {
-		return nil, err
-	}
-	if err := s.selectGuests(ctx, toPlan...); err != nil {
-		return nil, err
-	}
-	if err := checkTagsOf(s.doc, toPlan, slices.Concat(r.Tags, r.SkipTags)); err != nil {
-		return nil, err
-	}
-	if err := s.limitTo(r.Limit); err != nil {
-		return nil, err
-	}
-	if s.net, err = c.Connect(ctx, s.doc, r, c.View.Warn); err != nil {
+	s, err := c.connectForDrift(ctx, r, toPlan, signals)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.net.Close()) }()
@@ -110,6 +89,33 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, Exit(engine.ExitInterrupted)
 	}
 	return report, nil
+}
+
+// connectForDrift loads the site, checks the user's selection of guests, tags and hosts, and connects.
+func (c *Controller) connectForDrift(ctx context.Context, r Request, toPlan []string, signals *Interrupts) (_ *session, err error) {
+	r.SecretsOf = toPlan // Read only the secrets of these runbooks.
+	if len(r.Only) > 0 {
+		r.Runbook = toPlan[0] // --only selects tasks of one runbook, which driftRunbooks lists first
+	}
+	r.keptSecrets = &runbooks.KeptSecrets{}
+	s := &session{c: c, req: r, signals: signals, comparedRunbooks: toPlan}
+	if r.Runbook != "" {
+		s.comparedRunbooks = []string{r.Runbook} // The others are planned only to learn which objects they declare.
+	}
+	if s.doc, err = c.Load(ctx, r, WithSecrets); err != nil {
+		return nil, err
+	}
+	if err := s.selectGuests(ctx, toPlan...); err != nil {
+		return nil, err
+	}
+	if err := checkTagsOf(s.doc, toPlan, slices.Concat(r.Tags, r.SkipTags)); err != nil {
+		return nil, err
+	}
+	if err := s.limitTo(r.Limit); err != nil {
+		return nil, err
+	}
+	s.net, err = c.Connect(ctx, s.doc, r, c.View.Warn)
+	return s, err
 }
 
 func skipsOfflineNodes(p drift.Planned) bool { return p.Plan != nil && len(p.Plan.Offline) > 0 }
@@ -139,8 +145,7 @@ func (s *session) compareRunbooks(ctx context.Context, toPlan []string, report *
 			if p.Plan, err = s.planToCompare(ctx, book); err != nil {
 				return nil, err
 			}
-			// If a runbook is named, the others are planned only to learn which objects they declare.
-			if s.req.Runbook == "" || s.req.Runbook == info.Name {
+			if slices.Contains(s.comparedRunbooks, info.Name) {
 				report.Compare(p, s.c.Secrets.Redact)
 			}
 		}

@@ -27,36 +27,36 @@ import (
 // planAssumedUpdate plans a hypothetical kernel update and fills in answer. Unlike the session's inventory, site
 // includes its secrets.
 func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect, site *inventory.Site, answer *readiness.Readiness) error {
-	assumed := upgradeRewriter{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
+	rewriter := upgradeRewriter{refused: map[string]module.Refusals{}, blocks: map[string]*engine.Rolling{}}
 	book := *s.book
 	book.Site = site
-	book.Steps = assumed.rewrite(book.Steps)
+	book.Steps = rewriter.rewrite(book.Steps)
 	s.startOnConnections(connect)
 	defer func() { _ = s.Close() }() // it has only read
 	plan, problems := s.engine.Plan(readiness.WithCheck(ctx), &book)
 	if err := firstError(problems); err != nil {
 		return err
 	}
-	s.fillReadiness(answer, plan, &assumed)
+	s.fillReadiness(answer, plan, &rewriter)
 	return nil
 }
 
-// fillReadiness derives the answer from the plan, and from what assumed has collected during planning.
-func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, assumed *upgradeRewriter) {
-	answer.HeldPackages = assumed.heldPackages // the packages that the upgrade holds back
+// fillReadiness derives the answer from the plan, and from what the rewriter has collected during planning.
+func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, rewriter *upgradeRewriter) {
+	answer.HeldPackages = rewriter.heldPackages
 	addPolicyReview(answer, plan)
 
 	// The problems of the cluster, with one remedy for all of them.
 	answer.Problems, answer.Reason = lastingObstacles(plan)
-	answer.Problems = append(answer.Problems, assumed.packageRefusals()...)
+	answer.Problems = append(answer.Problems, rewriter.packageRefusals()...)
 	s.req.beforeApply = true // makes describeInvocation suggest `pxrun apply` instead of `pxrun plan`
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
 	answer.Unchecked = uncheckedParts(s.doc, s.book)
 
 	// The problems of the settings: too little time, or an unattended run that nobody can approve.
-	assumed.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.AcceptedProblems(s.doc, s.req), s.c.Now())
+	rewriter.addTimeReview(answer, plan, scheduleNamed(s.doc, answer.Schedule), s.c.AcceptedProblems(s.doc, s.req), s.c.Now())
 	if answer.Schedule != "" {
-		*answer = answer.With(assumed.refuseWithoutApprover(s.doc, plan)...)
+		*answer = answer.With(rewriter.refuseWithoutApprover(s.doc, plan)...)
 	}
 
 	fullyPlanned := answer.Reason == ""

@@ -41,7 +41,9 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report := health.Judge(snapshot, wanted)
 
 	status := ClusterStatus{Site: s.Name, Report: report}
-	findingsOfRecords := m.addRunsAndSchedules(ctx, s, cluster, &lookout, &status)
+	m.readRecords(ctx, s, cluster, &lookout, &status)
+	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
+	findingsOfRecords := status.Report.Findings[len(report.Findings):]
 
 	// The temporary changes of runs may explain why a node is off. If they do, judge the health again with that knowledge.
 	snapshot.Reserved = reservations(status.Left)
@@ -54,13 +56,21 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report.FitRemedies(maintenance.Findings)
 	report.Maintenance = maintenance
 
+	// Remember the results for staleAcceptances, the readiness check and the forecast.
+	board := peekedBoard(s, cluster, &lookout)
 	s.states.Store(cluster.Name, snapshot.States())
-	status.Report = m.finishClusterReport(s, cluster, report, &lookout)
+	s.rawReports.Store(cluster.Name, report)
+	s.boards.Store(cluster.Name, board)
+
+	// For display, mark the accepted problems, and group consequences under their cause.
+	status.Report = report.WithPolicy(m.policy(s, cluster.Name)).Folded()
+	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
+	status.Report.Declared = m.latestFindings(s, cluster, board)
 	return status
 }
 
-// readNodesWithLookout extends readHealth by the board of the schedules, whose content stays in the lookout, by the problems of
-// guest policies, and by the incidents that have passed since the last update.
+// readNodesWithLookout is readHealth with three further reads: the schedule board (see peekedBoard), the problems of guest
+// policies, and the incidents that have passed since the last update.
 func (m *Monitor) readNodesWithLookout(
 	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect, lookout *records.Lookout,
 ) (health.Snapshot, *health.Maintenance) {
@@ -98,32 +108,6 @@ func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.Can
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no response within %s", humanize.Span(m.Timeout)))
-}
-
-// addRunsAndSchedules fills in status.Left and status.LastSuccess. It returns the findings that it has added on the way, such
-// as a run that waits for approval.
-func (m *Monitor) addRunsAndSchedules(
-	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
-) []pve.Finding {
-	countBefore := len(status.Report.Findings)
-	m.readRecords(ctx, s, cluster, lookout, status)
-	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, lookout), status)
-	return status.Report.Findings[countBefore:]
-}
-
-// finishClusterReport returns a report in the form that the user sees. The site remembers the raw report and the board.
-func (m *Monitor) finishClusterReport(
-	s *monitoredSite, cluster *inventory.Cluster, raw health.Report, lookout *records.Lookout,
-) health.Report {
-	s.rawReports.Store(cluster.Name, raw) // This comes first, because staleAcceptances reads it.
-	withAcceptedProblemsMarked := raw.WithPolicy(m.policy(s, cluster.Name))
-	shown := withAcceptedProblemsMarked.Folded() // Consequences are grouped under their cause.
-	shown.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
-
-	s.boards.Store(cluster.Name, peekedBoard(s, cluster, lookout))
-	findingsOfPlansAndDriftChecks := m.latestFindings(s, cluster, peekedBoard(s, cluster, lookout))
-	shown.Declared = findingsOfPlansAndDriftChecks
-	return shown
 }
 
 // Code returns the exit code. Accepted problems and maintenance, such as pending updates, do not affect it.

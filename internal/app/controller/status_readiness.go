@@ -118,8 +118,7 @@ type slowStatusChecks struct {
 // has prevented the plans.
 func (c slowStatusChecks) addAnswers(ctx context.Context, report *health.Report) (runActive bool) {
 	if reason := whyUnplannable(*report); reason != nil {
-		const plansCompleted = false
-		report.Forecast = c.forecast(ctx, plansCompleted)
+		report.Forecast = c.forecastIfRequested(ctx)
 		report.Readiness = unknownReadiness(c.upgrades, reason)
 		return false
 	}
@@ -129,15 +128,18 @@ func (c slowStatusChecks) addAnswers(ctx context.Context, report *health.Report)
 		return c.reads.connectRecording(planning, host) // The connection is shared, so it must not depend on one plan's context.
 	}
 	report.Readiness, runActive = c.planner.planReadiness(planning, connect, c.site.doc.Site, c.upgrades)
-	plansCompleted := !runActive && planning.Err() == nil
-	report.Forecast = c.forecast(ctx, plansCompleted)
+	if plansCompleted := !runActive && planning.Err() == nil; plansCompleted {
+		report.Forecast = c.monitor.predictFailures(ctx, c.site, c.cluster, c.reads)
+	} else {
+		report.Forecast = c.forecastIfRequested(ctx)
+	}
 	c.reads.dropEndedLocks(planning, report, c.cluster.Nodes) // A backup may have unlocked its guest during planning.
 	return runActive
 }
 
-// forecast predicts the failures. Without the reads of completed plans, it does so only if the user has asked for it.
-func (c slowStatusChecks) forecast(ctx context.Context, plansCompleted bool) failure.Forecast {
-	if plansCompleted || c.monitor.Failures {
+// forecastIfRequested is for a forecast that cannot reuse the reads of completed plans, and therefore needs --failures.
+func (c slowStatusChecks) forecastIfRequested(ctx context.Context) failure.Forecast {
+	if c.monitor.Failures {
 		return c.monitor.predictFailures(ctx, c.site, c.cluster, c.reads)
 	}
 	return failure.Forecast{FailuresUnknown: "readiness was not checked (use --failures)"}
