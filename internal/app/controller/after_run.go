@@ -75,8 +75,7 @@ func (s *session) waveEntryNames() []string {
 func (s *session) reviewSiteExceptions(ctx context.Context) error {
 	isResumed := s.past != nil
 	s.outcome.ranWholeRunbook = s.coversWholeRunbook() && !isResumed // Only then can the review conclude that a problem is gone.
-	needsReview := s.mayHaveProblemsToNotify() || s.acceptsGuestPolicyProblem() || s.mayHaveUsedExceptions()
-	if !needsReview {
+	if !s.needsReview() {
 		return nil
 	}
 	r := s.req
@@ -84,18 +83,14 @@ func (s *session) reviewSiteExceptions(ctx context.Context) error {
 	return s.c.reviewAfter(ctx, s.net, s.doc, r, s.outcome)
 }
 
-func (s *session) mayHaveProblemsToNotify() bool {
-	hasRecipients := len(s.doc.Notifies) > 0
-	overrideHasHiddenProblems := len(s.outcome.hidden) > 0
-	return hasRecipients && (s.runbookHasChecks() || overrideHasHiddenProblems)
-}
-
-// acceptsGuestPolicyProblem reports whether the command's --accept names a problem with a guest policy.
-func (s *session) acceptsGuestPolicyProblem() bool {
-	return slices.ContainsFunc(s.req.Accept, func(name string) bool { return strings.HasPrefix(name, guestpolicy.Check) })
-}
-
-func (s *session) mayHaveUsedExceptions() bool {
+func (s *session) needsReview() bool {
+	mayHaveProblems := s.runbookHasChecks() || len(s.outcome.hidden) > 0
+	if mayHaveProblems && len(s.doc.Notifies) > 0 {
+		return true
+	}
+	if slices.ContainsFunc(s.req.Accept, func(name string) bool { return strings.HasPrefix(name, guestpolicy.Check) }) {
+		return true // The review records that the user has accepted another guest for a policy.
+	}
 	isFromScheduleOrScript := s.req.ArgumentsInFile || s.script != nil
 	if !s.runbookHasChecks() && !isFromScheduleOrScript {
 		return false // A person has merely configured something.

@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// ClusterChoice is what --cluster says: names, patterns such as prod-*, and either after "!" to leave clusters out.
+// ClusterChoice is the value of --cluster: names and patterns, where "!" excludes. Example: prod-*,!prod-eu.
 type ClusterChoice []string
 
 // One is the cluster that is named alone and without a pattern; else "".

@@ -37,7 +37,7 @@ type follower struct {
 	offset        int64          // where the next read of the journal starts
 	last          event.Event    // the last event that was sent to the sink
 	done          *event.RunDone // nil until the run has ended
-	startedChange bool           // whether the run has started a change
+	startedChange bool
 }
 
 func (f *follower) readsNodes() bool { return f.pull != nil }

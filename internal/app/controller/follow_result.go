@@ -22,7 +22,7 @@ func (f *follower) result(run journal.Info) error {
 		return Exit(recordedExit(*f.done))
 	}
 	code, advice := engine.ExitFailed, ""
-	if hasStartedChange := f.startedChange; hasStartedChange {
+	if f.startedChange {
 		code = engine.ExitPartly
 	}
 	log := filepath.Join(f.store.Folder(run.ID), journal.StderrLog)

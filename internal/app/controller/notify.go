@@ -9,20 +9,18 @@ import (
 	"strings"
 	"sync"
 
-	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/sourcegraph/conc/iter"
 )
 
-// Notify redacts a message and sends it now, without the outbox, to the notify blocks that ask for its moment. If only names
-// blocks, it goes to those instead, whatever they ask for. doc must be loaded with its secrets.
+// Notify redacts a message and sends it now, without the outbox, to the notify blocks that subscribe to its event.
+// The optional names in only select the blocks instead. doc must be loaded with its secrets.
 func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notify.Message, only ...string) error {
 	if c.InTest {
 		return nil
@@ -46,28 +44,6 @@ func (c *Controller) Ping(ctx context.Context, url secret.String, signal, text s
 		send = notify.Ping
 	}
 	return notify.Target{URL: url}.Deliver(ctx, send, notify.Message{Subject: signal, Body: c.Secrets.Redact(text)})
-}
-
-// Hint is the flags that make a suggested command find the site and the runs of a request, from any folder. It starts with a space.
-func (c *Controller) Hint(r Request) string {
-	paths, err := Absolute(r.Paths())
-	if err != nil {
-		paths = r.Paths()
-	}
-	var flags strings.Builder
-	for _, p := range (Request{Files: paths}).Paths() {
-		flags.WriteString(" -i " + shellescape.Quote(p))
-	}
-	if r.Lab {
-		flags.WriteString(" --lab")
-	}
-	return flags.String() + c.Flags
-}
-
-// SiteFlags make a suggested command find the site of a recorded run. They start with a space.
-func SiteFlags(m journal.Meta) string {
-	files := lists.Map(m.VarFiles, func(file string) string { return " --var-file " + shellescape.Quote(file) })
-	return new(Controller).Hint(Request{Files: m.Files, Lab: m.Lab}) + strings.Join(files, "")
 }
 
 func (c *Controller) sender() notify.Sender {
@@ -95,7 +71,7 @@ func notifyTargets(doc *runbooks.Document, names []string) ([]notify.Target, err
 	return targets, nil
 }
 
-// Delivery is what became of a test message.
+// Delivery is the result of sending a test message.
 type Delivery struct {
 	Name string
 	Err  error
@@ -106,8 +82,8 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	if c.InTest {
 		return nil, Invalid("no messages are sent from inside a test")
 	}
-	r.SecretsOf = []string{}
-	doc, err := c.Load(ctx, r, true)
+	r.SecretsOf = NoRunbooks()
+	doc, err := c.Load(ctx, r, WithSecrets)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +94,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	if len(to) == 0 {
 		return nil, Invalid("the site has no notify block.\nSee: docs/guides/notifications.md")
 	}
-	all, _ := notifyTargets(doc, nil) // no name, so no unknown one
+	all, _ := notifyTargets(doc, nil) // cannot fail without names
 	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
 		body := fmt.Sprintf("This is a test of the \"notify\" block %q, sent by %s. No action needed.\nThis destination receives these messages: %s.",
 			t.Name, c.Owner, cmp.Or(strings.Join(notify.EventsFor(all, *t), ", "), "none"))
@@ -127,7 +103,8 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	}), nil
 }
 
-// notifier sends the messages of a run; nil if the site has no notify block, or in a test or rehearsal. past is nil unless the run is resumed.
+// notifier returns the sink that turns a run's events into notifications; nil if the site has no notify block, or in a
+// test or rehearsal. past is nil unless the run is resumed.
 func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	m := run.Meta()
 	if len(s.doc.Notifies) == 0 || s.c.InTest || m.Command == "rehearse" {
@@ -148,7 +125,7 @@ func (s *session) notifier(run *journal.Run, past *event.History) event.Sink {
 	})}
 }
 
-// notifier is a sink with the board that it writes to. It may be closed more than once.
+// notifier is a sink whose Close also closes the outbox's board. It may be closed more than once.
 type notifier struct {
 	*notify.Sink
 	closeOnce func() error
@@ -161,7 +138,7 @@ func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
 		Runbook: m.Runbook, Cluster: m.Cluster, Command: m.Command, Schedule: r.Schedule, ScheduledRun: r.Firing, Claim: r.Claim,
 		By: m.By(), Lab: r.Lab, Flags: c.Hint(r), SharedFlags: c.Hint(r),
 	}
-	if m.Cluster != "" && !r.Lab { // the cluster has the record, and a colleague does not have this state folder
+	if m.Cluster != "" && !r.Lab { // Omit --state-dir for colleagues, who read the run record from the cluster.
 		about.SharedFlags = strings.TrimSuffix(about.Flags, c.Flags)
 	}
 	if r.Schedule != "" {
@@ -172,9 +149,11 @@ func (c *Controller) aboutRun(r Request, m journal.Meta) notify.Run {
 	return about
 }
 
-// OwedBy gives the messages that the last process of a run that is over has made, or would have made had it lived.
+// OwedBy rebuilds the notifications of a stopped run's last process from the journal. That process may have died before it
+// could send them.
 func (c *Controller) OwedBy(record *journal.Record, r Request, box *notify.Outbox) []outbox.Item {
-	if r.Schedule = record.Schedule; len(record.Resumed) > 0 {
+	r.Schedule = record.Schedule
+	if len(record.Resumed) > 0 {
 		r.Schedule = record.Resumed[len(record.Resumed)-1].Schedule
 	}
 	about := c.aboutRun(r, record.Meta)
@@ -182,13 +161,13 @@ func (c *Controller) OwedBy(record *journal.Record, r Request, box *notify.Outbo
 	return box.Replay(about)
 }
 
-// failedBefore reports whether the last other run of the same runbook and cluster did not end well.
+// failedBefore reports whether the previous run of the same runbook and cluster has failed.
 func failedBefore(store *journal.Store, m journal.Meta) bool {
 	last, found := store.Latest(func(r journal.Meta) bool {
 		return r.ID != m.ID && r.Runbook == m.Runbook && r.Cluster == m.Cluster && r.Lab == m.Lab && r.Command != "release"
 	})
 	if last.Ended == nil {
-		return found && last.Schedule == "" // another controller has taken a scheduled one over
+		return found && last.Schedule == "" // It was killed. That is no failure for a scheduled run, which another controller takes over.
 	}
 	return notify.Failure(last.Ended.Status)
 }

@@ -11,7 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/lease"
 )
 
-// Gone reports whether the process of a run that holds a lease is known to be over: it was one of this machine, and nobody holds its journal.
+// A run that is killed leaves its lease on the nodes until the lease expires. Only the machine that ran the process can know
+// that the process is dead, and may release the lease earlier.
+
+// Gone reports whether the owner of a lease is known to be dead: it ran on this machine, and no process has its journal locked.
 func (c *Controller) Gone(o engine.Owner) bool {
 	store, err := c.Store()
 	if err != nil {
@@ -21,7 +24,7 @@ func (c *Controller) Gone(o engine.Owner) bool {
 	return err == nil && machineOf(o.Controller) == machineOf(c.Owner) && o.Holder == local.Holder && store.Dead(o.Run, o.Controller)
 }
 
-// Lease is the lease that a run has on a host; nil if there is none, or the host does not say so in time.
+// Lease returns the holder of the lease on a host; nil if there is none, or if the host does not respond in time.
 func (c *Controller) Lease(ctx context.Context, net Network, host string) *engine.LockedError {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
@@ -51,16 +54,16 @@ func (s *session) awaitStrandedLease(ctx context.Context) error {
 // machineOf is the host of user@host. Under sudo several users share a state folder.
 func machineOf(owner string) string { return owner[strings.LastIndex(owner, "@")+1:] }
 
-// reclaim gives back the leases of runs of this machine that ended without doing so, and tells of each.
+// reclaim releases and reports the leases whose owners are Gone.
 func (c *Controller) reclaim(ctx context.Context, net Network, store *journal.Store, hosts []string) error {
-	over := func(o engine.Owner) (func(), bool) {
+	lockIfDead := func(o engine.Owner) (func(), bool) {
 		if !c.Gone(o) {
 			return nil, false
 		}
-		end, err := store.Bar(o.Run) // until it is given back: who resumes the run meanwhile would lose it
-		return end, err == nil
+		unlock, err := store.Bar(o.Run) // Block a resume of the run, which would otherwise lose its new lease.
+		return unlock, err == nil
 	}
-	dead, err := lease.New(lease.Config{}).Reclaim(ctx, hosts, net.Conn, over)
+	dead, err := lease.New(lease.Config{}).Reclaim(ctx, hosts, net.Conn, lockIfDead)
 	for _, o := range dead {
 		c.View.Info(fmt.Sprintf("released the lease of run %s (%s), which stopped without releasing it", o.Run, o.Runbook))
 	}

@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"github.com/pxrun/pxrun/internal/app/explain"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -117,6 +118,28 @@ func (s *session) commandWithoutFlags(scheduleName string) []string {
 		return []string{"pxrun", "plan", s.book.Name}
 	}
 	return []string{"pxrun", "apply", s.book.Name}
+}
+
+// Hint returns the flags with which a suggested command finds the site and its runs from any folder, such as " -i /srv/site --lab".
+func (c *Controller) Hint(r Request) string {
+	paths, err := Absolute(r.Paths())
+	if err != nil {
+		paths = r.Paths()
+	}
+	var flags strings.Builder
+	for _, p := range (Request{Files: paths}).Paths() {
+		flags.WriteString(" -i " + shellescape.Quote(p))
+	}
+	if r.Lab {
+		flags.WriteString(" --lab")
+	}
+	return flags.String() + c.Flags
+}
+
+// SiteFlags make a suggested command find the site of a recorded run. They start with a space.
+func SiteFlags(m journal.Meta) string {
+	files := lists.Map(m.VarFiles, func(file string) string { return " --var-file " + shellescape.Quote(file) })
+	return new(Controller).Hint(Request{Files: m.Files, Lab: m.Lab}) + strings.Join(files, "")
 }
 
 // CommandFlags returns the flags that select the site (Hint) and its variables in a suggested command. A --var's value is

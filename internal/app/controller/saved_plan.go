@@ -24,8 +24,8 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// SavedPlan is the file that plan --out writes: the plan, and how it was asked for, so that apply can make it again and
-// compare.
+// SavedPlan is the file that plan --out writes: a plan and its command line. `pxrun apply FILE` plans again with that
+// command line, and refuses the saved plan as stale if the two differ.
 type SavedPlan struct {
 	Type        string   `json:"type"` // pxrun plan
 	Paths       []string `json:"paths"`
@@ -44,7 +44,7 @@ type SavedPlan struct {
 	Guests taggedGuests `json:"guests,omitempty"`
 	// Timestamp is the value of timestamp(). It is zero in the plans of older versions.
 	Timestamp time.Time `json:"timestamp,omitzero"`
-	// Inputs are those of runbooks.Document; nil in plans of versions that did not record them.
+	// Inputs are digests of the arguments, variables and environment; nil in plans of versions that did not record them.
 	Inputs map[string]string `json:"inputs"`
 	Plan   json.RawMessage   `json:"plan"`
 	// Checkout and Review are missing from the files of older versions, and from plans that stay in memory.
@@ -54,7 +54,7 @@ type SavedPlan struct {
 	plan *engine.Plan
 }
 
-// Request applies the plan, with the variables and arguments of r on top of its own.
+// Request returns the request that applies the plan. The variables and arguments of r override the saved ones.
 func (p *SavedPlan) Request(r Request) Request {
 	r.Saved, r.AutoApprove, r.Runbook, r.Lab = p, true, p.plan.Runbook, r.Lab || p.Lab
 	r.Cluster = cmp.Or(p.Cluster, r.Cluster)
@@ -68,7 +68,7 @@ func (p *SavedPlan) Request(r Request) Request {
 
 const savedPlanType = "pxrun plan"
 
-// savePlan writes the plan with paths that hold wherever apply is started. Values of --var and --arg are kept unless they
+// savePlan writes the plan with absolute paths, so that it works in any folder. Values of --var and --arg are kept unless they
 // are sensitive: those must be given again.
 func (s *session) savePlan(ctx context.Context, plan *engine.Plan, file string) error {
 	if plan.Blocked() != nil {
@@ -128,10 +128,10 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 // Redacted is the plan itself, without secrets.
 func (p *SavedPlan) Redacted() *engine.Plan { return p.plan }
 
-// withholdPlan says that a blocked plan is not saved. An older plan in its place is removed, or it would be applied instead.
+// withholdPlan warns, and removes an older plan in file, which the user might otherwise apply by mistake.
 func (c *Controller) withholdPlan(file string) error {
 	text := "the plan cannot be applied, so it was not saved"
-	if _, isPlan, _ := OpenPlan(file); isPlan { // a damaged one goes too
+	if _, isPlan, _ := OpenPlan(file); isPlan { // even if it is damaged
 		if err := os.Remove(file); err != nil {
 			return fmt.Errorf("cannot remove the older plan: %w", err)
 		}
@@ -188,7 +188,7 @@ func (p *SavedPlan) Parse() (err error) {
 	return err
 }
 
-// digestSources identifies the files and values that a plan rests on. The key stays in the state folder, so that a plan does
+// digestSources computes the digest of the site's files and values. The key stays in the state folder, so that a plan does
 // not help in guessing secrets.
 func (s *session) digestSources() error {
 	key, err := s.c.planKey()
@@ -212,10 +212,10 @@ func (c *Controller) planKey() ([]byte, error) {
 	return key, nil
 }
 
-// readOrCreateKey reads the key, or makes it. Of two processes that make it at once one wins, and both use what is there then.
+// readOrCreateKey is safe for concurrent processes: only the first link succeeds, and all of them read that file.
 func readOrCreateKey(file string) ([]byte, error) {
 	key, err := os.ReadFile(file)
-	if err == nil || !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
 	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
@@ -242,7 +242,7 @@ func readOrCreateKey(file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// redaction takes the secrets out of texts; nil while none is known, which saves looking for them.
+// redaction returns the function that masks secrets. It is nil if there are none, so that the caller can skip the search.
 func (c *Controller) redaction() func(string) string {
 	if c.Secrets.Empty() {
 		return nil

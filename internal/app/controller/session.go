@@ -47,7 +47,7 @@ type session struct {
 	guestIdentities guestIdentities   // lets a resume detect guests that were replaced
 
 	// For detecting edits of the site after a plan was saved or recorded.
-	siteDigest string          // the digest of the site's files
+	siteDigest string
 	planKey    []byte          // the key of that digest
 	reads      *checkout.Reads // the files that were read; nil unless a plan file is written or applied
 

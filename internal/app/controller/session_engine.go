@@ -22,7 +22,7 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.Bus = s.bus
 	cfg.Interrupts = s.signals.C
 	cfg.Shutdown = s.signals.shutdown
-	cfg.Source = s.siteDigest // the digest of the site's files, which reveals edits after a plan
+	cfg.Source = s.siteDigest // reveals edits after a plan
 	cfg.PlanKey = s.planKey   // the secret key of that digest
 	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates

@@ -23,7 +23,7 @@ import (
 // reported.
 
 // taggedGuests holds the names of the guests that tags have selected, by cluster, tag and guest ID. Saved plans and
-// run records store it.
+// run records store it. Example: {"prod": {"web": {101: "www1"}}}.
 type taggedGuests map[string]map[string]map[int]string
 
 // extraGuests is the key of a run's taggedGuests in the journal's Extra.
@@ -37,7 +37,7 @@ func (g taggedGuests) recordIn(m *journal.Meta) {
 	setExtra(m, extraGuests, string(text))
 }
 
-// recordedGuests is nil for a damaged entry. The run's fingerprints then refuse other guests.
+// recordedGuests is nil for a damaged entry. The tags are then looked up again, and the run's fingerprints reveal any difference.
 func recordedGuests(m journal.Meta) (g taggedGuests) {
 	if json.Unmarshal([]byte(m.Extra[extraGuests]), &g) != nil {
 		return nil
@@ -96,7 +96,8 @@ func (s *session) selectTags(ctx context.Context, tags map[string][]string) (err
 	return nil
 }
 
-// readTaggedGuests adds to the guests that the request has already.
+// readTaggedGuests returns s.req.guests plus the guests of the tags, which are listed by cluster. It also notes their
+// identities for a resume.
 func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string) (_ taggedGuests, err error) {
 	net, err := s.c.Connect(ctx, s.doc, s.req, s.c.View.Warn)
 	if err != nil {
