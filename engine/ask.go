@@ -41,7 +41,7 @@ func (n *node) plan(ctx context.Context, t *target, asked *call) ([]module.Chang
 			c.ID += "[" + asked.item + "]" // the same change for another item is another change
 		}
 	}
-	if t.madeBefore = t.madeBeforeRestart(changes) || t.resumed.covers(changes); t.madeBefore {
+	if t.madeBefore = t.madeBeforeRestart(changes) || t.resumed.hasAlreadyRun(changes); t.madeBefore {
 		return nil, nil
 	}
 	if err := t.b.refuseRiskAfterSetback(n, changes); err != nil {

@@ -45,7 +45,7 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 		}
 		return resumption{}, false
 	}
-	if recorded.IsDone() && !followsNewChange && w.mayBeReverted(n, host) { // rule 3
+	if recorded.IsDone() && !followsNewChange && w.cleanupRanAfter(n, host) { // rule 3
 		result := w.itemResult(n, host, c, recorded)
 		if outputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; outputsLost {
 			return resumption{result: result}, false // resumeProxmoxTask uses the result, so that later tasks see the earlier change.
@@ -91,8 +91,8 @@ func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
 	return false
 }
 
-// mayBeReverted reports whether a rescue or always section has begun to change a host after a task.
-func (w *pastWork) mayBeReverted(n *node, host string) bool {
+// cleanupRanAfter reports whether a rescue or always section has begun to change a host after a task.
+func (w *pastWork) cleanupRanAfter(n *node, host string) bool {
 	return slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], func(m *node) bool {
 		return m.cleansUpAfter(n) && w.progressOf(m, host).LastChange > w.progressOf(n, host).LastChange
 	})

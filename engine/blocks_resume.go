@@ -33,9 +33,9 @@ func (b *book) tasksByBlock() map[*flow.Block][]*node {
 	return all
 }
 
-// withoutFailedBlocks removes from a journal the work that has to be retried. A run that was resumed before has stopped
+// rewindAtEachStop removes from a journal the work that has to be retried. A run that was resumed before has stopped
 // several times, so the rules are applied at each stop.
-func (w *pastWork) withoutFailedBlocks(entries []progress.Entry) (kept []progress.Entry) {
+func (w *pastWork) rewindAtEachStop(entries []progress.Entry) (kept []progress.Entry) {
 	if len(w.tasksOfBlock) == 0 {
 		return entries
 	}
@@ -104,7 +104,7 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 	var records []progress.Task // what the journal says about each of them
 	for _, n := range block {
 		recorded := index.Tasks[n.keyOn(host)]
-		if hasEnded := recorded.End > 0; hasEnded || w.isKnownHost(n, host) {
+		if hasEnded := recorded.End > 0; hasEnded || w.isKnownToRunOn(n, host) {
 			tasks = append(tasks, n)
 			records = append(records, recorded)
 		}
@@ -140,8 +140,8 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 	return blockRetry{tasks: tasks}
 }
 
-// isKnownHost reports whether a task is for the host, as far as that is known without the results of other tasks.
-func (w *pastWork) isKnownHost(n *node, host string) bool {
+// isKnownToRunOn reports whether a task is for the host, as far as that is known without the results of other tasks.
+func (w *pastWork) isKnownToRunOn(n *node, host string) bool {
 	hosts, _, _ := w.engine.hostsOf(w.book, n, Scope{})
 	return slices.Contains(hosts, host)
 }

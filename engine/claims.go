@@ -51,7 +51,7 @@ func (p *planner) reportClaimConflicts(ctx context.Context, n *node, h *HostPlan
 	for _, conflict := range conflicts {
 		was, now := conflict.earlier, conflict.later
 		fix := p.b.conflictFix(was, now) // "" for a deliberate override
-		if fix != "" && !p.wasConditional(was.owner.node, n) {
+		if fix != "" && !p.toleratesConflictOnResume(was.owner.node, n) {
 			refused = append(refused, shared.refusalFor(was, now, fix))
 		} else if h.Error == "" {
 			p.allowOverride(ctx, h, was, now)
@@ -75,9 +75,9 @@ func (all conflictRefusals) refusalFor(was, now ownedClaim, fix string) *module.
 	return all[object]
 }
 
-// wasConditional reports whether a resume must tolerate a conflict, because one of the two tasks depends on results. The
+// toleratesConflictOnResume reports whether a resume must tolerate a conflict, because one of the two tasks depends on results. The
 // original plan could not see that conflict, so an uninterrupted run would have performed both tasks.
-func (p *planner) wasConditional(first, second *node) bool {
+func (p *planner) toleratesConflictOnResume(first, second *node) bool {
 	resumesSameRunbook := p.b.past != nil && !p.e.cfg.Edited
 	if !resumesSameRunbook || first == second || runInParallel(p.b.rb.Steps, first.task, second.task) {
 		return false

@@ -14,9 +14,9 @@ import (
 // so it would defer the task to the run and show no change. But an approval never covers a deletion that the plan did not
 // show. This file therefore gives such a task (node) a placeholder change: "delete the file that task cleanup names".
 
-// withDeletion takes the plan of a deferred task. If the task deletes something, it returns a plan with the placeholder
+// deferOrAnnounceDeletion takes the plan of a deferred task. If the task deletes something, it returns a plan with the placeholder
 // change instead.
-func (p *planner) withDeletion(n *node, scope Scope, deferred HostPlan) HostPlan {
+func (p *planner) deferOrAnnounceDeletion(n *node, scope Scope, deferred HostPlan) HostPlan {
 	if n.task.Values == nil { // Values would give the arguments as far as they are known.
 		return deferred
 	}
@@ -43,7 +43,7 @@ func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPla
 		return nil
 	}
 	scopeWithoutItem := p.e.scope(p.b, n, p.b.host(s.name), nil, p.results.view())
-	hp := p.withDeletion(n, scopeWithoutItem, HostPlan{Host: s.name})
+	hp := p.deferOrAnnounceDeletion(n, scopeWithoutItem, HostPlan{Host: s.name})
 	if len(hp.Changes) == 0 {
 		return nil
 	}

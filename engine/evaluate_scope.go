@@ -31,7 +31,7 @@ func (b *book) visibleResults(n *node, host string, results map[string]TaskResul
 	}
 	own := maps.Clone(results)
 	for _, other := range b.nodes {
-		if other.block != n.block || other.hasRunOnce() { // All hosts share the result of a run_once task.
+		if other.block != n.block || other.isRunOnceTask() { // All hosts share the result of a run_once task.
 			continue
 		}
 		name := other.task.Name

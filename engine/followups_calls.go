@@ -20,8 +20,8 @@ import (
 // callIndex matches the index in the path of a runbook that is called for each item of a list, as in site/app[1]/conf.
 var callIndex = lazy.Compile(`\[\d+\]/`)
 
-// renumberCalls gives notes the present paths of their tasks.
-func (b *book) renumberCalls(notes []followup.Note) []followup.Note {
+// renumberRunbookCalls gives notes the present paths of their tasks.
+func (b *book) renumberRunbookCalls(notes []followup.Note) []followup.Note {
 	moves := map[string]*strings.Replacer{} // by token
 	for _, note := range notes {
 		if hasDigest := note.Arguments != ""; !hasDigest {
@@ -49,7 +49,7 @@ func indexedCallPath(taskPath string) string { return taskPath[:strings.LastInde
 func (b *book) movedTask(change followup.Note) (path string) {
 	withoutIndex := func(path string) string { return callIndex.ReplaceAllString(path, "[]/") }
 	for _, n := range b.nodes {
-		if withoutIndex(n.task.Path) != withoutIndex(change.Step) || b.argumentsInCall(n, change) != change.Arguments {
+		if withoutIndex(n.task.Path) != withoutIndex(change.Step) || b.digestOfIndexedTask(n, change) != change.Arguments {
 			continue
 		}
 		if n.task.Path == change.Step {
@@ -60,9 +60,9 @@ func (b *book) movedTask(change followup.Note) (path string) {
 	return path
 }
 
-// argumentsInCall returns the digest of a task's arguments for the host of a change. It is "" for a sensitive task, and for
+// digestOfIndexedTask returns the digest of a task's arguments for the host of a change. It is "" for a sensitive task, and for
 // one whose path has no index.
-func (b *book) argumentsInCall(n *node, change followup.Note) string {
+func (b *book) digestOfIndexedTask(n *node, change followup.Note) string {
 	t := b.taskAsDeclared(n)
 	if t.Values == nil || t.Sensitive || !callIndex.MatchString(t.Path) {
 		return ""

@@ -57,14 +57,14 @@ func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 	if s.Host == nil || !due.hasChangesFor(n) {
 		return declared.evaluateWhen(s)
 	}
-	if problems := b.checkLoopItem(n, s); problems != nil { // The pending work is for a loop item that has been replaced.
+	if problems := b.refuseIfPendingForOtherItem(n, s); problems != nil { // The pending work is for a loop item that has been replaced.
 		return false, nil, problems
 	}
 
 	// Evaluate the task without the earlier changes that it has already followed up.
 	remainingChanges := due.changesToFollowUp(n, s.Host.Name, s.Item)
 	hasWorkLeft, unknown, problems := n.wouldRunInScope(declared, b.withChangesAndOutputs(s, remainingChanges))
-	if !hasWorkLeft && !b.hasNewLoopItem(n, s) {
+	if !hasWorkLeft && !b.lacksCompletionForLoopItem(n, s) {
 		return false, unknown, b.explainLostOutput(n, s, problems) // An error may be due to an output that only the earlier run had.
 	}
 

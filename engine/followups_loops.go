@@ -17,8 +17,8 @@ import (
 //
 // Task.LoopItem evaluates the item, and is nil outside such loops.
 
-// checkLoopItem applies rule 1.
-func (b *book) checkLoopItem(followUp *node, s Scope) diag.List {
+// refuseIfPendingForOtherItem applies rule 1.
+func (b *book) refuseIfPendingForOtherItem(followUp *node, s Scope) diag.List {
 	if followUp.task.LoopItem == nil {
 		return nil
 	}
@@ -39,8 +39,8 @@ func refuseFollowUpOfOtherItem(followUp *Task, change followup.Note) diag.List {
 	return diag.Error("Follow-up of another item", detail, followUp.Range)
 }
 
-// hasNewLoopItem applies rule 2. It reports whether a follow-up in a loop has no completion for its present item.
-func (b *book) hasNewLoopItem(followUp *node, s Scope) bool {
+// lacksCompletionForLoopItem applies rule 2. It reports whether a follow-up in a loop has no completion for its present item.
+func (b *book) lacksCompletionForLoopItem(followUp *node, s Scope) bool {
 	if followUp.task.LoopItem == nil {
 		return false
 	}

@@ -69,7 +69,7 @@ func (r *run) addChangeNote(n *node, c *call, changedHost string, itemValue cty.
 	}
 	// With these fields, a later run can recognize the task and item even if their lists were reordered. The token is a salt.
 	note.Digest, note.Length = itemDigest(token, itemValue), listLength // of the task's own for_each
-	note.Arguments = r.b.argumentsInCall(n, note)                       // of a runbook that is called for each item of a list
+	note.Arguments = r.b.digestOfIndexedTask(n, note)                   // of a runbook that is called for each item of a list
 	note.LoopItem = itemDigest(token, c.loopItem)                       // of an enclosing loop over results
 	followUps.ownChanges = append(followUps.ownChanges, note)
 	return note

@@ -51,7 +51,7 @@ func (d *dueFollowUps) markIfPending(f followUpOn, assumed Scope) {
 // hasWorkLeft applies the rule at the top of this file, with its exceptions.
 func (d *dueFollowUps) hasWorkLeft(f followUpOn, changes []followup.Note, assumed Scope) bool {
 	// In a block of "stop, convert, start", a second stop needs a second start, whatever the notes say about the first start.
-	notesOutdated := d.hasBlockRerunSince(f)
+	notesOutdated := d.hasGroupRerunSince(f)
 	if !notesOutdated && d.hasFinished(f, changes) && !d.usesPending(f) {
 		return false
 	}
@@ -67,9 +67,9 @@ func (d *dueFollowUps) hasWorkLeft(f followUpOn, changes []followup.Note, assume
 // isItemCompletion tells an item completion from a finish. d.completions holds both.
 func isItemCompletion(note followup.Note) bool { return note.FinishedTask == "" }
 
-// hasBlockRerunSince reports whether an earlier task of a follow-up's group, other than a read, has run again since the follow-up
+// hasGroupRerunSince reports whether an earlier task of a follow-up's group, other than a read, has run again since the follow-up
 // last ended. A group is a block, a rolling block or a called runbook. The notes of a later process have a higher Sequence.
-func (d *dueFollowUps) hasBlockRerunSince(f followUpOn) bool {
+func (d *dueFollowUps) hasGroupRerunSince(f followUpOn) bool {
 	last := 0
 	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.node, onAllHosts}]) {
 		last = max(last, note.Sequence)

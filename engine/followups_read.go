@@ -34,7 +34,7 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 
 	// The user may have reordered a for_each list since, so the indexes in the notes must be updated. If the loop is around a
 	// call of another runbook, the index is part of the task's path.
-	notes := b.renumberCalls(followup.Parse(result.Out()))
+	notes := b.renumberRunbookCalls(followup.Parse(result.Out()))
 	e.warnOfRenamedSources(ctx, b, k, notes)
 
 	// If the loop is the task's own, the index is the note's item.

@@ -50,7 +50,7 @@ func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, mach
 func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, machines []inventory.Host, item *Item) *outcome {
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
 	runItem := func() error { return r.item(ctx, n, subject, machines, item, o) }
-	o.err = r.tryItem(n, subject, item, runItem) // This omits runItem if the item's plan or a dependency has failed.
+	o.err = r.runItemIfViable(n, subject, item, runItem) // This omits runItem if the item's plan or a dependency has failed.
 	if o.err != nil {
 		o.result.Status = statusOf(o.err)
 	}
@@ -59,7 +59,7 @@ func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, mac
 }
 
 // allowsMoreItemsAfter reports whether an item has succeeded, or the task is declared to continue past its failure.
-func (n *node) allowsMoreItemsAfter(o *outcome) bool { return o.err == nil || n.goesOnAfter(o.err) }
+func (n *node) allowsMoreItemsAfter(o *outcome) bool { return o.err == nil || n.continuesAfter(o.err) }
 
 // joinItems sums up the outcomes of items; nil stands for one that was not begun. If several items can fail, the
 // task's error lists each failure with the key of its item. Without such failures, it is the last error of any item.

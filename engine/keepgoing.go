@@ -26,9 +26,9 @@ import (
 // keepsGoing reports whether the run continues after the task fails.
 func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
 
-// tryItem calls do to run an item, unless its plan or a dependency has failed. It records the failure of a keep_going task as
+// runItemIfViable calls do to run an item, unless its plan or a dependency has failed. It records the failure of a keep_going task as
 // a setback.
-func (r *run) tryItem(n *node, subject string, item *Item, do func() error) error {
+func (r *run) runItemIfViable(n *node, subject string, item *Item, do func() error) error {
 	if err := r.bindingPlanFailure(n, subject, item); err != nil {
 		return err
 	}
@@ -112,8 +112,8 @@ func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) 
 	b.setbacks().Add(setback)
 }
 
-// goesOnAfter reports whether a task's other items and hosts are tried after an error.
-func (n *node) goesOnAfter(err error) bool {
+// continuesAfter reports whether a task's other items and hosts are tried after an error.
+func (n *node) continuesAfter(err error) bool {
 	if n.task.OnFailure == Ignore {
 		return n.handlesError(err)
 	}

@@ -63,7 +63,7 @@ func (n *node) losesOnlyItsHost(h HostPlan) bool {
 
 // failsForAll reports whether a task runs once and has failed in the plan, so that it fails for all of its hosts.
 func (n *node) failsForAll(h HostPlan) bool {
-	return n.hasRunOnce() && h.hasError() && !n.losesOnlyItsHost(h)
+	return n.isRunOnceTask() && h.hasError() && !n.losesOnlyItsHost(h)
 }
 
 // plannedFailure returns the plan that makes a task fail on a host, or nil. That is the host's own failed plan or, for a
@@ -72,7 +72,7 @@ func (r *run) plannedFailure(n *node, host string) *HostPlan {
 	if hp := r.approved[taskHostItem{n.task.Path, host, noItemKey}]; hp != nil && hp.hasError() {
 		return hp
 	}
-	if !n.hasRunOnce() || n.isInRollingBlock() {
+	if !n.isRunOnceTask() || n.isInRollingBlock() {
 		return nil
 	}
 	for _, other := range r.b.hosts {
@@ -112,9 +112,9 @@ func (r *run) performOnce(ctx context.Context, n *node, hosts []string, ended ma
 	}
 }
 
-// mayRunOnce reports whether a run_once task still has to run and is planned for the host. Its rolling block must then
+// isCandidateForRunOnce reports whether a run_once task still has to run and is planned for the host. Its rolling block must then
 // start that host.
-func (r *run) mayRunOnce(n *node, host string) bool {
+func (r *run) isCandidateForRunOnce(n *node, host string) bool {
 	n.turn.Lock()
 	defer n.turn.Unlock()
 	items, _ := n.fixedItems()
@@ -128,7 +128,7 @@ func (r *run) mayRunOnce(n *node, host string) bool {
 // the planned host, marked as conditional. A conditional plan also covers other changes that are needed for the declared state.
 func (r *run) approval(n *node, host, item string) *HostPlan {
 	hp := r.approved.of(n.task.Path, host, item)
-	if hp != nil || !n.hasRunOnce() {
+	if hp != nil || !n.isRunOnceTask() {
 		return hp
 	}
 	for _, other := range r.b.hosts {

@@ -136,7 +136,7 @@ func (r *run) inTurn(ctx context.Context, n *node, hosts []string, ended map[str
 		case ended[h] != nil:
 		case failed == "":
 			ended[h] = r.perHost(ctx, n, h)
-			if isFailure(ended[h].status) && !n.goesOnAfter(ended[h].err) && !n.handlesError(ended[h].err) {
+			if isFailure(ended[h].status) && !n.continuesAfter(ended[h].err) && !n.handlesError(ended[h].err) {
 				failed = h
 			}
 			if len(ended[h].done) > 0 {

@@ -57,7 +57,7 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 	if t.resumed.skipped { // The work was done before the resume, and is not repeated.
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		hp.result = &t.resumed.result
-		p.warnOfDifference(ctx, t, c)
+		p.warnOfChangeSinceCompletion(ctx, t, c)
 		return hp
 	}
 	if t.resumed.replayedFailure != nil { // The call failed before the resume, and is not retried.
@@ -128,8 +128,8 @@ func (p *planner) newTarget(n *node, s *subject, item string) *target {
 	return t
 }
 
-// warnOfDifference says that a task which was done before the resume would change something now, and is left alone.
-func (p *planner) warnOfDifference(ctx context.Context, t *target, c *call) {
+// warnOfChangeSinceCompletion says that a task which was done before the resume would change something now, and is left alone.
+func (p *planner) warnOfChangeSinceCompletion(ctx context.Context, t *target, c *call) {
 	laterChange := t.resumed.assumedCause // A change of this run that may have altered the task's state.
 	if laterChange == nil || p.onlyLooksForWork() {
 		return

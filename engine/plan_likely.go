@@ -50,7 +50,7 @@ func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, 
 	}
 	// 3. If they are unknown even there, defer the task. The plan still says whether it deletes something.
 	if !assumed.known() {
-		return p.withDeletion(n, certain, deferred)
+		return p.deferOrAnnounceDeletion(n, certain, deferred)
 	}
 	// 4. Ask the module for the changes, and show them if the guess is good enough.
 	p.planGuess(ctx, t, s, assumed, &guess)

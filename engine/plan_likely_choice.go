@@ -19,7 +19,7 @@ import (
 // chooseGuessOrDeferral returns the plan to show for the task n. The scope certain has only those results of earlier tasks that
 // are sure, and likely also has the predicted ones. The first of the numbered rules that applies decides.
 //
-// A deferral passes through withDeletion, so that the user still learns if the task deletes something.
+// A deferral passes through deferOrAnnounceDeletion, so that the user still learns if the task deletes something.
 func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Scope, guess, deferred HostPlan) HostPlan {
 	isDoubtful := p.usesDoubtfulResult(n)
 	if isDoubtful {
@@ -38,7 +38,7 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Sco
 
 	// 2. If the guess could not be planned for any other reason, defer the task.
 	if guess.hasError() || guess.isDeferred() {
-		return p.withDeletion(n, certain, deferred)
+		return p.deferOrAnnounceDeletion(n, certain, deferred)
 	}
 	guess.result = nil // Later tasks must not take a guessed result as certain.
 
@@ -53,7 +53,7 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Sco
 		if !isLikelySkipped && !p.usesSeriouslyDoubtfulResult(n) {
 			p.keepGuessForComparison(n, guess.Changes, &deferred)
 		}
-		return p.withDeletion(n, certain, deferred)
+		return p.deferOrAnnounceDeletion(n, certain, deferred)
 	}
 
 	// 5. Show the guess, as skipped if that is likely. A task that runs after another task's failure keeps its changes, because

@@ -138,7 +138,7 @@ func (w *pastWork) hasChangeAfter(read pastCall, counts func(*node) bool) bool {
 			continue
 		}
 		for _, host := range w.recordedHosts[later.task.Path] {
-			if read.answersFor(host) && len(w.progressOf(later, host).Made) > 0 {
+			if read.suppliesAnswerTo(host) && len(w.progressOf(later, host).Made) > 0 {
 				return true
 			}
 		}

@@ -38,7 +38,7 @@ func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent
 		return true
 	}
 	for _, host := range newHosts {
-		usesThisAnswer := read.answersFor(host)
+		usesThisAnswer := read.suppliesAnswerTo(host)
 		oldCalls, newCalls := w.callsOf(dependent, host, before), w.callsOf(dependent, host, after)
 		if len(oldCalls) != len(newCalls) {
 			return true
@@ -52,9 +52,9 @@ func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent
 	return false
 }
 
-// answersFor reports whether the tasks of a host may use the answer of this read. A read on pve1 answers for pve1. It also answers
+// suppliesAnswerTo reports whether the tasks of a host may use the answer of this read. A read on pve1 answers for pve1. It also answers
 // for pve2 if pve2 has no answer of its own: the read has run_once, or pve2 is not among its hosts.
-func (pc pastCall) answersFor(host string) bool {
+func (pc pastCall) suppliesAnswerTo(host string) bool {
 	return host == pc.host || pc.node.once() || !pc.node.includes(host)
 }
 
@@ -113,7 +113,7 @@ func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty
 		if work.Host != host && !read.once() {
 			continue
 		}
-		hosts := map[string]HostResult{work.Host: w.resultWith(read, work.Host, w.originalResults(), answers)}
+		hosts := map[string]HostResult{work.Host: w.rebuildResult(read, work.Host, w.originalResults(), answers)}
 		if read.once() {
 			spreadResult(hosts, w.recordedHosts[work.Step])
 		}

@@ -91,7 +91,7 @@ func (w *pastWork) originalResults() map[string]TaskResult {
 			hosts := map[string]HostResult{}
 			for _, host := range w.book.hosts {
 				if n.includes(host) {
-					hosts[host] = w.resultWith(n, host, cache.results.view(), nil)
+					hosts[host] = w.rebuildResult(n, host, cache.results.view(), nil)
 				}
 			}
 			cache.results.put(n.task, hosts)
@@ -100,9 +100,9 @@ func (w *pastWork) originalResults() map[string]TaskResult {
 	return cache.results.view()
 }
 
-// resultWith rebuilds the result of a finished task on a host. results are those of the earlier tasks, which its for_each may
+// rebuildResult rebuilds the result of a finished task on a host. results are those of the earlier tasks, which its for_each may
 // use. The optional map outputs replaces the stored outputs of some items, to try out the effect of other values.
-func (w *pastWork) resultWith(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
+func (w *pastWork) rebuildResult(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
 	ranOn, recorded := w.hostAndProgressOf(n, host)
 	items, unknown, problems := w.engine.itemsOf(w.book, n, host, results)
 	if !recorded.IsDone() || unknown != nil || problems.HasErrors() {

@@ -21,9 +21,9 @@ import (
 //
 // The parameter read is always a read-only command for one host and item, and read.recorded is its entry in the journal.
 
-// recoverLostAnswer reads again if the original answer is lost and the run may have altered it. It returns the zero value if
+// recheckLostAnswer reads again if the original answer is lost and the run may have altered it. It returns the zero value if
 // the resume can simply continue.
-func (w *pastWork) recoverLostAnswer(ctx context.Context, read pastCall, fromJournal resumption) externalChange {
+func (w *pastWork) recheckLostAnswer(ctx context.Context, read pastCall, fromJournal resumption) externalChange {
 	isLost := read.isRead() && fromJournal.result.Outputs == cty.NilVal
 	if !isLost || !w.expectsOriginalAnswer(read, fromJournal.decision.Reason) || w.isHandledAsSecret(read) {
 		return externalChange{}

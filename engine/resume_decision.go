@@ -60,7 +60,7 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	}
 	pc := w.pastCallOf(n, c, s)
 	// A finished call stays finished if its arguments need an output that is lost, such as a secret.
-	if result, lacksOutput := w.resultWithoutOutput(n, c); lacksOutput {
+	if result, lacksOutput := w.skipConsumerOfLostOutput(n, c); lacksOutput {
 		return resumption{skipped: true, result: result}
 	}
 	// A temporary change is made again, because its undo may have reverted it.
@@ -83,15 +83,15 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	return handledOutcome
 }
 
-// resumeCommandOrFile decides by what the journal says about the call. resumeGeneral has the detailed rules.
+// resumeCommandOrFile decides by what the journal says about the call. resumeByJournal has the detailed rules.
 func (w *pastWork) resumeCommandOrFile(pc pastCall, fresh *freshChanges) resumption {
 	// Somebody has changed the call's file by hand, and the user has chosen to keep that version.
 	if w.keepsFile(pc, fresh) {
 		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
 	}
-	r := w.resumeGeneral(pc, fresh)
+	r := w.resumeByJournal(pc, fresh)
 	// The journal knows the items of a loop by position, so it misleads if another item has moved into this one's place.
-	if moved := w.checkSameLoopItem(pc, r.decision); moved != nil {
+	if moved := w.refuseIfLoopItemMoved(pc, r.decision); moved != nil {
 		return resumption{refusal: moved}
 	}
 	// A rolling block must return to a finished host if a command runs again there.
@@ -126,7 +126,7 @@ func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption 
 	followsEarlierTask := decision.Reason == resume.FollowsChange
 	hasOriginalOutput := r.result.Outputs != cty.NilVal
 	if followsEarlierTask && hasOriginalOutput && w.isUnchangedRead(pc) {
-		outputWhenRunStopped := w.loadAnswer(pc)
+		outputWhenRunStopped := w.lastCheckedAnswer(pc)
 		r.ownAnswerDigest = outputWhenRunStopped.Digest
 	}
 	return r
@@ -149,9 +149,9 @@ func (w *pastWork) isUnchangedRead(pc pastCall) bool {
 	return pc.isRead() && w.compareArguments(pc) == identity.Same && !w.hasFailedAssertionOn(pc.node, pc.host)
 }
 
-// covers reports whether a call's new plan has only commands or restarts that have already run. The engine then drops those
+// hasAlreadyRun reports whether a call's new plan has only commands or restarts that have already run. The engine then drops those
 // changes, and sets target.madeBefore.
-func (r resumption) covers(changes []module.Change) bool {
+func (r resumption) hasAlreadyRun(changes []module.Change) bool {
 	if r.isAlreadyMade == nil || len(changes) == 0 {
 		return false
 	}

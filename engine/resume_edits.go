@@ -59,7 +59,7 @@ func (w *pastWork) storedArgumentsAre(pc pastCall, item string) bool {
 // the call uses an earlier task's output that was lost and is produced again, because that too would explain the difference.
 func (w *pastWork) hasEditedSource(pc pastCall) bool {
 	usesLocalFile := pc.call.runs() && identity.HasSource(pc.call.args)
-	return usesLocalFile && !w.usesLostOutput(pc.node) && w.compareArguments(pc) == identity.Different
+	return usesLocalFile && !w.usesRegeneratedOutput(pc.node) && w.compareArguments(pc) == identity.Different
 }
 
 // anyCallHasEditedSource applies hasEditedSource to all calls of a task that can be evaluated without the results of other tasks.

@@ -16,9 +16,9 @@ import (
 // The variables are named after this example. A pastCall is a call together with its entry in the journal. Only the tasks of general
 // modules, such as commands and files, record their arguments there.
 
-// isBlockEdited reports whether a later task of stop's block was edited, and needs stop's work. If the block has also cleaned up,
-// that is case 1.
-func (w *pastWork) isBlockEdited(stop pastCall) bool {
+// isLaterTaskOfBlockEdited reports whether a later task of stop's block was edited, and needs stop's work. If the block
+// has also cleaned up, that is case 1.
+func (w *pastWork) isLaterTaskOfBlockEdited(stop pastCall) bool {
 	for _, later := range w.tasksOfBlock[stop.node.handlingBlocks.Outermost()] {
 		isLaterWork := later.index > stop.node.index && later.usesGeneralModule() && !later.cleansUpAfter(stop.node)
 		if !isLaterWork {
@@ -35,13 +35,13 @@ func (w *pastWork) isBlockEdited(stop pastCall) bool {
 	return false
 }
 
-// isInFinishedBlock detects case 2. fresh has the tasks that make changes in this process.
-func (w *pastWork) isInFinishedBlock(convert pastCall, fresh *freshChanges) bool {
+// isInMiddleOfFinishedBlock detects case 2. fresh has the tasks that make changes in this process.
+func (w *pastWork) isInMiddleOfFinishedBlock(convert pastCall, fresh *freshChanges) bool {
 	hasRescue := convert.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
 	if !hasRescue || !w.mayAsk(convert.node) || !convert.isFinishedCommand() {
 		return false
 	}
-	hasCleanedUp := w.mayBeReverted(convert.node, convert.host) // That is case 1.
+	hasCleanedUp := w.cleanupRanAfter(convert.node, convert.host) // That is case 1.
 	if hasCleanedUp || w.callStartsOver(convert) {
 		return false
 	}
@@ -57,7 +57,7 @@ func (w *pastWork) skipsEarlierCommandOfBlock(convert pastCall, fresh *freshChan
 		}
 		for _, stop := range w.callsOf(earlier, convert.host, w.originalResults()) {
 			ranBefore := stop.isFinishedCommand() && stop.recorded.LastChange < convert.recorded.LastChange
-			if ranBefore && !w.isDecidedByGuard(stop) {
+			if ranBefore && !w.guardShowedWorkInEffect(stop) {
 				return true
 			}
 		}

@@ -64,7 +64,7 @@ func (r *run) updateStoredFailure(n *node, host string, item *Item, o *outcome) 
 // isReplayableFailure reports whether the task itself has failed, in a way that lets later tasks run. A cancellation does not.
 func (n *node) isReplayableFailure(o *outcome) bool {
 	failedInBlock := n.isInBlock() && isFailure(statusOf(o.err))
-	laterTasksRun := n.goesOnAfter(o.err) || failedInBlock
+	laterTasksRun := n.continuesAfter(o.err) || failedInBlock
 	connectionFailed := o.result.Status == event.Unreachable || errors.As(o.err, new(*transport.LostError))
 	return laterTasksRun && !connectionFailed
 }

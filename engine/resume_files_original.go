@@ -42,7 +42,7 @@ func (w *pastWork) hasOriginalFileArguments(pc pastCall) bool {
 		return match == identity.Same
 	}
 	// Without a digest, rely on the fact that the same runbook and the same results of other tasks give the same arguments.
-	resultsMayDiffer := pc.hasNoRecord() || w.usesLostOutput(pc.node)
+	resultsMayDiffer := pc.hasNoRecord() || w.usesRegeneratedOutput(pc.node)
 	argumentsMayDiffer := w.runbookEdited || (resultsMayDiffer && w.book.argumentsUseResults(pc.node))
 	return !argumentsMayDiffer
 }

@@ -18,15 +18,15 @@ import (
 //  3. Resumption: what the engine does. skipCall leaves the call out, and gives later tasks its recorded result. repeatCall
 //     plans the call as in a new run, which changes nothing if, for example, a file is already correct.
 
-// resumeGeneral handles three exceptions, and leaves all other calls to the table. fresh has the tasks that make new changes
+// resumeByJournal handles three exceptions, and leaves all other calls to the table. fresh has the tasks that make new changes
 // during this resume.
-func (w *pastWork) resumeGeneral(pc pastCall, fresh *freshChanges) resumption {
+func (w *pastWork) resumeByJournal(pc pastCall, fresh *freshChanges) resumption {
 	// The user has already chosen to run this very call again.
 	if choice := w.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
 		return w.repeatCall(pc, choice.Decision)
 	}
 	// The user has declined to repeat the command, or the command may have run under another task name.
-	facts := w.historyOf(pc, fresh)
+	facts := w.collectFacts(pc, fresh)
 	if decision, applies := w.preventUnwantedRepeat(pc, facts.History); applies {
 		return w.repeatOrSkipCall(pc, decision)
 	}

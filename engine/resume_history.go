@@ -24,8 +24,8 @@ type callFacts struct {
 	labels map[resume.Reason]string
 }
 
-// historyOf collects the facts about a call. fresh has the tasks that make changes in this process.
-func (w *pastWork) historyOf(pc pastCall, fresh *freshChanges) callFacts {
+// collectFacts collects the facts about a call. fresh has the tasks that make changes in this process.
+func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 	facts := callFacts{labels: map[resume.Reason]string{}}
 	itemFinished := pc.node.task.Items != nil && pc.hasMadeChange() // Another item of the task may have failed.
 	facts.Finished = pc.recorded.IsDone() || itemFinished

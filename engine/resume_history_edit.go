@@ -21,11 +21,11 @@ import (
 // addUserEdit sets the flags in h. fresh has the tasks that make changes in this process.
 func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 	w.addEditOfArguments(h, pc)
-	h.CleanedUp = w.mayBeReverted(pc.node, pc.host) && w.isBlockEdited(pc)
+	h.CleanedUp = w.cleanupRanAfter(pc.node, pc.host) && w.isLaterTaskOfBlockEdited(pc)
 	if w.hasFinishedHost(pc.node, pc.call.host) {
 		w.addEditOnFinishedHost(h, pc)
 	}
-	h.BlockFinished = h.Edited && w.isInFinishedBlock(pc, fresh)
+	h.BlockFinished = h.Edited && w.isInMiddleOfFinishedBlock(pc, fresh)
 
 	// The user's choice is stored under a label. With the arguments as the label, the choice holds until the next edit.
 	digest := w.argumentsDigest(pc)
@@ -59,7 +59,7 @@ func (w *pastWork) addEditOfArguments(h *callFacts, pc pastCall) {
 // the token in its arguments. Those arguments can be computed only by running "login" again, which may print another token.
 func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (differ, known bool) {
 	match := w.compareArguments(pc)
-	if match == identity.Different && w.usesLostOutput(pc.node) {
+	if match == identity.Different && w.usesRegeneratedOutput(pc.node) {
 		// This is "upload". The difference may be an edit, or just the new token.
 		return false, false
 	}

@@ -48,7 +48,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 		w.overwrittenReads.add(pc.work())
 
 	// The call reads another value than it did at first, and this controller does not have the first value.
-	case w.recoverLostAnswer(ctx, pc, resumed).AnswerChanged:
+	case w.recheckLostAnswer(ctx, pc, resumed).AnswerChanged:
 		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix) // With this label, either choice repeats the read.
 		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, "+
 			"and this controller does not have that value")

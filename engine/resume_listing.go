@@ -89,9 +89,9 @@ func decisionToRetry() resume.Decision {
 	return decisionWithoutChoice(resume.History{Finished: false})
 }
 
-// keepFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
+// listAsFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
 // unchanged.
-func (w *pastWork) keepFinished(n *node, hp HostPlan) {
+func (w *pastWork) listAsFinished(n *node, hp HostPlan) {
 	if w == nil {
 		return
 	}

@@ -10,9 +10,9 @@ import (
 // The journal only says that the backup of item 0 is finished. If the list is [b] at the resume, skipping that backup would
 // remove b without one. This file refuses such a resume.
 
-// checkSameLoopItem refuses to treat a task as finished if it has run for another item. pc is the task as the resume has
+// refuseIfLoopItemMoved refuses to treat a task as finished if it has run for another item. pc is the task as the resume has
 // evaluated it, with its recorded progress. decision is what the resume would otherwise do with the task.
-func (w *pastWork) checkSameLoopItem(pc pastCall, decision resume.Decision) error {
+func (w *pastWork) refuseIfLoopItemMoved(pc pastCall, decision resume.Decision) error {
 	n := pc.node
 	isCalledInLoop := n.task.LoopItem != nil
 	staysFinished := w.engine.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver

@@ -49,9 +49,9 @@ func (w *pastWork) hasLostOutputOfFinishedWork(pc pastCall) bool {
 	return isLost && !w.needsOutput(pc.node, pc.host)
 }
 
-// resultWithoutOutput handles the finished consumers of w.unneededOutputs. Their expressions fail for lack of the output, which is
+// skipConsumerOfLostOutput handles the finished consumers of w.unneededOutputs. Their expressions fail for lack of the output, which is
 // harmless: they get their recorded result, and join that set themselves. applies is false for any other call.
-func (w *pastWork) resultWithoutOutput(n *node, c *call) (_ HostResult, applies bool) {
+func (w *pastWork) skipConsumerOfLostOutput(n *node, c *call) (_ HostResult, applies bool) {
 	if !c.problems.HasErrors() {
 		return HostResult{}, false
 	}

@@ -27,10 +27,10 @@ import (
 
 // addPreparation adds to facts whether the command is in one of these situations.
 func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
-	if !w.mayAsk(command.node) || !command.isFinishedCommand() || w.isDecidedByGuard(command) {
+	if !w.mayAsk(command.node) || !command.isFinishedCommand() || w.guardShowedWorkInEffect(command) {
 		return
 	}
-	if w.mayBeReverted(command.node, command.host) { // The cleanup of the command's own block has run, which has its own rule.
+	if w.cleanupRanAfter(command.node, command.host) { // The cleanup of the command's own block has run, which has its own rule.
 		return
 	}
 	// Situations 1 and 2 share a question. The joined label changes if either part does.
@@ -43,9 +43,9 @@ func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
 	facts.labels[resume.ChangesAfterFailure] = failure
 }
 
-// isDecidedByGuard reports whether a command's guard (creates or unless) showed that its work was still in effect when the
+// guardShowedWorkInEffect reports whether a command's guard (creates or unless) showed that its work was still in effect when the
 // run ended.
-func (w *pastWork) isDecidedByGuard(command pastCall) bool {
+func (w *pastWork) guardShowedWorkInEffect(command pastCall) bool {
 	return command.footprint().HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
 }
 
@@ -94,7 +94,7 @@ func (w *pastWork) editedTaskAfter(command pastCall) (label string) {
 func (w *pastWork) mayHaveCleanedUpAfter(n *node, command pastCall) bool {
 	host := command.host
 	// A rescue or always section has made a change after n.
-	if w.mayBeReverted(n, host) {
+	if w.cleanupRanAfter(n, host) {
 		return true
 	}
 	// n has keep_going, so a later task may be meant to clean up even if n fails.

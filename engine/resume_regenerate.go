@@ -14,8 +14,8 @@ import (
 // again to regenerate the output, and may return another value. This file tracks those tasks, and refuses the resume in the
 // two cases in which another value would do harm: refuseIfGuardedCommandUsed and refuseIfConditionFlipped.
 
-// noteLostOutput records that task n regenerates its output, and warns once for each host.
-func (w *pastWork) noteLostOutput(n *node, host string) {
+// noteRegeneratedOutput records that task n regenerates its output, and warns once for each host.
+func (w *pastWork) noteRegeneratedOutput(n *node, host string) {
 	w.regeneratedOutputs.add(n.task.Path)
 	if !n.warned(host + "\nlost") {
 		w.engine.tell(context.Background(), n.task.Path, host, event.Warning{Text: "task " + n.task.Name +
@@ -25,14 +25,14 @@ func (w *pastWork) noteLostOutput(n *node, host string) {
 	}
 }
 
-// usesLostOutput reports whether a task uses a regenerated output.
-func (w *pastWork) usesLostOutput(n *node) bool {
+// usesRegeneratedOutput reports whether a task uses a regenerated output.
+func (w *pastWork) usesRegeneratedOutput(n *node) bool {
 	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool { return w.regeneratedOutputs.has(r.Path) })
 }
 
-// getsNewOutput reports whether a rolling block uses an output that is regenerated before the block. All hosts need the new
+// blockUsesRegeneratedOutput reports whether a rolling block uses an output that is regenerated before the block. All hosts need the new
 // value then, so none of them counts as finished. w is nil in a new run.
-func (w *pastWork) getsNewOutput(block *Rolling) bool {
+func (w *pastWork) blockUsesRegeneratedOutput(block *Rolling) bool {
 	isRegeneratedOutside := func(r Ref) bool { return w.regeneratedOutputs.has(r.Path) && w.book.byPath(r.Path).block != block }
 	return w != nil && slices.ContainsFunc(w.book.nodes, func(n *node) bool {
 		return n.block == block && slices.ContainsFunc(n.referencedResults(), isRegeneratedOutside)

@@ -91,7 +91,7 @@ func (w *pastWork) resumeWithLostOutputs(pc pastCall, r resumption, laterWork su
 	// that command would not run with the new ones.
 	r.decision = decisionWithoutChoice(resume.History{Finished: true, OutputLost: true})
 	r.refusal = cmp.Or(r.refusal, w.refuseIfGuardedCommandUsed(n, c, footprintOf(c.args)))
-	w.noteLostOutput(n, pc.host)
+	w.noteRegeneratedOutput(n, pc.host)
 	return r
 }
 

@@ -54,7 +54,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 	}
 
 	// 2. The lost output.
-	lost := w.recoverLostAnswer(ctx, pc, fromJournal)
+	lost := w.recheckLostAnswer(ctx, pc, fromJournal)
 	if lost.overwritten || w.hasOverwrittenSecret(ctx, pc, fromJournal.decision) {
 		return w.refuseOverwrittenRead(pc, fromJournal)
 	}

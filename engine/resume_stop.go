@@ -49,7 +49,7 @@ func (r *run) checkHost(ctx context.Context, host string) (checks []progress.Che
 	for _, n := range r.b.tasksToCheckAtStop() {
 		for _, done := range r.finishedCalls(n, host) {
 			if n.isCheckable(done.call) || n.task.NeedsFacts {
-				checks = append(checks, r.checkItem(ctx, n, done))
+				checks = append(checks, r.checkCallAtStop(ctx, n, done))
 			}
 		}
 	}
@@ -86,8 +86,8 @@ func (r *run) finishedCalls(n *node, host string) []performedCall {
 	return o.calls
 }
 
-// checkItem checks one finished call, and returns the entry for the journal. It also stores the output of a read-only task.
-func (r *run) checkItem(ctx context.Context, n *node, done performedCall) progress.Check {
+// checkCallAtStop checks one finished call, and returns the entry for the journal. It also stores the output of a read-only task.
+func (r *run) checkCallAtStop(ctx context.Context, n *node, done performedCall) progress.Check {
 	c := done.call
 	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
 	// The run may have changed host facts that the arguments use, such as the kernel version. Record the digest of the

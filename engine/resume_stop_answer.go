@@ -36,8 +36,8 @@ func (r *run) storeAnswerAtStop(n *node, c *call, work progress.Work, outputs ct
 		checksum = r.e.checksumOf(n, outputs)
 		answer.Outputs, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
 	}
-	data, _ := json.Marshal(answer)                                    //nolint:errchkjson // the outputs are valid JSON
-	_ = r.e.cfg.Outputs.SaveOutputs(n.storedKey("answer", work), data) // a resume can do without it
+	data, _ := json.Marshal(answer)                                        //nolint:errchkjson // the outputs are valid JSON
+	_ = r.e.cfg.Outputs.SaveOutputs(n.stopRecordKey("answer", work), data) // a resume can do without it
 	return checksum
 }
 
@@ -57,8 +57,8 @@ func answerText(n *node, outputs cty.Value) string {
 	return string(data)
 }
 
-// storedKey returns a key for the controller's store of outputs: the kind of record, such as "answer", followed by the
+// stopRecordKey returns a key for the controller's store of outputs: the kind of record, such as "answer", followed by the
 // task, the host and the item.
-func (n *node) storedKey(kind string, work progress.Work) string {
+func (n *node) stopRecordKey(kind string, work progress.Work) string {
 	return kind + n.outputsKey(taskHostItem{work.Step, work.Host, work.Item})
 }

@@ -28,7 +28,7 @@ func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
 	if w.engine.cfg.Outputs == nil {
 		return stateUndetermined
 	}
-	state, _ := w.engine.cfg.Outputs.LoadOutputs(n.storedKey("state", work))
+	state, _ := w.engine.cfg.Outputs.LoadOutputs(n.stopRecordKey("state", work))
 	return string(state)
 }
 
@@ -38,16 +38,16 @@ func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 	if w.stateAtStop(pc.node, pc.work()) != progress.Intact {
 		return storedAnswer{}
 	}
-	return w.loadAnswer(pc)
+	return w.lastCheckedAnswer(pc)
 }
 
-// loadAnswer returns the answer from the newest check, even if a resume has run and been killed since. It returns the zero
+// lastCheckedAnswer returns the answer from the newest check, even if a resume has run and been killed since. It returns the zero
 // value if this controller does not have that answer.
-func (w *pastWork) loadAnswer(pc pastCall) storedAnswer {
+func (w *pastWork) lastCheckedAnswer(pc pastCall) storedAnswer {
 	if w.engine.cfg.Outputs == nil {
 		return storedAnswer{}
 	}
-	data, _ := w.engine.cfg.Outputs.LoadOutputs(pc.node.storedKey("answer", pc.work()))
+	data, _ := w.engine.cfg.Outputs.LoadOutputs(pc.node.stopRecordKey("answer", pc.work()))
 	var answer storedAnswer
 	if json.Unmarshal(data, &answer) != nil {
 		return storedAnswer{}

@@ -223,7 +223,7 @@ func (p *Plan) sameChanges(now *Plan) error {
 		if p.savedValues.KeyID != "" {
 			differ("the difference may be in the hidden values of a sensitive task")
 		}
-		expected := now.withHosts(func(h *HostPlan) { h.Changes = slices.Concat(h.Changes, h.deferredChanges) }).lines()
+		expected := now.withEditedHostPlans(func(h *HostPlan) { h.Changes = slices.Concat(h.Changes, h.deferredChanges) }).lines()
 		stale.Differences = append(stale.Differences, linesOnlyIn("expected with the current values:", expected, after)...)
 	}
 	stale.Differences = append(stale.Differences, p.volatileAdvice(now)...)

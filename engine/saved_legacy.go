@@ -44,7 +44,7 @@ func (p *Plan) digestWithoutWording() string {
 	if p.isFromFile() {
 		return p.factsDigest
 	}
-	withoutVolatileValues := p.withHosts((*HostPlan).keepComparedValues)
+	withoutVolatileValues := p.withEditedHostPlans((*HostPlan).keepComparedValues)
 	return withoutVolatileValues.legacyDigestOfAllValues()
 }
 

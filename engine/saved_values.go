@@ -36,7 +36,7 @@ func (p *Plan) values() planValues {
 		return p.savedValues
 	}
 	hasHidden := false
-	compared := p.withHosts(func(h *HostPlan) { // This edits a copy of the plan.
+	compared := p.withEditedHostPlans(func(h *HostPlan) { // This edits a copy of the plan.
 		hasHidden = hasHidden || len(h.hidden) > 0
 		h.Changes = h.withHiddenValues(h.Changes)
 		h.deferredChanges = h.withHiddenValues(h.deferredChanges) // the likely changes of a deferred task

@@ -11,10 +11,10 @@ import (
 // the current time, and another writes that time to a file. The file's new content differs in every plan. If the user declares
 // the read as volatile, the comparison ignores that content. To do so, it works on an edited copy of the plan:
 //
-//	plan.withHosts((*HostPlan).keepComparedValues)
+//	plan.withEditedHostPlans((*HostPlan).keepComparedValues)
 
-// withHosts returns a copy of the plan, in which edit has been applied to the plan of each task on each host.
-func (p *Plan) withHosts(edit func(*HostPlan)) *Plan {
+// withEditedHostPlans returns a copy of the plan, in which edit has been applied to the plan of each task on each host.
+func (p *Plan) withEditedHostPlans(edit func(*HostPlan)) *Plan {
 	edited := *p
 	edited.Tasks = slices.Clone(p.Tasks)
 	for i := range edited.Tasks {

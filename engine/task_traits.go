@@ -25,10 +25,10 @@ func (n *node) drainsOrReturnsHost() bool { return n.spec.Serves }
 // isClusterWide reports whether the task runs once for the whole cluster, instead of on each host.
 func (n *node) isClusterWide() bool { return n.whole() }
 
-// hasRunOnce reports whether the task sets run_once, so that one host runs it for all.
-func (n *node) hasRunOnce() bool { return n.once() }
+// isRunOnceTask reports whether the task sets run_once, so that one host runs it for all.
+func (n *node) isRunOnceTask() bool { return n.once() }
 
-func (n *node) hasOneResultForAllHosts() bool { return n.isClusterWide() || n.hasRunOnce() }
+func (n *node) hasOneResultForAllHosts() bool { return n.isClusterWide() || n.isRunOnceTask() }
 
 // isSupportingTask reports whether the task is a drain, a hook or a return to service, and not the work of its rolling block.
 func (n *node) isSupportingTask() bool { return n.yields() }

@@ -84,7 +84,7 @@ func (e *Engine) tryOnHosts(ctx context.Context, b *book, one gateOrHook) []tryo
 		return []tryout.Result{{Subject: one.Subject, Answer: answer}}
 	}
 	isClusterWide := one.hook == nil && one.node.isClusterWide()
-	if len(hosts) > 1 && (isClusterWide || one.node.hasRunOnce()) {
+	if len(hosts) > 1 && (isClusterWide || one.node.isRunOnceTask()) {
 		hosts = hosts[:1]
 	}
 	each := iter.Mapper[string, []tryout.Result]{MaxGoroutines: e.cfg.Parallelism}

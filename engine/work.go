@@ -143,7 +143,7 @@ func (e *Engine) finishedBefore(b *book, block *Rolling, host string) bool {
 		return false
 	}
 	own := e.cfg.Past.Terms.Of(block.Name, host)
-	return own.Started && !own.Open && !b.past.hasRepairedFailure(block, host) && !b.past.getsNewOutput(block)
+	return own.Started && !own.Open && !b.past.hasRepairedFailure(block, host) && !b.past.blockUsesRegeneratedOutput(block)
 }
 
 // settle decides whether the host is idle. Bare commands are always due, so on a finished host they do not count.
@@ -196,7 +196,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 		return plans
 	}
 	for _, n := range p.work {
-		if n.once() && !r.mayRunOnce(n, host) {
+		if n.once() && !r.isCandidateForRunOnce(n, host) {
 			continue
 		}
 		for _, h := range plan(n) {
@@ -300,7 +300,7 @@ func (p *planner) works(block *Rolling, hosts []string) map[string]*hostWork {
 	for _, t := range p.plan.Tasks {
 		for i, h := range t.Hosts {
 			if w := all[h.Host]; byStep[t.Step] != nil && w != nil && w.idleCode == reasons.DoneBefore {
-				p.b.past.keepFinished(byStep[t.Step], h)
+				p.b.past.listAsFinished(byStep[t.Step], h)
 				t.Hosts[i] = HostPlan{Host: h.Host, Item: h.Item, Skipped: doneBefore, Code: reasons.DoneBefore}
 			}
 		}

@@ -79,7 +79,7 @@ func (bu *builder) selectDelegate(v cty.Value, attr *hcl.Attribute) (string, dia
 	case len(names) != 1:
 		return "", diag.Error("One host needed", fmt.Sprintf("delegate_to must name exactly one host, not %d.", len(names)), attr.Expr.Range())
 	}
-	return names[0], append(diags, bu.warnOfHosts(names, attr)...)
+	return names[0], append(diags, bu.warnOfOtherClustersNodes(names, attr)...)
 }
 
 // requireDelegates fails the task for a host whose delegate is invalid. The task would otherwise act on that host itself.

@@ -98,7 +98,7 @@ func (s surroundings) in(dir string) map[string]function.Function {
 	all["filesha256"] = files.bytesFunc(digestOf(sha256.New, hex.EncodeToString))
 	all["filesha512"] = files.bytesFunc(digestOf(sha512.New, hex.EncodeToString))
 	all["fileexists"] = files.existsFunc()
-	all["fileset"] = files.setFunc()
+	all["fileset"] = files.filesetFunc()
 	all["templatefile"] = files.templateFunc(s.budget, func() map[string]function.Function {
 		inner := s.in(dir)
 		delete(inner, "templatefile") // or a template could include itself without end

@@ -32,8 +32,8 @@ var (
 	alternatives   = lazy.Compile(`^(.*)\{([^{}]*)\}(.*)$`)
 )
 
-// setFunc returns the HCL function fileset(path, pattern).
-func (r fileReader) setFunc() function.Function {
+// filesetFunc returns the HCL function fileset(path, pattern).
+func (r fileReader) filesetFunc() function.Function {
 	return stringFunc(cty.Set(cty.String), []string{"path", "pattern"}, func(a []string) (cty.Value, error) {
 		folder, pattern := a[0], a[1]
 		search := fileSearch{root: r.locate(folder), library: r.library, found: map[string]bool{}}

@@ -79,8 +79,8 @@ func (bu *builder) refuseNodesOfOtherCluster(t *engine.Task, hosts []string, onc
 			"Move the task to a runbook with cluster = cluster.%[1]s.", clusters[other], t.Module.Spec().Name, bu.cluster.name), t.Range)
 }
 
-// warnOfHosts points out the nodes of other clusters than the one that the runbook, or its caller, names.
-func (bu *builder) warnOfHosts(names []string, attr *hcl.Attribute) diag.List {
+// warnOfOtherClustersNodes points out the nodes of other clusters than the one that the runbook, or its caller, names.
+func (bu *builder) warnOfOtherClustersNodes(names []string, attr *hcl.Attribute) diag.List {
 	for _, cluster := range bu.l.clustersOf(names) {
 		if bu.own.name != "" && cluster != bu.own.name {
 			return diag.Warning("Node of another cluster", fmt.Sprintf(

@@ -239,7 +239,7 @@ func (bu *builder) hostsFunc(attr *hcl.Attribute, p position, task string) func(
 		if names == nil {
 			names = []string{} // none; nil would leave it to a rolling block
 		}
-		return names, nil, append(diags, bu.warnOfHosts(names, attr)...)
+		return names, nil, append(diags, bu.warnOfOtherClustersNodes(names, attr)...)
 	}
 	if u.constant() {
 		names, unknown, diags := evaluate(engine.Scope{})

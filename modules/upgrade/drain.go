@@ -185,7 +185,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		away, later = b.Out(), b.Later
 	}
 	if w := args.readBeforeInPlace(ctx, t, node, away); w != nil && !w.isInHAMaintenance(node) {
-		return emptying{node: node, args: args, w: w}.planWithoutDrain(ctx, t)
+		return emptying{node: node, args: args, w: w}.planInPlace(ctx, t)
 	}
 	w, err := readClusterAfterStarts(ctx, t, node, away)
 	if err != nil {
@@ -225,7 +225,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, refusals
 	}
 	if args.decideDrain(t, old).InPlace {
-		return e.planWithoutDrain(ctx, t)
+		return e.planInPlace(ctx, t)
 	}
 	policy := args.gatePolicy(t)
 	plans, err := d.chooseTargets(ctx, t, &e)
@@ -243,7 +243,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return nil, false, refusals
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.outage(plans, args.decideDrain(t, old)),
+		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, args.decideDrain(t, old)),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
 	})
 	if err != nil {

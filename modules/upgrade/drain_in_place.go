@@ -14,7 +14,7 @@ import (
 // guests keep running on it. decideDrain makes that decision, and this file carries it out:
 //
 //  1. In the plan, predictDrain shows the decision. Through expect.KeepInPlace, the approval makes it binding.
-//  2. In the run, planWithoutDrain replaces the drain (type emptying). It still writes a drain record (type ledger), so that
+//  2. In the run, planInPlace replaces the drain (type emptying). It still writes a drain record (type ledger), so that
 //     pxrun can check after the upgrade that the same guests run.
 //  3. Before the installation, refuseIfDrainNeeded checks that the update still needs no drain.
 
@@ -52,9 +52,9 @@ func rejectForecast(context.Context, module.Target) error {
 
 func inPlaceID(node string) string { return node + "/in-place" }
 
-// planWithoutDrain checks the gates, and returns the change that writes the drain record. If it has waited for a gate,
+// planInPlace checks the gates, and returns the change that writes the drain record. If it has waited for a gate,
 // guests may have moved meanwhile, and the caller must plan again.
-func (e emptying) planWithoutDrain(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
+func (e emptying) planInPlace(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
 	expect.KeepInPlace(t, e.node)
 	if alreadyRecorded := e.old != nil && e.old.Run == t.Run(); alreadyRecorded {
 		return nil, false, nil

@@ -67,7 +67,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		case stoppingByHA(g), d.ByHA:
 			following = true
 		case d.Fate == rolling.Moves:
-			moving = append(moving, e.awaitingRestarts(e.move(g, p, t.Block() != nil), p))
+			moving = append(moving, e.thenAwaitRestartedServers(e.move(g, p, t.Block() != nil), p))
 		case d.Fate == rolling.StopsIt && !p.Deferred:
 			stopping = append(stopping, g)
 		}
@@ -81,7 +81,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	}
 	acts = append(acts, early...)
 	if enter || maintenance && following {
-		acts = append(acts, e.awaitingRestarts(e.maintain(plans, enter, len(moving) > 0), plans...))
+		acts = append(acts, e.thenAwaitRestartedServers(e.maintain(plans, enter, len(moving) > 0), plans...))
 	}
 	l = l.With(decided)
 	acts = append(acts, moving...)

@@ -30,7 +30,7 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 	if recordErr != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
 		h.warnAndContinue(node, recordErr.Error())
 	}
-	if err := runOn(ctx, h.t, node, "schedule the power-off", h.ScheduleCommand(node, h.spent())); err != nil {
+	if err := runOn(ctx, h.t, node, "schedule the power-off", h.ScheduleCommand(node, h.elapsed())); err != nil {
 		return err
 	}
 	h.mu.Lock()
@@ -87,8 +87,8 @@ func (h *emergencyStop) uncertainNodes(v *powerView) []string {
 	return union(without(v.unreachableNodes, h.poweringOff), v.nodesWhere(powerNode.isRebooting))
 }
 
-// confirm checks for the last time that a node is going to power off.
-func (h *emergencyStop) confirm(ctx context.Context, node string) error {
+// confirmPowerOff checks for the last time that a node is going to power off.
+func (h *emergencyStop) confirmPowerOff(ctx context.Context, node string) error {
 	const byHand = "\nIf the node is still on, power it off manually"
 	scheduled := h.scheduledNodes()
 	if !slices.Contains(scheduled, node) {

@@ -36,7 +36,7 @@ type stageWait struct {
 // awaitStage waits until a stage is finished or its time is up. It fails only if the stop or the run is cancelled.
 func (h *emergencyStop) awaitStage(ctx context.Context, stage int, bootPrepared <-chan struct{}) error {
 	wait := &stageWait{stop: h, stage: stage, isLast: stage == len(h.Stages)-1, bootPrepared: bootPrepared, records: power.Record{}}
-	timeLeft := h.End(stage) - h.spent()
+	timeLeft := h.End(stage) - h.elapsed()
 	if wait.isLast {
 		timeLeft += 3 * time.Second // for the nodes to force the remaining guests off
 	}
@@ -98,7 +98,7 @@ func (h *emergencyStop) busyNodes(v *powerView, stage int) []string {
 		awaitsHA := isLastStage && h.HA && n.haRunning
 		return awaitsHA || len(without(n.running, laterGuests)) > 0
 	})
-	if isLastStage && h.spent() < h.End(stage)/2 {
+	if isLastStage && h.elapsed() < h.End(stage)/2 {
 		busy = union(busy, without(h.declaredNodes, h.scheduledNodes()))
 	}
 	return union(busy, h.uncertainNodes(v))

@@ -51,7 +51,7 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	changes := []module.Change{c}
 	for _, node := range s.declaredNodes {
 		confirm := powerStep(node, "confirm/"+node, "confirm that "+node+" is going to power off", func(ctx context.Context, _ module.Target) error {
-			return module.Untouched(h.confirm(ctx, node)) // a failed confirmation has changed nothing
+			return module.Untouched(h.confirmPowerOff(ctx, node)) // a failed confirmation has changed nothing
 		})
 		confirm.Group = "confirm"
 		confirm.Asks = true                     // the engine's term for a change that only checks something
@@ -87,8 +87,8 @@ type emergencyStop struct {
 	scheduledBootIDs map[string]string // by node, the boot ID with which its scheduled power-off was seen
 }
 
-// spent returns the time since the start of the schedule.
-func (h *emergencyStop) spent() time.Duration {
+// elapsed returns the time since the start of the schedule.
+func (h *emergencyStop) elapsed() time.Duration {
 	return module.SituationOf(h.t).Elapsed - h.scheduleOffset
 }
 

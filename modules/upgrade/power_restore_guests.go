@@ -50,8 +50,8 @@ func (r clusterRestore) queueStarts(queue *moves.StartQueue, stage []guest.Guest
 	})
 }
 
-// start starts the guests of one startup order, and waits for their longest startup delay.
-func (r clusterRestore) start(ctx context.Context, t module.Target, stage []*moves.QueuedStart) error {
+// startStage starts the guests of one startup order, and waits for their longest startup delay.
+func (r clusterRestore) startStage(ctx context.Context, t module.Target, stage []*moves.QueuedStart) error {
 	const atOnce = 4 // for each node
 	guests := lists.Map(stage, func(s *moves.QueuedStart) guest.Guest { return s.Guest })
 	haGuests := lists.Filter(guests, guest.Guest.ByHA)
@@ -114,15 +114,15 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 		}
 	}
 	if g.Managed.Service.State == "error" {
-		if err := r.clearError(ctx, t, g); err != nil {
+		if err := r.clearHAError(ctx, t, g); err != nil {
 			return err
 		}
 	}
 	return setHAState(ctx, t, r.site.From, g.SID(), "started")
 }
 
-// clearError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
-func (r clusterRestore) clearError(ctx context.Context, t module.Target, g guest.Guest) error {
+// clearHAError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
+func (r clusterRestore) clearHAError(ctx context.Context, t module.Target, g guest.Guest) error {
 	// Only "disabled" clears the error. Record that first, so that a later run starts the guest after an interruption.
 	entry := power.Entry{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}
 	const done = false

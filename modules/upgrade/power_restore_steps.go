@@ -106,7 +106,7 @@ func (r clusterRestore) guestSteps() (changes []module.Change) {
 	queue := &moves.StartQueue{Servers: r.servers}
 	for _, stage := range power.Stages(r.guestsWhere(r.startable)) {
 		starts := r.queueStarts(queue, stage)
-		startStage := func(ctx context.Context, t module.Target) error { return r.start(ctx, t, starts) }
+		startStage := func(ctx context.Context, t module.Target) error { return r.startStage(ctx, t, starts) }
 		changes = append(changes, r.newStep(stageName(stage), "start "+guestList(stage), startStage, guestList(stage)))
 	}
 	return changes

@@ -63,7 +63,7 @@ func unpinFallbackChange(host string, stateAtPlan start, args rebootArgs, d deci
 		failed, kernelFailed := errors.AsType[fellBackError](err)
 		pxrunRunsOnNode := d.own // such a run resumes with nobody reading its plan, so it must fail to be noticed
 		if kernelFailed && planShowsFailure && !pxrunRunsOnNode {
-			t.Warn(host, failed.what()+". To roll back the rest of the upgrade: pxrun apply rollback")
+			t.Warn(host, failed.summary()+". To roll back the rest of the upgrade: pxrun apply rollback")
 			return nil
 		}
 		return err
@@ -144,13 +144,13 @@ func removeFallbackPins(ctx context.Context, t module.Target, host string, s sta
 // fellBackError says that a node is safe on its old kernel.
 type fellBackError struct{ host, good, bad string }
 
-func (e fellBackError) what() string {
+func (e fellBackError) summary() string {
 	return fmt.Sprintf("kernel %s has failed on %s, which now runs kernel %s again. The failed kernel is blocked on all nodes until a "+
 		"newer kernel is available", e.bad, e.host, e.good)
 }
 
 func (e fellBackError) Error() string {
-	return e.what() +
+	return e.summary() +
 		"\n  check: journalctl --list-boots; journalctl -b -1 -e. An early failure shows only on the console" +
 		"\n  next: pxrun apply rollback rolls back the upgrade; pxrun resume continues without that kernel; " +
 		"pxrun release returns the node to service in its current state"

@@ -24,14 +24,14 @@ import (
 // A drain counts part 1 for the guests that it moves or stops, and the other parts if the node will go down. A reboot
 // counts parts 1 and 2 for the guests that the drain has left on the node.
 
-// outage returns the outage of a drain. plans says what the drain does with each guest.
-func (e emptying) outage(plans []rolling.Plan, work rolling.Work) infra.Outage {
+// drainOutage returns the outage of a drain. plans says what the drain does with each guest.
+func (e emptying) drainOutage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	const reboots = false // a server that stays on the node keeps running during the drain
 	fateInDrain := func(g guest.Guest) infra.Fate {
 		guestPlan := lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID })
 		return guestPlan.Interruption(reboots)
 	}
-	o := e.w.outage(e.node, fateInDrain)
+	o := e.w.outageOfServersOn(e.node, fateInDrain)
 	nodeGoesDown := work.Reboot == rolling.Yes || e.args.Permanent
 	if !nodeGoesDown {
 		return o
@@ -70,14 +70,14 @@ func withRebootOutage(ctx context.Context, t module.Target, node string, o gateO
 		}
 		return infra.WithNode // it runs until the node goes down
 	}
-	o.Outage = w.outage(node, fateAtReboot)
+	o.Outage = w.outageOfServersOn(node, fateAtReboot)
 	o.Outage = w.servers.WithLostLogins(o.Outage, node, w.servers.RunsOn)
 	return o, nil
 }
 
-// outage computes part 1, for both a drain and a reboot. fate says what happens to each server on the node. The result
+// outageOfServersOn computes part 1, for both a drain and a reboot. fate says what happens to each server on the node. The result
 // includes a QDevice (the "arbiter") that the node's drain has already stopped.
-func (w *world) outage(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
+func (w *world) outageOfServersOn(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	o := outageOfGuests(w.servers, node, fate)
 	if losesQDevice := o.Arbiter != ""; !losesQDevice {
 		o.Arbiter = w.ledgers[node].StoppedArbiter()

@@ -56,8 +56,8 @@ func TestARollbackDoesNotRebootTheServerOfAnUnknownNode(t *testing.T) {
 func TestAGuestThatMayServeAnUnknownNodeIsNotStopped(t *testing.T) {
 	w, err := look(t.Context(), withShareClient(t, "pve2", canned.Says(locatorOfPve2, "changed\n")), "", nil)
 	require.NoError(t, err)
-	require.Equal(t, []string{unlocatedOnPve2}, harmNames(w.outage("pve1", func(guest.Guest) infra.Fate { return infra.Stops })))
-	require.Empty(t, w.outage("pve1", func(guest.Guest) infra.Fate { return infra.Runs }).Harms)
+	require.Equal(t, []string{unlocatedOnPve2}, harmNames(w.outageOfServersOn("pve1", func(guest.Guest) infra.Fate { return infra.Stops })))
+	require.Empty(t, w.outageOfServersOn("pve1", func(guest.Guest) infra.Fate { return infra.Runs }).Harms)
 }
 
 func TestARollbackWithoutQuorumStillFindsClients(t *testing.T) {

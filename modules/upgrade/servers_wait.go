@@ -25,8 +25,8 @@ const serverBootTimeout = 10 * time.Minute
 // serverWaitLimit bounds awaitScript.
 const serverWaitLimit = serverBootTimeout + 2*time.Minute
 
-// awaitingRestarts makes a change that migrates guests wait for the servers that it restarts.
-func (e emptying) awaitingRestarts(c module.Change, plans ...rolling.Plan) module.Change {
+// thenAwaitRestartedServers makes a change that migrates guests wait for the servers that it restarts.
+func (e emptying) thenAwaitRestartedServers(c module.Change, plans ...rolling.Plan) module.Change {
 	migrate := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if err := migrate(ctx, t); err != nil {

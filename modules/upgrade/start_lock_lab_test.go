@@ -74,7 +74,7 @@ func startAsClusterStart(tgt *labkit.Target, _ []module.Change) (err error) {
 	ctx, nodes := tgt.TB.Context(), tgt.Cluster().Nodes
 	r := clusterRestore{powerRestoreArgs{StartWithin: startLimit}, nodes, readPowerView(ctx, tgt, nodes, powerReadTimeout)}
 	for _, start := range r.queueStarts(&moves.StartQueue{}, r.site.Guests) {
-		err = errors.Join(err, r.start(ctx, tgt, []*moves.QueuedStart{start}))
+		err = errors.Join(err, r.startStage(ctx, tgt, []*moves.QueuedStart{start}))
 	}
 	return err
 }

@@ -64,7 +64,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 func (s *session) newRunMeta() (journal.Meta, error) {
 	switch {
 	case s.req.Script.File != "":
-		return s.fileMeta()
+		return s.scriptFileMeta()
 	case s.req.Rehearsal:
 		return s.meta("rehearse")
 	}

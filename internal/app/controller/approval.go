@@ -48,8 +48,8 @@ func (c *Controller) ApproveOnly(ctx context.Context, r Request, word, questionI
 		return id, q, c.explainMissingQuestion(r, store, localErr)
 	}
 	r.Lab = r.Lab || isLabRun(store, id)
-	answerErr := localErr // stands if withSession skips the function, as it does for a lab that is not running
-	sessionErr := c.withSession(ctx, r, func(s *session) error {
+	answerErr := localErr // stands if withConnectedSite skips the function, as it does for a lab that is not running
+	sessionErr := c.withConnectedSite(ctx, r, func(s *session) error {
 		id, q, answerErr = s.answerOnNodes(ctx, store, word, questionID, yes)
 		return nil
 	})
@@ -93,7 +93,7 @@ func (s *session) answerOnNodes(
 ) (id string, q journal.Question, err error) {
 	// Copy the records from the nodes into the local store, and look for the run again.
 	isNamedRun := func(id string) bool { return word != "" && matchPartialID(word)(id) }
-	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), isNamedRun)); err != nil {
+	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, s.hostsWithRecords(), isNamedRun)); err != nil {
 		return "", q, err
 	}
 	if id, err = waitingRun(store, word); err != nil {
@@ -108,7 +108,7 @@ func (s *session) answerOnNodes(
 	if !waitsElsewhere || (questionID != "" && questionID != q.ID()) {
 		return id, q, &journal.NoQuestionError{ID: id}
 	}
-	return id, q, s.nodes().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
+	return id, q, s.hostsWithRecords().Answer(ctx, run.Meta, journal.Answer{Number: q.Number, PID: q.PID, Yes: yes, By: s.c.Owner, At: s.c.Now()})
 }
 
 // explainMissingQuestion improves an error which says that there is nothing to answer: the run may have been interrupted since

@@ -36,7 +36,7 @@ func UpdatesOf(plan *engine.Plan) changelog.Updates {
 // Changelogs asks the hosts of a site what some updates change.
 func (c *Controller) Changelogs(ctx context.Context, r Request, updates changelog.Updates) (changelog.Report, error) {
 	reader := changelog.NewReader(backgroundChangelogTimeout)
-	err := c.withSession(ctx, r, func(s *session) error {
+	err := c.withConnectedSite(ctx, r, func(s *session) error {
 		reader.Read(ctx, updates, s.net.Conn)
 		return nil
 	})

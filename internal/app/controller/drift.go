@@ -60,7 +60,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 		return nil, Invalid("--undeclared needs all tasks, so it cannot be combined with --only")
 	}
 	report := &drift.Report{Time: c.Now()}
-	toPlan, leftOut, err := c.driftRunbooks(ctx, r, undeclared)
+	toPlan, leftOut, err := c.chooseDriftRunbooks(ctx, r, undeclared)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (c *Controller) DriftOfOne(ctx context.Context, r Request, undeclared bool,
 func (c *Controller) connectForDrift(ctx context.Context, r Request, toPlan []string, signals *Interrupts) (_ *session, err error) {
 	r.SecretsOf = toPlan // Read only the secrets of these runbooks.
 	if len(r.Only) > 0 {
-		r.Runbook = toPlan[0] // --only selects tasks of one runbook, which driftRunbooks lists first
+		r.Runbook = toPlan[0] // --only selects tasks of one runbook, which chooseDriftRunbooks lists first
 	}
 	r.keptSecrets = &runbooks.KeptSecrets{}
 	s := &session{c: c, req: r, signals: signals, comparedRunbooks: toPlan}

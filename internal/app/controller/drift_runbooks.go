@@ -19,8 +19,8 @@ import (
 //   - --undeclared also lists the objects that no task declares. Beside a named runbook, it therefore needs the other
 //     runbooks of the same cluster.
 
-// driftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
-func (c *Controller) driftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
+// chooseDriftRunbooks names the runbooks to plan, and says why others are left out. It reads no secret.
+func (c *Controller) chooseDriftRunbooks(ctx context.Context, r Request, undeclared bool) (names, leftOut []string, err error) {
 	doc, err := c.loadWithoutWarnings(ctx, r, WithoutSecrets)
 	if err != nil {
 		return nil, nil, err

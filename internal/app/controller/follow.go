@@ -34,11 +34,11 @@ func (c *Controller) Follow(ctx context.Context, r Request, word string, sink ev
 	runsHere := named && isRunningHere(local)
 	if hasSite := len(r.Files) > 0; hasSite && !runsHere {
 		r.Lab = r.Lab || local.Lab
-		err = c.withSession(ctx, r, func(s *session) error { return f.followOnNodes(ctx, s, word) })
+		err = c.withConnectedSite(ctx, r, func(s *session) error { return f.followOnNodes(ctx, s, word) })
 		if err != nil || f.readsNodes() {
 			return f.Followed, err
 		}
-		// withSession has skipped the function, because the site is a lab that has ended. Only the local journal is left.
+		// withConnectedSite has skipped the function, because the site is a lab that has ended. Only the local journal is left.
 	}
 	err = f.follow(ctx, word)
 	return f.Followed, err
@@ -71,13 +71,13 @@ func currentRun(store *journal.Store, word string) (journal.Info, error) {
 
 // followOnNodes copies the run's record from the nodes to the local store, and follows it with a new copy for each poll.
 func (f *follower) followOnNodes(ctx context.Context, s *session, word string) error {
-	err := s.pullRecords(ctx, s.nodes(), matchPartialID(word))
+	err := s.pullRecords(ctx, s.hostsWithRecords(), matchPartialID(word))
 	if _, findErr := f.store.Find(word); findErr == nil { // The local copy will do if the nodes cannot be read.
 		err = f.c.warnIfInconclusive(err)
 	}
 	if err != nil {
 		return err
 	}
-	f.pull = func() error { return s.pullRecords(ctx, s.nodes(), matchRunIDs(f.ID)) }
+	f.pull = func() error { return s.pullRecords(ctx, s.hostsWithRecords(), matchRunIDs(f.ID)) }
 	return f.follow(ctx, word)
 }

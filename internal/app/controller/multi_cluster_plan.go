@@ -41,7 +41,7 @@ func (c *Controller) planPart(ctx context.Context, p *Part, changelogs *changelo
 		if p.Request.Changelogs {
 			changelogs.Read(ctx, UpdatesOf(plan), s.net.Conn)
 		}
-		p.saved, err = s.inMemory(plan) // a saved plan without a file, which binds the cluster's run
+		p.saved, err = s.saveInMemory(plan) // a saved plan without a file, which binds the cluster's run
 		return err
 	}
 	p.Request.inCombinedPlan = true

@@ -20,7 +20,7 @@ import (
 
 // Parts divides a request among the selected clusters of its runbook, in the order in which they are to be changed.
 func (c *Controller) Parts(ctx context.Context, r Request, split Split) ([]*Part, error) {
-	doc, problems, err := c.outline(ctx, r, split.After)
+	doc, problems, err := c.readClustersAndRunbooks(ctx, r, split.After)
 	if err != nil {
 		return nil, err
 	}
@@ -44,8 +44,8 @@ type Split struct {
 	After *SeveralError
 }
 
-// outline reads a site for its clusters and the names of its runbooks.
-func (c *Controller) outline(ctx context.Context, r Request, known *SeveralError) (*runbooks.Document, diag.List, error) {
+// readClustersAndRunbooks reads a site for its clusters and the names of its runbooks.
+func (c *Controller) readClustersAndRunbooks(ctx context.Context, r Request, known *SeveralError) (*runbooks.Document, diag.List, error) {
 	if known != nil {
 		return known.doc, nil, nil //nolint:nilerr // that error only carries the document
 	}

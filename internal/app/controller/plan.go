@@ -28,15 +28,15 @@ func (c *Controller) Plan(ctx context.Context, r Request, out string, signals *I
 // PlanInMemory is Plan for a caller that keeps the saved plan itself. saved is set even if the plan cannot be applied.
 func (c *Controller) PlanInMemory(ctx context.Context, r Request) (plan *engine.Plan, saved *SavedPlan, err error) {
 	plan, err = c.planAndSave(ctx, r, NewInterrupts(), func(s *session, plan *engine.Plan) (err error) {
-		saved, err = s.inMemory(plan)
+		saved, err = s.saveInMemory(plan)
 		return err
 	})
 	return plan, saved, err
 }
 
-// inMemory converts a plan to a SavedPlan without writing a file.
-func (s *session) inMemory(plan *engine.Plan) (*SavedPlan, error) {
-	saved, err := s.saved(plan)
+// saveInMemory converts a plan to a SavedPlan without writing a file.
+func (s *session) saveInMemory(plan *engine.Plan) (*SavedPlan, error) {
+	saved, err := s.newSavedPlan(plan)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 func (c *Controller) prepare(ctx context.Context, r Request) (*session, error) {
 	r.timestamp = c.timestampOf(r)
 	if r.Script.File != "" {
-		return c.prepareFile(ctx, r)
+		return c.prepareScriptFile(ctx, r)
 	}
 	s, err := c.loadSiteAndRunbook(ctx, r)
 	if err != nil {

@@ -54,8 +54,8 @@ func (s *session) awaitStrandedLease(ctx context.Context) error {
 // machineOf is the host of user@host. Under sudo several users share a state folder.
 func machineOf(owner string) string { return owner[strings.LastIndex(owner, "@")+1:] }
 
-// reclaim releases and reports the leases whose owners are Gone.
-func (c *Controller) reclaim(ctx context.Context, net Network, store *journal.Store, hosts []string) error {
+// releaseDeadLeases releases and reports the leases whose owners are Gone.
+func (c *Controller) releaseDeadLeases(ctx context.Context, net Network, store *journal.Store, hosts []string) error {
 	lockIfDead := func(o engine.Owner) (func(), bool) {
 		if !c.Gone(o) {
 			return nil, false

@@ -35,7 +35,7 @@ func (c *Controller) Record(ctx context.Context, r Request, id string) (*journal
 		return store.Load(id)
 	}
 	r.Lab = r.Lab || local.Lab
-	if err := c.withSession(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.nodes(), matchRunIDs(id)) }); err != nil {
+	if err := c.withConnectedSite(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.hostsWithRecords(), matchRunIDs(id)) }); err != nil {
 		return nil, err
 	}
 	return store.Load(id)
@@ -53,7 +53,7 @@ func (c *Controller) FetchRecordVia(
 		return nil, &journal.NotFoundError{Prefix: id}
 	}
 	s := &session{c: c, doc: doc, req: r, net: net}
-	if err := s.pullRecords(ctx, s.nodes(), matchRunIDs(id)); err != nil {
+	if err := s.pullRecords(ctx, s.hostsWithRecords(), matchRunIDs(id)); err != nil {
 		return nil, err
 	}
 	return store.Load(id)
@@ -67,7 +67,7 @@ func (c *Controller) FetchRuns(ctx context.Context, r Request, word string) (*jo
 		return store, err
 	}
 	r.Lab = r.Lab || isLabRun(store, word)
-	err = c.withSession(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.nodes(), matchPartialID(word)) })
+	err = c.withConnectedSite(ctx, r, func(s *session) error { return s.pullRecords(ctx, s.hostsWithRecords(), matchPartialID(word)) })
 	ofAllSites := store.WithScope(nil)
 	if _, notFound := ofAllSites.Find(word); notFound != nil {
 		return store, err
@@ -78,8 +78,8 @@ func (c *Controller) FetchRuns(ctx context.Context, r Request, word string) (*jo
 // WatchRecords connects to the nodes, calls loop once, and disconnects. loop calls pull whenever it wants the store to
 // be updated with the runs that match word. For a lab that is not running, loop is not called.
 func (c *Controller) WatchRecords(ctx context.Context, r Request, word string, loop func(pull func(context.Context) error) error) error {
-	return c.withSession(ctx, r, func(s *session) error {
-		return loop(func(ctx context.Context) error { return s.pullRecords(ctx, s.nodes(), matchPartialID(word)) })
+	return c.withConnectedSite(ctx, r, func(s *session) error {
+		return loop(func(ctx context.Context) error { return s.pullRecords(ctx, s.hostsWithRecords(), matchPartialID(word)) })
 	})
 }
 
@@ -125,8 +125,8 @@ func matchPartialID(word string) func(string) bool {
 	return func(id string) bool { return word == "last" || strings.Contains(id, strings.ToUpper(word)) }
 }
 
-// withSession loads a site, connects to it, and calls f. A lab that is not running has no records, so f is not called then.
-func (c *Controller) withSession(ctx context.Context, r Request, f func(*session) error) (err error) {
+// withConnectedSite loads a site, connects to it, and calls f. A lab that is not running has no records, so f is not called then.
+func (c *Controller) withConnectedSite(ctx context.Context, r Request, f func(*session) error) (err error) {
 	site := Request{Files: r.Files, VarFiles: r.VarFiles, Vars: r.Vars, SecretsOf: NoRunbooks(), Lab: r.Lab}
 	doc, err := c.loadWithoutWarnings(ctx, site, WithSecrets)
 	if err != nil {
@@ -149,8 +149,8 @@ func (c *Controller) withSession(ctx context.Context, r Request, f func(*session
 	return f(s)
 }
 
-// nodes are the hosts that may have records for the session's request.
-func (s *session) nodes() records.Nodes {
+// hostsWithRecords are the hosts that may have records for the session's request.
+func (s *session) hostsWithRecords() records.Nodes {
 	return records.Nodes{Site: s.doc.Site, Hosts: records.Hosts(s.doc.Site, s.req.Cluster), Connect: s.net.Conn}
 }
 

@@ -28,7 +28,7 @@ func (s *session) syncJournal(ctx context.Context, store *journal.Store, id stri
 	}
 	// Ask the hosts that the run has used, and the other nodes of their clusters.
 	usedHosts := Selection{RunsAndHosts: slices.Concat(record.History.Hosts, record.History.Looked)}
-	nodes := s.nodes()
+	nodes := s.hostsWithRecords()
 	nodes.Hosts = usedHosts.affectedHosts(store, s.doc.Site, record.History.Pending)
 	if onNodes := record.Generation > 0; !onNodes { // no other controller can have the run
 		return record.Info, nil

@@ -23,7 +23,7 @@ func TestStoredAcceptedNames(t *testing.T) {
 	saved := SavedPlan{plan: &engine.Plan{}}
 	require.NoError(t, json.Unmarshal(stored, &saved))
 	require.Equal(t, m.Accept, saved.Request(Request{}).Accept)
-	require.Equal(t, "Planned with: --accept links:pve2:1 --accept 'zfs:*'\n", saved.describe())
+	require.Equal(t, "Planned with: --accept links:pve2:1 --accept 'zfs:*'\n", saved.plannedWithLine())
 }
 
 func TestAnAcceptanceLastsForTheRunThatBeganWithIt(t *testing.T) {

@@ -95,7 +95,7 @@ func (s *session) isInClusterOfRuns(store *journal.Store, node string, runs []st
 func (s *session) addSharedUndos(ctx context.Context, store *journal.Store, scope releaseScope) ([]event.Pending, error) {
 	// The other runs may have begun on another controller, so first copy their journals from the nodes of the clusters.
 	drainedNodes := Selection{RunsAndHosts: lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node })}
-	nodes := s.nodes()
+	nodes := s.hostsWithRecords()
 	nodes.Hosts = drainedNodes.affectedHosts(store, s.doc.Site, nil)
 	if err := s.pullRecords(ctx, nodes, scope.hasNodeDrainedBy); err != nil && !isInconclusive(err) {
 		return nil, err

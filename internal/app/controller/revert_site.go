@@ -17,20 +17,20 @@ import (
 // resume would, so the same restrictions apply to an untrusted record from the nodes.
 func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *engine.Runbook, err error) {
 	err = s.c.View.Suspend(func() error { // a passphrase may be asked for
-		book, err = s.readDeclaring(ctx, p)
+		book, err = s.readUndoRunbook(ctx, p)
 		return err
 	})
 	return book, err
 }
 
-// readDeclaring loads the runbook in which an undo was registered.
-func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
+// readUndoRunbook loads the runbook in which an undo was registered.
+func (s *session) readUndoRunbook(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
 	origin := p.Undo.Origin
 	ofLuaRunbook := origin.Task == ""    // otherwise Task is a path, which begins with the name of its runbook
 	if ofLuaRunbook && s.script != nil { // this session has already loaded the script
 		return s.undoBook(origin.Host)
 	}
-	r, err := s.requestOf(ctx, p.Run)
+	r, err := s.requestOfRun(ctx, p.Run)
 	if err != nil {
 		return nil, err
 	}
@@ -51,8 +51,8 @@ func (s *session) readDeclaring(ctx context.Context, p event.Pending) (*engine.R
 	return loaded.book, nil
 }
 
-// requestOf rebuilds the request of an earlier run from its journal, but with the site files of this session.
-func (s *session) requestOf(ctx context.Context, run string) (Request, error) {
+// requestOfRun rebuilds the request of an earlier run from its journal, but with the site files of this session.
+func (s *session) requestOfRun(ctx context.Context, run string) (Request, error) {
 	store, err := s.c.Store()
 	if err != nil {
 		return Request{}, err

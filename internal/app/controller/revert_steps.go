@@ -50,7 +50,7 @@ func (s *session) revertChosen(
 	}
 
 	// 2. Free the leases of dead runs, and wait for the work that the chosen runs have left running.
-	if err := s.c.reclaim(ctx, s.net, store, selection.affectedHosts(store, s.doc.Site, chosen)); err != nil {
+	if err := s.c.releaseDeadLeases(ctx, s.net, store, selection.affectedHosts(store, s.doc.Site, chosen)); err != nil {
 		return nil, err
 	}
 	if err := s.awaitRuns(ctx, store, runsOf(chosen)); err != nil {

@@ -124,8 +124,8 @@ func (v review) activeConditions(prefix string) (names []string) {
 	return names
 }
 
-// report returns the health report of a cluster, which is cached during the review.
-func (v review) report(ctx context.Context, cluster string) health.Report {
+// cachedHealth returns the health report of a cluster, which is cached during the review.
+func (v review) cachedHealth(ctx context.Context, cluster string) health.Report {
 	if _, read := v.reports[cluster]; !read {
 		ctx, cancel := context.WithTimeout(ctx, reportWithin)
 		defer cancel()
@@ -143,5 +143,5 @@ func (v review) isGone(ctx context.Context, name, cluster string) bool {
 	if !a.SeenByStatus() { // the report would not show this kind of problem
 		return false
 	}
-	return len(health.StaleAcceptances([]checks.Acceptance{a}, []string{cluster}, []health.Report{v.report(ctx, cluster)}, v.c.Now())) > 0
+	return len(health.StaleAcceptances([]checks.Acceptance{a}, []string{cluster}, []health.Report{v.cachedHealth(ctx, cluster)}, v.c.Now())) > 0
 }

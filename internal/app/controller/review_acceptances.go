@@ -90,7 +90,7 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 		return problemGoneCondition(a, true, staleAcceptanceNews(health.StaleAcceptance{Acceptance: a})), true
 	}
 	// Not being provably gone is not enough for case 4: the cluster's status must show the problem.
-	report := v.report(ctx, cluster)
+	report := v.cachedHealth(ctx, cluster)
 	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
 	if !present || len(report.OutOfService) > 0 { // a run causes problems while it restarts a node
 		return schedule.Condition{}, false

@@ -43,7 +43,7 @@ func (v review) readiness(ctx context.Context) []readiness.Readiness {
 // nextRun collects the facts outside a plan that can stop the next scheduled run, such as a pause.
 func (v review) nextRun(ctx context.Context) nextRun {
 	return nextRun{
-		doc: v.doc, report: v.report(ctx, v.req.Cluster), board: v.board,
+		doc: v.doc, report: v.cachedHealth(ctx, v.req.Cluster), board: v.board,
 		policy: v.c.AcceptedProblems(v.doc, v.req), now: v.c.Now(), onTimer: true,
 	}
 }
@@ -51,17 +51,17 @@ func (v review) nextRun(ctx context.Context) nextRun {
 // planUpgrades plans the cluster's upgrades, unless its state rules that out, for example during another run.
 func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	requests := upgradeRequests(v.doc, v.req)
-	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
+	if reason := whyUnplannable(v.cachedHealth(ctx, v.req.Cluster)); reason != nil {
 		return unknownReadiness(requests, reason)
 	}
 	planning, cancel := context.WithTimeout(ctx, reviewWithin/2)
 	defer cancel()
 	answers, _ := v.c.planReadiness(planning, v.net.Conn, v.doc.Site, requests)
 	if slices.ContainsFunc(answers, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }) {
-		// A run that began during planning would cause false obstacles. Drop the cached status, so that v.report reads again.
+		// A run that began during planning would cause false obstacles. Drop the cached status, so that v.cachedHealth reads again.
 		delete(v.reports, v.req.Cluster)
 	}
-	if reason := whyUnplannable(v.report(ctx, v.req.Cluster)); reason != nil {
+	if reason := whyUnplannable(v.cachedHealth(ctx, v.req.Cluster)); reason != nil {
 		return unknownReadiness(requests, reason)
 	}
 	return answers

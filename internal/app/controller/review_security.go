@@ -51,7 +51,7 @@ func (v review) heldBackConditions(ctx context.Context, heldPackages []string, n
 // readMissingFixes asks each node for its missing fixes. complete says that all nodes have answered.
 func (v review) readMissingFixes(ctx context.Context) (all []health.MissingFix, complete bool) {
 	const nodesAtOnce = 16
-	report := v.report(ctx, v.req.Cluster)
+	report := v.cachedHealth(ctx, v.req.Cluster)
 	if report.Maintenance == nil || whyUnplannable(report) != nil {
 		return nil, false
 	}

@@ -55,7 +55,7 @@ func (s *session) findUpgrade(ctx context.Context) (record *journal.Record) {
 		return nil
 	}
 	wanted := matchPartialID(s.namedUpgrade()) // "" matches every run
-	nodes := s.nodes()
+	nodes := s.hostsWithRecords()
 	nodes.Hosts = s.book.Cluster.Nodes
 	s.warnOfUnreadRecords(s.pullRecords(ctx, nodes, wanted))
 	files, _ := Absolute(s.req.Paths()) // the site was just read from them

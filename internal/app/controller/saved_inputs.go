@@ -21,7 +21,7 @@ import (
 
 // checkInputs shows the flags of a saved plan, and refuses the plan if its inputs differ now.
 func (s *session) checkInputs(saved SavedPlan) error {
-	if line := saved.describe(); line != "" && !s.req.combinedPlanApproved {
+	if line := saved.plannedWithLine(); line != "" && !s.req.combinedPlanApproved {
 		s.c.View.Info(strings.TrimSuffix(line, "\n"))
 	}
 	if !saved.hasManifest() {
@@ -88,8 +88,8 @@ func (s *session) sensitiveArgument(arg string) bool {
 	return s.doc.SensitiveArgument(s.book.Name, assignedName(arg)) || secret.HasKey(arg)
 }
 
-// describe is a line with the flags that a plan was made with; "" if there were none.
-func (p SavedPlan) describe() string {
+// plannedWithLine is a line with the flags that a plan was made with; "" if there were none.
+func (p SavedPlan) plannedWithLine() string {
 	words := p.flags()
 	if len(words) == 0 {
 		return ""
@@ -129,8 +129,8 @@ func (p SavedPlan) flags() (words []string) {
 	return words
 }
 
-// applyWords are what follows "pxrun apply" for a plan saved to file, with placeholders for the sensitive values that it lacks.
-func (s *session) applyWords(file string) string {
+// argumentsOfApplyCommand returns what follows "pxrun apply" for a saved plan, with placeholders for missing sensitive values.
+func (s *session) argumentsOfApplyCommand(file string) string {
 	words := shellescape.Quote(file) + s.c.Flags
 	for _, arg := range s.req.Arguments {
 		if name := assignedName(arg); s.sensitiveArgument(arg) {

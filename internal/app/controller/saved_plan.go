@@ -72,9 +72,9 @@ const savedPlanType = "pxrun plan"
 // are sensitive: those must be given again.
 func (s *session) savePlan(ctx context.Context, plan *engine.Plan, file string) error {
 	if plan.Blocked() != nil {
-		return s.c.withholdPlan(file)
+		return s.c.skipSavingBlockedPlan(file)
 	}
-	saved, err := s.saved(plan)
+	saved, err := s.newSavedPlan(plan)
 	if err != nil {
 		return err
 	}
@@ -89,15 +89,15 @@ func (s *session) savePlan(ctx context.Context, plan *engine.Plan, file string) 
 	if err := safefile.WriteFile(file, append(content, '\n'), 0o600); err != nil {
 		return fmt.Errorf("cannot save the plan: %w", err)
 	}
-	next := "Saved. Apply exactly this plan with: pxrun apply " + s.applyWords(file)
+	next := "Saved. Apply exactly this plan with: pxrun apply " + s.argumentsOfApplyCommand(file)
 	if len(saved.Review.NotRun) > 0 {
 		next = "Saved for review only. Show it with: pxrun show " + shellescape.Quote(file)
 	}
-	s.c.View.Info("\n" + saved.describe() + next)
+	s.c.View.Info("\n" + saved.plannedWithLine() + next)
 	return nil
 }
 
-func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
+func (s *session) newSavedPlan(plan *engine.Plan) (*SavedPlan, error) {
 	key, err := s.c.planKey()
 	if err != nil {
 		return nil, err
@@ -128,8 +128,8 @@ func (s *session) saved(plan *engine.Plan) (*SavedPlan, error) {
 // Redacted is the plan itself, without secrets.
 func (p *SavedPlan) Redacted() *engine.Plan { return p.plan }
 
-// withholdPlan warns, and removes an older plan in file, which the user might otherwise apply by mistake.
-func (c *Controller) withholdPlan(file string) error {
+// skipSavingBlockedPlan warns, and removes an older plan in file, which the user might otherwise apply by mistake.
+func (c *Controller) skipSavingBlockedPlan(file string) error {
 	text := "the plan cannot be applied, so it was not saved"
 	if _, isPlan, _ := OpenPlan(file); isPlan { // even if it is damaged
 		if err := os.Remove(file); err != nil {

@@ -27,7 +27,7 @@ type Review struct {
 func (s *session) reviewOf(ctx context.Context, plan *engine.Plan, saved *SavedPlan) Review {
 	redact := s.c.Secrets.Redact
 	r := Review{
-		Flags:    redact(strings.TrimSpace(saved.describe())),
+		Flags:    redact(strings.TrimSpace(saved.plannedWithLine())),
 		Warnings: lists.Map(s.warnings.list(), redact),
 		NotRun:   lists.Map(sitecode.Skipped(ctx), redact),
 	}

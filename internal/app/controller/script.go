@@ -128,7 +128,7 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 	if tracker := preview.Of(ctx); tracker != nil {
 		defer noteChecking(tracker, code)
 	}
-	call := s.call()
+	call := s.luaCall()
 	if scope := replay.Of(ctx); scope != nil {
 		call.Seed = scope.Seed()
 	}
@@ -136,14 +136,14 @@ func (s *scriptRun) interpret(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.verdict(result.Verdict); err != nil {
+	if err := s.handleVerdict(result.Verdict); err != nil {
 		return fmt.Errorf("%s: %w", code.Name, err)
 	}
 	return nil
 }
 
-// call returns the interpreter's settings. The limits suit a script that waits for hours and computes little.
-func (s *scriptRun) call() lua.Call {
+// luaCall returns the interpreter's settings. The limits suit a script that waits for hours and computes little.
+func (s *scriptRun) luaCall() lua.Call {
 	return lua.Call{
 		Limits:  lua.Limits{Time: cmp.Or(s.current.Timeout, ScriptTime), Steps: 2_000_000_000, Memory: 1 << 30, Output: 64 << 20},
 		Seed:    s.seed(),
@@ -155,23 +155,23 @@ func (s *scriptRun) call() lua.Call {
 
 func (s *scriptRun) globals() map[string]lua.Value {
 	var args lua.Value = scriptArgsTable(s.req.Script.Words)
-	if s.declared() {
+	if s.hasRunbookBlock() {
 		args = scripts.Values(s.current.Args)
 	}
 	return map[string]lua.Value{"args": args, "checking": s.previews && !s.dryRun}
 }
 
-// declared reports whether the current script is the body of a runbook block, not a file of the command line.
-func (s *scriptRun) declared() bool { return s.current.Args != cty.NilVal }
+// hasRunbookBlock reports whether the current script is the body of a runbook block, not a file of the command line.
+func (s *scriptRun) hasRunbookBlock() bool { return s.current.Args != cty.NilVal }
 
 // verdictError reports that a script has called fail() or retry().
 type verdictError struct{ lua.Verdict }
 
 func (e *verdictError) Error() string { return fmt.Sprintf("%s: %s", e.Outcome, e.Reading) }
 
-// verdict handles a script that ends like a gate, with pass(), retry() or fail(). A runbook is not retried, so only
+// handleVerdict handles a script that ends like a gate, with pass(), retry() or fail(). A runbook is not retried, so only
 // pass() is a success.
-func (s *scriptRun) verdict(v *lua.Verdict) error {
+func (s *scriptRun) handleVerdict(v *lua.Verdict) error {
 	switch {
 	case v == nil:
 		return nil
@@ -205,7 +205,7 @@ func (s *session) seed() uint64 {
 
 func (s *scriptRun) environment() lua.Environment {
 	env := scripts.Runbook(s.series.Target(), s, s.current.HTTP)
-	if s.declared() {
+	if s.hasRunbookBlock() {
 		env.Own = func(h lua.Host) bool { return s.targetsHost(h.Name()) }
 	}
 	if s.clock != nil {

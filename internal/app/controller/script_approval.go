@@ -45,7 +45,7 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 		return nil
 	case s.canAskForApproval():
 		return s.ask(ctx, p)
-	case s.approvedPlan.incomplete && !s.approvedPlan.replacesFixed(task, s.stemOf):
+	case s.approvedPlan.incomplete && !s.approvedPlan.replacesCertainChange(task, s.stemOf):
 		return nil
 	}
 	return &engine.StaleError{Differences: unshown}

@@ -18,7 +18,7 @@ import (
 //
 //   - In the real run, the engine plans the steps, gets approval for their changes, and applies them.
 //   - In the preview, which produces the plan that the user reads, the engine only plans them.
-//   - In a dry run, with which a resume checks the earlier work, trySteps handles them.
+//   - In a dry run, with which a resume checks the earlier work, dryRunSteps handles them.
 //
 // A replay.Call is the call's entry in the log from which a resume replays the script. It must be told when a change
 // begins, and when the call fails.
@@ -26,7 +26,7 @@ import (
 // runSteps executes the steps of one call. path names the call in the report.
 func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
 	if s.dryRun {
-		return s.trySteps(ctx, steps)
+		return s.dryRunSteps(ctx, steps)
 	}
 	call := replay.CallOf(ctx)
 	tasks := (&engine.Runbook{Steps: steps}).Tasks()

@@ -36,8 +36,8 @@ func (c *Controller) Check(ctx context.Context, r Request, signals *Interrupts) 
 	return Exit(plan.ExitCode(signalChanges))
 }
 
-// prepareFile makes a runbook of a script that the site does not declare.
-func (c *Controller) prepareFile(ctx context.Context, r Request) (*session, error) {
+// prepareScriptFile makes a runbook of a script that the site does not declare.
+func (c *Controller) prepareScriptFile(ctx context.Context, r Request) (*session, error) {
 	for _, word := range r.Script.Words {
 		c.Secrets.Add(secretOfWord(word)) // only a value with a name such as password= is a secret
 	}
@@ -99,8 +99,8 @@ func ScriptFiles(m journal.Meta) []string {
 	return nil
 }
 
-// fileMeta returns the journal metadata of `pxrun run`, from which a resume restores the command line.
-func (s *session) fileMeta() (journal.Meta, error) {
+// scriptFileMeta returns the journal metadata of `pxrun run`, from which a resume restores the command line.
+func (s *session) scriptFileMeta() (journal.Meta, error) {
 	m, err := s.meta("run")
 	if err != nil {
 		return m, err

@@ -36,7 +36,7 @@ func (c *Controller) Interact(
 	}
 	run := s.newScriptRun(s.engine.Begin(ctx, s.book))
 	run.previews = !allowChanges
-	call := run.call()
+	call := run.luaCall()
 	p := &Prompt{Book: s.book, API: call.API, run: run}
 	p.Lua, err = lua.New(scripts.Modules(replName)).Prompt(call)
 	if err == nil {
@@ -85,7 +85,7 @@ func (p *Prompt) Eval(ctx context.Context, text string) ([]lua.Value, error) {
 		}
 	}
 	if err == nil {
-		err = s.verdict(result.Verdict) // a line that calls fail() or retry() is an error
+		err = s.handleVerdict(result.Verdict) // a line that calls fail() or retry() is an error
 	}
 	return result.Values, err
 }

@@ -99,7 +99,7 @@ func (s *scriptRun) warnOnceOfUnapprovedRequests(ctx context.Context) (err error
 // over would send the requests of completed steps again.
 func (s *scriptRun) recordForTakeover(ctx context.Context, a outside.Action) error {
 	// No other controller takes over `pxrun run FILE.lua`, and a repeated report or message does no harm.
-	if fromCommandLine := !s.declared(); fromCommandLine || a.Kind.Informs() {
+	if fromCommandLine := !s.hasRunbookBlock(); fromCommandLine || a.Kind.Informs() {
 		return nil
 	}
 	hosts := s.run.History().Hosts

@@ -60,7 +60,7 @@ func (s *session) newDryRunner(ctx context.Context, series *engine.Series) repla
 		pass := s.newScriptRun(series)
 		pass.previews = true
 		pass.silent = true
-		pass.dryRun = true // This sends the script's tasks to trySteps.
+		pass.dryRun = true // This sends the script's tasks to dryRunSteps.
 		pass.identities = identities
 		tracker := &preview.Tracker{}
 		pass.clock = preview.NewClock(tracker, began)
@@ -70,9 +70,9 @@ func (s *session) newDryRunner(ctx context.Context, series *engine.Series) repla
 	}
 }
 
-// trySteps handles a task that the script calls in a dry run. Normally the task is not even planned, and is assumed to make a
+// dryRunSteps handles a task that the script calls in a dry run. Normally the task is not even planned, and is assumed to make a
 // change. Package replay marks a call as a probe if it wants to know whether the task's finished work is still in place.
-func (s *scriptRun) trySteps(ctx context.Context, steps []engine.Step) (result engine.TaskResult, err error) {
+func (s *scriptRun) dryRunSteps(ctx context.Context, steps []engine.Step) (result engine.TaskResult, err error) {
 	call := replay.CallOf(ctx)
 	if call.IsProbe() {
 		s.probing <- struct{}{} // Probes share s.series, so only one runs at a time.

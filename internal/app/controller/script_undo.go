@@ -47,7 +47,7 @@ func (s *session) undoBook(host string) (*engine.Runbook, error) {
 	if lib := s.libraryOf(s.script); lib != nil {
 		body.Library, body.Secret = lib.Root, library.NoSecret
 	}
-	if isRunbookOfSite := run.declared(); isRunbookOfSite { // the script's hosts() lists only the runbook's own hosts
+	if isRunbookOfSite := run.hasRunbookBlock(); isRunbookOfSite { // the script's hosts() lists only the runbook's own hosts
 		body.Own = func(h lua.Host) bool { return run.targetsHost(h.Name()) }
 	}
 	task := &engine.Task{

@@ -9,8 +9,8 @@ import (
 // An accept block of the site lets runs continue despite a known problem. `pxrun status` applies these acceptances too,
 // and points out the stale ones: those that have expired, or whose problem is gone.
 
-// policy returns the problems of a cluster that the site's accept blocks and the flag --accept currently excuse.
-func (m *Monitor) policy(s *monitoredSite, cluster string) checks.Policy {
+// acceptedProblems returns the problems of a cluster that the site's accept blocks and the flag --accept currently excuse.
+func (m *Monitor) acceptedProblems(s *monitoredSite, cluster string) checks.Policy {
 	return m.c.AcceptedProblems(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
 }
 

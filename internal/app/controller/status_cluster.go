@@ -41,8 +41,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	report := health.Judge(snapshot, wanted)
 
 	status := ClusterStatus{Site: s.Name, Report: report}
-	m.readRecords(ctx, s, cluster, &lookout, &status)
-	m.readSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
+	m.addUnfinishedWork(ctx, s, cluster, &lookout, &status)
+	m.addSchedules(ctx, s, cluster.Name, peekedBoard(s, cluster, &lookout), &status)
 	findingsOfRecords := status.Report.Findings[len(report.Findings):]
 
 	// The temporary changes of runs may explain why a node is off. If they do, judge the health again with that knowledge.
@@ -63,7 +63,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	s.boards.Store(cluster.Name, board)
 
 	// For display, mark the accepted problems, and group consequences under their cause.
-	status.Report = report.WithPolicy(m.policy(s, cluster.Name)).Folded()
+	status.Report = report.WithPolicy(m.acceptedProblems(s, cluster.Name)).Folded()
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 	status.Report.Declared = m.latestFindings(s, cluster, board)
 	return status

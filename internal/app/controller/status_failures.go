@@ -37,7 +37,7 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	if !pve.Standalone(members) { // leave out the declared nodes that have not joined the cluster
 		members = pve.MembersOf(members, pve.WantedCluster(cluster, s.doc.Site).Cluster)
 	}
-	c, err := reads.readCluster(ctx, cluster, members)
+	c, err := reads.readFailureModel(ctx, cluster, members)
 	if err != nil {
 		return failure.Forecast{FailuresUnknown: err.Error()}
 	}
@@ -45,8 +45,8 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	return c.Forecast()
 }
 
-// readCluster builds the model of a cluster from the members that have quorum.
-func (r *sharedReads) readCluster(ctx context.Context, cluster *inventory.Cluster, members []pve.NodeState) (failure.Cluster, error) {
+// readFailureModel builds the model of a cluster from the members that have quorum.
+func (r *sharedReads) readFailureModel(ctx context.Context, cluster *inventory.Cluster, members []pve.NodeState) (failure.Cluster, error) {
 	quorate := lists.Filter(members, func(s pve.NodeState) bool { return s.Writable })
 	hosts := lists.Map(quorate, func(s pve.NodeState) string { return s.Host })
 	if len(hosts) == 0 {

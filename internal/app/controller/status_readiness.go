@@ -149,7 +149,7 @@ func (c slowStatusChecks) forecastIfRequested(ctx context.Context) failure.Forec
 func (m *Monitor) withFreshObstacles(s *monitoredSite, cluster *inventory.Cluster, status ClusterStatus) ClusterStatus {
 	stored, _ := s.boards.Load(cluster.Name)
 	board, _ := stored.(*schedule.Board)
-	next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.policy(s, cluster.Name), now: m.c.Now()}
+	next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.acceptedProblems(s, cluster.Name), now: m.c.Now()}
 	status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
 	return status
 }

@@ -24,8 +24,8 @@ import (
 // recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
 const recordsWithin = 15 * time.Second
 
-// readRecords adds the three kinds of unfinished business to status.
-func (m *Monitor) readRecords(
+// addUnfinishedWork adds the three kinds of unfinished business to status.
+func (m *Monitor) addUnfinishedWork(
 	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)

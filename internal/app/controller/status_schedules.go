@@ -60,9 +60,9 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 	return f
 }
 
-// readSchedules adds the problems and last successes of a cluster's schedules. b is nil if the board cannot be read.
+// addSchedules adds the problems and last successes of a cluster's schedules. b is nil if the board cannot be read.
 // Schedules without a cluster have no status of their own, so they go with the site's first cluster.
-func (m *Monitor) readSchedules(ctx context.Context, s *monitoredSite, cluster string, b *schedule.Board, status *ClusterStatus) {
+func (m *Monitor) addSchedules(ctx context.Context, s *monitoredSite, cluster string, b *schedule.Board, status *ClusterStatus) {
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
 	boards := map[string]*schedule.Board{cluster: b}
@@ -75,12 +75,12 @@ func (m *Monitor) readSchedules(ctx context.Context, s *monitoredSite, cluster s
 	status.LastSuccess = map[string]time.Time{}
 	for _, d := range s.doc.Schedules {
 		if b, own := boards[d.Cluster]; own && d.Enabled {
-			m.readSchedule(ctx, s, d.Schedule, b, status)
+			m.addSchedule(ctx, s, d.Schedule, b, status)
 		}
 	}
 }
 
-func (m *Monitor) readSchedule(ctx context.Context, s *monitoredSite, sch schedule.Schedule, b *schedule.Board, status *ClusterStatus) {
+func (m *Monitor) addSchedule(ctx context.Context, s *monitoredSite, sch schedule.Schedule, b *schedule.Board, status *ClusterStatus) {
 	local := m.c.ScheduleMemory(s.Request, sch.Name)
 	var entry *schedule.Entry
 	switch {

@@ -21,6 +21,6 @@ func (c *Controller) ReadStatusVia(ctx context.Context, net Network, doc *runboo
 	// readCluster returns the merged report, and stores the original in site.rawReports.
 	stored, _ := site.rawReports.Load(cluster.Name)
 	unmerged, _ := stored.(health.Report)
-	status.Report = unmerged.WithPolicy(m.policy(site, cluster.Name)) // marks the problems that the site accepts
+	status.Report = unmerged.WithPolicy(m.acceptedProblems(site, cluster.Name)) // marks the problems that the site accepts
 	return status
 }

@@ -53,7 +53,7 @@ func (c *Controller) LoadForHosts(ctx context.Context, r Request, patterns []str
 		return nil, err
 	}
 	s := &session{c: c, doc: doc, req: r}
-	err = s.selectTags(ctx, doc.TagsToSelect(nil, patterns))
+	err = s.reloadWithTaggedGuests(ctx, doc.TagsToSelect(nil, patterns))
 	return s.doc, err
 }
 
@@ -64,7 +64,7 @@ func (s *session) selectGuests(ctx context.Context, names ...string) error {
 	if _, err := SelectHosts(s.doc.Site, s.req.Limit); err != nil { // an unknown name may be a tagged guest
 		limit = s.req.Limit
 	}
-	if err := s.selectTags(ctx, s.doc.TagsToSelect(names, limit)); err != nil {
+	if err := s.reloadWithTaggedGuests(ctx, s.doc.TagsToSelect(names, limit)); err != nil {
 		return err
 	}
 	isScript := s.script != nil || slices.ContainsFunc(names, func(name string) bool { return s.doc.ScriptOf(name) != nil })
@@ -72,14 +72,14 @@ func (s *session) selectGuests(ctx context.Context, names ...string) error {
 		return nil
 	}
 	// A script may use any group. A failure is only a warning, since the script may be what starts the cluster.
-	if err := s.selectTags(ctx, s.doc.TagsToSelect(nil, []string{"all"})); err != nil {
+	if err := s.reloadWithTaggedGuests(ctx, s.doc.TagsToSelect(nil, []string{"all"})); err != nil {
 		s.c.View.Warn("groups that select guests by tag will be empty in the script: " + err.Error())
 	}
 	return nil
 }
 
-// selectTags asks clusters for the guests of their tags, and loads the site again with those guests.
-func (s *session) selectTags(ctx context.Context, tags map[string][]string) (err error) {
+// reloadWithTaggedGuests asks clusters for the guests of their tags, and loads the site again with those guests.
+func (s *session) reloadWithTaggedGuests(ctx context.Context, tags map[string][]string) (err error) {
 	if len(tags) == 0 {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string
 		}
 		selected[name] = map[string]map[int]string{}
 		for _, tag := range tags[name] {
-			selected[name][tag] = s.chooseTagged(all, name, tag)
+			selected[name][tag] = s.runningGuestsWithTag(all, name, tag)
 		}
 		maps.Copy(selected[name], s.req.guests[name]) // an earlier selection, as in a saved plan, takes precedence
 		s.noteGuests(name, all, func(id int) bool { return len(selected.tagsOf(name, id)) > 0 })
@@ -122,7 +122,7 @@ func (s *session) readTaggedGuests(ctx context.Context, tags map[string][]string
 	return selected, nil
 }
 
-func (s *session) chooseTagged(all []guest.Guest, cluster, tag string) map[int]string {
+func (s *session) runningGuestsWithTag(all []guest.Guest, cluster, tag string) map[int]string {
 	running, stopped := guesthost.WithTag(all, tag)
 	if len(stopped) > 0 {
 		s.c.View.Warn(fmt.Sprintf("stopped guests with the tag %q are skipped: %s", tag, strings.Join(lists.Map(stopped, guest.Guest.String), ", ")))

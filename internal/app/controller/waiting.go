@@ -46,9 +46,9 @@ func (c *Controller) WaitingRuns(ctx context.Context, r Request) ([]string, erro
 
 // PullOpenRuns copies the unfinished runs of other controllers into the state folder.
 func (c *Controller) PullOpenRuns(ctx context.Context, r Request) error {
-	return c.withSession(ctx, r, func(s *session) error {
+	return c.withConnectedSite(ctx, r, func(s *session) error {
 		noFurtherRuns := matchRunIDs() // pullRecords always copies the unfinished runs
-		return c.warnIfInconclusive(s.pullRecords(ctx, s.nodes(), noFurtherRuns))
+		return c.warnIfInconclusive(s.pullRecords(ctx, s.hostsWithRecords(), noFurtherRuns))
 	})
 }
 
