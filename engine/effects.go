@@ -11,8 +11,8 @@ import (
 // task has installed packages. Each module therefore declares the effects that it can have, such as "installs packages". Later
 // tasks learn of them in one of two ways:
 //
-//   - If the earlier task's changes are known, they see each change with its effects (asPlanned).
-//   - If only the run will know the changes, the task is called deferred. They then see every effect of its module.
+//   - If the plan knows the earlier task's changes, later tasks see each change with its effects (asPlanned).
+//   - If only the run will know the changes, the task is deferred. Later tasks must then expect every effect of its module.
 
 func asPlanned(m module.Module, c module.Change) module.Planned {
 	return traits.Planned(m.Spec().Name, traits.Of(m).Effects, c)
@@ -31,27 +31,29 @@ func (d deferredModules) with(m module.Module) deferredModules {
 	return deferredModules{append(slices.Clip(d.names), m.Spec().Name), d.effects | traits.Of(m).Effects}
 }
 
-// recordDeferredEffects is called when task n is planned, and updates the planner's two lists of deferred modules.
+// recordDeferredEffects adds the module of the planned task n to two lists, if the task's changes are not known:
 //
-// p.deferred is complete. p.deferredBesidesFiles omits the tasks that write only the paths which they name. It is shown to file
-// tasks, because a task that writes /etc/a need not hear of one that writes /etc/b.
-func (p *planner) recordDeferredEffects(n *node, tp TaskPlan) {
-	plans := tp.Hosts
-	if n.isInBlockOrIgnored() { // A task that is expected to fail is left to the run too, but will change nothing.
-		plans = slices.DeleteFunc(slices.Clone(plans), HostPlan.failsForCertain)
+//   - p.deferred has every such task, and is the list that most later tasks see.
+//   - p.deferredBesidesFiles is the list that file tasks see. It omits tasks that write only the paths in their arguments,
+//     because a deferred write to /etc/a does not matter to a task for /etc/b.
+func (p *planner) recordDeferredEffects(n *node, taskPlan TaskPlan) {
+	hostPlans := taskPlan.Hosts
+	// If the runbook can handle a failure, a task that is certain to fail is deferred too. It will change nothing, so ignore it.
+	if n.isInBlockOrIgnored() {
+		hostPlans = slices.DeleteFunc(slices.Clone(hostPlans), HostPlan.failsForCertain)
 	}
-	deferredOnAllHosts := tp.Deferred != ""
-	if deferredOnAllHosts || slices.ContainsFunc(plans, HostPlan.isUnpredictable) {
+	deferredOnAllHosts := taskPlan.Deferred != ""
+	if deferredOnAllHosts || slices.ContainsFunc(hostPlans, HostPlan.isUnpredictable) {
 		p.deferred = p.deferred.with(n.task.Module)
 		if n.isClusterWide() {
 			p.unsure = true // The task may create guests, so later tasks cannot be sure which guests exist.
 		}
 	}
-	if deferredOnAllHosts || slices.ContainsFunc(plans, HostPlan.mayWriteUnlistedPaths) {
+	if deferredOnAllHosts || slices.ContainsFunc(hostPlans, HostPlan.mayWriteUnlistedPaths) {
 		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.Module)
 	}
 	// A hook runs before or after the task's changes. The plan does not know what it changes, so it counts as deferred.
-	if slices.ContainsFunc(plans, HostPlan.includesHook) {
+	if slices.ContainsFunc(hostPlans, HostPlan.includesHook) {
 		p.deferred = p.deferred.with(n.task.hookModule())
 		p.deferredBesidesFiles = p.deferredBesidesFiles.with(n.task.hookModule())
 	}

@@ -13,14 +13,14 @@ import (
 // This file finds the follow-ups to repeat. It begins at each pending one, and visits the tasks (nodes) that it needs, then the
 // tasks that those need, and so on. A task needs, above all, the rest of its block and the tasks whose outputs it uses.
 //
-// There is one exception: a read is normally repeated alone, without the rest of its block. Take the block "read the version,
-// restart", in which the restart uses the versions of all hosts. If the restart is pending on one host, the read is repeated on
-// every host. If the read brought its block along, every host would restart.
+// A task that only reads is an exception: it is repeated alone, and the search does not go on to the rest of its block. Take
+// the block "read the version, restart", in which the restart uses the versions of all hosts. A pending restart on pve1 needs
+// the read on pve2. Without the exception, that read would in turn need the restart on pve2.
 
 // repeatVisit is one step of the search: a follow-up that will run on a host.
 type repeatVisit struct {
 	followUpOn
-	alone bool // The exception applies.
+	alone bool // The task is a read that is repeated without the rest of its block.
 }
 
 // markRepeated fills d.repeated from d.pending.
@@ -31,8 +31,9 @@ func (d *dueFollowUps) markRepeated() {
 	}
 }
 
+// markDependenciesRepeated marks everything that v needs, in a depth-first search.
 func (d *dueFollowUps) markDependenciesRepeated(v repeatVisit, visited map[repeatVisit]bool) {
-	visitWithBlock := repeatVisit{followUpOn: v.followUpOn} // It finds everything that a visit alone would find.
+	visitWithBlock := repeatVisit{followUpOn: v.followUpOn} // If this wider visit was made, v can find nothing new.
 	if visited[v] || visited[visitWithBlock] {
 		return
 	}
@@ -58,8 +59,8 @@ func (d *dueFollowUps) visitNeeds(v repeatVisit, other *node) bool {
 	return d.book.needsFollowUp(v.node, other)
 }
 
-// isRepeatedAlone reports whether the exception applies to a task. It does not if the task's output is needed outside its block.
-// A read may be valid only within its block, for example while a service is stopped, and neededBy would not bring that block along.
+// isRepeatedAlone reports whether task is a read that can run without its block. It cannot if neededBy uses its output from
+// outside that block: in "stop the service, read its data, start it", nothing else would then stop the service for the read.
 func (d *dueFollowUps) isRepeatedAlone(task, neededBy *node) bool {
 	usedOutsideBlock := d.book.usesOutputOf(neededBy, task) && !neededBy.sharesGroupWith(task)
 	return d.book.onlyReads(task) && !usedOutsideBlock
@@ -78,15 +79,15 @@ func (d *dueFollowUps) hostsOfRepeat(f followUpOn, needed *node) (hosts []string
 	return hosts
 }
 
-// usesOtherHosts reports whether f uses an earlier task's outputs from other hosts. The engine cannot look into expressions, so
-// it evaluates them twice with a made-up result.
+// usesOtherHosts reports whether f uses an earlier task's outputs from other hosts. The engine cannot look into expressions,
+// so it evaluates them with a made-up result: first with the outputs of all hosts, then with only those of f's host.
 func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
-	// First, the earlier task has succeeded everywhere. If the expressions fail even then, the experiment shows nothing.
+	// If the expressions fail even with all outputs, the comparison shows nothing.
 	madeUp, known := d.book.unchangedResult(earlier)
 	if !known || !d.isValidWithResult(f, earlier, madeUp) {
 		return false
 	}
-	// Second, the other hosts have no outputs. If the expressions fail now, they use those outputs.
+	// Remove the other hosts' outputs. If the expressions fail now, they use those outputs.
 	for host := range madeUp.Hosts {
 		if host != f.host {
 			madeUp.Hosts[host] = HostResult{Status: event.Skipped}
@@ -97,7 +98,7 @@ func (d *dueFollowUps) usesOtherHosts(f followUpOn, earlier *node) bool {
 
 // isValidWithResult reports whether f's condition and arguments can be evaluated if the earlier task has the given result.
 func (d *dueFollowUps) isValidWithResult(f followUpOn, earlier *node, result TaskResult) bool {
-	task := d.book.taskAsDeclared(f.node) // f.node.task wraps them in code that needs the result of this search.
+	task := d.book.taskAsDeclared(f.node) // The expressions of f.node.task would ask for the result of this very search.
 	s := d.scopeOn(f, Scope{Results: map[string]TaskResult{earlier.task.Name: result}})
 	_, _, conditionProblems := task.evaluateWhen(s)
 	_, _, argumentProblems := task.Args(s)

@@ -10,20 +10,25 @@ import (
 )
 
 // Suppose that a rolling block has upgraded pve1, and a guest then crashes there. That is an incident, and the block must not
-// go on to pve2. So whenever the engine asks which hosts come next (the course), it also asks the block's watch for incidents.
-// Both questions read the cluster, so they are asked concurrently: once for the plan, and in the run before each host.
+// go on to pve2. The module that drains the hosts supplies two things:
+//
+//   - the course, which says which hosts come next;
+//   - the watch, which checks the cluster for incidents.
+//
+// This file asks for both together: once for the plan, and in the run before each host. Both read the cluster, so they run
+// concurrently.
 
-// planCourseAndWatch stores the order of a block's hosts in bp, and fails bp if there is an incident. works says what the block
+// planCourseAndWatch stores the order of a block's hosts in its plan, which fails if there is an incident. works says what the block
 // has to do on each host.
-func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
+func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, plan *BlockPlan, hosts []string, works map[string]*hostWork) {
 	watch := p.e.newBlockWatch(p.b, block, hosts, p.results.view())
 	if watch == nil {
-		p.course(ctx, block, bp, hosts, works)
+		p.course(ctx, block, plan, hosts, works)
 		return
 	}
 	var incidents error
 	var both conc.WaitGroup
-	both.Go(func() { p.course(ctx, block, bp, hosts, works) })
+	both.Go(func() { p.course(ctx, block, plan, hosts, works) })
 	both.Go(func() {
 		incidents = watch.runCheck(ctx, &target{e: p.e, b: p.b}, func(t module.Target) error { return watch.Plan(ctx, t) })
 	})
@@ -31,14 +36,14 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, bp *Bl
 
 	p.keepWatchForRun(block, watch)
 	if incidents != nil {
-		watch.failBlockPlan(bp, incidents)
+		watch.failBlockPlan(plan, incidents)
 	}
 }
 
-// keepWatchForRun saves the plan's watch, because an automatic rollback asks what it has found.
+// keepWatchForRun saves the plan's watch, because an automatic rollback needs the incidents that it has found.
 //
-// The watch may also have found an update that an earlier run left without its final check for incidents. The run must make that
-// check even if it has nothing else to do (see endUnfinishedWatches), and gets a second watch for the purpose.
+// A watch is Unfinished if an earlier run has upgraded hosts, but has stopped before its final check for incidents. This run
+// must make that check even if it has no other work. endUnfinishedWatches does so, with the new watch that is stored here.
 func (p *planner) keepWatchForRun(block *Rolling, watch *blockWatch) {
 	p.b.watched.Store(block, watch)
 	if watch.Unfinished() {
@@ -47,16 +52,17 @@ func (p *planner) keepWatchForRun(block *Rolling, watch *blockWatch) {
 }
 
 // failBlockPlan adds incidents to the errors of a block's plan, in the name of the task that drains the hosts.
-func (w *blockWatch) failBlockPlan(bp *BlockPlan, incidents error) {
-	if bp.Error != "" {
-		bp.Error += "\n"
+func (w *blockWatch) failBlockPlan(plan *BlockPlan, incidents error) {
+	if plan.Error != "" {
+		plan.Error += "\n"
 	}
-	bp.Step = w.drainTask.task.Path
-	bp.Error += incidents.Error()
-	bp.Refused = append(bp.Refused, refusals(incidents)...)
+	plan.Step = w.drainTask.task.Path
+	plan.Error += incidents.Error()
+	plan.Refused = append(plan.Refused, refusals(incidents)...)
 }
 
-// nextCourseWithWatch returns the hosts that the running block g may start next.
+// nextCourseWithWatch returns the hosts that the running block g may start next. After an incident, it returns only hosts that
+// have work to finish. If there are none, the incidents are the error.
 func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.Course, error) {
 	var hostsToFinish []string
 	var incidents error
@@ -65,11 +71,11 @@ func (g *rolling) nextCourseWithWatch(ctx context.Context, t *target) (*module.C
 		checking.Go(func() { hostsToFinish, incidents = g.r.checkIncidentsBeforeHost(ctx, watch) })
 	}
 	course, err := g.askForCourse(ctx, t)
-	// Let the check finish even if the course is refused. The refused node may be down and about to boot, which the watch must
-	// note for its report at the end of the block.
+	// Wait even if err is set. The cause of err may be a node that is down and about to boot, and the watch must note that for its
+	// report at the end of the block.
 	checking.Wait()
 
-	// An incident that has cut the soak of an earlier host short counts too, even if that host has recovered since.
+	// g.monitor checks the hosts during their soak. An incident that has ended a soak counts even if the host has recovered since.
 	incidentDuringSoak := g.monitor.incident()
 	incidents = cmp.Or(incidents, incidentDuringSoak)
 	if err != nil || incidents == nil {

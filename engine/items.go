@@ -26,7 +26,8 @@ func (r *run) performItems(ctx context.Context, n *node, subject string, machine
 		outcomes = r.runItemsInOrder(ctx, n, subject, machines, items)
 	}
 	joined := r.joinItems(n, subject, items, outcomes)
-	// A resume may replay such a task's failure. The entry for the task as a whole tells it that all items have been recorded.
+	// A resume may reuse the stored failures of these items instead of running them again. One more entry, without an item, tells
+	// the resume that the stored failures are complete.
 	if n.task.Items != nil && n.isInBlockOrIgnored() {
 		var wholeTask *Item
 		r.updateStoredFailure(n, subject, wholeTask, joined)
@@ -50,7 +51,7 @@ func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, mach
 func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, machines []inventory.Host, item *Item) *outcome {
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
 	runItem := func() error { return r.item(ctx, n, subject, machines, item, o) }
-	o.err = r.runItemIfViable(n, subject, item, runItem) // This omits runItem if the item's plan or a dependency has failed.
+	o.err = r.runItemIfViable(n, subject, item, runItem) // It is not viable if its plan or a dependency has failed.
 	if o.err != nil {
 		o.result.Status = statusOf(o.err)
 	}
@@ -61,35 +62,37 @@ func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, mac
 // allowsMoreItemsAfter reports whether an item has succeeded, or the task is declared to continue past its failure.
 func (n *node) allowsMoreItemsAfter(o *outcome) bool { return o.err == nil || n.continuesAfter(o.err) }
 
-// joinItems sums up the outcomes of items; nil stands for one that was not begun. If several items can fail, the
-// task's error lists each failure with the key of its item. Without such failures, it is the last error of any item.
+// joinItems combines the outcomes of the items into the outcome of the task. An item that was not begun has a nil outcome.
+//
+// If the task can have several failed items, its error lists them with their keys, as in "a: timeout" and "c: not found".
+// Otherwise, or if no item counts as failed, it is the last error of any item.
 func (r *run) joinItems(n *node, subject string, items []*Item, outcomes []*outcome) *outcome {
-	o := &outcome{status: event.Skipped}
+	joined := &outcome{status: event.Skipped}
 	var plannedButNotBegun []made
 	var failuresWithKeys []error
 	results := make([]HostResult, len(outcomes))
-	for i, part := range outcomes {
-		if part == nil {
+	for i, ofItem := range outcomes {
+		if ofItem == nil { // The changes that the plan has promised for the item are reported as not done.
 			plannedButNotBegun = append(plannedButNotBegun, r.promised(n, subject, items[i])...)
 			continue
 		}
-		results[i] = part.result
-		o.status = worse(o.status, part.status)
-		o.done = append(o.done, part.done...)          // the changes that were made
-		o.notDone = append(o.notDone, part.notDone...) // and those that were not
-		o.calls = append(o.calls, part.calls...)
-		o.err = cmp.Or(part.err, o.err)
+		results[i] = ofItem.result
+		joined.status = worse(joined.status, ofItem.status)
+		joined.done = append(joined.done, ofItem.done...)          // the changes that were made
+		joined.notDone = append(joined.notDone, ofItem.notDone...) // and those that were not
+		joined.calls = append(joined.calls, ofItem.calls...)
+		joined.err = cmp.Or(ofItem.err, joined.err)
 		loopContinuesAfterFailure := (n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil
 		severalMayFail := n.runsItemsInParallel() || loopContinuesAfterFailure
-		if part.err != nil && severalMayFail && isFailure(statusOf(part.err)) {
-			failuresWithKeys = append(failuresWithKeys, fmt.Errorf("%s: %w", items[i].Key, part.err))
+		if ofItem.err != nil && severalMayFail && isFailure(statusOf(ofItem.err)) {
+			failuresWithKeys = append(failuresWithKeys, fmt.Errorf("%s: %w", items[i].Key, ofItem.err))
 		}
 	}
-	o.notDone = append(o.notDone, plannedButNotBegun...)
-	o.result = joinResults(items, results)
-	o.err = cmp.Or(errors.Join(failuresWithKeys...), o.err)
-	if o.err != nil {
-		o.end(o.err) // This sets the status from the error.
+	joined.notDone = append(joined.notDone, plannedButNotBegun...)
+	joined.result = joinResults(items, results)
+	joined.err = cmp.Or(errors.Join(failuresWithKeys...), joined.err)
+	if joined.err != nil {
+		joined.end(joined.err) // This sets the status from the error.
 	}
-	return o
+	return joined
 }

@@ -12,17 +12,22 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// Suppose that a runbook reads a setting as 10, lowers it to 1, and fails before it restores the 10. The output of the read, its
-// answer, is stored only on the controller that ran it. If another controller resumed the run and simply read again, it would
-// get 1 and "restore" that. This file prevents that, by comparing the new answer with a hash of the original one:
+// Suppose that a runbook reads a setting as 10, lowers it to 1, and fails before it restores the 10. The output of the read,
+// its answer, is stored only on the controller that ran it. For another controller the answer is lost. If that controller
+// resumed the run and simply read again, it would get 1 and "restore" that. So it compares the new answer with a checksum in
+// the journal:
 //
-//   - An ordinary answer has a checksum in the journal.
-//   - A secret answer has none, because many people can read the journal. It has a keyed digest on its controller instead.
+//   - If the answer is the same, the resume continues.
+//   - If the run itself has changed the answer, and a later task would write it to a host, the resume is refused.
+//   - Otherwise the user is asked.
+//
+// A secret answer has no checksum, because many people can read the journal. Its controller keeps a keyed digest instead,
+// which resume_overwritten.go compares.
 //
 // The parameter read is always a read-only command for one host and item, and read.recorded is its entry in the journal.
 
-// recheckLostAnswer reads again if the original answer is lost and the run may have altered it. It returns the zero value if
-// the resume can simply continue.
+// recheckLostAnswer repeats a read whose original answer is lost, and may have been altered by the run. fromJournal is what
+// the resume would do without this check. The result is the zero value if the resume can continue.
 func (w *pastWork) recheckLostAnswer(ctx context.Context, read pastCall, fromJournal resumption) externalChange {
 	isLost := read.isRead() && fromJournal.result.Outputs == cty.NilVal
 	if !isLost || !w.expectsOriginalAnswer(read, fromJournal.decision.Reason) || w.isHandledAsSecret(read) {
@@ -55,15 +60,15 @@ func (w *pastWork) expectsOriginalAnswer(read pastCall, reason resume.Reason) bo
 	}
 }
 
-// repeatsUneditedRead reports whether a read runs again only because earlier work does. Its arguments may still differ,
-// for example by a new session token. After an edit, or a failed assertion on the old answer, a new answer is wanted.
+// repeatsUneditedRead reports whether a read was not edited, and no assertion has failed on its old answer. Arguments that
+// differ in an unedited runbook, for example by a new session token, are not an edit.
 func (w *pastWork) repeatsUneditedRead(read pastCall) bool {
 	isEdited := w.runbookEdited && w.compareArguments(read) == identity.Different
 	return !isEdited && !w.hasFailedAssertionOn(read.node, read.host)
 }
 
-// isHandledAsSecret reports whether the read is left to hasOverwrittenSecret. That function protects secret answers, except
-// for volatile ones, which change by themselves as the time does.
+// isHandledAsSecret reports whether resume_overwritten.go checks this read. It does not check volatile answers, such as the
+// time.
 func (w *pastWork) isHandledAsSecret(read pastCall) bool {
 	return w.originalAnswerDigest(read) != "" && !read.footprint().Volatile
 }
@@ -89,8 +94,8 @@ func (w *pastWork) isOriginalAnswer(read pastCall, present cty.Value) bool {
 		w.engine.checksumOf(read.node, present) == read.recorded.Checksums[read.call.item]
 }
 
-// describeDifferentAnswer makes the resume ask the user about a read that now fails, or is not known to give its original answer.
-// In the case of the example it also sets overwritten, which makes the resume refuse instead.
+// describeDifferentAnswer returns the finding for a read that now fails, or whose answer is not confirmed. The finding leads
+// to a question, or to a refusal if its field overwritten is set.
 func (w *pastWork) describeDifferentAnswer(ctx context.Context, read pastCall, now checkResult) externalChange {
 	lostAnswer := cty.NilVal
 	found := externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(read, lostAnswer)}
@@ -127,9 +132,9 @@ func (w *pastWork) checksumsPointToOwnChange(read pastCall, present cty.Value) b
 	if read.footprint().Volatile || w.compareArguments(read) == identity.Different {
 		return false // A read of something like the time, or one with other arguments, is expected to differ.
 	}
-	// A run repeats its reads when it stops. Any change since then is somebody else's.
-	atStop := w.Checks[read.work()].Checksum
-	changedSinceStop := atStop != "" && atStop != w.engine.checksumOf(read.node, present)
+	// When a run stops, it repeats its reads and records their checksums. A change since then was not made by the run.
+	checksumAtStop := w.Checks[read.work()].Checksum
+	changedSinceStop := checksumAtStop != "" && checksumAtStop != w.engine.checksumOf(read.node, present)
 	return !changedSinceStop
 }
 

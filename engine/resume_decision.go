@@ -36,8 +36,9 @@ type resumption struct {
 	result HostResult
 	// ranUnchanged says that the command has run, but its changed_when was false.
 	ranUnchanged bool
-	// ownAnswerDigest hides the run's own changes from a read-only command that runs again. Suppose that the command printed
-	// "on", and a later task set "off". This is then the digest of "off". If the new output matches, later tasks still get "on".
+	// ownAnswerDigest is, for a read that runs again, the digest of its output when the run stopped. Suppose that the read printed
+	// "on", and a later task set "off". If the read now prints "off", the digest shows that the run itself is the cause, so later
+	// tasks get the original "on".
 	ownAnswerDigest string
 
 	// These fields describe a value that has changed since the call ran.
@@ -48,8 +49,8 @@ type resumption struct {
 	assumedCause       *certainty.Change // A later change of this run may be the cause. It is nil if there is none.
 }
 
-// decideResumption decides how to resume a call. fresh has the tasks that make changes in the present process, which can be a
-// reason to repeat the tasks after them.
+// decideResumption decides how to resume a call. fresh lists the tasks that make new changes in this resume. If a
+// configuration file is written again, for example, a finished command after it may have to run again too.
 func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) resumption {
 	if isNewRun := w == nil; isNewRun {
 		return resumption{}
@@ -73,8 +74,8 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	return w.resumeProxmoxTask(pc, fresh)
 }
 
-// resumeProxmoxTask lets a task be planned again. The exception is an outcome that the runbook has already handled, such as
-// a rescued failure. That outcome stands, unless the user has edited the runbook or starts over.
+// resumeProxmoxTask normally lets the task be planned again. But if the runbook has already handled its outcome, as when a
+// rescue section has run after its failure, that outcome is replayed, unless the user has edited the runbook or starts over.
 func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
@@ -94,7 +95,7 @@ func (w *pastWork) resumeCommandOrFile(pc pastCall, fresh *freshChanges) resumpt
 	if moved := w.refuseIfLoopItemMoved(pc, r.decision); moved != nil {
 		return resumption{refusal: moved}
 	}
-	// A rolling block must return to a finished host if a command runs again there.
+	// A rolling block skips the hosts that it has finished. If a command runs again on such a host, the block must visit it again.
 	if w.reopensHost(pc, r.decision, fresh) {
 		w.reopened.add(blockHost{pc.node.block, pc.call.host})
 	}
@@ -119,7 +120,8 @@ func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
 	return resumption{decision: decision, skipped: true, result: w.recordedResult(pc)}
 }
 
-// repeatCall lets a call be planned as in a new run. Later tasks still see its earlier change.
+// repeatCall lets a call be planned as in a new run. If it made a change before the resume, later tasks still see it as
+// changed.
 func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
 	r := w.loadRecordedResult(pc)
 	r.decision = decision

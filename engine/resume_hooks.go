@@ -22,10 +22,10 @@ import (
 //
 // If the host was released meanwhile (returned to service by `pxrun release` or a rollback), only its failed hooks remain.
 //
-// The type parts groups the tasks of a block, and parts.work is the main work. book.past is the journal of a
-// resumed run. It is nil in a new run, which may still find a host that another run has left unfinished.
+// The parameter tasks has the tasks of the block: tasks.work is the main work, and tasks.after are the tasks that clean up
+// after it.
 
-// findUnfinished returns, for the plan, the unfinished tasks of each host that has no main work left.
+// findUnfinished returns the unfinished tasks of each idle host, which is a host without main work or cleanup.
 func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
 	byHost := map[string][]*node{}
 	tasks, _ := p.b.partsOf(block)
@@ -38,7 +38,8 @@ func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[
 	return byHost
 }
 
-// plansReturnToService finds out whether a host is out of service, from a throwaway plan of the tasks that return it.
+// plansReturnToService reports whether a host is out of service. It plans the return to service, and sees if that has any
+// work.
 func (p *planner) plansReturnToService(ctx context.Context, tasks parts, host string) bool {
 	scratch := p.e.newScratchPlanner(p.b, p.results.view())
 	hasWork := func(h HostPlan) bool { return h.needsCleanUp() }
@@ -58,23 +59,23 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 	if len(tasks.work) == 0 || b.scripted {
 		return nil
 	}
-	saved := e.earlierTerms().Of(tasks.work[0].block.Name, host)
-	startedButUnfinished := saved.Open
+	hostProgress := e.earlierTerms().Of(tasks.work[0].block.Name, host)
+	startedButUnfinished := hostProgress.Open
 	if !startedButUnfinished {
 		return nil
 	}
 	if firstChange, found := lists.Find(tasks.work, func(n *node) bool { return b.past.hasChanged(n, host) }); found {
 		return b.incompleteHooksAndChecksAfter(firstChange, tasks, host, outOfService)
 	}
-	// This run's journal does not show the work of another run. If that run has left the host out of service, assume that
-	// the first main task has changed the host.
-	if leftByOtherRun := saved.Unclosed; leftByOtherRun && outOfService() {
+	// This run has not changed the host, but an earlier run may have, whose journal is not at hand. If that run has left the host
+	// out of service, assume that its first main task has made a change.
+	if leftByOtherRun := hostProgress.Unclosed; leftByOtherRun && outOfService() {
 		return b.incompleteHooksAndChecksAfter(tasks.work[0], tasks, host, outOfService)
 	}
 	return nil
 }
 
-// incompleteHooksAndChecksAfter applies condition 3 to the tasks that follow firstChange, the first main task that changed the host.
+// incompleteHooksAndChecksAfter returns the hooks and checks after the task firstChange that have not completed on the host.
 func (b *book) incompleteHooksAndChecksAfter(firstChange *node, tasks parts, host string, outOfService func() bool) (unfinished []*node) {
 	// If the run left the host drained, but the host is in service now, somebody has released it.
 	released := b.past.journalEndsWithDrainedHost(tasks, host) && !outOfService()
@@ -104,8 +105,9 @@ func (w *pastWork) journalEndsWithDrainedHost(tasks parts, host string) bool {
 	return slices.ContainsFunc(drainsAndReturns, hasBegun) // No return has begun, so this finds a drain.
 }
 
-// isFailedHookToRetry reports whether a task belongs to a hook that has failed, and that a released host still needs. After
-// a rollback it needs none. `pxrun release` itself runs each after hook whose matching before hook has made a change.
+// isFailedHookToRetry reports whether task n belongs to a failed hook that must run again on a released host. It need not run
+// if the host was rolled back, or if `pxrun release` has run the hook. For example, if the before hook "silence alerts" has
+// made a change, the release runs the matching after hook "enable alerts".
 func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	hook := n.task.Point // All tasks of one hook share this pointer.
 	if w.rolledBack.has(host) || hook == nil {
@@ -127,6 +129,7 @@ func (t *target) NoteRolledBack(host string) {
 	}
 }
 
+// hasChanged reports whether task n has changed the host before the resume. In a new run, w is nil.
 func (w *pastWork) hasChanged(n *node, host string) bool {
 	return w != nil && w.progressOf(n, host).LastChange > 0
 }
@@ -135,6 +138,6 @@ func (w *pastWork) hasCompleted(n *node, host string) bool {
 	if w == nil {
 		return false
 	}
-	t := w.progressOf(n, host)
-	return t.IsDone() && w.isStillValid(n, host, t.End)
+	recorded := w.progressOf(n, host)
+	return recorded.IsDone() && w.isStillValid(n, host, recorded.End)
 }

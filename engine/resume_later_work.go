@@ -20,36 +20,39 @@ func (s laterChangeSearch) findLaterWork() *certainty.Change {
 	return s.past.possibleChanges.Affecting(s.reads, s.countsAsLaterWork)
 }
 
-// hasLaterWork reports whether there is such a change that also matches.
+// hasLaterWork reports whether the call has later work for which matches returns true.
 func (s laterChangeSearch) hasLaterWork(matches func(*certainty.Change) bool) bool {
 	wanted := func(change *certainty.Change) bool { return s.countsAsLaterWork(change) && matches(change) }
 	return s.past.possibleChanges.Affecting(s.reads, wanted) != nil
 }
 
-// usesChangedFacts reports whether the run has later changed host facts that the task uses, so that it would get other arguments.
+// usesChangedFacts reports whether later work has changed host facts that the task uses. The task would then get other
+// arguments.
 func (s laterChangeSearch) usesChangedFacts() bool {
 	return s.node.task.NeedsFacts && s.node.changeOfFacts(s.host, s.past.possibleChanges.Affecting, s.countsAsLaterWork) != nil
 }
 
-// countsAsLaterWork is true of a change by a task further down in the runbook, apart from four special cases. The first that
-// applies decides. change.Task is the index of the task, which has run for the host change.Subject. A delegated task makes its
-// change on another machine, change.Host.
+// countsAsLaterWork reports whether a change came after the call. Normally that means that its task is further down in the
+// runbook (change.Task is the task's index). The four special cases are checked in order.
+//
+// If a task runs for pve1 but is delegated to a load balancer, change.Subject is pve1 and change.Host is the load balancer.
 func (s laterChangeSearch) countsAsLaterWork(change *certainty.Change) bool {
 	isForOtherHost := change.Subject != s.host
 
-	// 1. The call's own task may change the machine again: for another host that shares a delegate, or for another for_each item.
+	// 1. The change is from the call's own task. It counts if several calls of the task can act on one machine: the calls of
+	// different hosts on their delegate, or the for_each items of one host.
 	if change.Task == s.node.index {
 		if isForOtherHost {
 			return s.node.isDelegated()
 		}
 		return s.node.task.Items != nil
 	}
-	// 2. In "install, test, roll back if the test fails", the resume retries the test. It has to install again first, so the
-	// rollback does not count.
+	// 2. The call is the "install" of "install, test, roll back if the test fails", and the change is the rollback. It does not
+	// count, because the resume must install again before it retries the test.
 	if s.declaresState && s.past.revertsForRetry(s.node, change) {
 		return false
 	}
-	// 3. A rolling block has finished the call's host. Even the block's first task on the next host comes after the call.
+	// 3. A rolling block has finished the call's host and moved on. All its tasks on other hosts count, even those further up.
 	if s.hostFinished && isForOtherHost && s.past.book.nodes[change.Task].block == s.node.block {
 		return true
 	}

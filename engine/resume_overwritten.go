@@ -13,46 +13,47 @@ import (
 // digest of the secret is stored. If the run stops in the middle, a resume would read the temporary value, and "restore"
 // that. Neither continuing nor starting over is correct, so this file detects the case and refuses the resume.
 //
-// A read is a read-only task, and its answer is its output. A pastCall is a task on one host, with its recorded progress.
+// The parameter read is a task on one host, with its entry in the journal. Its answer is its output.
 
 // hasOverwrittenSecret reports whether a read would now return a value that the run itself has written. Four things must hold.
-func (w *pastWork) hasOverwrittenSecret(ctx context.Context, pc pastCall, decision resume.Decision) bool {
-	if !pc.isRead() || pc.footprint().Volatile || pc.ranOnOtherHost() {
+func (w *pastWork) hasOverwrittenSecret(ctx context.Context, read pastCall, decision resume.Decision) bool {
+	if !read.isRead() || read.footprint().Volatile || read.ranOnOtherHost() {
 		return false
 	}
-	// 1. The read runs again, and should give the same answer as the first time. The digest of that answer is known.
-	isRepeated := w.mustReproduceAnswer(pc, decision)
-	first := w.originalAnswerDigest(pc)
-	if !isRepeated || first == "" {
+	// 1. The read runs again, later tasks expect its original answer, and the digest of that answer is known.
+	expectsSameAnswer := w.mustReproduceAnswer(read, decision)
+	originalDigest := w.originalAnswerDigest(read)
+	if !expectsSameAnswer || originalDigest == "" {
 		return false
 	}
 	// 2. The run has changed something after the read.
-	changedHostThatUsesAnswer := w.hasChangeAfter(pc, (*node).affectsLaterTasks)
-	mayHaveChangedMachineOfRead := w.mayHaveOverwritten(pc) // This includes delegated and interrupted changes.
+	changedHostThatUsesAnswer := w.hasChangeAfter(read, (*node).affectsLaterTasks)
+	mayHaveChangedMachineOfRead := w.mayHaveOverwritten(read) // This includes delegated and interrupted changes.
 	if !changedHostThatUsesAnswer && !mayHaveChangedMachineOfRead {
 		return false
 	}
 	// 3. The read still succeeds.
-	now := w.checkNow(ctx, pc)
+	now := w.checkNow(ctx, read)
 	if now.state != progress.Intact {
 		return false
 	}
-	// 4. Its answer differs, and has neither been changed since the run stopped, nor changes by itself.
-	present := w.book.answerDigest(pc.node, now.outputs)
-	atStop := w.answerAtStop(pc).Digest // "" if none was recorded
-	changedByPerson := atStop != "" && atStop != present
-	return present != first && !changedByPerson && w.isStableAnswer(ctx, pc, present)
+	// 4. The answer differs from the original, and only the run explains that. The other explanations are that somebody has
+	// changed the value since the run stopped, or that the read gives a new answer every time.
+	presentDigest := w.book.answerDigest(read.node, now.outputs)
+	digestAtStop := w.answerAtStop(read).Digest // "" if none was recorded
+	changedSinceStop := digestAtStop != "" && digestAtStop != presentDigest
+	return presentDigest != originalDigest && !changedSinceStop && w.isStableAnswer(ctx, read, presentDigest)
 }
 
-// mustReproduceAnswer reports whether the decision repeats the same read as before, so that later tasks expect its first answer.
-func (w *pastWork) mustReproduceAnswer(pc pastCall, decision resume.Decision) bool {
+// mustReproduceAnswer reports whether later tasks expect the original answer. That depends on why the read runs again.
+func (w *pastWork) mustReproduceAnswer(read pastCall, decision resume.Decision) bool {
 	switch decision.Reason {
-	case resume.OutputLost: // Remaining tasks need the answer, or finished ones will need it because they start over.
-		return w.needsOutput(pc.node, pc.host) || w.engine.cfg.OnDoubt == resume.ChoiceStartOver
+	case resume.OutputLost: // The answer was not stored. Remaining tasks may need it, and so do tasks that start over.
+		return w.needsOutput(read.node, read.host) || w.engine.cfg.OnDoubt == resume.ChoiceStartOver
 	case resume.FollowsChange: // The read runs again only because an earlier task does.
-		return w.isUnchangedRead(pc)
-	case resume.Failed: // The failure may be this file's refusal in an earlier resume, which a retry must not get around.
-		return pc.recorded.Ending == progress.Failed && w.compareArguments(pc) != identity.Different
+		return w.isUnchangedRead(read)
+	case resume.Failed: // A refused read is recorded as failed. The next resume retries it, and must refuse it again.
+		return read.recorded.Ending == progress.Failed && w.compareArguments(read) != identity.Different
 	default:
 		return false
 	}
@@ -60,11 +61,11 @@ func (w *pastWork) mustReproduceAnswer(pc pastCall, decision resume.Decision) bo
 
 // isStableAnswer reads once more, and reports whether the answer still has the given digest. A command that prints a new token
 // every time is not stable. A read that fails counts as stable, because only a proven variation may lift the refusal.
-func (w *pastWork) isStableAnswer(ctx context.Context, pc pastCall, digest string) bool {
-	machine := pc.node.actsOn(w.book, pc.host).Name
+func (w *pastWork) isStableAnswer(ctx context.Context, read pastCall, digest string) bool {
+	machine := read.node.actsOn(w.book, read.host).Name
 	w.engine.links.forgetReads(func(host string) bool { return host == machine })
-	again := w.checkNow(ctx, pc)
-	return again.state != progress.Intact || w.book.answerDigest(pc.node, again.outputs) == digest
+	again := w.checkNow(ctx, read)
+	return again.state != progress.Intact || w.book.answerDigest(read.node, again.outputs) == digest
 }
 
 // refuseIfOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.

@@ -8,9 +8,11 @@ import (
 	"strings"
 )
 
-// This file stores the results of a Lua script's calls, and reads them back for a resume. Every entry goes to the
-// journal, which is copied to the nodes. A confidential or large value must not go there. It is appended to a file on the
-// controller instead, and its entry only names that file. Each line of the file is a JSON object of such values.
+// This file stores the results of a Lua script's calls, and reads them back for a resume. There are two places:
+//
+//   - The journal gets an Entry for each result. It is copied to the nodes, so it must not have confidential or large values.
+//   - The private file on the controller (in cfg.Files) gets those values, and Entry.File then names that file. Each line is a
+//     JSON object that maps Entry.Scope (the script's step) and Entry.Key (the call in that step) to the value.
 
 // pendingEntry is an entry that is written to the journal with the next change, or at the end of its step.
 type pendingEntry struct {
@@ -19,7 +21,8 @@ type pendingEntry struct {
 	private bool
 	// privateChecksum is the checksum of a secret answer. It stays on the controller.
 	privateChecksum string
-	// mayBeCondition says that the entry is a read that may decide whether a command runs: not a fixed query or a sleep.
+	// mayBeCondition says that the entry is a read whose answer may decide whether the script runs a command. A fixed query or a
+	// sleep does not count.
 	mayBeCondition bool
 }
 
@@ -36,14 +39,14 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 		return nil
 	}
 	batch := l.beginBatch()
-	private := map[string]string{}
+	privateValues := map[string]string{}
 	for _, e := range entries {
-		batch.Entries = append(batch.Entries, l.movePrivateValues(e, private))
+		batch.Entries = append(batch.Entries, l.movePrivateValues(e, privateValues))
 		mayChangeHosts := e.Kind == ChangeBegun || e.Kind == ScriptUndoAdded
 		l.mayHaveChanged = l.mayHaveChanged || mayChangeHosts
 	}
-	if len(private) > 0 && l.cfg.Files != nil {
-		data, _ := json.Marshal(private) //nolint:errchkjson // only strings
+	if len(privateValues) > 0 && l.cfg.Files != nil {
+		data, _ := json.Marshal(privateValues) //nolint:errchkjson // only strings
 		if err := l.cfg.Files.AppendOutputs(l.privateFile, append(data, '\n')); err != nil {
 			l.warnOnce("the data that the script has read cannot be saved, so a resumed run would read the data again: " + err.Error())
 		}
@@ -51,7 +54,7 @@ func (l *Log) write(ctx context.Context, entries []pendingEntry) error {
 	return l.cfg.Write(ctx, batch)
 }
 
-// keepClockReadings keeps the only entries that a plan passes on to its run, which must see the same times.
+// keepClockReadings remembers the times that the script has read during the plan, because the run must get the same times.
 func (l *Log) keepClockReadings(entries []pendingEntry) {
 	for _, e := range entries {
 		if e.Kind == Clock {
@@ -60,13 +63,14 @@ func (l *Log) keepClockReadings(entries []pendingEntry) {
 	}
 }
 
-// beginBatch returns a batch with the facts about the whole pass that the journal still lacks: the seed, the clock
-// readings of the plan, and the order in which parallel items ran. Call it with mu held.
+// beginBatch starts the next write to the journal. It adds what a resume needs to repeat the script exactly, unless that is
+// already written: the seed of the random numbers, the plan's clock readings, and the order of parallel items. Call it with mu
+// held.
 func (l *Log) beginBatch() (batch Batch) {
 	if !l.seedWritten {
 		l.seedWritten = true
 		batch.Entries = append(batch.Entries, Entry{Kind: Seed, Value: strconv.FormatUint(l.cfg.Seed, 10)})
-		batch.Entries = append(batch.Entries, l.cfg.Planned...) // so that a resume has the approved times too
+		batch.Entries = append(batch.Entries, l.cfg.Planned...) // the entries from keepClockReadings
 	}
 	if len(l.parallelOrder) > 0 {
 		batch.Entries = append(batch.Entries, Entry{Kind: ParallelOrder, Value: strings.Join(l.parallelOrder, " ")})
@@ -75,21 +79,22 @@ func (l *Log) beginBatch() (batch Batch) {
 	return batch
 }
 
-// movePrivateValues adds what must stay on the controller to private, and returns the rest of the entry for the journal.
-func (l *Log) movePrivateValues(e pendingEntry, private map[string]string) Entry {
-	// The result of a step always stays in the journal, because Scope.Result does not look in Files.
+// movePrivateValues splits an entry: it adds the parts for the private file to privateValues, and returns the part for the
+// journal.
+func (l *Log) movePrivateValues(e pendingEntry, privateValues map[string]string) Entry {
+	// The result of a step always stays in the journal, because Scope.Result does not read the private file.
 	staysOnController := (e.private || len(e.Value) > maxInline) && e.Kind != StepResult
 	if e.Value != "" && staysOnController {
-		private[e.Scope+"\n"+e.Key] = e.Value
+		privateValues[e.Scope+"\n"+e.Key] = e.Value
 		e.Value = ""
 		e.File = l.privateFile
 	}
 	if e.privateChecksum != "" {
-		private[e.Scope+"\n"+e.Key+checksumSuffix] = e.privateChecksum
+		privateValues[e.Scope+"\n"+e.Key+checksumSuffix] = e.privateChecksum
 		e.File = l.privateFile
 	}
 	if e.On != "" && l.IsSecret(string(e.On)) {
-		e.On = Anything // what the call works on, such as a file's path, would reveal the secret
+		e.On = Anything // On is what the call works on, such as a file's path. Replace it with the wildcard.
 	}
 	return e.Entry
 }
@@ -103,7 +108,7 @@ func (l *Log) valueOf(e Entry) string {
 	if !loaded {
 		data, _ := l.cfg.Files.LoadOutputs(e.File)
 		for line := range bytes.Lines(data) {
-			_ = json.Unmarshal(line, &values) // a torn line has no values
+			_ = json.Unmarshal(line, &values) // Each line adds to the map. A line that a crash has cut off adds nothing.
 		}
 		l.loadedFiles[e.File] = values
 	}

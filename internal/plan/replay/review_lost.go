@@ -12,7 +12,8 @@ import (
 // That is not always safe. Suppose that the script has read a password, set a temporary one, and then failed. With the
 // present answer, the resumed script would "restore" the temporary password.
 
-// reviewLostAnswer decides about one read. It only notes refusals and questions, which take effect after the review.
+// reviewLostAnswer decides about the read c, before the script is resumed. A refusal or a question is only noted here, and
+// reaches the user when all calls have been reviewed.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	if !r.needsOriginalData(c) {
 		return
@@ -20,25 +21,26 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	present := r.presentAnswer(c)
 	confirmed := r.isConfirmed(c) // the journal shows, for example by a checksum, that both answers are equal
 	if !confirmed {
-		nobodyChooses := !r.cfg.Attended && r.choice == resume.NoChoice
-		if r.untouchedSinceCrash && nobodyChooses {
+		cannotAskUser := !r.cfg.Attended && r.choice == resume.NoChoice
+		if r.untouchedSinceCrash && cannotAskUser {
 			return // An automatic resume cannot ask. The answer stays lost, so the script will fail with ErrLost.
 		}
-		r.refuseIfOverwritten(c) // as with the password
+		r.refuseIfOverwritten(c) // the case of the temporary password
 		c.askAboutNewAnswer()
 	}
 	// If the resume goes ahead at all, it uses the present answer, whatever the user chooses.
 	r.replaceLostAnswer(c, present, confirmed)
 }
 
-// needsOriginalData reports whether the resume depends on data that the run may have changed after reading it.
+// needsOriginalData reports whether the resumed script will ask for the answer of c, and the run may have overwritten that
+// data.
 func (r *reviewer) needsOriginalData(c *pastCall) bool {
-	executesRead := r.predictedResume.reaches(c) && !r.isInCompletedStep(c)
-	if !executesRead || !r.past.runMayHaveOverwritten(c) {
+	scriptReachesRead := r.predictedResume.reaches(c) && !r.isInCompletedStep(c)
+	if !scriptReachesRead || !r.past.runMayHaveOverwritten(c) {
 		return false
 	}
-	// The journal may have marked the read to run again, so that its first answer would be discarded even if it were known.
-	// A resume after a crash, with no intervention since, should not stop for a question about such a read.
+	// An invalidated read runs again, and would not use its first answer even if that were known. If the run has merely crashed,
+	// and nobody has changed the hosts or the script since, such a read is not worth a question.
 	runsAgainAnyway := c.invalidated && c.Kind == Read && !r.past.mustPreserveAnswer(c)
 	return !(r.untouchedSinceCrash && runsAgainAnyway)
 }
@@ -57,13 +59,13 @@ func (r *reviewer) replaceLostAnswer(c *pastCall, present Answer, confirmed bool
 	}
 }
 
-// followsPollInDoubt reports whether c is a later round of a polling loop that may now end sooner, because an earlier
-// round has a new answer. An answer that was stored for c could then reach the wrong call, since the journal tells equal
-// reads apart only by counting them:
+// followsPollInDoubt reports whether c repeats an earlier read of a polling loop, and that earlier read now has another
+// answer. The loop may then end sooner. The journal tells equal reads apart only by counting them, so an answer that is stored
+// for c could reach the wrong call:
 //
-//	         first read   second read
-//	run      round 1      round 2 (c)
-//	resume   round 1      an equal read after the loop
+//	         first read of the status   second read of the status
+//	run      "starting": poll again     c, in the loop
+//	resume   "ready": leave the loop    a read after the loop, which would get the answer of c
 func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 	return slices.ContainsFunc(r.recordedCalls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()
