@@ -11,48 +11,48 @@ import (
 )
 
 // Suppose that a plan is saved with $REGION set to "eu", and applied with "us". The plan is then stale, although no file has
-// changed. This file supplies two kinds of evidence by which pxrun can name such a difference:
+// changed. To name such a difference, pxrun records the inputs of a load in two ways:
 //
-//   - Document.Inputs has keyed hashes of the arguments and the environment. Comparing them needs the same key.
-//   - A checkout.Reads, if the context has one, is told of every file and value that the loader reads, so that another
-//     checkout of the site can be compared with this one.
+//   - Document.Inputs returns keyed hashes of the arguments and the environment. Comparing them needs the same key.
+//   - A caller may put a recorder, checkout.Reads, into the context. The loader reports every file and value that it reads to
+//     the recorder, so that this copy of the site can be compared with a copy on another machine.
 
-// Inputs returns an HMAC of each runbook argument, as "--arg NAME", and of each environment variable that env() has found, as
-// "$NAME". The result is never nil.
+// Inputs maps the name of each input to an HMAC of its value. The name is "--arg NAME" for a runbook argument, and "$NAME" for
+// an environment variable that env() has found. The result is never nil.
 func (d *Document) Inputs(key []byte) map[string]string {
-	prints := make(map[string]string, len(d.inputs))
-	for name, sum := range d.inputs {
+	hashes := make(map[string]string, len(d.inputs))
+	for name, valueDigest := range d.inputs {
 		h := hmac.New(sha256.New, key)
-		_, _ = h.Write(append(sum[:], name...)) // a hash does not fail
-		prints[name] = hex.EncodeToString(h.Sum(nil))
+		_, _ = h.Write(append(valueDigest[:], name...)) // a hash does not fail
+		hashes[name] = hex.EncodeToString(h.Sum(nil))
 	}
-	return prints
+	return hashes
 }
 
-// recordReads gives the site's source files to the checkout.Reads, and subscribes it to all later reads.
+// recordReads reports the site's source files to the recorder, and arranges for all later reads to be reported too.
 func (l *loader) recordReads() {
-	reads := checkout.Of(l.ctx)
+	recorder := checkout.Of(l.ctx)
 	for _, name := range l.src.order {
 		path := l.src.open(name)
-		reads.File(path, l.src.files[name].Bytes)
+		recorder.File(path, l.src.files[name].Bytes)
 	}
-	// These two sets grow while expressions are evaluated. Each passes its new entries to its callback `also`.
+	// Functions such as file() and env() add what they read to these two sets. Each set calls its field `also` for every addition.
 	filesRead, argumentsAndEnvironment := l.around.seen, l.around.inputs
-	filesRead.also = reads.File
-	argumentsAndEnvironment.also = func(name string, value []byte) { reads.Value(name, checkout.Private, value) }
+	filesRead.also = recorder.File
+	argumentsAndEnvironment.also = func(name string, value []byte) { recorder.Value(name, checkout.Private, value) }
 }
 
-// recordVariable gives a variable's value to the checkout.Reads.
+// recordVariable reports a variable's value to the recorder, if there is one.
 func (l *loader) recordVariable(v *Variable) {
-	reads := checkout.Of(l.ctx)
-	if reads == nil {
+	recorder := checkout.Of(l.ctx)
+	if recorder == nil {
 		return
 	}
 	kind := checkout.Public
 	if v.Sensitive || secret.Is(v.Value) {
 		kind = checkout.Private // Store a hash that is too short to reveal the value.
 	}
-	reads.Value("var."+v.Name, kind, canonical(v.Value))
+	recorder.Value("var."+v.Name, kind, canonical(v.Value))
 }
 
 // SensitiveArgument reports whether a runbook declares the argument as sensitive.

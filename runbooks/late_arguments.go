@@ -17,26 +17,28 @@ import (
 //  2. In the called runbook, bindLateArguments makes that binding available as arg.disk.
 //  3. When the binding is evaluated, lateArgument.convert checks the value against the runbook's declaration of disk.
 //
-// A Variable is such a declaration, and a given is a value with the place where it was set. cty.DynamicVal is an unknown value.
+// Below, declared is the called runbook's declaration of an argument, and passed is the caller's value with its place in the
+// file. cty.DynamicVal stands for a value that is not known yet.
 
-// readCallArgument reads one argument, late or not, from the calling task. sc lists what that task may refer to. ok is false if
-// the argument counts as omitted.
-func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, sc scope) (passed given, ok bool) {
+// readCallArgument reads one argument from the calling task's content. It evaluates a constant at once, and performs step 1
+// for a late argument. ok is false if the argument counts as omitted.
+func (bu *builder) readCallArgument(declared *Variable, content *hcl.BodyContent, callerScope scope) (passed given, ok bool) {
 	attr := content.Attributes[declared.Name]
 	if attr == nil {
 		return passed, false
 	}
-	allowsExtraAttributes := refersToObject(attr.Expr) // a host, for example, has more than the argument's type lists
+	allowsExtraAttributes := refersToObject(attr.Expr) // A whole host may be passed where only some attributes are declared.
 	passed = given{value: cty.DynamicVal, from: "the task", at: attr.Expr.Range(), wider: allowsExtraAttributes}
 	if bu.env.usesOf(attr.Expr.Variables()).constant() {
 		passed.value, _, ok = bu.attributes(content).value(attr.Name) // ok is false for a null or unknown value.
-		// During validation, `disk = arg.disk` has an unknown value. That must not be reported as a missing argument.
+		// If the caller is only being validated, its own arguments are unknown, and so is `disk = arg.disk`. A required argument with
+		// such a value must not be reported as missing.
 		isRequiredButUnknown := declared.Default == cty.NilVal && !ok && !passed.value.IsKnown()
 		return passed, ok || isRequiredButUnknown
 	}
 
 	// The argument is late. Only the names in its expression can be checked now.
-	diags := bu.l.check(attr.Expr, sc.withSelf())
+	diags := bu.l.check(attr.Expr, callerScope.withSelf())
 	bu.l.report(diags)
 	if !diags.HasErrors() {
 		passed.late = &binding{ref: ref{"arg", attr.Name}, expr: attr.Expr, env: bu.env}
@@ -73,33 +75,35 @@ type lateArgument struct {
 	libraries libraries
 }
 
-// convert returns the value in the declared type, or the default in place of null. The receiver must be a copy: accept stores
-// its result in the Variable, and several hosts may be evaluated at once.
+// convert is step 3. It returns the value in the declared type, or the default in place of null.
+//
+// Variable.accept converts and validates the value, and stores it in a.declared.Value. Several hosts may be evaluated at once,
+// so the receiver must not be a pointer.
 func (a lateArgument) convert(value cty.Value) (cty.Value, diag.List) {
-	v := &a.declared
+	declared := &a.declared
 	// If the value has the path of a file, and the called runbook is from a library, allow that library to read the file.
-	a.libraries.grantPaths(v, given{value: value, at: a.passed.at})
+	a.libraries.grantPaths(declared, given{value: value, at: a.passed.at})
 	if value.IsNull() {
-		if v.Default == cty.NilVal {
+		if declared.Default == cty.NilVal {
 			return cty.DynamicVal, diag.Error("Value is null",
-				fmt.Sprintf("The argument %q has no default, and the task sets it to null.", v.Name), a.passed.at)
+				fmt.Sprintf("The argument %q has no default, and the task sets it to null.", declared.Name), a.passed.at)
 		}
-		value = v.Default
+		value = declared.Default
 	}
-	hasRules := v.typ != cty.DynamicPseudoType || len(v.checks) > 0
-	if hasRules && !value.IsWhollyKnown() { // The rules cannot be checked yet, so withhold the known parts too.
+	hasTypeOrValidation := declared.typ != cty.DynamicPseudoType || len(declared.checks) > 0
+	if hasTypeOrValidation && !value.IsWhollyKnown() { // It cannot be checked yet, so treat all of it as unknown.
 		unknown := cty.DynamicVal.WithSameMarks(value)
-		if v.Sensitive {
+		if declared.Sensitive {
 			unknown = unknown.Mark(secret.Mark)
 		}
 		return unknown, nil
 	}
 	a.passed.value = value
-	if diags := v.accept(a.passed, a.functions); diags.HasErrors() {
+	if diags := declared.accept(a.passed, a.functions); diags.HasErrors() {
 		return cty.DynamicVal, diags
 	}
-	if v.Sensitive {
-		a.hidden.add(v.Value)
+	if declared.Sensitive {
+		a.hidden.add(declared.Value)
 	}
-	return v.Value, nil
+	return declared.Value, nil
 }

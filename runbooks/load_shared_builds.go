@@ -10,8 +10,9 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// When a site is loaded once for each of many clusters (see Shared), most runbooks come out the same every time. This file
-// builds such a runbook once, on its own copy of the site's loader, and merges the result into each load that needs it.
+// A command for 30 clusters loads the site 30 times (see Shared), but most runbooks come out the same every time. This file
+// caches their builds. sharedSite.base is a loader that has read the site and built no runbook. Each runbook is built on a
+// copy of that loader, and the copy is then merged into each load that needs the runbook.
 //
 // A load must end up exactly as if it had built the runbook itself. So it also takes over the build's diagnostics, its count
 // of tasks, and the list of what it has read, from which the document's digest is computed.
@@ -22,12 +23,13 @@ type buildKey struct{ runbook, cluster string }
 // cachedBuild is a loader that has built one runbook.
 type cachedBuild struct {
 	*loader
-	// files are the files that the build has read, and inputs the arguments and environment variables. They are copies of
-	// the loader's lists around.seen and around.inputs, which keep growing when the runbook is planned.
+	// files and inputs (arguments and environment variables) are what the loader had read at the end of the build. They are
+	// snapshots, because its own lists, around.seen and around.inputs, keep growing when the runbook is planned.
 	files, inputs filesSeen
 }
 
-// build returns the cached build of a runbook other than Options.Runbook, and creates it on first use.
+// build returns the cached build of a runbook, and creates it on first use. It is not used for o.Runbook, which is about to
+// run.
 func (s *sharedSite) build(name string, o Options) *cachedBuild {
 	key := s.keyOfBuild(name, o)
 	if s.builds[key] == nil {
@@ -55,23 +57,23 @@ func (s *sharedSite) keyOfBuild(name string, o Options) buildKey {
 	return key
 }
 
-// copyForBuild copies a loader that has built no runbooks yet. The lock afterLoad guards the caches that the copies share.
+// copyForBuild copies the base loader. The copies still share its caches, which the mutex loader.afterLoad guards.
 func (l *loader) copyForBuild(o Options) *loader {
-	b := *l
-	b.opts = o
+	copied := *l
+	copied.opts = o
 
-	// A build may parse built-in runbooks, and adds them to src.files and stock.
-	b.src = new(*l.src)
-	b.src.files, b.stock = maps.Clone(l.src.files), maps.Clone(l.stock)
+	// A build may parse built-in ("stock") runbooks and add them to these two maps, so it needs its own.
+	copied.src = new(*l.src)
+	copied.src.files, copied.stock = maps.Clone(l.src.files), maps.Clone(l.stock)
 
 	// Everything else that a build fills in starts empty.
-	b.diags, b.errors = nil, 0
-	b.around.seen, b.around.inputs = &filesSeen{}, &filesSeen{}
-	b.functionsIn = map[string]map[string]function.Function{}
-	b.further = map[string][]*engine.Runbook{}
-	b.usedOnce = map[*hcl.Block]int{}
-	b.argumentsOf = map[*engine.Task]*arguments{}
-	return &b
+	copied.diags, copied.errors = nil, 0
+	copied.around.seen, copied.around.inputs = &filesSeen{}, &filesSeen{}
+	copied.functionsIn = map[string]map[string]function.Function{}
+	copied.further = map[string][]*engine.Runbook{}
+	copied.usedOnce = map[*hcl.Block]int{}
+	copied.argumentsOf = map[*engine.Task]*arguments{}
+	return &copied
 }
 
 // mergeBuild adds a cached build to l, as if l had built the runbook itself.
@@ -86,8 +88,9 @@ func (l *loader) mergeBuild(b *cachedBuild) {
 	l.mergeTaskCount(b)
 }
 
-// mergeTaskCount adds to l.taskCount, which limits how far runbooks multiply their tasks by calling each other. One call of
-// each runbook is free, and usedOnce has the number of its tasks. If both l and b have had that free call, one now counts.
+// mergeTaskCount adds to l.taskCount, which limits how far runbooks multiply their tasks by calling each other. The first call
+// of each runbook is not counted: its number of tasks goes to usedOnce instead. If l and b have each called the same runbook
+// of 5 tasks once, the merged load has called it twice, so the count grows by 5.
 func (l *loader) mergeTaskCount(b *cachedBuild) {
 	l.taskCount += b.taskCount
 	for called, tasks := range b.usedOnce {

@@ -14,63 +14,67 @@ import (
 // builds the runbook's steps separately for each cluster. To the user it remains one runbook: it is listed once, and a
 // mistake in it is reported once.
 
-// loadForClusters builds the runbook b for the cluster that the user has chosen, or else for each of its clusters.
-func (l *loader) loadForClusters(b *hcl.Block, clusters []string) {
-	name, chosen := b.Labels[0], l.opts.Cluster
+// loadForClusters builds a runbook that is declared for the given clusters. If the user has chosen
+//
+//   - one of these clusters, the runbook is built for that cluster;
+//   - another cluster of the site, it is built for its first cluster, only to validate it;
+//   - no cluster of the site, it is built for each of its clusters.
+func (l *loader) loadForClusters(runbook *hcl.Block, clusters []string) {
+	name, chosen := runbook.Labels[0], l.opts.Cluster
 	if slices.Contains(clusters, chosen) {
 		clusters = []string{chosen}
-	} else if siteHasChosen := l.skeleton.clusterBy[chosen] != nil; siteHasChosen {
-		clusters = clusters[:1] // the runbook is not for the chosen cluster, so one build is enough to validate it
+	} else if chosenExists := l.skeleton.clusterBy[chosen] != nil; chosenExists {
+		clusters = clusters[:1]
 		if aboutToRun := l.opts.Runbook == name; aboutToRun {
-			l.report(rejectOtherCluster(name, l.clustersToBuildFor(b), chosen, "this run", b.DefRange))
+			l.report(rejectOtherCluster(name, l.clustersToBuildFor(runbook), chosen, "this run", runbook.DefRange))
 		}
 	}
-	l.buildOncePerCluster(b, clusters)
+	l.buildOncePerCluster(runbook, clusters)
 }
 
-func (l *loader) buildOncePerCluster(b *hcl.Block, clusters []string) {
-	first := len(l.runbooks)
-	// These two counters enforce the limit on the number of tasks. It applies to one run, so the builds must not add up.
+func (l *loader) buildOncePerCluster(runbook *hcl.Block, clusters []string) {
+	firstIndex := len(l.runbooks)
+	// The limit on the number of tasks applies to one run, and so to one cluster. Reset its two counters before each build.
 	taskCountBefore, usedOnceBefore := l.taskCount, l.usedOnce
 	l.forClusters(clusters, func(c *clusterDecl) {
 		l.taskCount, l.usedOnce = taskCountBefore, maps.Clone(usedOnceBefore)
-		l.loadRunbook(b, c) // appends the build to l.runbooks, and its description to l.infos
-		l.listOnlyFirstBuild(b.Labels[0], first)
+		l.loadRunbook(runbook, c) // appends the build to l.runbooks, and its description to l.infos
+		l.listOnlyFirstBuild(runbook.Labels[0], firstIndex)
 	})
 }
 
-// listOnlyFirstBuild moves any build after l.runbooks[first] to l.further, which holds the unlisted builds of each runbook.
-// The description of the first build collects the tags of all builds.
-func (l *loader) listOnlyFirstBuild(runbook string, first int) {
+// listOnlyFirstBuild keeps a runbook from being listed once for each cluster. Its first build stays in l.runbooks and l.infos,
+// and collects the tags of all builds. The other builds move to l.further.
+func (l *loader) listOnlyFirstBuild(runbook string, firstIndex int) {
 	latestTags := l.infos[len(l.infos)-1].Tags
-	l.infos[first].Tags = lists.AppendNew(l.infos[first].Tags, latestTags...)
-	l.further[runbook] = append(l.further[runbook], l.runbooks[first+1:]...)
-	l.runbooks, l.infos = l.runbooks[:first+1], l.infos[:first+1]
+	l.infos[firstIndex].Tags = lists.AppendNew(l.infos[firstIndex].Tags, latestTags...)
+	l.further[runbook] = append(l.further[runbook], l.runbooks[firstIndex+1:]...)
+	l.runbooks, l.infos = l.runbooks[:firstIndex+1], l.infos[:firstIndex+1]
 }
 
 // forClusters evaluates something for each cluster. A problem is reported once, and names the clusters that have
 // it, unless all do.
 func (l *loader) forClusters(clusters []string, evaluate func(c *clusterDecl)) {
-	var found diag.List
+	var distinctProblems diag.List
 	clustersByProblem := map[string][]string{}
 	for _, name := range clusters {
 		diagsBefore, errorsBefore := len(l.diags), l.errors
 		evaluate(l.skeleton.clusterBy[name])
 		for _, d := range l.diags[diagsBefore:] {
 			if clustersByProblem[d.Error()] == nil {
-				found = append(found, d)
+				distinctProblems = append(distinctProblems, d)
 			}
 			clustersByProblem[d.Error()] = lists.AppendNew(clustersByProblem[d.Error()], name)
 		}
 		l.diags, l.errors = l.diags[:diagsBefore], errorsBefore // withdrawn here, and reported once below
 	}
-	for _, d := range found {
+	for _, d := range distinctProblems {
 		if affected := clustersByProblem[d.Error()]; len(affected) < len(clusters) {
 			d.Detail += fmt.Sprintf(" This affects %s.", enumerate(affected))
 		}
 	}
-	l.diags = append(l.diags, found...)
-	l.errors += countErrors(found)
+	l.diags = append(l.diags, distinctProblems...)
+	l.errors += countErrors(distinctProblems)
 }
 
 // skipCallOnCluster reports whether a task that calls another runbook is left out of the current build. Suppose that the

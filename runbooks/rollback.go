@@ -21,14 +21,14 @@ import (
 // rollback runbook. With on_node_failure = "rollback", it runs that runbook itself. In both cases the rollback needs the
 // upgrade's arguments: if the upgrade was allowed to shut down a guest, the rollback must be allowed to do that too.
 //
-// This file prepares both cases while the upgrade's rolling block is built. The stock package says which arguments are
-// passed on: the command repeats those that are Advised, and nothing gets those that are UpgradeOnly.
+// This file prepares both cases while the upgrade's rolling block is built. The built-in runbooks (package stock) mark two
+// kinds of arguments: the suggested command repeats only the Advised ones, and the UpgradeOnly ones are never passed on.
 
-// attachRollback prepares the rollback of the rolling block r, whose HCL source is b and content.
-func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.BodyContent) {
-	automatic := r.OnHostFailure == rollbacks.RunbookName
+// attachRollback gives a rolling block the flags of the suggested command and, for an automatic rollback, the steps to run.
+func (bu *builder) attachRollback(rolling *engine.Rolling, source *hcl.Block, content *hcl.BodyContent) {
+	automatic := rolling.OnHostFailure == rollbacks.RunbookName
 	enclosingRunbook := bu.hooksOf
-	isBuiltInUpgrade := enclosingRunbook == rollbacks.UpgradeRunbook && bu.l.isBuiltIn(b.DefRange.Filename)
+	isBuiltInUpgrade := enclosingRunbook == rollbacks.UpgradeRunbook && bu.l.isBuiltIn(source.DefRange.Filename)
 	if !isBuiltInUpgrade {
 		if automatic {
 			bu.l.report(diag.Error("Rollback not available", `Only the built-in "rolling_upgrade" can roll back a failed node. `+
@@ -37,14 +37,15 @@ func (bu *builder) attachRollback(r *engine.Rolling, b *hcl.Block, content *hcl.
 		}
 		return
 	}
-	if own, hides := bu.l.decls.runbooks.get(rollbacks.RunbookName); hides {
+	if usersRunbook, hidesBuiltIn := bu.l.decls.runbooks.get(rollbacks.RunbookName); hidesBuiltIn {
 		bu.l.report(diag.Warning("The built-in rollback is hidden", `When an upgrade suggests "`+rollbacks.Command+
-			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`, own.LabelRanges[0]))
+			`", that command would run your runbook instead of the built-in rollback. Rename your runbook before you roll back an upgrade.`,
+			usersRunbook.LabelRanges[0]))
 	}
 	args := bu.givenForRollback()
-	r.RollbackFlags += suggestedRollbackFlags(args)
+	rolling.RollbackFlags += suggestedRollbackFlags(args)
 	if automatic {
-		bu.buildRollbackSteps(r, bu.rollbackTaskSyntax(args, b.DefRange))
+		bu.buildRollbackSteps(rolling, bu.rollbackTaskSyntax(args, source.DefRange))
 	}
 }
 
@@ -60,7 +61,8 @@ func suggestedRollbackFlags(args map[string]cty.Value) string {
 	return flags.String()
 }
 
-// rollbackTaskSyntax returns the syntax of a task that calls the rollback runbook, as if somebody had written it at a place:
+// rollbackTaskSyntax makes up the HCL of a task that calls the rollback runbook, so that the rollback can be built like any
+// other call. Diagnostics point to at. The result is:
 //
 //	task "rollback" "rollback" { NAME = VALUE … }
 func (bu *builder) rollbackTaskSyntax(args map[string]cty.Value, at hcl.Range) *hcl.Block {
@@ -78,34 +80,35 @@ func (bu *builder) rollbackTaskSyntax(args map[string]cty.Value, at hcl.Range) *
 	}
 }
 
-// buildRollbackSteps expands that task into the steps of the rollback runbook, and stores them in r.Rollback. The task is not
-// an ordinary step of the upgrade, so a copy of the builder with other settings expands it.
-func (bu *builder) buildRollbackSteps(r *engine.Rolling, task *hcl.Block) {
+// buildRollbackSteps expands the made-up task into the steps of the rollback runbook. They are not steps of the upgrade, so a
+// copy of the builder with other settings builds them.
+func (bu *builder) buildRollbackSteps(rolling *engine.Rolling, task *hcl.Block) {
 	runbook, _ := bu.l.stockRunbook(rollbacks.RunbookName)
-	separate := *bu
-	separate.info = &RunbookInfo{} // Keep the rollback's tasks out of the list from which users select tasks.
-	separate.calls = nil           // Treat the rollback as the outermost runbook, so that its refusals suggest --arg flags.
-	separate.noDefaults = true     // Ignore the site's defaults blocks, because the upgrade supplies the arguments.
-	r.Rollback, _ = separate.expand(runbook, task, position{})
+	rollbackBuilder := *bu
+	rollbackBuilder.info = &RunbookInfo{} // Keep the rollback's tasks out of the list from which users select tasks.
+	rollbackBuilder.calls = nil           // Treat the rollback as the outermost runbook, so that its refusals suggest --arg flags.
+	rollbackBuilder.noDefaults = true     // Ignore the site's defaults blocks, because the upgrade supplies the arguments.
+	rolling.Rollback, _ = rollbackBuilder.expand(runbook, task, position{})
 
-	bu.checks = separate.checks                 // The copy has added validations that must run when all tasks are built.
+	bu.checks = rollbackBuilder.checks          // The copy has added validations that must run when all tasks are built.
 	delete(bu.env.tasks, rollbacks.RunbookName) // No expression may refer to task.rollback.
 }
 
 var rollbackArguments = sync.OnceValue(func() []Argument { return BuiltInArguments(rollbacks.RunbookName) })
 
-// givenForRollback are the upgrade's arguments that differ from the rollback's defaults.
+// givenForRollback returns the arguments to pass on: those that both runbooks declare, and whose value in the upgrade differs
+// from the rollback's default.
 func (bu *builder) givenForRollback() map[string]cty.Value {
-	given, values := map[string]cty.Value{}, bu.env.base.Variables["arg"]
+	passedOn, upgradeValues := map[string]cty.Value{}, bu.env.base.Variables["arg"]
 	for _, a := range rollbackArguments() {
 		if !slices.Contains(bu.args, a.Name) || stock.UpgradeOnly.Includes(a.Name) {
 			continue
 		}
-		v := values.GetAttr(a.Name)
+		v := upgradeValues.GetAttr(a.Name)
 		defaultValue, err := convert.Convert(a.Default, v.Type())
 		if err != nil || !v.RawEquals(defaultValue) {
-			given[a.Name] = v
+			passedOn[a.Name] = v
 		}
 	}
-	return given
+	return passedOn
 }
