@@ -17,7 +17,7 @@ import (
 // Suppose that an upgrade has broken a node, and the user rolls it back. This file performs that rollback in four steps:
 //
 //  1. Read what must be rolled back, and check that the cluster can tolerate the installation.
-//  2. Block the bad versions (package rejected), so that the next upgrade leaves them out, and install the old ones.
+//  2. Record the bad versions as rejected, so that the next upgrade leaves them out, and install the old ones.
 //  3. Bring the node's services back, including pmxcfs, the file system of /etc/pve.
 //  4. Choose the kernel of the next boot.
 //
@@ -29,7 +29,7 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	// The upgrade may have set up the boot loader to try its new kernel once, and to fall back to the old one.
+	// Remove the upgrade's boot fallback, if any, which tries the new kernel once and then boots the old one.
 	if err := removeLeftoverFallback(ctx, t, host); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		return module.Untouched(err)
 	}
 
-	// Step 2.
+	// Step 2: the packages. remaining is the part of the rollback that is left afterwards.
 	remaining := plan
 	if !plan.IsEmpty() {
 		plan.recordRestoring(t) // The journal notes which upgrades are rolled back.
@@ -50,13 +50,13 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		}
 	}
 
-	// Step 3. backAgain waits until pmxcfs is writable, if it was before.
+	// Step 3: the services. backAgain waits until pmxcfs is writable, if it was before.
 	startDaemons(ctx, t, host)
 	if err := backAgain(ctx, t, pmxcfsWasWritable); err != nil {
 		return err
 	}
 
-	// Step 4.
+	// Step 4: the kernel.
 	if goodKernel := remaining.Kernel; goodKernel != "" {
 		return rejected.BlockKernelsAndPin(ctx, t, host, goodKernel, remaining.BadKernel)
 	}
@@ -84,33 +84,36 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	if len(plan.Packages.Installs) == 0 { // nothing restarts
 		return plan, nil
 	}
-	// The gates judge the packages in s.Upgrade, so the rollback's packages take their place.
-	s := plan.state
-	s.Upgrade = plan.Packages
-	if err := a.asUpgradeArgs().checkClusterGates(ctx, t, rollbackGate, s); err != nil {
+	// Reuse the upgrade's gates, by presenting the rollback's packages to them as a pending upgrade.
+	asUpgrade := plan.state
+	asUpgrade.Upgrade = plan.Packages
+	if err := a.asUpgradeArgs().checkClusterGates(ctx, t, rollbackGate, asUpgrade); err != nil {
 		return plan, module.Untouched(err)
 	}
 	return plan, nil
 }
 
-// readPmxcfsAndForgetReboot reports whether pmxcfs is writable. It also deletes the note that this run has rebooted the node,
-// because that reboot does not count for the packages that follow. A rollback that only removes packages keeps the note.
+// readPmxcfsAndForgetReboot reports whether pmxcfs is writable.
+//
+// If this run has rebooted the node, a note on the node says so. A rollback that installs packages or switches the kernel may
+// need another reboot, so it deletes the note. Any other rollback keeps it, or the run's own reboot would count as an
+// incident.
 func (plan rollback) readPmxcfsAndForgetReboot(ctx context.Context, t module.Target) (writable bool, _ error) {
 	switchesKernel := plan.Kernel != "" && plan.Kernel != plan.state.Boot.Running
 	if !switchesKernel && len(plan.Packages.Installs) == 0 {
-		return pmxcfsWritable(ctx, t) // Without the note, the run's own reboot would count as an incident.
+		return pmxcfsWritable(ctx, t)
 	}
-	return beforeInstall(ctx, t, plan.state) // This both reads and deletes.
+	return beforeInstall(ctx, t, plan.state) // This checks pmxcfs and deletes the note.
 }
 
 // install runs apt in a background job. It then plans the rollback again from the node's new state, and returns what remains.
 func (plan rollback) install(ctx context.Context, t module.Target) (rollback, error) {
 	host := t.Host().Name
-	c := plan.RestoreCommand()
+	command := plan.RestoreCommand()
 	const noCleanup = "true" // the shell command that follows a success
-	c.Script = loggedScript("take an upgrade back", "(\n"+c.Script+")", noCleanup)
-	c.Env = apt.Get().Env
-	r, err := followJob(ctx, t, c)
+	command.Script = loggedScript("take an upgrade back", "(\n"+command.Script+")", noCleanup)
+	command.Env = apt.Get().Env
+	result, err := followJob(ctx, t, command)
 	if err != nil {
 		return plan, err
 	}
@@ -122,8 +125,8 @@ func (plan rollback) install(ctx context.Context, t module.Target) (rollback, er
 		return plan, err
 	}
 	remaining.Plan = remaining.archivedVersions.Plan(remaining.state, plan.records, plan.request)
-	missing := plan.recordResult(t, remaining, r)
-	err = apt.Error(r, apt.Get("install"))
+	missing := plan.recordResult(t, remaining, result)
+	err = apt.Error(result, apt.Get("install"))
 	if err == nil && len(missing) > 0 {
 		err = fmt.Errorf("apt-get succeeded, but these packages were not rolled back: %s", strings.Join(missing, ", "))
 	}
@@ -135,23 +138,23 @@ func (plan rollback) install(ctx context.Context, t module.Target) (rollback, er
 }
 
 // recordResult records what the job has done, and returns the packages that it has not finished.
-func (plan rollback) recordResult(t module.Target, remaining rollback, r transport.Result) (missing []string) {
+func (plan rollback) recordResult(t module.Target, remaining rollback, result transport.Result) (missing []string) {
 	host := t.Host().Name
-	for _, c := range slices.Concat(plan.Packages.Installs, plan.Packages.Removes) {
-		if remaining.archivedVersions.HasCompleted(c) {
-			t.Record(host, module.Version{Package: c.Name, Before: c.From, After: c.To})
+	for _, change := range slices.Concat(plan.Packages.Installs, plan.Packages.Removes) {
+		if remaining.archivedVersions.HasCompleted(change) {
+			t.Record(host, module.Version{Package: change.Name, Before: change.From, After: change.To})
 		} else {
-			missing = append(missing, c.Name)
+			missing = append(missing, change.Name)
 		}
 	}
-	for _, script := range pkgarchive.ParseSkippedScripts(r.Out()) {
+	for _, script := range pkgarchive.ParseSkippedScripts(result.Out()) {
 		t.Warn(host, "skipped "+script+" of the new version, because it fails")
 	}
 	for _, text := range plan.KeptForSecureBoot().Texts() {
 		t.Warn(host, "not rolled back: "+text)
 	}
-	reportKeptConfigFiles(t, plan.state, remaining.state, r)
-	if took, ok := parseJobDuration(r.Out()); ok {
+	reportKeptConfigFiles(t, plan.state, remaining.state, result)
+	if took, ok := parseJobDuration(result.Out()); ok {
 		t.Record(host, module.Phase{Name: "upgrade", Took: took})
 	}
 	return missing

@@ -21,20 +21,20 @@ import (
 //  2. Remote disks that need a manual login after the node's reboot (WithLostLogins).
 //  3. Storage that the node itself exports (WithNodeDown).
 //
-// A drain counts part 1 for the guests that it moves or stops, and the other parts if the node will go down. A reboot
-// counts parts 1 and 2 for the guests that the drain has left on the node.
+// Both the drain and the reboot compute an outage. A "client" is a guest or node that uses one of the services.
 
-// drainOutage returns the outage of a drain. plans says what the drain does with each guest.
+// drainOutage returns the outage from the servers that a drain moves or stops, as plans says. If the node will then reboot or
+// leave for good, it adds the outage from the node itself (parts 2 and 3).
 func (e emptying) drainOutage(plans []rolling.Plan, work rolling.Work) infra.Outage {
 	const reboots = false // a server that stays on the node keeps running during the drain
 	fateInDrain := func(g guest.Guest) infra.Fate {
 		guestPlan := lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID })
 		return guestPlan.Interruption(reboots)
 	}
-	o := e.w.outageOfServersOn(e.node, fateInDrain)
+	outage := e.w.outageOfServersOn(e.node, fateInDrain)
 	nodeGoesDown := work.Reboot == rolling.Yes || e.args.Permanent
 	if !nodeGoesDown {
-		return o
+		return outage
 	}
 	nodeAfterDrain := func(g guest.Guest) string {
 		if p, moves := lists.Find(plans, func(p rolling.Plan) bool { return p.ID == g.ID && p.Fate == rolling.Moves }); moves {
@@ -43,46 +43,47 @@ func (e emptying) drainOutage(plans []rolling.Plan, work rolling.Work) infra.Out
 		return e.w.servers.RunsOn(g)
 	}
 	if comesBack := !e.args.Permanent; comesBack {
-		o = e.w.servers.WithLostLogins(o, e.node, nodeAfterDrain)
+		outage = e.w.servers.WithLostLogins(outage, e.node, nodeAfterDrain)
 	}
-	o = e.w.servers.WithPossibleNodeClients(o, e.node, nodeAfterDrain)
-	return e.w.servers.WithNodeDown(o, e.node, nodeAfterDrain)
+	outage = e.w.servers.WithPossibleNodeClients(outage, e.node, nodeAfterDrain)
+	return e.w.servers.WithNodeDown(outage, e.node, nodeAfterDrain)
 }
 
-// withRebootOutage adds the outage of a reboot to the options of its gates.
-func withRebootOutage(ctx context.Context, t module.Target, node string, o gateOptions) (gateOptions, error) {
+// withRebootOutage sets options.Outage for the gates before a reboot: parts 1 and 2, for the guests that the drain has left on
+// the node.
+func withRebootOutage(ctx context.Context, t module.Target, node string, options gateOptions) (gateOptions, error) {
 	inCluster := t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, node)
-	guestsRemain := o.Empty && len(o.Stay) > 0 // the node must be empty, except for the guests in Stay
+	guestsRemain := options.Empty && len(options.Stay) > 0 // the node must be empty, except for the guests in Stay
 	if !inCluster || !guestsRemain {
-		return o, nil
+		return options, nil
 	}
-	w, err := readClusterWithRecords(ctx, t, node, o.Away)
+	cluster, err := readClusterWithRecords(ctx, t, node, options.Away)
 	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
-		o.Outage = outageWithoutQuorum(ctx, t, node)
-		return o, nil
+		options.Outage = outageWithoutQuorum(ctx, t, node)
+		return options, nil
 	}
 	if err != nil {
-		return o, err
+		return options, err
 	}
 	fateAtReboot := func(g guest.Guest) infra.Fate {
-		if entry, _ := w.ledgers[node].Find(g.SID()); entry.AtReboot == rolling.Shutdown {
+		if entry, _ := cluster.ledgers[node].Find(g.SID()); entry.AtReboot == rolling.Shutdown {
 			return infra.Stops
 		}
 		return infra.WithNode // it runs until the node goes down
 	}
-	o.Outage = w.outageOfServersOn(node, fateAtReboot)
-	o.Outage = w.servers.WithLostLogins(o.Outage, node, w.servers.RunsOn)
-	return o, nil
+	options.Outage = cluster.outageOfServersOn(node, fateAtReboot)
+	options.Outage = cluster.servers.WithLostLogins(options.Outage, node, cluster.servers.RunsOn)
+	return options, nil
 }
 
-// outageOfServersOn computes part 1, for both a drain and a reboot. fate says what happens to each server on the node. The result
-// includes a QDevice (the "arbiter") that the node's drain has already stopped.
+// outageOfServersOn computes part 1. fate says what happens to each server on the node. Outage.Arbiter names an interrupted
+// QDevice, which may also be one that the drain has already stopped, according to its record.
 func (w *world) outageOfServersOn(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
-	o := outageOfGuests(w.servers, node, fate)
-	if losesQDevice := o.Arbiter != ""; !losesQDevice {
-		o.Arbiter = w.ledgers[node].StoppedArbiter()
+	outage := outageOfGuests(w.servers, node, fate)
+	if losesQDevice := outage.Arbiter != ""; !losesQDevice {
+		outage.Arbiter = w.ledgers[node].StoppedArbiter()
 	}
-	return o
+	return outage
 }
 
 // outageOfGuests returns the harm that interrupting a node's guests does to their clients. That includes "possible" clients,
@@ -94,28 +95,30 @@ func outageOfGuests(servers infra.Servers, node string, fate func(guest.Guest) i
 
 // outageWithoutQuorum finds the clients on other nodes that a reboot would harm in a cluster without quorum. Guests keep
 // running in such a cluster. The node's own guests are left to its shutdown, because pxrun cannot stop them in order.
-func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (o infra.Outage) {
+func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (outage infra.Outage) {
 	nodes := t.Cluster().Nodes
-	locations, coverage, _ := gates.Locate(ctx, t, nodes) // coverage has the failures
-	answering := lists.Filter(nodes, func(name string) bool { return coverage[name] != infra.Silent })
+	// Ask each node which servers it uses. coverage says how completely each has answered, so the error is not needed.
+	locations, coverage, _ := gates.Locate(ctx, t, nodes)
+	reachableNodes := lists.Filter(nodes, func(name string) bool { return coverage[name] != infra.Silent })
 	if coverage[node] != infra.Complete {
-		delete(coverage, node)
+		delete(coverage, node) // Only clients on other nodes matter, so a gap in this answer does not.
 	}
-	for _, from := range answering {
-		site, err := gates.ReadPossiblyStaleGuests(ctx, t, from, answering)
+	// Use the guests' configurations from the first node that can supply them.
+	for _, from := range reachableNodes {
+		site, err := gates.ReadPossiblyStaleGuests(ctx, t, from, reachableNodes)
 		if err != nil {
 			continue
 		}
 		servers := infra.New(site, gates.ServerRoles(t, site, locations))
 		servers.Coverage = coverage
 		allDie := func(guest.Guest) infra.Fate { return infra.Dies }
-		return o.WithHarms(outageOfGuests(servers, node, allDie).Harms...)
+		return outage.WithHarms(outageOfGuests(servers, node, allDie).Harms...)
 	}
 	// Without the configurations, any of the node's guests may be the server that another node uses.
 	for _, client := range infra.ClientNodes(locations) {
 		if client != node {
-			o = o.WithHarms(infra.Unlocated(client, "its guests"))
+			outage = outage.WithHarms(infra.Unlocated(client, "its guests"))
 		}
 	}
-	return o
+	return outage
 }

@@ -21,23 +21,24 @@ import (
 //  2. gates.Quorum, if the upgrade may restart corosync: the cluster keeps its quorum meanwhile.
 //  3. gates.Guests, if this run has drained the node: it is still empty.
 
-// checkClusterGates selects the gates that apply to the upgrade which s describes, and evaluates them.
-func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, heading string, s packages.State) error {
+// checkClusterGates selects the gates that apply to the pending upgrade, state.Upgrade, and evaluates them. heading is the
+// title of their refusals.
+func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, heading string, state packages.State) error {
 	host := t.Host().Name
-	if !s.IsNode() {
+	if !state.IsNode() {
 		return nil
 	}
 	selected := []string{gates.Others}
-	if upgradeMayRestartCorosync(s) {
+	if upgradeMayRestartCorosync(state) {
 		selected = append(selected, gates.Quorum)
 	}
 	o := gateOptions{Gate: heading, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
 	if t.Block() != nil { // in a rolling block
-		// Two reads run in parallel: inBlock reads which other nodes this run has taken out of service, and adds them to o.
-		var others conc.WaitGroup
-		others.Go(func() { o = inBlock(ctx, t, host, o) })
+		// Read this node's drain record. Meanwhile, inBlock adds to o the other nodes that this run has taken out of service.
+		var readingOthers conc.WaitGroup
+		readingOthers.Go(func() { o = inBlock(ctx, t, host, o) })
 		drainRecord, err := readLedger(ctx, t, host)
-		others.Wait()
+		readingOthers.Wait()
 		if err != nil {
 			return refuseInstallWithoutRecord(host, heading, err)
 		}
@@ -53,7 +54,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, hea
 		}
 	}
 	o.Only = selected
-	_, o.StopsQDevice = s.Upgrade.Find(qdevice) // an upgrade of that package interrupts the QDevice's vote
+	_, o.StopsQDevice = state.Upgrade.Find(qdevice) // an upgrade of that package interrupts the QDevice's vote
 	return evaluateInstallGates(ctx, t, heading, o)
 }
 
@@ -97,14 +98,14 @@ func evaluateInstallGates(ctx context.Context, t module.Target, heading string, 
 	if len(refusals) == 0 {
 		return nil
 	}
-	// Any closed gate may mean that the drain no longer holds, so the error makes the engine check it. If guests
-	// were found but have since gone, the engine starts the task again.
-	occupied := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
-	return &blockwatch.NeedsDrainError{Cause: refusals, EmptyAgain: occupied && becomesEmpty(ctx, t, host, o)}
+	// Whichever gate is closed, the node may need another drain, and NeedsDrainError makes the engine check that. EmptyAgain says
+	// that guests were on the node but have left, so that the engine can start the task again.
+	hasGuests := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
+	return &blockwatch.NeedsDrainError{Cause: refusals, EmptyAgain: hasGuests && becomesEmpty(ctx, t, host, o)}
 }
 
-// reconsiderInstallQuorum checks whether the user has accepted the problem of a closed quorum gate. Users accept problems
-// by name. On a node that stays in service, this problem has a name of its own, because corosync stops for only seconds.
+// reconsiderInstallQuorum opens a closed quorum gate if the user has accepted its problem, for example with --accept. On a
+// node that is not drained, the problem to accept is "corosync_restart", because corosync stops for only seconds.
 func reconsiderInstallQuorum(host string, o gateOptions, v gates.Verdict) gates.Verdict {
 	if drained := o.Empty; !drained {
 		v.Fault = checks.Problem{Check: "corosync_restart", Node: host}
