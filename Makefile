@@ -34,12 +34,11 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
-# The demo and the checks share one compilation without inlining, which saves a quarter of the time. Only the packages in which
-# tests spend their time keep it. `make build`, packages and releases are fully optimised.
-INLINED := std golang.org/x/crypto/... golang.org/x/text/... mvdan.cc/... \
-  $(addprefix github.com/,apparentlymart/... hashicorp/... zclconf/go-cty/... yuin/...) \
-  $(addprefix github.com/pxrun/pxrun/lab/,clock internal/... machine/... vfs)
-NO_INLINING := '-gcflags=all=-l -dwarf=false' $(INLINED:%=-gcflags=%=-dwarf=false)
+# The demo and the checks share one compilation of pxrun's own code without inlining, which saves a quarter of the time. Only the
+# packages in which tests spend their time keep it. `make build`, packages and releases are fully optimised.
+# Keep this list short: the go command compiles each pattern again for every dependency of every test.
+INLINED := $(addprefix github.com/pxrun/pxrun/lab/,internal/... machine/... vfs)
+NO_INLINING := '-gcflags=work=-l -dwarf=false' $(INLINED:%=-gcflags=%=-dwarf=false)
 demo demo-night quick test stories simulations race e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
