@@ -1,16 +1,18 @@
-package lua
+package lua_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/require"
 )
 
 func TestAnotherEncodingIsRefusedOutsideOfComments(t *testing.T) {
-	_, err := compile("a.lua", []byte("\ufeff-- Z\xfcrich\rreturn 1"), nil)
-	require.NoError(t, err)
-	_, err = compile("a.lua", []byte("\r\nreturn 'Z\xfcrich'"), nil)
-	require.ErrorContains(t, err, "line 2 is not valid UTF-8")
-	_, err = compile("a.lua", []byte("\xff\xfea\x00"), nil)
-	require.ErrorContains(t, err, "UTF-16")
+	runtime := lua.New(nil)
+	_, problems := runtime.Compile("a.lua", []byte("\ufeff-- Z\xfcrich\rreturn 1"))
+	require.Empty(t, problems)
+	_, problems = runtime.Compile("a.lua", []byte("\r\nreturn 'Z\xfcrich'"))
+	require.ErrorContains(t, problems, "line 2 is not valid UTF-8")
+	_, problems = runtime.Compile("a.lua", []byte("\xff\xfea\x00"))
+	require.ErrorContains(t, problems, "UTF-16")
 }
