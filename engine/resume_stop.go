@@ -15,8 +15,8 @@ import (
 // because a person has changed the host. To distinguish the two, a run that fails or is cancelled checks its finished
 // tasks once more. Their states go into the journal, and the outputs stay on the controller.
 //
-// Its state is progress.Intact if its work is still in effect, and
-// progress.Altered if not. resume_stop_lookup.go reads these records.
+// A call's state is progress.Intact if its work is still in effect, and progress.Altered if not.
+// resume_stop_lookup.go reads these records.
 
 // stopCheckTimeout limits the check of finished tasks when a run stops.
 const stopCheckTimeout = 20 * time.Second

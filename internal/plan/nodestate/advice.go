@@ -24,7 +24,7 @@ const (
 // Fits reports whether a message may advise a command for the node.
 func (n Node) Fits(c Command) bool {
 	switch {
-	case n.Running: // the run is still at work
+	case n.Running: // the run is still running
 		return false
 	case c == Resume:
 		return n.Run != ""
