@@ -30,7 +30,8 @@ func changedSubject(name string, args []Value) replay.Subject {
 		return replay.Anything
 	case receiver.Guest != 0: // a guest ID
 		return replay.Subject(fmt.Sprint("guest/", receiver.Guest))
-	case name == "host:read" || name == "host:write": // only the last name, since folders are often links
+	case name == "host:read" || name == "host:write":
+		// The folder is omitted, because links often give one file several paths.
 		return replay.Subject("host/" + receiver.Host + "/" + path.Base(fmt.Sprint(args[1])))
 	}
 	return replay.Subject("host/" + receiver.Host)
@@ -38,9 +39,13 @@ func changedSubject(name string, args []Value) replay.Subject {
 
 // readSubject returns the thing that a call has read, assuming that the call changed nothing. It returns "" for a
 // function that is called only for its effect.
+//
+// A read has the same subject as a change of the same thing, so changedSubject builds both. For example, host:read and
+// host:write of /etc/motd on pve1 both have the subject "host/pve1/motd".
 func readSubject(name string, args, results []Value) replay.Subject {
 	if name == "cluster:guest" {
-		return changedSubject(name, results) // the guest is the result of this call, not its receiver
+		// cluster:guest(100) reads the guest that it returns, so results[0] takes the place of the receiver.
+		return changedSubject(name, results)
 	}
 	source := sourceOf(name)
 	readsAPI := source == preview.Cluster || source == preview.Server // any change may show in the cluster's API or over HTTP
@@ -50,7 +55,7 @@ func readSubject(name string, args, results []Value) replay.Subject {
 	case readsAPI || (looksInsideMachine && mayReadOtherMachines(name, args)):
 		return replay.Anything
 	case looksInsideMachine || readsGuestSettings:
-		return changedSubject(name, args) // a read names its host, file or guest in the same way as a change
+		return changedSubject(name, args)
 	}
 	return ""
 }
@@ -80,7 +85,7 @@ func writtenFile(name string, args []Value) []string {
 	return nil
 }
 
-// subjectOf finds the host or guest that a list of values begins with.
+// subjectOf returns the host name or the guest ID of values[0]. found is false if that value is neither a host nor a guest.
 func subjectOf(values []Value) (about preview.Subject, found bool) {
 	if len(values) == 0 {
 		return about, false

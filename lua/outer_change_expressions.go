@@ -12,47 +12,48 @@ import (
 // "referents": the set of tables and functions that it may refer to. For `a or b`, that is the referents of both.
 // Numbers and strings cannot be modified, so they have none.
 //
-// c.slots has the referents of each "slot": a local variable or a field. A table also has a keysSlot for its keys, and a
-// unknownKeySlot, which stands for any of its fields. The parameter in has the variables that are visible at the expression.
+// A "slot" is a local variable or a field, and c.slots has its referents. After `local t = {x = u}`, the slot t has the new
+// table, and that table's slot x has the referents of u. Each table also has the slot keysSlot for its keys, and the slot
+// unknownKeySlot for t[k], which may be any of its fields.
 
 // evaluate searches the calls in an expression, and returns what the expression may refer to.
-func (c *changeSearch) evaluate(in visibleNames, expr ast.Expr) referents {
+func (c *changeSearch) evaluate(visible visibleNames, expr ast.Expr) referents {
 	switch e := expr.(type) {
 	case *ast.IdentExpr:
-		return c.variable(in, e.Value)
+		return c.variable(visible, e.Value)
 	case *ast.Comma3Expr:
-		return c.slots[valueSlot{in.function, varargsSlot}]
+		return c.slots[valueSlot{visible.function, varargsSlot}]
 	case *ast.AttrGetExpr:
-		c.evaluate(in, e.Key)
-		return c.field(c.evaluate(in, e.Object), fieldSlot(e.Key))
+		c.evaluate(visible, e.Key)
+		return c.field(c.evaluate(visible, e.Object), fieldSlot(e.Key))
 	case *ast.TableExpr:
 		table := referents{e: true} // a new table is represented by its constructor
 		for _, field := range e.Fields {
-			c.setField(table, keysSlot, c.evaluate(in, field.Key))
-			c.setField(table, fieldSlot(field.Key), c.evaluate(in, field.Value))
+			c.setField(table, keysSlot, c.evaluate(visible, field.Key))
+			c.setField(table, fieldSlot(field.Key), c.evaluate(visible, field.Value))
 		}
 		return table
 	case *ast.FunctionExpr:
-		f := sourceFunction{e, in.function.closure}
-		c.captured[f] = in
+		f := sourceFunction{e, visible.function.closure}
+		c.captured[f] = visible
 		return referents{f: true}
 	case *ast.FuncCallExpr:
-		args := c.evaluateList(in, e.Args...)
+		args := c.evaluateList(visible, e.Args...)
 		if e.Receiver == nil {
-			return c.call(e, c.evaluate(in, e.Func), args)
+			return c.call(e, c.evaluate(visible, e.Func), args)
 		}
-		self := c.evaluate(in, e.Receiver)
+		self := c.evaluate(visible, e.Receiver)
 		args.first = slices.Insert(args.first, 0, self)
 		return c.call(e, c.field(self, e.Method), args)
 	}
-	return c.evaluateOperator(in, expr)
+	return c.evaluateOperator(visible, expr)
 }
 
 // evaluateList returns the referents of each expression in list.first. A final call or "..." may yield any number of
 // further values, for which list.rest stands.
-func (c *changeSearch) evaluateList(in visibleNames, exprs ...ast.Expr) (list referentList) {
+func (c *changeSearch) evaluateList(visible visibleNames, exprs ...ast.Expr) (list referentList) {
 	for i, e := range exprs {
-		value := c.evaluate(in, e)
+		value := c.evaluate(visible, e)
 		list.first = append(list.first, value)
 		if i == len(exprs)-1 && (is[*ast.FuncCallExpr](e) || is[*ast.Comma3Expr](e)) {
 			list.rest = value
@@ -62,32 +63,32 @@ func (c *changeSearch) evaluateList(in visibleNames, exprs ...ast.Expr) (list re
 }
 
 // evaluateOperator returns the operands of `and` and `or`. The operands of the other operators are only searched.
-func (c *changeSearch) evaluateOperator(in visibleNames, expr ast.Expr) referents {
+func (c *changeSearch) evaluateOperator(visible visibleNames, expr ast.Expr) referents {
 	switch e := expr.(type) {
 	case *ast.LogicalOpExpr:
-		return c.evaluateList(in, e.Lhs, e.Rhs).all()
+		return c.evaluateList(visible, e.Lhs, e.Rhs).all()
 	case *ast.ArithmeticOpExpr:
-		c.evaluateList(in, e.Lhs, e.Rhs)
+		c.evaluateList(visible, e.Lhs, e.Rhs)
 	case *ast.UnaryMinusOpExpr:
-		c.evaluate(in, e.Expr)
+		c.evaluate(visible, e.Expr)
 	case *ast.StringConcatOpExpr:
-		c.evaluateList(in, e.Lhs, e.Rhs)
+		c.evaluateList(visible, e.Lhs, e.Rhs)
 	case *ast.RelationalOpExpr:
-		c.evaluateList(in, e.Lhs, e.Rhs)
+		c.evaluateList(visible, e.Lhs, e.Rhs)
 	case *ast.UnaryNotOpExpr:
-		c.evaluate(in, e.Expr)
+		c.evaluate(visible, e.Expr)
 	case *ast.UnaryLenOpExpr:
-		c.evaluate(in, e.Expr)
+		c.evaluate(visible, e.Expr)
 	}
 	return nil
 }
 
 // variable looks a name up as Lua does: among the locals, then among the captured variables, and then among the globals.
-func (c *changeSearch) variable(in visibleNames, name string) referents {
-	if local, isLocal := in.locals[name]; isLocal {
+func (c *changeSearch) variable(visible visibleNames, name string) referents {
+	if local, isLocal := visible.locals[name]; isLocal {
 		return c.slots[local]
 	}
-	f := in.function.closure // a real closure, whose outer variables can be inspected
+	f := visible.function.closure // a real closure, whose outer variables can be inspected
 	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
 		return c.outerValue(f.Upvalues[i].Value())
 	}
@@ -96,11 +97,12 @@ func (c *changeSearch) variable(in visibleNames, name string) referents {
 
 // loopValues returns what the variables of `for k, v in ...` may hold. With pairs(t) or ipairs(t), k has the keys of t and
 // v its values. With any other iterator, each variable may hold any of its results.
-func (c *changeSearch) loopValues(in visibleNames, loop *ast.GenericForStmt) referentList {
-	header := c.evaluateList(in, loop.Exprs...)
-	iterators, state := header.at(0), header.at(1)
-	control := unionOf(header.at(2), c.slots[valueSlot{loop, loop.Names[0]}]) // An iterator gets its previous result.
-	iteratorArgs := referentList{first: []referents{state, control}}
+func (c *changeSearch) loopValues(visible visibleNames, loop *ast.GenericForStmt) referentList {
+	// Lua runs `for k in iterator, state, initial` by calling iterator(state, initial), and then iterator(state, k) repeatedly.
+	afterIn := c.evaluateList(visible, loop.Exprs...)
+	iterators, state, initial := afterIn.at(0), afterIn.at(1), afterIn.at(2)
+	previousKey := c.slots[valueSlot{loop, loop.Names[0]}]
+	iteratorArgs := referentList{first: []referents{state, unionOf(initial, previousKey)}}
 	tables, results := referents{}, referents{}
 	for f := range iterators {
 		if iterator, fromPairs := f.(tableIterator); fromPairs && len(loop.Exprs) == 1 {

@@ -97,9 +97,12 @@ func (c *undoCapture) encodeGlobal(name string) error {
 // encodeSlot returns a pointer to the encoded value of a slot. If the script has updated the slot after the registration, the
 // value behind the pointer is only filled in at step 4.
 //
-// The reason is that secrets are not stored. The other process reruns the script's first lines, and takes each secret from
-// its path, such as config.token. After a later `current = config`, the same secret is also at current.token, but the first
-// lines do not put it there. A table is stored under the first path that reaches it, so config must come before current.
+// Updated slots come last so that a table keeps its original path: it is stored under the first path that reaches it.
+// The path matters because secrets are not stored. The other process reruns the script's first lines, and takes each secret
+// from its path:
+//
+//	config = {token = ...}  -- This is among the first lines, so the other process finds config.token.
+//	current = config        -- This comes after the registration, so it would not find current.token.
 func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 	entry.path = path
 	c.usedSlots = append(c.usedSlots, entry)
@@ -117,8 +120,8 @@ func (c *undoCapture) encodeSlot(path string, entry *slot) (*any, error) {
 
 // encodeTable encodes a table from its slots, because the script may have changed the real table since the registration.
 func (c *undoCapture) encodeTable(path string, t *capturedTable) (any, error) {
-	// The first time that the encoder sees the stand-in, it returns a storedTable, which is filled below.
-	// After that, it returns a reference to that storedTable.
+	// The encoder gets an empty table in place of the real one. The first time, it returns an empty storedTable, which is
+	// filled below. If the same table is reached again, it returns a reference to that storedTable.
 	encoded, err := c.encoder.encodeTable(path, t.emptyStandIn)
 	stored, isFirstTime := encoded.(*storedTable)
 	if err != nil || !isFirstTime {

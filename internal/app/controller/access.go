@@ -23,8 +23,10 @@ const (
 	surveysAtOnce = 32
 )
 
-// undeclaredAccess surveys the hosts that a plan has reached. If the runbook manages access, it covers all of them. Otherwise
-// only a drift check makes a survey, and only of the Proxmox VE nodes.
+// undeclaredAccess surveys the hosts that a plan has reached, in two cases:
+//
+//   - If the runbook manages access, all of these hosts are surveyed.
+//   - In a drift check of any other runbook, the Proxmox VE nodes among them are surveyed.
 func (s *session) undeclaredAccess(ctx context.Context, plan *engine.Plan) []rights.Right {
 	info := runbookInfo(s.doc, s.book.Name)
 	isManagedByPlan := func(kind rights.Surveyor) bool { return s.planGrantsAccess(plan, kind) }
@@ -56,11 +58,12 @@ func (s *session) planGrantsAccess(plan *engine.Plan, kind rights.Surveyor) bool
 	})
 }
 
-// surveyAccess runs the surveys of all modules in parallel, over the connections conns. running names the runbooks of this
-// command. A survey normally ignores a kind of access that the site does not declare at all. On nodes, it lists that too
-// if listsEverything returns true for its module.
+// surveyAccess runs the surveys of all modules in parallel, over the connections conns.
+//
+// A survey normally ignores a kind of access that the site never declares.
+// If alwaysListed returns true for a kind, the survey of a Proxmox VE node lists that kind anyway.
 func (s *session) surveyAccess(
-	ctx context.Context, conns map[string]transport.Conn, running []string, listsEverything func(rights.Surveyor) bool,
+	ctx context.Context, conns map[string]transport.Conn, plannedRunbooks []string, alwaysListed func(rights.Surveyor) bool,
 ) []rights.Right {
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
@@ -74,7 +77,7 @@ func (s *session) surveyAccess(
 		for _, host := range s.hostsToSurvey(conns, perHost) {
 			questions = append(questions, accessQuestion{kind, perHost, rights.Survey{
 				Host: host, Conn: transport.ReadOnly(conns[host.Name]), Inventory: s.doc.Site,
-				Declared: s.doc.Tasks(running...), Everything: host.Node != nil && listsEverything(kind),
+				Declared: s.doc.Tasks(plannedRunbooks...), Everything: host.Node != nil && alwaysListed(kind),
 			}})
 		}
 	}

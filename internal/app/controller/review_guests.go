@@ -42,9 +42,11 @@ func (v review) trackPolicyGuests(ctx context.Context) ([]schedule.Condition, er
 	state := guestpolicy.Parse(answer.Stdout, ids)
 	accepted := v.c.AcceptedProblems(v.doc, v.req)
 	saveErr := file.Update(ctx, func(stored *guestpolicy.Owners) {
-		state.Recorded = *stored                       // Another controller may have written since the read above.
-		state.Recorded = state.Next(entries, accepted) // Add the owners of new policies, and accepted replacements.
-		*stored = state.Recorded
+		// Start from the stored record, because another controller may have written it since the read above.
+		latest := guestpolicy.State{Recorded: *stored, Present: state.Present}
+		// Next adds the owners of new policies, and the replacements that the user has accepted.
+		*stored = latest.Next(entries, accepted)
+		state.Recorded = *stored
 	})
 	return policyOwnerConditions(state, entries, accepted), saveErr
 }
@@ -57,9 +59,12 @@ func policyOwnerConditions(state guestpolicy.State, entries []guestrule.Entry, a
 			conditions = append(conditions, schedule.Condition{Name: name, Holds: true, News: f.Saw + "\nProblem: " + name + "\nTo do: " + f.Remedy})
 		}
 	}
-	for id, found := range state.Present { // has the zero value for an ID without a guest
-		if exists := found.ID == id; exists { // "The guest is gone" does not hold, so a later deletion is news again.
-			conditions = append(conditions, schedule.Condition{Name: guestpolicy.Check + ":" + strconv.Itoa(id)})
+	// Clear the condition "the guest is gone" for each guest that exists, so that a later deletion is reported again.
+	// For an ID without a guest, state.Present has the zero value.
+	for id, found := range state.Present {
+		if exists := found.ID == id; exists {
+			guestIsGone := guestpolicy.Check + ":" + strconv.Itoa(id)
+			conditions = append(conditions, schedule.Condition{Name: guestIsGone, Holds: false})
 		}
 	}
 	return conditions
