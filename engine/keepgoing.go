@@ -29,6 +29,7 @@ func (n *node) keepsGoing() bool { return n.task.OnFailure == KeepGoing }
 // runItemIfViable calls do to run an item, unless its plan or a dependency has failed. It records the failure of a keep_going task as
 // a setback.
 func (r *run) runItemIfViable(n *node, subject string, item *Item, do func() error) error {
+	// An item that has failed in the approved plan also fails in the run.
 	if err := r.bindingPlanFailure(n, subject, item); err != nil {
 		return err
 	}
@@ -50,7 +51,10 @@ func (r *run) runItemIfViable(n *node, subject string, item *Item, do func() err
 // that item or its host, so it must fail in the run too, even if it would now succeed.
 func (r *run) bindingPlanFailure(n *node, subject string, item *Item) error {
 	planned := r.approved.of(n.task.Path, subject, cmp.Or(item, &Item{}).Key)
-	if planned == nil || !planned.hasError() || planned.replaysFailure { // A failure from before a resume is not one of the plan.
+	if planned == nil || !planned.hasError() {
+		return nil
+	}
+	if planned.replaysFailure { // Planning has not failed: the plan of a resume only repeats an error from the journal.
 		return nil
 	}
 	if n.isClusterWide() && !n.keepsGoing() { // Its failure removed no host from the plan, so it may be tried again.
@@ -117,6 +121,7 @@ func (n *node) continuesAfter(err error) bool {
 	if n.task.OnFailure == Ignore {
 		return n.handlesError(err)
 	}
+	// In a rolling block, a failure ends the work on the host despite keep_going, unless a later task of the block handles it.
 	handledByLaterTask := n.repaired
 	endsWorkOnHost := n.isInRollingBlock() && !handledByLaterTask
 	return n.keepsGoing() && !endsWorkOnHost && isFailure(statusOf(err))

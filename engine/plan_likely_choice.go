@@ -47,10 +47,12 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Sco
 		return guess
 	}
 
-	// 4. If the task's arguments are guessed, and not only its condition, defer it unless it will probably make these changes.
+	// 4. A guess about the task's arguments is shown only if it predicts changes that will probably be made. Otherwise the task
+	// is deferred. This rule does not apply if only the task's condition is guessed.
 	expectsChanges := trustsGuess && len(guess.Changes) > 0 && !isLikelySkipped
 	if guess.argumentsGuessed && !expectsChanges {
-		if !isLikelySkipped && !p.usesSeriouslyDoubtfulResult(n) {
+		canRevealStalePlan := !isLikelySkipped && !p.usesSeriouslyDoubtfulResult(n)
+		if canRevealStalePlan {
 			p.keepGuessForComparison(n, guess.Changes, &deferred)
 		}
 		return p.deferOrAnnounceDeletion(n, certain, deferred)
@@ -72,7 +74,8 @@ func (p *planner) usesDoubtfulResult(n *node) bool {
 	})
 }
 
-// usesSeriouslyDoubtfulResult ignores the slightest doubt: that about a read-only task before which the run only writes files.
+// usesSeriouslyDoubtfulResult is like usesDoubtfulResult, with one exception. It ignores the result of a read-only task that is
+// doubtful only because earlier tasks write files.
 func (p *planner) usesSeriouslyDoubtfulResult(n *node) bool {
 	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
 		_, doubtful := p.doubtful.Load(r.Path)

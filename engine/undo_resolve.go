@@ -26,12 +26,14 @@ func (u *undos) resolveUndos(ctx context.Context, ended endingOfUndoWork) {
 		if end == notEnded || p.failed {
 			continue
 		}
-		outcome := u.factsOf(p, n).decideUndoAction(end)
-		// A change that expires by itself is renewed until the final decision. Another decision follows the revert.
-		if isDecidedLater := outcome == keepUndo && end == workFailedBeforeRevert; !isDecidedLater {
+		action := u.factsOf(p, n).decideUndoAction(end)
+		// pxrun keeps renewing a change that would expire, such as a silenced alert, until the last decision about its undo.
+		// A failed host gets two decisions: one before pxrun reverts its drain, and one afterwards (see revertHost).
+		awaitsSecondDecision := action == keepUndo && end == workFailedBeforeRevert
+		if !awaitsSecondDecision {
 			u.endRenewal(p.ID)
 		}
-		if outcome == runUndo && u.mayRevert() && ctx.Err() == nil {
+		if action == runUndo && u.mayRevert() && ctx.Err() == nil {
 			u.runUndo(ctx, p)
 		}
 	}

@@ -22,8 +22,8 @@ import (
 //
 // A step "follows a retry" if the resume has tried a failed operation again, which may have given the step new inputs.
 
-// repeatStep returns the results of a completed step. The journal has them in two forms: plain is ordinary JSON, and
-// exact is a lossless encoding, or "" if there is none.
+// repeatStep returns the results of a completed step. The journal has them in two forms. The caller passes plain, which is
+// ordinary JSON. The step's record may also have a lossless encoding, which is called exact.
 func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
 	if recordsCalls := s.root != nil; !recordsCalls {
 		return s.restoreResults(l, name, stepResults{plain: plain})
@@ -34,10 +34,11 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	if !replayed {
 		return s.handleFailedReplay(l, name, f, scope, recorded)
 	}
-	now, err := s.encodeStepResults(l, scope, results)
-	equalsRecord := now.exact != "" && now.exact == recorded.exact
+	// Rule 1. Results that differ from the record are accepted only after a retry.
+	newResults, err := s.encodeStepResults(l, scope, results)
+	equalsRecord := newResults.exact != "" && newResults.exact == recorded.exact
 	if err == nil && (equalsRecord || scope.FollowsRetry()) {
-		return s.restoreResults(l, name, now)
+		return s.restoreResults(l, name, newResults)
 	}
 	return s.useRecordedStepResults(l, name, recorded)
 }
@@ -46,14 +47,17 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 func (s *session) handleFailedReplay(
 	l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults,
 ) []lua.LValue {
+	// Rule 2. change.line is the line in which f may assign an outer variable, or 0 if there is none.
 	change := s.findOuterChange(f)
 	if change.line > 0 {
 		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
 	}
-	if scope.Divergence() == replay.Lost { // nothing suggests that the step has changed
+	// Rule 3. No warning is needed, because nothing suggests that the step has changed.
+	if scope.Divergence() == replay.Lost {
 		s.restoreGuestFields(l, scope, change.guests)
 		return s.useRecordedStepResults(l, name, recorded)
 	}
+	// Rule 4.
 	file, line := s.currentLine(l)
 	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
 	if !scope.FollowsRetry() {
@@ -61,7 +65,8 @@ func (s *session) handleFailedReplay(
 		s.restoreGuestFields(l, scope, change.guests)
 		return s.useRecordedStepResults(l, name, recorded)
 	}
-	if reopened := scope.TryRestartStep(); !reopened { // some work would be done twice
+	// Rule 5. TryRestartStep refuses if some work would be done twice.
+	if !scope.TryRestartStep() {
 		s.endScript(l, fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues))
 	}
 	scope.Warn(differs + ", so it runs again")

@@ -11,8 +11,8 @@ import (
 )
 
 // A saved plan may be applied in another checkout, that is, another copy of the site's files, as in a later CI job. The
-// plan has a manifest with fingerprints of the files and variables that it has read. Locate moves the plan's paths to
-// the local checkout, and checkCheckout compares the fingerprints.
+// plan has a manifest with fingerprints of the files and variables that it has read. Locate rewrites the plan's paths for
+// the local checkout, for example from /job1/site to /job2/site, and checkCheckout compares the fingerprints.
 
 // checkoutPlace returns the site's root, the working directory and the home directory.
 func (s *session) checkoutPlace() (checkout.Place, error) {
@@ -30,13 +30,15 @@ func (s *session) manifest(file string) (*checkout.Manifest, error) {
 		return nil, err
 	}
 	m := s.reads.Manifest(at, s.c.Secrets.Redact)
-	m.PinOutsidePaths(slices.Concat(s.req.Paths(), s.req.VarFiles)) // pins the absolute paths outside the checkout, so that they never move
+	// An absolute path outside the checkout, such as /etc/site.vars, must stay the same in every checkout.
+	m.PinOutsidePaths(slices.Concat(s.req.Paths(), s.req.VarFiles))
 	m.File, err = filepath.Abs(file)
 	return m, err
 }
 
-// hasManifest reports whether another checkout can apply the plan. Older plans lack the manifest (Checkout). They have at
-// most digests of their arguments (Inputs), made with a secret key that only their own state folder has. p may be nil.
+// hasManifest reports whether the plan has what another checkout needs: the manifest (Checkout), and the digests of its
+// arguments (Inputs). Older plans lack one or both. The digests alone are not enough, because they are made with a secret
+// key that only the original state folder has. p may be nil.
 func (p *SavedPlan) hasManifest() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
 
 // checkCheckout refuses a saved plan whose inputs differ here. It is called before anything is dialled, and again for
@@ -92,7 +94,7 @@ func (p *SavedPlan) Locate(file string, r Request) error {
 	return nil
 }
 
-// locateByManifest moves the plan's paths to the local checkout. dir is the working directory, file is the plan's file,
+// locateByManifest rewrites the plan's paths for the local checkout. dir is the working directory, file is the plan's file,
 // and given are the paths of -i.
 func (p *SavedPlan) locateByManifest(dir, file string, given []string) {
 	m := p.Checkout
@@ -125,8 +127,9 @@ func (p *SavedPlan) locateOld(dir string, given []string) {
 	if len(given) > 0 {
 		newRoot = siteRoot(given)
 	}
-	mover := &checkout.Manifest{Place: checkout.Place{Root: oldRoot}} // serves only to move paths from oldRoot
-	mover.PinOutsidePaths(slices.Concat(p.Paths, p.VarFiles))         // pins the paths outside oldRoot
+	// This temporary manifest only serves to replace oldRoot with newRoot in paths. It leaves the paths outside oldRoot alone.
+	mover := &checkout.Manifest{Place: checkout.Place{Root: oldRoot}}
+	mover.PinOutsidePaths(slices.Concat(p.Paths, p.VarFiles))
 	p.VarFiles = mover.Move(newRoot, p.VarFiles)
 	if slices.ContainsFunc(given, func(path string) bool { return path != newRoot }) { // -i names more than the site's folder
 		p.Paths = given

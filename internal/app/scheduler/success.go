@@ -12,7 +12,7 @@ import (
 
 // A schedule can go without success for weeks although no run fails, for example if every run is skipped. The board therefore
 // counts each schedule's lost runs: those that were due since its last success. With too many, the schedule is stalled, and the
-// user is notified every week.
+// user is notified every week. A planned skip, such as one during a blackout, is not a lost run.
 //
 // This file updates that count (schedule.Success) and posts the notification. It also keeps a copy of the count on this machine
 // (schedule.Memory), in case the board cannot be read.
@@ -25,8 +25,13 @@ type stallCheck struct {
 	notified bool            // whether this check has posted the problem
 }
 
-// checkStalled updates the count on the board, and posts a notification if the schedule is stalled. Any skipped run that is not
-// counted yet is taken to be the worker's own, so countEarlierRuns must be called before the worker records its outcome.
+// checkStalled updates the count on the board, and posts a notification if the schedule is stalled. It is the last of three steps:
+//
+//  1. countEarlierRuns counts the runs before the current one.
+//  2. The worker records the outcome of the current run.
+//  3. checkStalled counts that run. If it was skipped, classifySkip says whether it is lost.
+//
+// Without step 1, the answer of classifySkip would also apply to the earlier runs.
 func (w *worker) checkStalled(b *schedule.Board, memory schedule.Memory, now time.Time, post postFunc) stallCheck {
 	entry := b.Entry(w.sch.Name)
 	check := stallCheck{count: w.sch.CountLost(b, memory, now, w.classifySkip()), pause: entry.Pause}
@@ -97,5 +102,6 @@ func (w *worker) shareCounts(b *schedule.Board, now time.Time) {
 	}
 }
 
-// isCountStarted relies on every count storing the cron expression and time zone (Timing) of the runs that it counts.
+// isCountStarted reports whether counting has begun for a schedule. From then on, Timing holds the schedule's cron expression
+// and time zone.
 func isCountStarted(count schedule.Success) bool { return count.Timing != "" }
