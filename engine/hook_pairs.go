@@ -17,8 +17,12 @@ import (
 // between the two must not forget the second. So the after hook is recorded as a pending undo when the before hook makes a
 // change, and that undo is dropped once the after hook has run.
 //
-// This file does so for two kinds of pairs: first for the before and after scripts of a single task (the type node), and then
-// for the hooks of a rolling block, each of which is a list of tasks.
+// There are two kinds of pairs, and requireAfterHook records the undo for both:
+//
+//   - A single task (the type node) can have a before script and an after script. The fields Change.Hook and Origin.Hook are
+//     set only for these scripts. completeAfterHook drops their undo.
+//   - A rolling block can have hooks such as before_drain, each of which is a list of tasks. A HookPoint names such a hook.
+//     recordHookTask drops their undo.
 
 // requireAfterHook is called before a change. If the change belongs to a before hook, it records the after hook as pending.
 func (u *undos) requireAfterHook(ctx context.Context, t *target, c module.Change) error {
@@ -143,12 +147,14 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 	return nil
 }
 
-// hasLeftHook reports whether a failure has taken a host out of the hook that contains task n. The run then does not call
-// recordHookTask, so the undo stays pending.
+// hasLeftHook reports whether a failure has kept a host from completing the hook that contains task n. The run then does not
+// call recordHookTask, so the undo stays pending.
 //
-// A block's rescue section catches a failure, and the rest of the block's body is skipped. If that block is inside the hook,
-// the hook has dealt with its own failure, and counts as complete. If the block is around the whole drain, the host has
-// skipped the hook, and the monitoring is still silenced.
+// A task's handlingBlocks are the blocks around it that work like try and catch. A failure in them has one of three effects:
+//
+//   - No block rescues it: the hook is incomplete.
+//   - A block inside the hook rescues it: the hook has dealt with its own failure, and counts as complete.
+//   - A larger block rescues it, such as one around the whole drain: the hook is incomplete if the host skips n as a result.
 func (r *run) hasLeftHook(n *node, host string) bool {
 	for _, f := range r.failures.failuresIn(n.handlingBlocks.Outermost()) {
 		if f.host != host {
@@ -158,7 +164,8 @@ func (r *run) hasLeftHook(n *node, host string) bool {
 			return true
 		}
 		rescuingBlock := f.node.handlingBlocks.Rescuer()
-		skipsTask := flow.Failure{Place: f.node.handlingBlocks, Rescuer: rescuingBlock}.Bypasses(n.handlingBlocks)
+		rescued := flow.Failure{Place: f.node.handlingBlocks, Rescuer: rescuingBlock}
+		skipsTask := rescued.Bypasses(n.handlingBlocks)
 		if skipsTask && r.b.reachesBeyond(rescuingBlock, n.task.Point) {
 			return true
 		}

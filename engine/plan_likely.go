@@ -11,7 +11,8 @@ import (
 
 // Take a restart with "when = task.conf.changed". Only the run knows that result for certain. The plan could list the restart
 // as deferred, which means "planned during the run", but the user would then approve it unseen. So the planner guesses the
-// restart's changes, and shows them with a caveat that says what it has assumed.
+// restart's changes, and shows them with a caveat that says what it has assumed. The caveat is the text in
+// HostPlan.Condition.
 //
 // Expressions can be evaluated in two scopes. In the certain scope, task.conf.changed is unknown. In the likely scope (p.likely),
 // every planned change counts as made, so it is true. planLikelyChanges guesses a task's condition and arguments,
@@ -25,20 +26,24 @@ func (p *planner) showsLikelyChanges() bool {
 // planLikelyChanges plans a call that uses an unknown result. It returns either the guessed changes or a deferred plan.
 func (p *planner) planLikelyChanges(ctx context.Context, t *target, s *subject, certain Scope, c *call) HostPlan {
 	n := t.n
-	// c.unknown says why the call cannot be evaluated. s.assumption is the caveat of a guessed host or item, or "".
-	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(c.unknown, s.assumption)}
+	// This is empty unless the host or the for_each item is itself a guess.
+	hostOrItemCaveat := s.assumption
+	whyUnknown := c.unknown
+	deferred := HostPlan{Host: s.name, Item: c.item, Deferred: cmp.Or(whyUnknown, hostOrItemCaveat)}
 	if !p.showsLikelyChanges() {
 		return deferred
 	}
-	guess := HostPlan{Host: s.name, Item: c.item, Condition: s.assumption}
+	guess := HostPlan{Host: s.name, Item: c.item, Condition: hostOrItemCaveat}
 	guess.guessed = true
-	guess.argumentsGuessed = s.assumption != ""
+	guess.argumentsGuessed = hostOrItemCaveat != ""
+
+	// Steps 1 and 2 evaluate the call again, with more assumptions each time, until it is known.
 	assumed := c
 
-	// 1. If the condition is unknown, assume that it is true.
+	// 1. If the task's "when" is unknown, assume that it is true. With nil, evaluate ignores the "when".
 	if c.unknownCondition {
 		guess.Condition = n.conditionText()
-		assumed = n.evaluate(certain, nil) // nil leaves out the condition.
+		assumed = n.evaluate(certain, nil)
 	}
 	// 2. If the arguments are unknown, evaluate them in the likely scope.
 	likely := p.likelyScope(n, s, certain.Item)
@@ -69,8 +74,12 @@ func explainUnknownArguments(n *node, withCondition, withoutCondition *call) str
 func (p *planner) planGuess(ctx context.Context, t *target, s *subject, assumed *call, guess *HostPlan) {
 	caveat := guess.Condition
 	earlierChange := p.setFootprintAndFindCause(t.n, s, assumed, guess)
-	t.sheet = nil // A task that may never run is exempt from the check for conflicts with other tasks.
-	t.late = nil  // It is also exempt from the checks that modules postpone until all tasks are planned.
+
+	// A task that may never run is exempt from two kinds of checks. The sheet collects what tasks declare, to find conflicts
+	// between them. The late checks are those that modules postpone until all tasks are planned.
+	t.sheet = nil
+	t.late = nil
+
 	// The assumed call has all its arguments, so to planCall it is merely a task that may not run.
 	p.planCall(ctx, t, assumed, certainty.Evidence{UnknownCondition: true, Cause: earlierChange}, guess)
 	guess.Condition = caveat // planCall may have replaced it.

@@ -18,14 +18,15 @@ import (
 // A pending group that is used by name needs only its own cluster. All clusters are needed if guests may be used without
 // such a name: through a wildcard, an unknown host name, a group that lists other hosts, or the variables of a group.
 
-// pendingGroups are the groups that lack guests: those with a tag, and those that contain one.
+// pendingGroups are the groups that lack guests: those with guests = tag(…), and those that contain such a group.
 type pendingGroups []*groupDecl
 
 // awaitsGuests is the reason given for an unknown host list whose pattern may match the guests of a pending group.
 var awaitsGuests = &engine.Unknown{Reason: "the guests are selected by tag when the run starts"}
 
-// TagsToSelect lists by cluster the tags that Options.TaggedGuests needs before the runbooks can run, or the host
-// patterns can be read. A cluster comes with all of its tags, since a guest gets the variables of all its groups.
+// TagsToSelect returns the tags whose guests must be read before the given runbooks and host patterns can be used, for
+// example {"prod": ["web", "db"]}. The caller passes those guests to the next load in Options.TaggedGuests. A cluster is
+// listed with all of its tags, since a guest gets the variables of all its groups.
 func (d *Document) TagsToSelect(runbooks, patterns []string) map[string][]string {
 	if len(d.pending) == 0 {
 		return nil
@@ -66,17 +67,21 @@ func (d *Document) partsUsedByName(runbooks, patterns []string) map[string][]byt
 	return w.found
 }
 
+// patternsMayUseAnyGuest reports whether host patterns may need the guests of any cluster. That is true for "web*" and for an
+// unknown host name. It is false if the patterns only name groups with a tag, because the clusters of those are known.
 func (d *Document) patternsMayUseAnyGuest(patterns []string) bool {
+	hasOtherTerms := false
 	for _, term := range input.List(strings.Join(patterns, ",")) {
 		if d.pending.hasTagGroup(strings.TrimPrefix(term, "group:")) {
 			continue
 		}
-		_, err := inventory.Select(d.Site, term)
-		if mayNameGuest := err != nil; mayNameGuest || d.pending.mayMatch(patterns) {
+		hasOtherTerms = true
+		// A name that the site does not know may belong to a guest.
+		if _, err := inventory.Select(d.Site, term); err != nil {
 			return true
 		}
 	}
-	return false
+	return hasOtherTerms && d.pending.mayMatch(patterns)
 }
 
 func (d *Document) runbooksMayUseAnyGuest(runbooks []string) bool {
@@ -89,7 +94,7 @@ func (s *skeleton) pendingGroups() pendingGroups {
 	return lists.Filter(s.groups, func(g *groupDecl) bool { return g.pending })
 }
 
-// hostsAwaitGuests reports whether a host pattern of a runbook may match guests that have not been selected.
+// hostsAwaitGuests reports whether a host pattern of a runbook may match guests that have not been read yet.
 func hostsAwaitGuests(rb *engine.Runbook) bool {
 	for _, block := range engine.RollingBlocks(rb.Steps) {
 		if _, why, _ := block.Over(engine.Scope{}); why == awaitsGuests {
@@ -105,7 +110,7 @@ func hostsAwaitGuests(rb *engine.Runbook) bool {
 	})
 }
 
-// varsAwaitGuests reports whether the selection may change the variables of a runbook's hosts.
+// varsAwaitGuests reports whether the variables of a runbook's hosts may change once the pending groups have their guests.
 func (d *Document) varsAwaitGuests(rb *engine.Runbook) bool {
 	if d.infoOf(rb.Name).BuiltIn {
 		return false

@@ -12,10 +12,10 @@ import (
 // So if a runbook for "prod" called one with `cluster = cluster.test`, settings that were meant for "test" would be applied
 // to "prod". This file refuses such calls. own_cluster_tasks.go checks single tasks in the same way.
 
-// checkCallCluster refuses a call that passes on a cluster for which the callee was not written. bu builds the caller, called
-// is the callee's block, and task is the block that makes the call. It also sets callee.own, for the checks of single tasks.
-func (bu *builder) checkCallCluster(callee *builder, called, task *hcl.Block, pos position) diag.List {
-	declared := bu.l.ownClusterOf(called)
+// checkCallCluster refuses a call that would run the callee on a cluster for which it was not written. bu is the caller's
+// builder. It also stores the callee's `cluster` attribute in callee.own, for the checks of single tasks.
+func (bu *builder) checkCallCluster(callee *builder, calleeBlock, callingTask *hcl.Block, pos position) diag.List {
+	declared := bu.l.ownClusterOf(calleeBlock)
 	namesCluster := declared.name != ""
 	passed := bu.clustersPassedToCallee(callee, pos, namesCluster)
 
@@ -32,22 +32,24 @@ func (bu *builder) checkCallCluster(callee *builder, called, task *hcl.Block, po
 		return nil // the callee can run anywhere
 	}
 	wrong := slices.IndexFunc(passed, func(c string) bool { return !slices.Contains(intended, c) })
-	if wrong < 0 || !usesDefaultTargets(called) {
+	if wrong < 0 || !usesDefaultTargets(calleeBlock) {
 		return nil
 	}
-	cited := declared
-	if !namesCluster { // the message points to the hosts attribute instead
-		cited = ownCluster{runbook: called.Labels[0], name: intended[0], at: runbookContent(called).Attributes["hosts"].Range}
+
+	// The error points to the callee's `cluster` attribute, or else to its `hosts` attribute.
+	if !namesCluster {
+		hosts := runbookContent(calleeBlock).Attributes["hosts"]
+		declared = ownCluster{runbook: calleeBlock.Labels[0], name: intended[0], at: hosts.Range}
 	}
-	return cited.requireSameCluster(passed[wrong], "the task at "+place(task.DefRange), task.DefRange)
+	return declared.requireSameCluster(passed[wrong], "the task at "+place(callingTask.DefRange), callingTask.DefRange)
 }
 
 // clustersPassedToCallee returns the clusters on which the call would make the callee work.
 func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeNamesCluster bool) []string {
 	runCluster := bu.cluster // nil if the run has no cluster
 
-	// The callee inherits the caller's hosts, and with them their clusters. A callee with its own hosts does not, so of those
-	// clusters only the run's cluster reaches it.
+	// Suppose that a run on "prod" has a caller with hosts in "prod" and "test". A callee without hosts inherits those hosts, and
+	// works on both clusters. A callee with its own hosts gets only "prod" from the call.
 	clusters := bu.l.clustersOf(bu.hostsAt(pos))
 	if callee.hasOwnHosts() {
 		clusters = slices.DeleteFunc(clusters, func(c string) bool { return runCluster == nil || c != runCluster.name })

@@ -25,24 +25,29 @@ import (
 // In the types of these packages, First is the canary, Second is the node that waits for it, and a Witness is a guest on
 // the canary with its uptime.
 
-// readSoak returns the duration of the soak. If a canary is already upgraded, it adds that node and its guests.
+// readSoak describes the soak for the simulation. If an upgraded canary still needs its soak, the result names that node in
+// First, and lists its guests in Ran. The canary is the only node that this run has finished. If this run has finished none,
+// it may be a node that an earlier run has upgraded.
 func (w *world) readSoak(ctx context.Context, t module.Target, block module.Roll, remaining []rolling.Node) (*rolling.Soak, error) {
 	canary, noneFinishedByThisRun := w.drainHistoryOf(t, block, remaining).pendingCanary(t.Run())
 	soak := &rolling.Soak{Seconds: block.Soak.Seconds(), NoNodeFinished: noneFinishedByThisRun}
+	// A block with a soak time of zero ignores the canary of an earlier run.
 	if noneFinishedByThisRun && block.Soak == 0 {
-		return soak, nil // any canary is then from an earlier run, which a block without a soak ignores
+		return soak, nil
 	}
 	soak.First = canary
-	secondNodeHasBegun := len(block.Away) > 0 // then it is too late for a soak
-	var err error
-	if canary != "" && !secondNodeHasBegun {
-		soak.Ran, err = w.findCanaryGuests(ctx, t, canary, block.Soak)
+	// Once the work on a second node has begun, it is too late for a soak, and the canary's guests do not matter.
+	secondNodeHasBegun := len(block.Away) > 0
+	if canary == "" || secondNodeHasBegun {
+		return soak, nil
 	}
+	var err error
+	soak.Ran, err = w.findCanaryGuests(ctx, t, canary, block.Soak)
 	return soak, err
 }
 
-// findCanaryGuests avoids the round trip of readCanaryGuests if no uptimes are needed. The cluster state w already says
-// which guests run, but not for how long.
+// findCanaryGuests returns the canary's guests. The cluster state w says which guests run, but not for how long. If no
+// uptimes are needed, that is enough and saves a round trip to the node.
 func (w *world) findCanaryGuests(ctx context.Context, t module.Target, canary string, soak time.Duration) ([]rolling.Witness, error) {
 	state, lastDrainRecord := w.Nodes[canary], w.latest[canary]
 	guestsKnown := state != nil && state.Err == nil

@@ -1,5 +1,5 @@
-// Package undo is what the engine and the modules share about the undos of hooks and scripts (ADR 98). Such an undo is
-// a module.Undo with an Origin. The package knows neither Lua nor the journal.
+// Package undo has the types that the engine and the modules share for the undos of hooks and scripts (ADR 98). Such an
+// undo is a module.Undo with an Origin. The package knows neither Lua nor the journal.
 //
 // A script that makes a temporary change, such as silencing an alert, first registers a command or a Lua function that
 // reverts it. The undo may run much later, in another process. Its Origin therefore says where to find the function in
@@ -23,8 +23,8 @@ const (
 	AfterHook Kind = "counterpart" // the matching `after` hook of a hook that has registered no undo
 )
 
-// Origin says where in a site an undo comes from. It is stored in the run's records, so it contains no code and no
-// secret.
+// Origin says where in a site an undo comes from. It is stored in the journal, which is copied to the nodes, so it
+// contains no code and no secret.
 type Origin struct {
 	Kind Kind `json:"kind"`
 	// Key distinguishes the undo from the other undos of its script.
@@ -34,7 +34,7 @@ type Origin struct {
 	// Task is the path of the task in the runbook that declares it; "" for a runbook's own script.
 	Task string `json:"task,omitempty"`
 	Item string `json:"item,omitempty"`
-	// Hook is "before" or "after" for the script of such a block of the task.
+	// Hook is "before" or "after" if the task's before or after script has registered the undo. Otherwise it is empty.
 	Hook string `json:"hook,omitempty"`
 	// Steps are the steps of a Lua runbook in which the undo was registered. A resume repeats them after the undo has run.
 	Steps []string `json:"steps,omitempty"`
@@ -80,8 +80,8 @@ type Keeper interface {
 	SaveUndoText(name, text string) error
 }
 
-// Recorder is what a script needs to store the variables that its undo functions use.
-// It is the Lua interpreter's view of a Keeper, with the tests that keep secrets out of the journal.
+// Recorder is used by the Lua interpreter to save Origin.Record, the snapshot of a script's variables. Update and SaveText
+// correspond to Keeper's UpdateUndo and SaveUndoText. IsSecret and HasProtectedFile keep secrets out of the journal.
 type Recorder interface {
 	Update(ctx context.Context, key, record string) error
 	IsSecret(text string) bool
@@ -92,11 +92,11 @@ type Recorder interface {
 	Warn(text string)
 }
 
-// Inputs are what the function of an undo gets from its record.
+// Inputs are the saved data that the Lua function of an undo needs when it finally runs.
 type Inputs struct {
 	Origin
-	// Keepers are the hosts that could have written an Origin which is not Trusted. Text from it may only be sent
-	// to these hosts, so that a forgery reaches no others.
+	// Keepers are names of hosts, and are unrelated to the interface Keeper. If the Origin is not Trusted, any of these
+	// hosts could have forged it. The function may then send text from it only to them, so a forgery reaches no other host.
 	Keepers []string
 	// LoadText gives what SaveUndoText has stored in the undo's run; "" if this machine does not have it.
 	LoadText func(name string) string
@@ -104,12 +104,12 @@ type Inputs struct {
 
 type inputsKey struct{}
 
-// In returns a context for the function.
+// In returns a copy of ctx that carries the inputs.
 func (i Inputs) In(ctx context.Context) context.Context {
 	return context.WithValue(ctx, inputsKey{}, i)
 }
 
-// InputsOf gives the zero value for a context without any.
+// InputsOf returns the inputs that In has stored in ctx, or the zero value.
 func InputsOf(ctx context.Context) Inputs {
 	i, _ := ctx.Value(inputsKey{}).(Inputs)
 	return i
