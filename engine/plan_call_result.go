@@ -25,15 +25,16 @@ func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidenc
 	n := t.n
 	switch {
 	case len(hp.Changes) > 0: // Rule 1.
-		forDriftCheck := p.readCurrentResult(ctx, n, t, c.args, hp.Changes) // nil in a plan that may be applied
-		hp.result = cmp.Or(forDriftCheck, n.forecast(t, c.args))
-	case t.madeBefore: // The plan is empty only because the changes were made before the resume, so the result is final.
+		// A drift check never makes the changes, so it prefers the current outputs. In any other plan, current is nil.
+		current := p.readCurrentResult(ctx, n, t, c.args, hp.Changes)
+		hp.result = cmp.Or(current, n.forecast(t, c.args))
+	case t.madeBefore: // Rule 2. The changes were made before the resume, so the result is final and rule 3 does not apply.
 		hp.Skipped, hp.Code = doneBefore, reasons.DoneBefore
 		p.predictOutputs(ctx, t, c, hp)
 		return
-	case isRead(hp.footprint):
+	case isRead(hp.footprint): // Rule 2, where reading the outputs means running a command.
 		p.predictReadOnlyCommand(ctx, t, c, evidence.Cause, hp)
-	default:
+	default: // Rule 2.
 		p.predictOutputs(ctx, t, c, hp)
 	}
 	if certainty.Decide(evidence) == certainty.Conditional && !hp.hasError() { // Rule 3.
@@ -77,6 +78,7 @@ func (p *planner) predictOutputs(ctx context.Context, t *target, c *call, hp *Ho
 
 // handleOutputsError defers the task to the run if reading its outputs may succeed then. Otherwise the plan fails.
 func (p *planner) handleOutputsError(ctx context.Context, t *target, hp *HostPlan, err error) {
+	// Keep what predictOutputs has captured from the failed command, for the tasks that handle the failure.
 	if t.output != nil && t.output.value != nil {
 		hp.failedOutputs = t.n.encode(t.output.value)
 	}

@@ -87,7 +87,10 @@ func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNam
 		}
 		if len(local.Names) == 1 && len(local.Exprs) == 1 && is[*ast.FunctionExpr](local.Exprs[0]) {
 			// Inside `local function f`, f is the function itself. Inside `local f = function`, it is an earlier f.
-			in = c.declare(in, local, local.Names, referentList{rest: c.variable(in, local.Names[0])})
+			// The syntax tree is the same for both, so f must stand for either. It is declared here with the earlier value,
+			// and the second declaration below adds the function to the same slot.
+			earlier := c.variable(in, local.Names[0])
+			in = c.declare(in, local, local.Names, referentList{first: []referents{earlier}})
 		}
 		in = c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
 	}

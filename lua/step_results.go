@@ -60,7 +60,8 @@ func (s *session) encodeStepResults(l *lua.LState, scope *replay.Scope, results 
 		return encoded, nil
 	}
 	plain, err := s.plainForm(results[0])
-	if err != nil { // The exact form suffices, so only an exceeded limit of the script is an error.
+	if err != nil {
+		// The exact form suffices, so err is dropped. meter.over is nil unless the script was ended, as by its memory limit.
 		return encoded, s.meter.over
 	}
 	encoded.plain = plain
@@ -101,17 +102,24 @@ func (s *session) restoreResults(l *lua.LState, name string, encoded stepResults
 		if object["guest"] == nil {
 			return nil, false, nil
 		}
-		id, _ := object["id"].(float64)
-		copied := d.table(id)
-		original := encoded.findGuest(int(id), object["guest"])
-		d.tables[id] = cmp.Or(original, copied) // Later occurrences of the ID get this table too.
-		// The copy is filled even if it is not used, because other results may refer to the tables inside it.
-		_, err = d.decodeTable(copied, object, old)
-		return d.tables[id], true, err
+		guest, err := encoded.decodeGuest(d, object, old)
+		return guest, true, err
 	}
 	values, err := d.decodeAll(stored.Values)
 	if err != nil {
 		s.raise(l, "step", fmt.Errorf("the recorded result of %q cannot be used: %w", name, err))
 	}
 	return values
+}
+
+// decodeGuest returns the script's own table for an encoded guest, or a decoded copy if the script has none.
+func (r stepResults) decodeGuest(d *decoder, object map[string]any, old lua.LValue) (*lua.LTable, error) {
+	tableID, _ := object["id"].(float64)
+	newTable := d.table(tableID)
+	ownTable := r.findGuest(int(tableID), object["guest"])
+	d.tables[tableID] = cmp.Or(ownTable, newTable) // Later occurrences of the ID get this table too.
+
+	// The new table is filled even if it is not used, because other results may refer to the tables inside it.
+	_, err := d.decodeTable(newTable, object, old)
+	return d.tables[tableID], err
 }

@@ -13,7 +13,10 @@ import (
 
 // A run holds the lease of one cluster, bu.cluster. In a site with several clusters, a task could still name a node of
 // another one. That is an error if the task's module uses the run's cluster, as a drain does, and otherwise a warning.
-// bu.own is the cluster that the task's runbook, or its nearest caller, names in its `cluster` attribute.
+//
+// A called runbook may also be meant for another cluster. If a runbook with `cluster = cluster.east` calls one with
+// `cluster = cluster.west`, then bu.cluster is east, and bu.own is west while the called tasks are built. A runbook without
+// that attribute keeps the bu.own of its caller.
 
 // clusterBoundModules work on one host, but also use the runbook's cluster.
 var clusterBoundModules = []string{"drain", "fence_device", "handover", "release"}
@@ -27,7 +30,9 @@ func (bu *builder) restrictToCluster(t *engine.Task, block *engine.Rolling) {
 	spec := t.Module.Spec()
 	oncePerCluster := spec.Scope == module.PerCluster && spec.Name != "pause" // a pause changes nothing
 	usesCluster := oncePerCluster || slices.Contains(clusterBoundModules, spec.Name)
-	if usesCluster || spec.Name == "lua" { // a script gets the cluster as a global
+	mayUseCluster := usesCluster || spec.Name == "lua" // A script can call cluster().
+	if mayUseCluster {
+		// In the example, the error says that the runbook is for west, but "its caller" would run it on east.
 		bu.l.report(bu.own.requireSameCluster(bu.cluster.name, "its caller", t.Range))
 	}
 	if usesCluster {

@@ -35,16 +35,20 @@ func (s *session) previewScript(ctx context.Context) (*engine.Plan, error) {
 	}
 
 	plan := s.planOfPreview(pass, tracker)
-	failedBeforeAnyTask := s.req.Script.Stepwise && failure != nil && len(plan.Tasks) == 0
+	// This is decided first, because addPreviewErrors may add the failure to the plan as a task.
+	failedBeforeAnyTask := failure != nil && len(plan.Tasks) == 0
 	pass.addPreviewErrors(ctx, plan, failure)
 	pass.linkTasksToCalls(plan)
 	if err := pass.series.EndPreview(ctx, plan); err != nil {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}
-	if failedBeforeAnyTask { // there is no plan to show
+	if s.req.Script.Stepwise && failedBeforeAnyTask { // There is no plan to show.
 		return nil, Fail(ExitCode(failure), &ScriptError{failure})
 	}
-	s.approvedPlan = newChecklist(plan, pass.stemOf, callLog.Readings())
+
+	// The run ticks its tasks off this checklist. stemOf removes the number that makes the name of a repeated task unique.
+	clockReadings := callLog.Readings()
+	s.approvedPlan = newChecklist(plan, pass.stemOf, clockReadings)
 	s.approvedPlan.calls = pass.calls
 	return plan, nil
 }
@@ -97,7 +101,8 @@ func (s *scriptRun) linkTasksToCalls(plan *engine.Plan) {
 	}
 }
 
-// markReadInRun shows changes as conditional, because a run that is approved in advance uses current values.
+// markReadInRun shows a task's changes as conditional. Suppose that a script reads a version from a host, and then installs it.
+// A run that is approved in advance reads the version again, and installs that one even if the plan has shown another.
 func markReadInRun(hosts []engine.HostPlan) {
 	for i, h := range hosts {
 		if len(h.Changes) > 0 && h.Condition == "" {

@@ -7,6 +7,7 @@ import "strings"
 // has failed, an undo has reverted the call's work, or an earlier resume has decided to repeat the call.
 //
 // A position is an index into the entries. A review is the set of decisions that one resume makes; see ReviewPast.
+// An entry's Scope is the name of its step, or "" outside steps. Each item of a parallel call adds a suffix, such as "/#2".
 
 // past is what the earlier processes of a run have recorded.
 type past struct {
@@ -30,9 +31,11 @@ type past struct {
 	errorPositions []int // the errors that the script has raised after reviewedUpTo
 
 	// What would otherwise differ each time that the script is executed.
-	seed          string              // of the random numbers
-	clocks        map[string][]string // the clock readings of each scope, in order
-	turnPositions map[string]int      // the order of parallel items, by the ID of each point at which one continued
+	seed   string              // of the random numbers
+	clocks map[string][]string // the clock readings of each scope, in order
+	// Parallel items take turns in the interpreter. turnPositions numbers the IDs of these turns 0, 1, 2 and so on, so that a
+	// resume can keep their order. These numbers are not indexes into entries.
+	turnPositions map[string]int
 }
 
 // hasUnreviewedFailure reports whether the run has failed since a resume last reviewed its failures.
