@@ -53,8 +53,8 @@ func (w *pastWork) rewindAtEachStop(entries []progress.Entry) (kept []progress.E
 	return kept
 }
 
-// rewindFailedBlocks returns the entries up to a stop of the run, without the work to retry. It notes the tasks whose changes may have
-// been reverted in w.cleanedUp and w.blockFailedAtStop.
+// rewindFailedBlocks returns the entries up to a stop of the run, without the work to retry. For each task whose work may have
+// been reverted, it notes the stop, and whether the task had made any change (cleanedUp).
 func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stopNumber int) []progress.Entry {
 	index := progress.NewIndex(entries)
 	retries := w.findRetries(index)
@@ -70,7 +70,8 @@ func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stopNumber int) 
 
 // noteRetryBegan records that a block no longer awaits its retry on a host, because one of its tasks has begun a change.
 func (w *pastWork) noteRetryBegan(entry progress.Entry) {
-	if w.blockFailedAtStop[progress.Key{Step: entry.Step, Host: entry.Host}] == 0 {
+	awaitsRetry := w.blockFailedAtStop[progress.Key{Step: entry.Step, Host: entry.Host}] != 0
+	if !awaitsRetry {
 		return
 	}
 	for _, n := range w.tasksOfBlock[w.book.byPath(entry.Step).handlingBlocks.Outermost()] {
@@ -84,7 +85,7 @@ type blockRetry struct {
 	reverted bool // Even the completed work of the tasks must be done again.
 }
 
-// findRetries returns a map whose keys are all tasks and hosts to retry. A value says whether completed work is done again too.
+// findRetries has a key for each task and host to retry, even if its value is false. The value is blockRetry.reverted.
 func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 	retries := map[progress.Key]bool{}
 	for block, tasks := range w.tasksOfBlock {
@@ -99,10 +100,12 @@ func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 	return retries
 }
 
-func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string, endedAtProcedure bool) blockRetry {
+// retryOnHost applies the four rules. endedAtProcedure means that the block contains a procedure, and that the run got no further
+// than this block.
+func (w *pastWork) retryOnHost(index progress.Index, blockTasks []*node, host string, endedAtProcedure bool) blockRetry {
 	var tasks []*node           // those that concern the host
 	var records []progress.Task // what the journal says about each of them
-	for _, n := range block {
+	for _, n := range blockTasks {
 		recorded := index.Tasks[n.keyOn(host)]
 		if hasEnded := recorded.End > 0; hasEnded || w.isKnownToRunOn(n, host) {
 			tasks = append(tasks, n)
@@ -111,28 +114,31 @@ func (w *pastWork) retryOnHost(index progress.Index, block []*node, host string,
 	}
 
 	// Rule 1. An ignored or rescued (handled) failure does not fail the block.
-	failedAt := slices.IndexFunc(records, func(t progress.Task) bool { return t.Failure != "" && !t.Handled })
-	blockFailed := failedAt >= 0 || endedAtProcedure
+	firstFailed := slices.IndexFunc(records, func(t progress.Task) bool { return t.Failure != "" && !t.Handled })
+	blockFailed := firstFailed >= 0 || endedAtProcedure
 	if len(tasks) == 0 || !blockFailed {
 		return blockRetry{}
 	}
-	failedAt = max(failedAt, 0) // It was -1 if only the procedure has failed.
+	if onlyProcedureFailed := firstFailed < 0; onlyProcedureFailed {
+		firstFailed = 0
+	}
 
-	// Rule 2. End is a position in the journal.
+	// Rule 2. End is the position in the journal at which a task last ended. If the block's last task ended before the
+	// failure, that end belongs to an earlier try of the block.
 	last := records[len(records)-1]
-	reachedEnd := last.End >= records[failedAt].End && (last.IsDone() || last.Failure != "")
+	reachedEnd := last.End >= records[firstFailed].End && (last.IsDone() || last.Failure != "")
 	if !reachedEnd {
 		return blockRetry{}
 	}
 
 	// Rule 3. handlingBlocks[0] is the task's position in the outermost block.
-	if !endedAtProcedure && tasks[failedAt].handlingBlocks[0].Section == flow.Always {
-		return blockRetry{tasks: tasks[failedAt:]}
+	if !endedAtProcedure && tasks[firstFailed].handlingBlocks[0].Section == flow.Always {
+		return blockRetry{tasks: tasks[firstFailed:]}
 	}
 
 	// Rule 4. After a procedure, the place of the failure is unknown, so any change may have been a cleanup.
 	for i, n := range tasks {
-		mayRevert := endedAtProcedure || n.isRescueTask() || n.cleansUpAfter(tasks[failedAt])
+		mayRevert := endedAtProcedure || n.isRescueTask() || n.cleansUpAfter(tasks[firstFailed])
 		if mayRevert && len(records[i].Made) > 0 {
 			return blockRetry{tasks: tasks, reverted: true}
 		}

@@ -26,7 +26,8 @@ func commandResultValue(r traits.CommandResult) cty.Value {
 
 func commandResultType() cty.Type { return commandResultValue(traits.CommandResult{}).Type() }
 
-// forArgument returns the scope for one argument of a module. In a condition, the scope includes `result`.
+// forArgument returns the scope for one argument of a module. In a condition, the scope includes `result`, which
+// is declared in the same way as the iterator of a loop.
 func (sc scope) forArgument(f *schema.Field) scope {
 	if f.Type == traits.ConditionType {
 		sc.iterators = map[string]*shape{resultName: shapeOf(commandResultType())}
@@ -35,9 +36,9 @@ func (sc scope) forArgument(f *schema.Field) scope {
 }
 
 // withResultConditions returns a body whose conditions evaluate to a traits.Condition.
-func (l *loader) withResultConditions(body *hclsyntax.Body, known *schema.Body) *hclsyntax.Body {
+func (l *loader) withResultConditions(body *hclsyntax.Body, moduleArgs *schema.Body) *hclsyntax.Body {
 	for name := range body.Attributes {
-		if f, own := known.Field(name); !own || f.Type != traits.ConditionType {
+		if f, found := moduleArgs.Field(name); !found || f.Type != traits.ConditionType {
 			continue
 		}
 		body = cloneBody(body)
@@ -56,20 +57,24 @@ type resultCondition struct {
 // Value returns a traits.Condition that captures ctx, for the module to evaluate when the command has finished. The
 // value is unknown while any reference other than `result` is unknown.
 func (c *resultCondition) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
+	// A trial with an unknown result finds mistakes early. A condition such as `changed_when = false` already has its value
+	// then, and needs no callback.
 	v, diags := c.evaluate(ctx, cty.UnknownVal(commandResultType()))
 	if diags.HasErrors() || v.IsKnown() {
 		return v, diags
 	}
-	bound := &traits.Condition{Source: c.source, Evaluate: func(r traits.CommandResult) (bool, error) { return c.decide(ctx, r) }}
-	for _, t := range c.Variables() {
-		if t.RootName() == resultName {
-			attr, _ := step(t, 1)
-			bound.UsesOutput = bound.UsesOutput || attr != "exit"
-		} else if used, missing := t.TraverseAbs(ctx); !missing.HasErrors() && !used.IsWhollyKnown() {
+	callback := &traits.Condition{Source: c.source, Evaluate: func(r traits.CommandResult) (bool, error) { return c.decide(ctx, r) }}
+	for _, reference := range c.Variables() {
+		if reference.RootName() == resultName {
+			// Any reference other than result.exit needs the command's stdout or stderr.
+			if attribute, _ := step(reference, 1); attribute != "exit" {
+				callback.UsesOutput = true
+			}
+		} else if value, problems := reference.TraverseAbs(ctx); !problems.HasErrors() && !value.IsWhollyKnown() {
 			return cty.DynamicVal, nil
 		}
 	}
-	return bound.Value(), nil
+	return callback.Value(), nil
 }
 
 func (c *resultCondition) evaluate(outer *hcl.EvalContext, result cty.Value) (cty.Value, diag.List) {

@@ -36,7 +36,7 @@ func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 	}
 }
 
-// applyUndo invalidates the calls that an undo has reverted.
+// applyUndo marks the work that an undo has reverted: by rules 1 and 2 for a script's undo, and by rule 3 for a task's.
 func (p *past) applyUndo(registeredAt, ranAt int) {
 	if p.entries[registeredAt].Kind == ScriptUndoAdded {
 		p.markCallsUndone(registeredAt, ranAt)
@@ -51,37 +51,43 @@ func (p *past) applyUndo(registeredAt, ranAt int) {
 	}
 }
 
-// markCallsUndone marks the calls from a position on as reverted by the undo that ran at ranAt.
+// markCallsUndone marks the calls from a position on as reverted by the undo that ran at ranAt. Each of them is to run again
+// (invalidated), with the undo as the reason (undone). If a change is not surelyUndone, the resume may ask the user first.
 func (p *past) markCallsUndone(from, ranAt int) {
 	isAlwaysUndo := p.entries[from].Kind == ScriptUndoAdded && p.entries[ranAt].Value == AlwaysUndo
-	certain := true
+	afterFirstChange := false
 	for _, c := range p.callAt[from:ranAt] {
 		if c == nil {
 			continue // the entry is not a call
 		}
-		c.invalidated = true                       // the call runs again
-		c.undone = true                            // the reason that the plan shows
-		c.surelyUndone = c.surelyUndone || certain // otherwise the user may be asked
-		if isAlwaysUndo && c.Kind == ChangeDone && !c.isNotification() {
-			certain = false // rule 2
+		c.invalidated = true
+		c.undone = true
+		mayHaveSurvived := isAlwaysUndo && afterFirstChange // rule 2
+		if !mayHaveSurvived {
+			c.surelyUndone = true
+		}
+		if c.Kind == ChangeDone && !c.isNotification() {
+			afterFirstChange = true
 		}
 	}
 }
 
-// reopenLaterSteps reopens the steps that an undo from the code around them has reverted. With an `always` undo:
+// reopenLaterSteps reopens the steps that made changes between the registration of a script's undo and its run. The steps that
+// enclose the registration do not count. For an `always` undo, the place of the first change decides:
 //
 //	register unmount, step(mount), step(back up)   reopens both steps
 //	register unmount, mount, step(back up)         reopens none, because the undo belongs to the mount
 func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	scope := p.entries[registeredAt].Scope
-	stepsOfUndo := p.stepsAround(scope)
+	enclosingSteps := p.stepsAround(scope)
 	isAlwaysUndo := p.entries[ranAt].Value == AlwaysUndo
 	changes := lists.Filter(p.entries[registeredAt:ranAt], func(e Entry) bool {
 		return e.Kind == ChangeBegun && !e.isNotification() && p.isInside(e.Scope, scope)
 	})
 	for i, change := range changes {
-		innerSteps := slices.DeleteFunc(p.stepsAround(change.Scope), func(step string) bool { return slices.Contains(stepsOfUndo, step) })
-		if isAlwaysUndo && i == 0 && len(innerSteps) == 0 {
+		innerSteps := slices.DeleteFunc(p.stepsAround(change.Scope), func(step string) bool { return slices.Contains(enclosingSteps, step) })
+		firstChangeIsOutsideSteps := i == 0 && len(innerSteps) == 0
+		if isAlwaysUndo && firstChangeIsOutsideSteps {
 			return // the second example
 		}
 		for _, step := range innerSteps {
@@ -103,7 +109,8 @@ func (p *past) recheckTemporaryChange(registeredAt int) {
 
 // callOfTask returns the position of the call whose task has registered an undo.
 func (p *past) callOfTask(registeredAt int) (begunAt int, found bool) {
-	taskPath := p.entries[registeredAt].Value // Entry.Tasks has such paths without their final number
+	// The registration names its task by a path such as "job/file-2". The call lists only the stem "job/file".
+	taskPath := p.entries[registeredAt].Value
 	for i, e := range slices.Backward(p.entries[:registeredAt]) {
 		if e.Kind == ChangeBegun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(taskPath, stem) }) {
 			return i, true

@@ -9,11 +9,8 @@ import (
 // That answer is lost if it was secret, or is stored on another controller. The file can be read again, but this "present
 // answer" may be the run's own work. This file decides whether the resume can use it without asking the user.
 //
-// Some of the evidence comes from dry runs, which execute the script without changes, on an altered answer:
-//   - WithOtherText replaces every string. That affects any use of the answer, including a test such as "contains X".
-//   - WithLongerText extends every string. That mostly affects only the calls that get the text as an argument.
-//
-// If such a dry run misses a call that the journal has recorded, that call depends on the answer.
+// Usually a checksum of the first answer decides. Where that is not enough, an experiment shows how the script uses the answer:
+// a dry run, which changes nothing, gets an altered answer. If it then misses a recorded call, that call depends on the answer.
 
 // isConfirmed reports whether the present answer to a read can stand in for its first answer.
 func (r *reviewer) isConfirmed(read *pastCall) bool {
@@ -40,10 +37,16 @@ func (r *reviewer) isConfirmed(read *pastCall) bool {
 // In the second case the user must be asked, because the resume would skip a write that may have been reverted.
 func (r *reviewer) isInputOfRecordedWork(read *pastCall) bool {
 	present := r.presentAnswer(read)
+
+	// A wholly different text affects any use of the answer, including a test such as "contains X".
 	withOtherText := r.dryRunWithAnswer(read, present.WithOtherText)
+	// A longer text still passes such a test, so it mostly affects only the calls that get the text as an argument.
 	withLongerText := r.dryRunWithAnswer(read, present.WithLongerText)
+
 	affectsRecordedCalls := !withOtherText.hitScriptBug && len(r.callsMissedBy(withOtherText)) > 0
-	isSavedForLater := len(r.callsMissedBy(withLongerText)) == 0 && !r.plansIdenticalChanges(withLongerText)
+	isPassedToRecordedCall := len(r.callsMissedBy(withLongerText)) > 0
+	isPassedToFutureChange := !r.plansIdenticalChanges(withLongerText)
+	isSavedForLater := isPassedToFutureChange && !isPassedToRecordedCall
 	return affectsRecordedCalls && !isSavedForLater
 }
 
@@ -52,12 +55,15 @@ func (r *reviewer) isInputOfRecordedWork(read *pastCall) bool {
 func (r *reviewer) wasPassedToRecordedCall(read *pastCall) bool {
 	present := r.presentAnswer(read)
 	text := strings.TrimSpace(present.SingleString)
-	if text == "" || present.Secret { // One field of a table proves nothing about the rest, and digests omit known secrets.
+	// The answer must be a single string, because one field of a table proves nothing about the rest. It must not be a known
+	// secret, because digests omit those.
+	if text == "" || present.Secret {
 		return false
 	}
 	if r.omitsFinishedChangeAfter(read) {
 		return false
 	}
+	// Lengthening the text alters the digest of each call that gets it, so the dry run misses those calls.
 	withLongerText := r.dryRunWithAnswer(read, present.WithLongerText)
 	if r.introducesError(withLongerText) { // A failed dry run also misses calls that do not use the answer.
 		return false

@@ -5,6 +5,9 @@ import "maps"
 // A resume cannot simply skip a completed Lua step, because the step's function may set variables that later code uses.
 // The step is therefore replayed: its function is called, but each call in it only returns its recorded result. If a call
 // has no such result, the replay has diverged. The step may then be restarted, which means that its calls are really made.
+//
+// For example, a script reads a version, a step downloads that version, and a later call fails. The resume retries the read,
+// and gets a newer version. The step's download now has other arguments, so its replay diverges, and the step is restarted.
 
 // Divergence is why the function of a completed step cannot be replayed.
 type Divergence int
@@ -21,9 +24,9 @@ const (
 // stepReplay is a pass through the function of a completed step, in which every call must be replayed.
 type stepReplay struct {
 	diverged Divergence
-	// passedWork means that the pass has gone past a change, an inner step or a parallel, which a restart would repeat.
+	// passedWork means that a change, an inner step or a parallel has already been replayed. A restart would repeat it.
 	passedWork bool
-	// gotNewAnswer means that the pass has received a result that a resume has replaced.
+	// gotNewAnswer means that one of the step's reads has returned a newer result than when the step first ran.
 	gotNewAnswer bool
 	step         string
 }
@@ -79,13 +82,14 @@ func (s *Scope) HasDiverged() bool { return s.Divergence() != notDiverged }
 // FollowsRetry reports whether only a retried call can explain why a completed step behaves differently: the run has failed
 // since the step was completed, and neither the script nor the results of the step's own reads have changed.
 func (s *Scope) FollowsRetry() bool {
-	completed, recorded := s.past.completedAt[s.name]
-	runFailedSince := recorded && completed < s.past.failedAt
+	completedAt, found := s.past.completedAt[s.name]
+	runFailedSince := found && completedAt < s.past.failedAt
 	return runFailedSince && !s.cfg.Edited && !s.HasNewAnswer()
 }
 
 // TryRestartStep allows a completed step that has diverged with OtherCalls to restart. It returns false if that would
-// repeat work. A single recorded change is no obstacle, because the differing call takes its place.
+// repeat work. So the step may have made at most one change, and the replay must have diverged before passing it. In the
+// example, the new download then takes the place of the old one.
 func (s *Scope) TryRestartStep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
