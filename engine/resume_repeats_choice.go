@@ -11,14 +11,15 @@ import (
 // Suppose that a run has taken a backup with a command, and has failed later. Before the resume, the user edits the runbook. Two
 // edits could take the backup a second time, so the resume asks first:
 //
-//  1. The user renames the command's task, so that the command looks new.
-//  2. The user adds a task above the command, and the command may have to follow that task's change.
+//   - The user renames the command's task, so that the command looks new. The reason for this question is EditUnknown.
+//   - The user adds a task above the command, which may have to run again after it. The reason for this question is MayFollow.
 //
-// A pastCall is the command for one host and item, together with its entry in the journal. decideWithChoice asks a question about
-// it, and stores the user's choice under a label. The user is asked again if that label changes.
+// A pastCall is the command for one host and item, together with its entry in the journal. To ask about it, this file passes
+// decideWithChoice only the facts that lead to the question, and a label. That is a string, such as the number of the
+// resume, which is stored with the user's choice. The user is not asked again while the label stays the same.
 
-// preventUnwantedRepeat precedes the ordinary rules of a resume. It asks question 1, and obeys a no to question 2. If applies is
-// false, the ordinary rules decide.
+// preventUnwantedRepeat precedes the ordinary rules of a resume. It asks about a command that may have been renamed, and skips
+// one that the user has declined to repeat after an added task. If applies is false, the ordinary rules decide.
 func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ resume.Decision, applies bool) {
 	// A repeat is wanted if a block's cleanup may have reverted the command, or if the user has chosen to start over.
 	if facts.CleanedUp || w.callStartsOver(pc) {
@@ -34,8 +35,8 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 	return resume.Decision{}, false
 }
 
-// decideOnRenamedCommand asks question 1, whose code is EditUnknown. The choice holds until the command's arguments change. If
-// the command also follows an earlier task's change, the choice holds only for this resume.
+// decideOnRenamedCommand asks whether to run a command that may have run under another name. The choice holds until the
+// command's arguments change. If the command also follows an earlier task's change, the choice holds only for this resume.
 func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
 	label := w.labelOfThisResume()
 	if !facts.FollowsChange {
@@ -45,19 +46,19 @@ func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) res
 	return w.decideWithChoice(pc, doubt, label)
 }
 
-// askWhetherToRepeat asks question 2, whose code is MayFollow. The choice holds only for this resume.
+// askWhetherToRepeat asks whether to repeat a command after an added task. The choice holds only for this resume.
 func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
 	doubt := resume.History{Finished: true, MayFollow: true}
 	return w.decideWithChoice(pc, doubt, w.labelOfThisResume())
 }
 
-// labelOfThisResume returns the number of this resume. StopsBefore gives that number for any position in the journal, by counting
-// how often the run had stopped until then.
+// labelOfThisResume returns the label for a choice that holds only for this resume: how often the run has stopped so far.
 func (w *pastWork) labelOfThisResume() string {
 	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
 }
 
-// userDeclinedRepeat reports whether the user has said no to question 2 for task n, during the resume that position belongs to.
+// userDeclinedRepeat reports whether the user has said no to askWhetherToRepeat for task n. It considers only one resume, the
+// one to which the given position in the journal belongs.
 func (w *pastWork) userDeclinedRepeat(n *node, host string, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow

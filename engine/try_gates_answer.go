@@ -21,23 +21,25 @@ import (
 //	Error    It is broken. For example, an expression is invalid, or a command does not exist.
 
 // tryItem evaluates the condition and the arguments in the scope s, and then tries the module.
-func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) tryout.Answer {
-	n := one.node
+func (e *Engine) tryItem(ctx context.Context, b *book, tested gateOrHook, s Scope) tryout.Answer {
+	n := tested.node
 	e.gatherOtherFacts(ctx, b, n, s)
-	// A condition that needs a result may hold in a run, so only one that is false now prevents the try.
 	if n.task.When != nil {
 		holds, unknown, problems := n.task.When(s)
-		if answer, known := answerOfEvaluation(false, problems); !known {
-			return answer
+		if problems.HasErrors() {
+			return answerOfInvalidExpression(problems)
 		}
 		if unknown == nil && !holds {
 			return tryout.Answer{Outcome: tryout.Skipped, Reading: "its condition is false"}
 		}
-		one.afterChanges = one.afterChanges || unknown != nil // It depends on what earlier tasks do in a run.
+		// An unknown condition depends on what earlier tasks do. It may hold in a real run, so the test goes on.
+		if unknown != nil {
+			tested.afterChanges = true
+		}
 	}
 	m, evaluate, withTimeout := n.task.Module, n.task.Args, n.timeout
-	if one.hook != nil { // Test a block inside the task, rather than the task itself.
-		m, evaluate, withTimeout = one.hook.Module, one.hook.Args, one.hook.within
+	if tested.hook != nil { // Test a block inside the task, rather than the task itself.
+		m, evaluate, withTimeout = tested.hook.Module, tested.hook.Args, tested.hook.within
 	}
 	args, unknown, problems := evaluate(s)
 	if answer, known := answerOfEvaluation(unknown != nil, problems); !known {
@@ -54,7 +56,7 @@ func (e *Engine) tryItem(ctx context.Context, b *book, one gateOrHook, s Scope) 
 		return answer
 	}
 	// Some errors only mean that the check says no.
-	judged := answerOfError(answer.Err, one.afterChanges)
+	judged := answerOfError(answer.Err, tested.afterChanges)
 	judged.Printed = answer.Printed
 	return judged
 }
@@ -94,11 +96,16 @@ func cannotStart(exit *transport.ExitError) bool { return exit.Exit == 126 || ex
 
 const needsResult = "the task needs a result that is available only during a run"
 
-// answerOfEvaluation is the answer for an expression that has no value. known is true if it has one.
+func answerOfInvalidExpression(problems diag.List) tryout.Answer {
+	return tryout.Answer{Outcome: tryout.Error, Reading: problems.Error(), Err: problems}
+}
+
+// answerOfEvaluation checks that an expression has yielded a value. If so, known is true, and the test goes on. Otherwise the
+// test ends with the returned answer.
 func answerOfEvaluation(unknown bool, problems diag.List) (answer tryout.Answer, known bool) {
 	switch {
 	case problems.HasErrors():
-		return tryout.Answer{Outcome: tryout.Error, Reading: problems.Error(), Err: problems}, false
+		return answerOfInvalidExpression(problems), false
 	case unknown:
 		return tryout.Answer{Outcome: tryout.Skipped, Reading: needsResult}, false
 	}

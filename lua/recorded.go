@@ -18,8 +18,7 @@ import (
 //  3. The script is in a dry run, which predicts a resume. The call is simulated.
 //  4. The call is made and recorded.
 //
-// Errors are raised in Lua, so s.raise, s.endScript, and s.must with an error do not return. s.meter.over holds the error
-// that has ended the whole script.
+// Errors are raised in Lua, so s.raise, s.endScript, and s.must with an error do not return.
 
 // callRecorded chooses the path for a call. It returns the number of results on the Lua stack.
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
@@ -32,7 +31,8 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		file, line := s.currentLine(l)
 		return fmt.Sprintf("%s:%d: %s", file, line, name)
 	}
-	awaitTurn := s.keepOrder(l, call.Digest) // the threads of parallel() continue in their recorded order
+	// The threads of parallel() must continue in their recorded order, so the call returns only when it is this thread's turn.
+	awaitTurn := s.keepOrder(l, call.Digest)
 	defer awaitTurn()
 	if scope.IsDryRun() {
 		s.visitCall(l, f, name, args, call) // a dry run lists every call, whichever path it takes
@@ -42,16 +42,20 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		s.endScript(l, err)
 	}
 	if isReplayed := stored != ""; isReplayed {
-		s.checkReplayedCall(l, name, args, stored) // guests in the result must still be the same guests
+		// The guests in the stored result must still be the same guests.
+		s.checkReplayedCall(l, name, args, stored)
 		resultCount := s.replayResults(l, name, stored)
 		if scope.IsDryRun() && resultCount == 1 {
+			// If the script reads the output of a change, that output may be why it has failed. The resume needs to know that.
 			s.watchOutputUse(l, name, call)
 		}
 		return resultCount
 	}
 	if scope.InCompletedStep() {
-		if call.IsRecorded() { // the step did make this call, but its result is not available
-			scope.Diverge(replay.Lost) // the first reason counts, so this overrides that of raiseDiverged
+		if call.IsRecorded() {
+			// The step did make this call, but this controller lacks its result. A scope keeps only the first reason for its
+			// divergence, so raiseDiverged does not replace this one.
+			scope.Diverge(replay.Lost)
 		}
 		s.raiseDiverged(l)
 	}
@@ -89,7 +93,8 @@ var errDiverged = errors.New("the step made different calls when it was complete
 // raiseDiverged aborts the replay of a completed step whose calls differ from the record. pcall cannot catch the error.
 func (s *session) raiseDiverged(l *lua.LState) {
 	why := replay.OtherCalls
-	if s.waits[l] > 0 { // inside a wait, only the last attempt is recorded
+	// Only the last attempt of wait() is recorded, so a missing call there counts as a lost result.
+	if isInsideWait := s.waits[l] > 0; isInsideWait {
 		why = replay.Lost
 	}
 	s.scopeOf(l).Diverge(why)
@@ -105,11 +110,13 @@ func (s *session) inCompletedStep(l *lua.LState) bool {
 	return s.root != nil && s.scopeOf(l).InCompletedStep()
 }
 
-// abortScope records that an error ends a step or the script.
+// abortScope records that an error ends a step or the script. The record says whether the scope's own Lua code has raised the
+// error, and whether it has done so on purpose, with error, assert or fail.
 func (s *session) abortScope(scope *replay.Scope) {
 	if scope != nil {
 		comesFromCallOrStep := s.explained
-		raisedHere := !comesFromCallOrStep && s.meter.over == nil
+		scriptWasEnded := s.meter.over != nil
+		raisedHere := !comesFromCallOrStep && !scriptWasEnded
 		_ = scope.Abort(context.WithoutCancel(s.meter.ctx), raisedHere, s.onPurpose) // the run fails anyway
 	}
 	s.explained = true // for the enclosing scopes, the error comes from this step

@@ -15,11 +15,14 @@ import (
 //	stopped[100] = true    -- this is progress, so the undo sees it
 //	limit = 9              -- the undo still gets 5, the value to restore
 //
-// The undo has a slot for each variable and table field. A slot that is new or was empty at the registration is tracked: its
-// scriptValue is copied to its undoValue. Any other slot is frozen.
+// The undo (an undoCapture) has a slot for each variable and table field. A slot has two values: the script's present one
+// (scriptValue), and the one that the undo gets (undoValue). There are two kinds of slots:
+//
+//   - A tracked slot, like stopped[100], is new or was empty at the registration. Assignments are copied to its undoValue.
+//   - A frozen slot, like limit, is one that is not tracked. It keeps its undoValue.
 //
 // An empty value such as false or 0 may itself be the value to restore, and a script may reuse a variable for its next piece
-// of work. So a tracked slot is protected in three cases:
+// of work. So even a tracked slot may keep its undoValue, in three cases:
 //
 //  1. The script has overwritten a frozen slot too, and so seems to have moved on (seemsToReuseVariables).
 //  2. The script has set the empty value on purpose (freezeDeliberatelyEmptySlots).
@@ -30,19 +33,19 @@ import (
 func (c *undoCapture) applyAssignments(beforeRead bool) (ignored []*slot) {
 	c.addNewFields()
 	reusesVariables := c.seemsToReuseVariables()
-	for _, entry := range c.usedSlots {
-		if !c.differs(entry) {
+	for _, s := range c.usedSlots {
+		if !c.differs(s) {
 			continue
 		}
-		isEmptied := !isEmpty(entry.undoValue) && isEmpty(entry.scriptValue())
-		keepsOldValue := !entry.tracked || (reusesVariables && c.mayNeedOldValue(entry))
+		isEmptied := !isEmpty(s.undoValue) && isEmpty(s.scriptValue())
+		keepsOldValue := !s.tracked || (reusesVariables && c.mayNeedOldValue(s))
 		switch {
 		case keepsOldValue:
-			ignored = append(ignored, entry)
+			ignored = append(ignored, s)
 		case beforeRead && isEmptied:
 			// `stopped = {}` may prepare the next undo.call, so it is not copied until the script changes a host or ends.
 		default:
-			c.copyAssignment(entry)
+			c.copyAssignment(s)
 		}
 	}
 	return ignored
@@ -53,21 +56,22 @@ func (c *undoCapture) addNewFields() {
 	for _, t := range c.usedTables {
 		for k, _ := t.table.Next(lua.LNil); k != lua.LNil; k, _ = t.table.Next(k) {
 			if key := (slotKey{table: t.table, key: k}); c.slots[key] == nil {
-				entry := c.slotAt(key)
-				entry.undoValue = lua.LNil
-				t.fields = append(t.fields, entry)
-				c.usedSlots = append(c.usedSlots, entry)
+				s := c.slotAt(key)
+				s.undoValue = lua.LNil
+				t.fields = append(t.fields, s)
+				c.usedSlots = append(c.usedSlots, s)
 			}
 		}
 	}
 }
 
 // copyAssignment gives the undo the current value of a slot.
-func (c *undoCapture) copyAssignment(entry *slot) {
-	entry.undoValue = entry.scriptValue()
-	entry.updated = true
-	laterValuesAreForNewerUndo := c.superseded && c.hasChangeToRevert // case 3
-	entry.tracked = !laterValuesAreForNewerUndo
+func (c *undoCapture) copyAssignment(s *slot) {
+	s.undoValue = s.scriptValue()
+	s.updated = true
+	// Once the script has made a change and has registered the function again, later values belong to the newer undo.
+	isLastValue := c.superseded && c.hasChangeToRevert
+	s.tracked = !isLastValue
 	c.needsEncoding = true
 	c.session.undos.updatedIDs[c.id] = true
 }
@@ -81,16 +85,16 @@ func (c *undoCapture) copyAssignment(entry *slot) {
 //
 // The undo keeps the id 100, so it must not get the 7, which belongs to guest 101.
 func (c *undoCapture) seemsToReuseVariables() bool {
-	return slices.ContainsFunc(c.usedSlots, func(entry *slot) bool { return !entry.tracked && c.differs(entry) })
+	return slices.ContainsFunc(c.usedSlots, func(s *slot) bool { return !s.tracked && c.differs(s) })
 }
 
 // mayNeedOldValue reports whether overwriting a tracked slot could lose something that the undo needs.
-func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
-	if isNewField := !entry.isVariable && isEmpty(entry.undoValue); isNewField {
+func (c *undoCapture) mayNeedOldValue(s *slot) bool {
+	if isNewField := !s.isVariable && isEmpty(s.undoValue); isNewField {
 		return false // stopped[id] = true overwrites nothing
 	}
 	// A value that was copied earlier always matters. The empty initial value matters once there is a change to revert.
-	return c.hasChangeToRevert || entry.updated
+	return c.hasChangeToRevert || s.updated
 }
 
 // freezeDeliberatelyEmptySlots is called before the script's first change after the registration. It freezes each local
@@ -101,12 +105,12 @@ func (c *undoCapture) mayNeedOldValue(entry *slot) bool {
 //	was_enabled = false
 //	undo.call("restore")
 func (c *undoCapture) freezeDeliberatelyEmptySlots() {
-	for _, entry := range c.usedSlots {
-		atDefinition := c.session.undos.slotsAtDefinition[c.name][entry.slotKey] // the slot as undo.define saw it
-		isLocal := entry.upvalue != nil
-		setBeforeRegistration := atDefinition != nil && atDefinition.undoValue != entry.undoValue && !entry.updated
+	for _, s := range c.usedSlots {
+		atDefinition := c.session.undos.slotsAtDefinition[c.name][s.slotKey] // the slot as undo.define saw it
+		isLocal := s.upvalue != nil
+		setBeforeRegistration := atDefinition != nil && atDefinition.undoValue != s.undoValue && !s.updated
 		if isLocal && setBeforeRegistration {
-			entry.tracked = false
+			s.tracked = false
 		}
 	}
 }
@@ -114,26 +118,27 @@ func (c *undoCapture) freezeDeliberatelyEmptySlots() {
 // freezeSupersededSlots is called when the script registers the function of c again, as in the next iteration of a loop.
 // From then on, assignments are meant for the new undo, so c tracks only the slots that still await a value.
 func (c *undoCapture) freezeSupersededSlots() {
-	for _, entry := range c.usedSlots {
-		hasItsValue := !isEmpty(entry.undoValue)
-		assignedForNewUndo := entry.isVariable && c.differs(entry)
+	for _, s := range c.usedSlots {
+		hasItsValue := !isEmpty(s.undoValue)
+		assignedForNewUndo := s.isVariable && c.differs(s)
 		if hasItsValue || assignedForNewUndo {
-			entry.tracked = false
+			s.tracked = false
 		}
 	}
 }
 
 // differs reports whether the script has assigned another value than the undo gets.
-func (c *undoCapture) differs(entry *slot) bool {
-	now := entry.scriptValue()
-	if now == entry.undoValue {
+func (c *undoCapture) differs(s *slot) bool {
+	now := s.scriptValue()
+	if now == s.undoValue {
 		return false
 	}
-	if t := c.tables[entry.table]; t != nil && t.guest[entry.key.String()] != nil { // a guest's methods update its fields
+	// A guest's methods update its fields, such as its node after a migration. Those fields do not count as assigned.
+	if t := c.tables[s.table]; t != nil && t.guest[s.key.String()] != nil {
 		return false
 	}
-	bothNumbers := now.Type() == lua.LTNumber && entry.undoValue.Type() == lua.LTNumber
-	return !bothNumbers || now.String() != entry.undoValue.String() // as text, because NaN is unequal to itself
+	bothNumbers := now.Type() == lua.LTNumber && s.undoValue.Type() == lua.LTNumber
+	return !bothNumbers || now.String() != s.undoValue.String() // as text, because NaN is unequal to itself
 }
 
 // isEmpty reports whether a value is nil, false, 0, "" or a table without fields.

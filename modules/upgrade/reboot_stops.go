@@ -23,8 +23,8 @@ import (
 // deferredStops plans the shutdowns that this run's drain of the node has postponed, if there are any.
 func deferredStops(ctx context.Context, t module.Target, node string, args rebootArgs) ([]module.Change, error) {
 	block, cluster := t.Block(), t.Cluster()
-	inSmallCluster := cluster != nil && len(cluster.Nodes) <= 2 && slices.Contains(cluster.Nodes, node)
-	if block == nil || !inSmallCluster {
+	isOneOfAtMostTwo := cluster != nil && len(cluster.Nodes) <= 2 && slices.Contains(cluster.Nodes, node)
+	if block == nil || !isOneOfAtMostTwo {
 		return nil, nil
 	}
 	if block.Planning {
@@ -39,7 +39,9 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 		return nil, nil
 	}
 	w, err := readClusterAfterStarts(ctx, t, node, block.Out())
-	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back, and its gates refuse a running guest
+	// A rollback goes on without the cluster's state, because its reboot may restore the quorum. That is safe: the reboot
+	// is refused if a guest still runs.
+	if err != nil && rollbacks.Tolerates(t).NoQuorum {
 		return nil, nil
 	}
 	if err != nil {
@@ -48,31 +50,24 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	return deferredStopChanges(w, node, record, args), nil
 }
 
-// deferredStopChanges returns the postponed shutdowns of the guests that still run in the cluster state w. A check of
-// the reboot's gates precedes them, and a check that the guests are down follows them.
+// deferredStopChanges plans three steps: check that the node may reboot, shut the guests down, and ensure that they are down.
+//
+// If the run fails before the reboot, the guests must start again. The engine reverts the shutdowns only until the real work
+// begins, so every step sets Prepares, which says that it is not yet that work.
 func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs) []module.Change {
 	drain := emptying{
 		node: node, w: w, old: record, workers: record.Deferred.Workers,
 		args: drainArgs{Shutdown: record.Deferred.Shutdown, Lock: record.Deferred.Lock, Wait: args.Wait},
 	}
-	var stopping []guest.Guest
-	var entries []ledgerGuest
-	for _, g := range w.Guests {
-		entry, _ := record.Find(g.SID())
-		if runs, _ := w.Runs(g); runs && g.Node == node && entry.AtReboot == rolling.Shutdown {
-			entry.Fate = rolling.StopsIt // so that the return to service starts the guest
-			stopping = append(stopping, g)
-			entries = append(entries, entry)
-		}
-	}
-	updatedRecord := record.With(entries)
+	stopping, updatedRecord := selectDeferredGuests(w, node, record)
 	shutdowns := drain.planShutdowns(&updatedRecord, stopping)
 	if len(shutdowns) == 0 {
 		return nil
 	}
-	for i := range shutdowns { // after a failure before the reboot, the engine starts the guests again
-		shutdowns[i].Prepares = true // revert the shutdown unless the reboot has begun
-		shutdowns[i].Interim = true  // even if the installed update keeps the node out of service
+	for i := range shutdowns {
+		shutdowns[i].Prepares = true
+		// Interim has the shutdown reverted even if the installed update keeps the node out of service.
+		shutdowns[i].Interim = true
 	}
 	checkGates := module.Change{
 		ID: node + "/stops", Host: node, Action: module.Run, Imperative: true, Prepares: true,
@@ -87,14 +82,30 @@ func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs)
 			return writeLedger(ctx, t, updatedRecord)
 		},
 	}
-	verifyStopped := module.Change{
+	ensureStopped := module.Change{
 		ID: node + "/stops/census", Host: node, Action: module.Run, Imperative: true, Prepares: true,
 		Summary: "record which guests still run on " + node,
 		Apply: func(ctx context.Context, t module.Target) error {
 			return drain.ensureGuestsStopped(ctx, t, stopping)
 		},
 	}
-	return slices.Concat([]module.Change{checkGates}, shutdowns, []module.Change{verifyStopped})
+	return slices.Concat([]module.Change{checkGates}, shutdowns, []module.Change{ensureStopped})
+}
+
+// selectDeferredGuests returns the running guests whose shutdown was postponed. It also returns a drain record that lists
+// them as stopped by pxrun (StopsIt), so that the node's return to service starts them.
+func selectDeferredGuests(w *world, node string, record *ledger) (stopping []guest.Guest, updatedRecord ledger) {
+	var entries []ledgerGuest
+	for _, g := range w.Guests {
+		entry, _ := record.Find(g.SID())
+		wasPostponed := entry.AtReboot == rolling.Shutdown
+		if runs, _ := w.Runs(g); runs && g.Node == node && wasPostponed {
+			entry.Fate = rolling.StopsIt
+			stopping = append(stopping, g)
+			entries = append(entries, entry)
+		}
+	}
+	return stopping, record.With(entries)
 }
 
 // checkGuestTools refuses to stop guests if the update has broken a tool that must start them again. A rollback is
@@ -111,8 +122,8 @@ func checkGuestTools(ctx context.Context, t module.Target, node string, stopping
 		list := transport.Command{Argv: []string{tool, "list"}, Timeout: askTimeout}
 		if runOn(ctx, t, node, "list guests", list) != nil {
 			// The full test of the node's tools decides. It tolerates a failure that is accepted or older than the update.
-			noGuestsAway, beforeWait := time.Time{}, func() {}
-			_, err := incidents.CheckNode(ctx, t, node, noGuestsAway, beforeWait)
+			// It needs no time at which guests have left the node, and no callback before it waits.
+			_, err := incidents.CheckNode(ctx, t, node, time.Time{}, func() {})
 			return err
 		}
 	}
@@ -159,8 +170,11 @@ func predictStops(ctx context.Context, t module.Target, node string) []module.Ch
 // checkRebootGates checks the gates of a reboot before the guests in running are stopped.
 func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args rebootArgs, running []string) error {
 	o := gateOptionsOf(ctx, t, e.node, args)
-	o.Stay = append(o.Stay, running...) // the guests that may still run
-	o.Settle = e.gateWait(true)         // how long to wait for a closed gate; a run may wait longer for locked guests
+	// These guests are about to stop, so the gates must not object to them.
+	o.Stay = append(o.Stay, running...)
+	// Settle is how long to wait for a closed gate. A real run, unlike a plan, waits longer if a guest is locked.
+	const isRealRun = true
+	o.Settle = e.gateWait(isRealRun)
 	refusals, _, err := mayGoDown(ctx, t, e.node, o)
 	if err != nil {
 		return err

@@ -20,11 +20,11 @@ type pastCall struct {
 	Entry
 	position int
 
-	// Does the call run again?
-	invalidated   bool // it does, unless its step is complete
-	mustReadAgain bool // it does even if it has read data that the run itself has overwritten since
-	undone        bool // an undo may have reverted its work
-	surelyUndone  bool // an undo has certainly done so
+	// invalidated means that the call runs again, unless its step is complete. A read of data that the run has overwritten is
+	// an exception: in "read a setting, change it, restore it", it keeps its answer. mustReadAgain removes that exception.
+	invalidated, mustReadAgain bool
+	// undone means that an undo may have reverted the call's work, and surelyUndone that this is certain.
+	undone, surelyUndone bool
 
 	// What was seen later?
 	answerReplaced bool  // a resume has replaced the answer in Entry
@@ -32,15 +32,16 @@ type pastCall struct {
 	stopPosition   int   // the position of atStop
 	sourcesAtStop  Entry // a digest of the task's source files when the run stopped
 
-	// Has somebody changed the file that the call wrote, and chosen to keep that file? The write is then skipped.
-	keepsFile       bool
-	skippedKey      string // the Key with which the write was last skipped
-	skippedPosition int    // the position of the entry that says so
+	// keepsFile means that somebody has changed the file that the call wrote, and has chosen to keep it. The write is then skipped.
+	keepsFile bool
+	// The write's Key changes with its content. skippedKey is the Key that it had when it was last skipped, at skippedPosition.
+	skippedKey      string
+	skippedPosition int
 
-	// What has the present resume found while it decides which calls run again? This is not in the journal.
+	// The other fields are not in the journal. The present resume sets them while it decides which calls run again.
 	facts             resume.History // the input of resume.Decide
 	omissionNote      string         // tells the user which work the script would omit with a new answer
-	startOverArranged bool           // it has arranged that the call runs again
+	startOverArranged bool           // the resume has arranged that the call runs again
 	keepsFirstAnswer  bool           // the answer has changed, but the first one stays if the user chooses to continue
 	fileInDoubt       bool           // somebody has changed the file that the call wrote
 	repeatsIfReached  bool           // the real run may make the change again, although the prediction does not
@@ -68,7 +69,7 @@ func (c *pastCall) amendment(kind Kind, value string) Entry {
 	return Entry{Kind: kind, Scope: c.Scope, Key: c.Key, Value: value}
 }
 
-// withAnswer returns the amendment that replaces the call's recorded result.
+// withAnswer returns the amendment that replaces the call's recorded answer.
 func (c *pastCall) withAnswer(value string) Entry { return c.amendment(AnswerReplaced, value) }
 
 // applyAmendment folds an amendment into its call.
@@ -94,14 +95,16 @@ func (p *past) applyAmendment(position int, e Entry) {
 		c.Value, c.File = e.Value, e.File
 		c.Checksum = e.Checksum
 		c.answerReplaced = true
-		c.atStop = e // the next resume compares the host with this result
+		c.atStop = e // the next resume compares the host with this answer
 		c.stopPosition = position
-	case Retry: // the call runs again in any case
+	case Retry:
+		// The call runs again in any case, even inside a completed step.
 		c.invalidated = true
 		c.keepsFile = false
 		c.mustReadAgain = true
 		p.reopenSteps(e.Scope)
-	case Invalidated: // weaker than Retry: a read may keep its answer, and does not by itself reopen a completed step
+	case Invalidated:
+		// A completed step is reopened only for a change, or for a call that has had a Retry before.
 		c.invalidated = true
 		if c.mustReadAgain || c.Kind == ChangeDone {
 			p.reopenSteps(e.Scope)

@@ -10,7 +10,7 @@ import "slices"
 // of polling loops. If the run has crashed and nobody has intervened, only the work that runs again needs a check.
 func (r *reviewer) selectCallsToRecheck() {
 	ahead := lookAheadOfReads(r.recordedCalls)
-	changeWasLost := false // A change whose result is lost runs again, together with all work after it.
+	changeWasLost := false
 	for i, c := range r.recordedCalls {
 		isLost := r.isResultLost(c)
 		if c.Kind == ChangeDone && isLost {
@@ -20,14 +20,23 @@ func (r *reviewer) selectCallsToRecheck() {
 		if !c.isFinished() || isEarlyPollingRound {
 			continue
 		}
-		isWork := c.Kind == ChangeDone || c.isSleep()
-		runsAgain := isWork && (c.invalidated || changeWasLost) // An undo, for example, invalidates a call.
-		// A read before an interrupted change may be its condition, as in "if the user is missing, add it".
-		mayGuideRepeatedWork := c.Kind == Read && (c.invalidated || isLost || ahead[i].findsInterruptedChange)
-		if !r.untouchedSinceCrash || runsAgain || mayGuideRepeatedWork {
-			r.needsPresentAnswer[c.address()] = true
+		if r.untouchedSinceCrash && !concernsRepeatedWork(c, ahead[i], isLost, changeWasLost) {
+			continue
 		}
+		r.needsPresentAnswer[c.address()] = true
 	}
+}
+
+// concernsRepeatedWork reports whether a call is work that runs again, or a read on which such work may depend. isLost is
+// about the call's own result, and changeWasLost about the result of any change up to this call.
+func concernsRepeatedWork(c *pastCall, ahead readLookahead, isLost, changeWasLost bool) bool {
+	// Work runs again if it was invalidated, as by an undo. So does a change whose result is lost, and all work after it.
+	isWork := c.Kind == ChangeDone || c.isSleep()
+	if isWork && (c.invalidated || changeWasLost) {
+		return true
+	}
+	// A read before an interrupted change may be its condition, as in "if the user is missing, add it".
+	return c.Kind == Read && (c.invalidated || isLost || ahead.findsInterruptedChange)
 }
 
 // isResultLost reports whether the call's result was secret, or is stored on another controller.
