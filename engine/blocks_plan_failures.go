@@ -10,8 +10,9 @@ import (
 // rescue section creates it. To predict whether the rescue runs, the planner must know whether the read will fail. After planning
 // each task (node) of a block, it therefore notes one of these cases for each host:
 //
-//  1. The task is certain to fail, and its block deals with that. In the example, the file is missing.
-//  2. The task is certain to fail, and its on_failure setting lets the run continue.
+//  1. The task is certain to fail, but deferToleratedFailure has removed the error from its plan, and left it to the block.
+//     In the example, the file is missing.
+//  2. The task's plan still has an error, but its on_failure setting lets the run continue. That failure is certain too.
 //  3. The task has shown no error, but has work to do, which may fail. That matters only if the run would then continue.
 
 // plannedFailures holds these notes. Every certain failure is also listed as possible.
@@ -41,8 +42,8 @@ func (p *planner) noteBlockFailures(n *node, hosts []string, plans []HostPlan) {
 // noteUnknownHosts handles a task whose hosts only the run knows. It may have work on any host, so it is treated as if its
 // plan were deferred to the run on each of them.
 func (p *planner) noteUnknownHosts(n *node) {
-	const anyReason = noHosts // These plans are never shown.
-	deferred := lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: anyReason} })
+	// Deferred holds a reason. Any text will do, because these plans are never shown.
+	deferred := lists.Map(p.b.hosts, func(host string) HostPlan { return HostPlan{Host: host, Deferred: noHosts} })
 	p.noteBlockFailures(n, p.b.hosts, deferred)
 }
 
@@ -52,14 +53,17 @@ func (p *planner) noteBlockFailureOn(n *node, host string, plan HostPlan) {
 	rescueCatchesError := plan.handled
 
 	switch {
-	case plan.failsForCertain(): // Case 1.
+	// Case 1: the failure is left to the block.
+	case plan.failsForCertain():
 		p.failures.addCertain(blockFailure{node: n, host: host, rescued: rescueCatchesError})
 		if !rescueCatchesError {
 			p.dropHostAfterBlock(n, host)
 		}
-	case plan.hasError() && runContinues: // Case 2. Whether the host stays is decided elsewhere, as for a task outside blocks.
+	// Case 2: the error stays in the plan. Whether the host leaves the run is decided as for a task outside blocks.
+	case plan.hasError() && runContinues:
 		p.failures.addCertain(blockFailure{node: n, host: host, rescued: rescueCatchesError})
-	case p.hasWorkThatMayFail(plan) && (hasRescue || runContinues): // Case 3. Assume an error that a rescue section can catch.
+	// Case 3: there is no error yet. Assume one that a rescue section can catch.
+	case p.hasWorkThatMayFail(plan) && (hasRescue || runContinues):
 		p.failures.possible.add(blockFailure{node: n, host: host, rescued: true})
 	}
 }

@@ -8,26 +8,27 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
-// A plan is conditional if another change of the same run may affect the task (node) first. conditions.go handles the changes
-// of earlier tasks. This file handles work without a fixed order: the hosts of one task, the branches of a parallel block, and
-// the hosts of a rolling block. It runs after that work has been planned, when planner.changed has all of its changes.
+// Suppose that one branch of a parallel block reads a file, and another branch writes it. Either may run first, so the plan
+// of the read is only conditional. The write is the "cause" of that.
 //
-// Affecting(reader, filter) returns a cause: a change that passes the filter and affects what a task reads. It is nil if none does.
+// This file marks such plans in all work without a fixed order: the hosts of one task (node), the branches of a parallel block,
+// and the hosts of a rolling block. It runs after that work has been planned, when planner.changed has all of its changes.
+// conditions.go handles tasks that run in order.
 
 // unlessDoneElsewhere is the condition shown for a change to a shared file, which another host may make first.
 const unlessDoneElsewhere = "unless another host has done so"
 
-// markSharedPaths makes a task conditional whose hosts change the same shared file at the same time.
+// markSharedPaths makes the plan for a host conditional if the task changes the same shared file from another host.
 func (p *planner) markSharedPaths(n *node, plans []HostPlan) {
 	for i := range plans {
 		h := &plans[i]
 		if h.isConditional() || len(h.Changes) == 0 || !slices.ContainsFunc(h.footprint.WritePaths, certainty.IsShared) {
 			continue
 		}
-		others := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
-		if p.changed.Affecting(h.whatItReads, others) != nil {
+		isFromOtherHost := func(c *certainty.Change) bool { return c.Task == n.index && c.Subject != h.Host }
+		if cause := p.changed.Affecting(h.whatItReads, isFromOtherHost); cause != nil {
 			h.Condition, h.Code = unlessDoneElsewhere, reasons.SharedPath
-			h.result = nil
+			h.result = nil // No part of the result is certain any more.
 		}
 	}
 }
@@ -89,12 +90,12 @@ func (b concurrentBlock) mayBecomeConditional(n *node, h *HostPlan) bool {
 // findCause looks for a change that affects the task's own reads, the facts of other hosts that it uses, or a result that it uses.
 func (b concurrentBlock) findCause(n *node, h *HostPlan) *certainty.Change {
 	mayComeFirst := func(c *certainty.Change) bool { return b.hasTask[c.Task] && b.mayPrecede(c, n, h.Host) }
-	ofFacts := n.changeOfOtherFacts(h.Host, b.planner.changed.Affecting, mayComeFirst)
-	ofReads := b.planner.changed.Affecting(h.whatItReads, mayComeFirst)
-	return cmp.Or(ofReads, ofFacts, n.inheritedCause(b.causes))
+	causeViaFacts := n.changeOfOtherFacts(h.Host, b.planner.changed.Affecting, mayComeFirst)
+	causeViaReads := b.planner.changed.Affecting(h.whatItReads, mayComeFirst)
+	return cmp.Or(causeViaReads, causeViaFacts, n.inheritedCause(b.causes))
 }
 
-// inheritedCause returns the change that made a task conditional whose result n uses, or nil.
+// inheritedCause checks whether n uses the result of a task that has become conditional. It returns that task's cause, or nil.
 func (n *node) inheritedCause(causes map[string]*certainty.Change) *certainty.Change {
 	if len(causes) == 0 {
 		return nil

@@ -48,24 +48,26 @@ func (b *book) asFollowUpHook(n *node, h *Hook) *Hook {
 
 // shouldRunFollowUp replaces the condition of a follow-up. In the example, followUpScope alone would repeat the restart, so
 // this function first checks whether the task has any work left.
-//
-// A loop item identifies one call of a runbook that is called in a loop. Work that was completed for one loop item does not
-// count for a new one.
 func (b *book) shouldRunFollowUp(n *node, s Scope) (bool, *Unknown, diag.List) {
 	declared := b.followUps.declared[n]
 	due := b.dueFollowUps()
 	if s.Host == nil || !due.hasChangesFor(n) {
 		return declared.evaluateWhen(s)
 	}
-	if problems := b.refuseIfPendingForOtherItem(n, s); problems != nil { // The pending work is for a loop item that has been replaced.
+	// In a loop over disks, the earlier run may have changed sda, while the same position now holds sdb. The follow-up for sda
+	// must not run on sdb.
+	if problems := b.refuseIfPendingForOtherItem(n, s); problems != nil {
 		return false, nil, problems
 	}
 
 	// Evaluate the task without the earlier changes that it has already followed up.
 	remainingChanges := due.changesToFollowUp(n, s.Host.Name, s.Item)
 	hasWorkLeft, unknown, problems := n.wouldRunInScope(declared, b.withChangesAndOutputs(s, remainingChanges))
-	if !hasWorkLeft && !b.lacksCompletionForLoopItem(n, s) {
-		return false, unknown, b.explainLostOutput(n, s, problems) // An error may be due to an output that only the earlier run had.
+	// Likewise, a follow-up that was completed for sda is still to be done for sdb.
+	hasWorkLeft = hasWorkLeft || b.lacksCompletionForLoopItem(n, s)
+	if !hasWorkLeft {
+		// If the evaluation has failed, it may have needed an output that only the earlier run had.
+		return false, unknown, b.explainLostOutput(n, s, problems)
 	}
 
 	// The task's arguments will be evaluated in followUpScope, so the condition must hold there too.

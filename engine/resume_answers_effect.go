@@ -9,17 +9,19 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// On a resume, a read-only command (a read) may print another output (answer) than before. The user is asked only if that
-// matters. For example, a different amount of free space is harmless while the assertion that uses it still passes.
+// Suppose that a read-only command prints the free disk space, and an assertion uses that number. The command is a "read", its
+// output is the "answer", and the assertion is a "dependent". On a resume, the answer may be different. The user is asked only
+// if that matters, and it does not while the assertion still passes.
 //
-// altersWork evaluates each task that uses the read (a dependent) twice, with the old and with the new answer. The new answer
-// matters if the dependent gets other hosts or items, or if one of its calls (the task for one host and item) differs and:
+// altersWork evaluates each dependent twice, with the old and with the new answer. Each evaluation gives one call for each host
+// and item. The new answer matters if the hosts or items differ, or if a call differs and one of these rules applies:
 //
 //  1. it is an assertion, which no longer passes;
 //  2. it is still to run; or
 //  3. it is finished, but would have to run again (altersFinishedCall).
 
-// altersWork reports whether the remembered answers on a read's host change what any dependent would do.
+// altersWork reports whether any dependent of a read would now do something else. It uses all new answers that
+// rememberAnswer has collected for the read's host.
 func (w *pastWork) altersWork(ctx context.Context, read pastCall) bool {
 	before := w.originalResults()
 	after := w.resultsWithAnswers(read.host, w.rememberedAnswers())
@@ -61,18 +63,23 @@ func (pc pastCall) suppliesAnswerTo(host string) bool {
 // altersCall applies the three rules to the two evaluations of one call. usesThisAnswer is false if the call's host has its
 // own answer to the read.
 func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
-	isAlwaysPlannedAgain := !now.node.usesGeneralModule() // The task manages a Proxmox VE object.
-	isStillToRun := isAlwaysPlannedAgain || !now.recorded.IsDone()
+	// A task that manages a Proxmox VE object is always planned again, even if it has finished.
+	managesProxmoxObject := !now.node.usesGeneralModule()
+	isStillToRun := managesProxmoxObject || !now.recorded.IsDone()
 	switch {
-	case !old.call.known() && !now.call.known(): // Neither can be evaluated. Assume the worst if the call has yet to use the answer.
+	// The call cannot be evaluated with either answer. Assume the worst if it has yet to use the answer.
+	case !old.call.known() && !now.call.known():
 		return usesThisAnswer && isStillToRun
-	case !now.call.known(): // The new answer prevents the evaluation.
+	// The call could be evaluated with the old answer, but not with the new one.
+	case !now.call.known():
 		return true
 	case old.call.known() && w.isSameCall(old.call, now.call):
 		return false
+	// The calls differ. Rule 1: an assertion that passes is Intact.
 	case now.node.isAssertion():
 		return now.call.runs() && w.checkNow(ctx, now).state != progress.Intact
 	}
+	// Rules 2 and 3.
 	return isStillToRun || w.altersFinishedCall(ctx, old, now)
 }
 

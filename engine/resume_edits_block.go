@@ -13,21 +13,21 @@ import (
 //  1. In the block's rescue or always section. It is then known to be a cleanup, so "stop" runs again too.
 //  2. In the body of a block that has a rescue section. It may or may not be a cleanup, so the user is asked about "convert".
 //
-// The variables are named after this example. A pastCall is a call together with its entry in the journal. Only the tasks of general
-// modules, such as commands and files, record their arguments there.
+// A pastCall is a call together with its entry in the journal. Only the tasks of general modules, such as commands and files,
+// record their arguments there.
 
-// isLaterTaskOfBlockEdited reports whether a later task of stop's block was edited, and needs stop's work. If the block
-// has also cleaned up, that is case 1.
-func (w *pastWork) isLaterTaskOfBlockEdited(stop pastCall) bool {
-	for _, later := range w.tasksOfBlock[stop.node.handlingBlocks.Outermost()] {
-		isLaterWork := later.index > stop.node.index && later.usesGeneralModule() && !later.cleansUpAfter(stop.node)
+// isLaterTaskOfBlockEdited reports whether a preparation, such as "stop", is needed by a later task of its block that was
+// edited. For case 1, the caller also checks that the block has cleaned up.
+func (w *pastWork) isLaterTaskOfBlockEdited(preparation pastCall) bool {
+	for _, later := range w.tasksOfBlock[preparation.node.handlingBlocks.Outermost()] {
+		isLaterWork := later.index > preparation.node.index && later.usesGeneralModule() && !later.cleansUpAfter(preparation.node)
 		if !isLaterWork {
 			continue
 		}
-		for _, convert := range w.callsOf(later, stop.call.host, w.originalResults()) {
-			changesHost := later.affectsLaterTasks() && !convert.isRead()
-			needsEarlierWork := changesHost || convert.recorded.Ending == progress.Failed
-			if needsEarlierWork && w.compareArguments(convert) == identity.Different {
+		for _, laterCall := range w.callsOf(later, preparation.call.host, w.originalResults()) {
+			changesHost := later.affectsLaterTasks() && !laterCall.isRead()
+			needsEarlierWork := changesHost || laterCall.recorded.Ending == progress.Failed
+			if needsEarlierWork && w.compareArguments(laterCall) == identity.Different {
 				return true
 			}
 		}
@@ -35,29 +35,31 @@ func (w *pastWork) isLaterTaskOfBlockEdited(stop pastCall) bool {
 	return false
 }
 
-// isInMiddleOfFinishedBlock detects case 2. fresh has the tasks that make changes in this process.
-func (w *pastWork) isInMiddleOfFinishedBlock(convert pastCall, fresh *freshChanges) bool {
-	hasRescue := convert.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
-	if !hasRescue || !w.mayAsk(convert.node) || !convert.isFinishedCommand() {
+// isInMiddleOfFinishedBlock detects case 2: the edited command stands between a preparation that the resume would skip, and a
+// change that may have reverted that preparation. fresh has the tasks that make changes in this process.
+func (w *pastWork) isInMiddleOfFinishedBlock(edited pastCall, fresh *freshChanges) bool {
+	hasRescue := edited.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
+	if !hasRescue || !w.mayAsk(edited.node) || !edited.isFinishedCommand() {
 		return false
 	}
-	hasCleanedUp := w.cleanupRanAfter(convert.node, convert.host) // That is case 1.
-	if hasCleanedUp || w.callStartsOver(convert) {
+	// There is nothing to ask if case 1 applies, or if the user has already chosen to start over.
+	hasCleanedUp := w.cleanupRanAfter(edited.node, edited.host)
+	if hasCleanedUp || w.callStartsOver(edited) {
 		return false
 	}
-	return w.skipsEarlierCommandOfBlock(convert, fresh) && w.hasLaterChangeInBlock(convert.node, convert.host)
+	return w.skipsEarlierCommandOfBlock(edited, fresh) && w.hasLaterChangeInBlock(edited.node, edited.host)
 }
 
-// skipsEarlierCommandOfBlock looks for "stop": a command that ran before convert, and that the resume does not repeat. It ignores a
-// command whose guard (creates or unless) has shown that its work is still in effect.
-func (w *pastWork) skipsEarlierCommandOfBlock(convert pastCall, fresh *freshChanges) bool {
-	for _, earlier := range w.tasksOfBlock[convert.node.handlingBlocks.Outermost()] {
-		if earlier.index >= convert.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, convert.host) {
+// skipsEarlierCommandOfBlock looks for a command such as "stop", which ran before the edited one and is not repeated.
+// It ignores a command whose guard (creates or unless) has shown that its work is still in effect.
+func (w *pastWork) skipsEarlierCommandOfBlock(edited pastCall, fresh *freshChanges) bool {
+	for _, earlier := range w.tasksOfBlock[edited.node.handlingBlocks.Outermost()] {
+		if earlier.index >= edited.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, edited.host) {
 			continue
 		}
-		for _, stop := range w.callsOf(earlier, convert.host, w.originalResults()) {
-			ranBefore := stop.isFinishedCommand() && stop.recorded.LastChange < convert.recorded.LastChange
-			if ranBefore && !w.guardShowedWorkInEffect(stop) {
+		for _, preparation := range w.callsOf(earlier, edited.host, w.originalResults()) {
+			ranBefore := preparation.isFinishedCommand() && preparation.recorded.LastChange < edited.recorded.LastChange
+			if ranBefore && !w.guardShowedWorkInEffect(preparation) {
 				return true
 			}
 		}
@@ -65,9 +67,10 @@ func (w *pastWork) skipsEarlierCommandOfBlock(convert pastCall, fresh *freshChan
 	return false
 }
 
-// hasLaterChangeInBlock looks for "start": a change after convert that may have reverted "stop". Writing a file does not count.
-func (w *pastWork) hasLaterChangeInBlock(convert *node, host string) bool {
-	return slices.ContainsFunc(w.tasksOfBlock[convert.handlingBlocks.Outermost()], func(start *node) bool {
-		return start.index > convert.index && !start.writesFiles() && w.hasChanged(start, host)
+// hasLaterChangeInBlock looks for a change such as "start", which follows the edited task and may have reverted its preparation.
+// Writing a file does not count.
+func (w *pastWork) hasLaterChangeInBlock(edited *node, host string) bool {
+	return slices.ContainsFunc(w.tasksOfBlock[edited.handlingBlocks.Outermost()], func(later *node) bool {
+		return later.index > edited.index && !later.writesFiles() && w.hasChanged(later, host)
 	})
 }

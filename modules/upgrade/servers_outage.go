@@ -26,10 +26,11 @@ import (
 // drainOutage returns the outage from the servers that a drain moves or stops, as plans says. If the node will then reboot or
 // leave for good, it adds the outage from the node itself (parts 2 and 3).
 func (e emptying) drainOutage(plans []rolling.Plan, work rolling.Work) infra.Outage {
-	const reboots = false // a server that stays on the node keeps running during the drain
 	fateInDrain := func(g guest.Guest) infra.Fate {
 		guestPlan := lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID })
-		return guestPlan.Interruption(reboots)
+		// A server that stays on the node keeps running during the drain. withRebootOutage covers it later.
+		const includeReboot = false
+		return guestPlan.Interruption(includeReboot)
 	}
 	outage := e.w.outageOfServersOn(e.node, fateInDrain)
 	nodeGoesDown := work.Reboot == rolling.Yes || e.args.Permanent
@@ -76,11 +77,11 @@ func withRebootOutage(ctx context.Context, t module.Target, node string, options
 	return options, nil
 }
 
-// outageOfServersOn computes part 1. fate says what happens to each server on the node. Outage.Arbiter names an interrupted
-// QDevice, which may also be one that the drain has already stopped, according to its record.
+// outageOfServersOn computes part 1. fate says what happens to each server on the node.
 func (w *world) outageOfServersOn(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	outage := outageOfGuests(w.servers, node, fate)
-	if losesQDevice := outage.Arbiter != ""; !losesQDevice {
+	// Arbiter names the interrupted QDevice. If there is none, the drain record may name one that is already stopped.
+	if outage.Arbiter == "" {
 		outage.Arbiter = w.ledgers[node].StoppedArbiter()
 	}
 	return outage
@@ -90,7 +91,8 @@ func (w *world) outageOfServersOn(node string, fate func(guest.Guest) infra.Fate
 // whose server could not be located and so may be one of these guests.
 func outageOfGuests(servers infra.Servers, node string, fate func(guest.Guest) infra.Fate) infra.Outage {
 	isInterrupted := func(g guest.Guest) bool { return g.Node == node && fate(g) != infra.Runs }
-	return servers.WithPossibleGuestClients(servers.Without(node, fate), isInterrupted)
+	outageOfKnownServers := servers.Without(node, fate)
+	return servers.WithPossibleGuestClients(outageOfKnownServers, isInterrupted)
 }
 
 // outageWithoutQuorum finds the clients on other nodes that a reboot would harm in a cluster without quorum. Guests keep
@@ -100,8 +102,9 @@ func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (out
 	// Ask each node which servers it uses. coverage says how completely each has answered, so the error is not needed.
 	locations, coverage, _ := gates.Locate(ctx, t, nodes)
 	reachableNodes := lists.Filter(nodes, func(name string) bool { return coverage[name] != infra.Silent })
+	// Ignore an incomplete answer from the rebooting node, because only clients on other nodes matter.
 	if coverage[node] != infra.Complete {
-		delete(coverage, node) // Only clients on other nodes matter, so a gap in this answer does not.
+		delete(coverage, node)
 	}
 	// Use the guests' configurations from the first node that can supply them.
 	for _, from := range reachableNodes {

@@ -17,8 +17,8 @@ import (
 )
 
 // A repository may no longer offer the old package versions when a rollback needs them. Before an upgrade, pxrun
-// therefore archives them on the host, and repacks installed files into packages where necessary. In package pkgarchive,
-// PlanArchive plans this: what is archived, what cannot be (Lost), and which older archives must make space (Evicted).
+// therefore archives them on the host, and repacks installed files into packages where necessary. If space is short,
+// it deletes (evicts) the archives of earlier upgrades.
 
 const repackLimit = 30 * time.Minute
 
@@ -32,15 +32,15 @@ func readRollbackArchive(ctx context.Context, t module.Target, host string, prob
 
 // prepareRollback archives the installed package versions that a rollback of the upgrade would need. A failure is only
 // a warning, unless the upgrade needs the disk space of earlier archives.
-func prepareRollback(ctx context.Context, t module.Target, host string, s packages.State, l packages.Limits) error {
-	if s.Upgrade.Nothing() {
+func prepareRollback(ctx context.Context, t module.Target, host string, state packages.State, limits packages.Limits) error {
+	if state.Upgrade.Nothing() {
 		return nil
 	}
-	err := keepOldVersions(ctx, t, host, s, l)
+	err := keepOldVersions(ctx, t, host, state, limits)
 	if err == nil {
 		return nil
 	}
-	cancelled, needsArchiveSpace := ctx.Err() != nil, s.LacksSpace(l)
+	cancelled, needsArchiveSpace := ctx.Err() != nil, state.LacksSpace(limits)
 	if cancelled || needsArchiveSpace {
 		return err
 	}
@@ -48,12 +48,12 @@ func prepareRollback(ctx context.Context, t module.Target, host string, s packag
 	return nil
 }
 
-func keepOldVersions(ctx context.Context, t module.Target, host string, s packages.State, limits packages.Limits) error {
+func keepOldVersions(ctx context.Context, t module.Target, host string, state packages.State, limits packages.Limits) error {
 	archive, err := readRollbackArchive(ctx, t, host, pkgarchive.FullProbe())
 	if err != nil {
 		return err
 	}
-	plan := archive.PlanArchive(s, s.Needs(limits))
+	plan := archive.PlanArchive(state, state.Needs(limits))
 	if err := members.Do(ctx, t, host, plan.PrepareCommand()); err != nil {
 		return fmt.Errorf("cannot write to %s: %w", pkgarchive.Dir, err)
 	}
@@ -75,29 +75,33 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, s packag
 	return r.Err(repack)
 }
 
-// describeRollback adds to an upgrade's plan what cannot be rolled back (impact.Permanent), and how to roll back the
-// rest (impact.WayBack). It refuses the upgrade if the archive, or one of its records (Damage), is not understood,
-// unless that problem is accepted.
-func describeRollback(ctx context.Context, t module.Target, s packages.State, limits packages.Limits, impact *module.Impact) module.Refusals {
+// describeRollback adds two texts to an upgrade's plan. impact.Permanent says what cannot be rolled back, and impact.WayBack
+// says how to roll back the rest.
+func describeRollback(ctx context.Context, t module.Target, state packages.State, limits packages.Limits, impact *module.Impact) module.Refusals {
 	if module.Performing(t) { // the plan is already approved, so nobody would read the description
 		return nil
+	}
+	// If an error says that pxrun does not understand the archive or one of its records, the user must accept that problem.
+	refuseIfNotUnderstood := func(err error) module.Refusals {
+		return gates.RefuseUnaccepted(t, t.Host().Name, forms.AcceptableUnreadIn(err))
 	}
 	archive, err := readRollbackArchive(ctx, t, t.Host().Name, pkgarchive.Probe())
 	if err != nil {
 		impact.Permanent = "package upgrades (" + err.Error() + ")"
-		return gates.RefuseUnaccepted(t, t.Host().Name, forms.AcceptableUnreadIn(err))
+		return refuseIfNotUnderstood(err)
 	}
-	if refusals := gates.RefuseUnaccepted(t, t.Host().Name, forms.AcceptableUnreadIn(archive.Damage)); len(refusals) > 0 {
+	if refusals := refuseIfNotUnderstood(archive.Damage); len(refusals) > 0 {
 		return refusals
 	}
-	plan := archive.PlanArchive(s, s.Needs(limits))
+	plan := archive.PlanArchive(state, state.Needs(limits))
 	lost := plan.Lost.Texts()
 	if len(lost) > 0 {
 		impact.Permanent = "the upgrade of " + strings.Join(lost, ", ")
 	}
-	// An upgrade is planned, so an empty simulation means that its packages are not known yet.
-	if s.Upgrade.Nothing() {
-		impact.Permanent = plan.Caveat // what is expected to be lost, in general terms
+	// This function is called only if an upgrade is planned. If apt lists nothing to upgrade, the packages are not known yet,
+	// and only a general warning is possible.
+	if state.Upgrade.Nothing() {
+		impact.Permanent = plan.Caveat
 	}
 	if !plan.AllowsRollback() {
 		return nil

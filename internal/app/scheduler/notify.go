@@ -12,8 +12,9 @@ import (
 // The scheduler reports in two ways. Notifications go through an outbox to the site's notify blocks. Pings go directly
 // to a monitoring service, which raises an alarm if they stop.
 
-// postFunc puts a message into the outbox of a board, and reports whether any block gets it.
-type postFunc func(m notify.Message, only ...string) bool
+// postFunc puts a message into the outbox of a board, and reports whether it has any recipient. The recipients are the
+// notify blocks named in onlyTo, or else those that subscribe to the message's event.
+type postFunc func(m notify.Message, onlyTo ...string) bool
 
 // boardChange edits the board, and calls post for each notification about that edit.
 type boardChange func(b *schedule.Board, now time.Time, post postFunc) error
@@ -30,17 +31,20 @@ type boardNews struct {
 // its message. They are logged now, and sent by the outbox later. The monitoring service gets a ping if a run has
 // ended, or if the schedule is reported as stalled.
 func (w *worker) updateAndNotify(ctx context.Context, change boardChange) error {
-	var news boardNews // of the last try, because Update repeats its function after a conflict
+	// Update repeats its function after a conflict. Only the news of the last try is reported.
+	var news boardNews
 	err := w.board.Update(ctx, func(b *schedule.Board, now time.Time) (err error) {
 		news, err = w.applyBoardChange(b, now, change)
 		return err
 	})
 	if news.hasUnsent {
+		// Make the timer's next tick look for the unsent messages.
 		w.outbox.Watch()
 	}
 	if err != nil {
 		return err
 	}
+	// Keep a copy of the schedule's state on this machine, for when the board cannot be read.
 	w.updateMemory(w.sch.Name, news.stallCheck.count, news.stallCheck.pause)
 	for _, m := range news.posted {
 		w.controller.View.Info(m.Subject + "\n" + m.Body)
@@ -53,12 +57,13 @@ func (w *worker) updateAndNotify(ctx context.Context, change boardChange) error 
 	return nil
 }
 
-// applyBoardChange edits b without storing it. It also counts the lost runs: those due since the schedule's last success.
+// applyBoardChange edits b without storing it. It also counts the lost runs, which are those due since the schedule's last
+// success. It counts before the change to catch up on earlier runs, and afterwards to see whether the schedule is stalled.
 func (w *worker) applyBoardChange(b *schedule.Board, now time.Time, change boardChange) (news boardNews, err error) {
 	entry := b.Entry(w.sch.Name)
 	settledBefore := entry.Settled // the due time of the newest run that has an outcome
-	post := func(m notify.Message, only ...string) bool {
-		items := w.outboxItems(m, only...)
+	post := func(m notify.Message, onlyTo ...string) bool {
+		items := w.outboxItems(m, onlyTo...)
 		b.Outbox.Add(items...)
 		news.posted = append(news.posted, m)
 		return len(items) > 0
@@ -86,8 +91,8 @@ func (w *worker) postLocally(m notify.Message) {
 	w.outbox.Post(w.outboxItems(m)...)
 }
 
-// outboxItems addresses a message to the notify blocks named in only, or else to those that subscribe to its event.
-func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
+// outboxItems addresses a message to its recipients, as described at postFunc.
+func (w *worker) outboxItems(m notify.Message, onlyTo ...string) []outbox.Item {
 	if w.siteRequest.Lab {
 		m.Subject = "[lab] " + m.Subject
 	}
@@ -95,8 +100,8 @@ func (w *worker) outboxItems(m notify.Message, only ...string) []outbox.Item {
 		m.Schedule = w.sch.Name
 	}
 	to := notify.Recipients(w.outbox.Targets, m.Event)
-	if len(only) > 0 {
-		to = notify.Approvers(w.outbox.Targets, only)
+	if len(onlyTo) > 0 {
+		to = notify.Approvers(w.outbox.Targets, onlyTo)
 	}
 	return w.outbox.Items(m, to)
 }

@@ -24,7 +24,9 @@ func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 	perhapsReverted := lists.Filter(earlier, func(c *pastCall) bool { return r.sharesMachineWithAny(c, cleanups) })
 	step := r.past.stepAround(failure.Scope) // "" outside steps
 	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
-	if stepHasCleanedUp := step != "" && slices.ContainsFunc(cleanups, inStep); stepHasCleanedUp {
+	stepHasCleanedUp := step != "" && slices.ContainsFunc(cleanups, inStep)
+	if stepHasCleanedUp {
+		// Rule 1: CleanedUp makes the step start over, and MayHavePrepared leads to a question.
 		for _, c := range lists.Filter(r.recordedCalls, inStep) {
 			c.facts.CleanedUp = true
 		}
@@ -35,18 +37,22 @@ func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 		}
 		return
 	}
+	// Rule 2: ChangesAfterFailure leads to a question.
 	for _, c := range slices.Concat(perhapsReverted, cleanups) {
 		c.facts.ChangesAfterFailure = true
 	}
 }
 
-// findCleanups returns the changes after a failure that may have reverted the earlier changes.
+// findCleanups returns the changes after a failure that may have reverted the earlier changes. There are two kinds:
+//   - a change in or around the failed step, on a machine of the failed work (in the example, the mount and the copy);
+//   - a change in an error handler, on the machine of any earlier change.
 func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, withoutFailures *dryRun) (cleanups []*pastCall) {
 	failedWork := append(lists.Filter(earlier, func(c *pastCall) bool { return r.isNearFailure(c, failure) }), failure)
 	for _, c := range lists.Filter(r.callsAfter(failure), r.isSuccessfulChange) {
 		continuesFailedWork := r.isNearFailure(c, failure) && r.sharesMachineWithAny(c, failedWork)
-		// A change that a successful script does not make belongs to an error handler, unless an edit has removed it.
-		isInErrorHandler := !withoutFailures.failed() && !withoutFailures.reaches(c) && !r.cfg.Edited
+		unusedOnSuccess := !withoutFailures.failed() && !withoutFailures.reaches(c)
+		// In an edited script, the call may be unused only because the edit has removed it.
+		isInErrorHandler := unusedOnSuccess && !r.cfg.Edited
 		if continuesFailedWork || (isInErrorHandler && r.sharesMachineWithAny(c, earlier)) {
 			cleanups = append(cleanups, c)
 		}
