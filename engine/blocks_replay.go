@@ -12,19 +12,10 @@ import (
 // section must continue there. A resume therefore replays the failure that led there: the task (node) fails again with its
 // recorded error, without being executed. The same goes for a task whose failure was ignored.
 //
-// resumeInBlock applies the first rule that fits:
-//
-//  1. A failed task replays its failure. But an ignored failure is retried if an earlier task has made a new change, or if an
-//     assertion on its result has ended the run.
-//  2. A skipped task of a block is planned afresh, so that the block decides again whether it runs. But if the task uses host
-//     facts or has run_once, the block may not be what has skipped it, so the general rules decide.
-//  3. A completed task keeps its result if rescue or always has changed the host since. Planning it again would restore what
-//     that cleanup has reverted. But if outputs that other tasks use are lost, the general rules decide whether it runs again.
-//
 // In a progress.Task, End and LastChange are positions in the journal (0 is never), and Handled means ignored or rescued.
 
 // resumeInBlock decides on c, the task n for one host and item, if the task is in a block or its failure is ignored. If
-// decided is false, the caller goes on to the resume's general rules. fresh has the changes that the resume itself makes.
+// decided is false, the caller treats it like any other task. fresh has the changes that the resume itself makes.
 func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (_ resumption, decided bool) {
 	if !n.isInBlockOrIgnored() {
 		return resumption{}, false
@@ -34,25 +25,37 @@ func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges)
 	// An earlier task changes the host in this resume, or has done so since n ended.
 	followsNewChange := fresh.requiresRerun(w.book, n, host, s) || !w.isStillValid(n, host, recorded.End)
 
+	// The new change may have removed the cause of an ignored failure.
 	retriesIgnoredFailure := n.task.OnFailure == Ignore && followsNewChange
-	if hasFailed && !retriesIgnoredFailure { // rule 1
+	switch {
+	case hasFailed && !retriesIgnoredFailure:
 		return w.replayFailure(n, c, failedOn)
-	}
-	if wasSkipped := recorded.Ending == progress.Skipped && recorded.LastChange == 0; wasSkipped { // rule 2
-		if n.isInBlock() && !n.task.NeedsFacts && !n.once() {
-			planAfresh := resumption{}
-			return planAfresh, true
-		}
-		return resumption{}, false
-	}
-	if recorded.IsDone() && !followsNewChange && w.cleanupRanAfter(n, host) { // rule 3
-		result := w.itemResult(n, host, c, recorded)
-		if outputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; outputsLost {
-			return resumption{result: result}, false // resumeProxmoxTask uses the result, so that later tasks see the earlier change.
-		}
-		return resumption{skipped: true, result: result}, true
+	case recorded.Ending == progress.Skipped && recorded.LastChange == 0:
+		planAsInNewRun := resumption{}
+		return planAsInNewRun, n.mustReconsiderSkip()
+	case recorded.IsDone() && !followsNewChange && w.cleanupRanAfter(n, host):
+		return n.keepResultAfterCleanup(w.itemResult(n, host, c, recorded))
 	}
 	return resumption{}, false
+}
+
+// mustReconsiderSkip reports whether a skipped task is planned again, so that its block decides anew whether it runs. For
+// example, a rescue task was skipped because nothing had failed, and is needed if the body fails in the resume.
+func (n *node) mustReconsiderSkip() bool {
+	// A task can also be skipped by a condition on host facts, or because run_once has chosen another host.
+	mayHaveOtherCause := n.task.NeedsFacts || n.once()
+	return n.isInBlock() && !mayHaveOtherCause
+}
+
+// keepResultAfterCleanup skips a completed task, such as "create a temporary file" after the always section has deleted that
+// file. Planning the task again would create the file again.
+func (n *node) keepResultAfterCleanup(result HostResult) (_ resumption, decided bool) {
+	if outputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; outputsLost {
+		// Other tasks need the outputs, so the caller must decide whether the task runs again. It still gets the old result,
+		// through which resumeProxmoxTask lets later tasks see the earlier change.
+		return resumption{result: result}, false
+	}
+	return resumption{skipped: true, result: result}, true
 }
 
 // hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.

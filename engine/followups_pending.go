@@ -48,17 +48,19 @@ func (d *dueFollowUps) markIfPending(f followUpOn, assumed Scope) {
 	}
 }
 
-// hasWorkLeft applies the rule at the top of this file, with its exceptions.
+// hasWorkLeft reports whether the follow-up f still has to run for one of the changes.
 func (d *dueFollowUps) hasWorkLeft(f followUpOn, changes []followup.Note, assumed Scope) bool {
 	// In a block of "stop, convert, start", a second stop needs a second start, whatever the notes say about the first start.
 	notesOutdated := d.hasGroupRerunSince(f)
-	if !notesOutdated && d.hasFinished(f, changes) && !d.usesPending(f) {
+	hasValidFinish := !notesOutdated && d.hasFinished(f, changes) && !d.usesPending(f)
+	if hasValidFinish {
 		return false
 	}
 	// In "restart, and on failure restore the old file", the restore runs only if the restart is repeated and fails.
 	if d.rescuesFollowUp(f.node) {
 		return false
 	}
+	// The condition decides the rest. It is evaluated with the results that the notes imply for this host.
 	s := d.scopeOn(f, assumed)
 	s.Results = d.narrowResultsToHost(s.Results, changes, f.host)
 	return d.mayHaveItemToRun(f, s, notesOutdated)
@@ -70,11 +72,11 @@ func isItemCompletion(note followup.Note) bool { return note.FinishedTask == "" 
 // hasGroupRerunSince reports whether an earlier task of a follow-up's group, other than a read, has run again since the follow-up
 // last ended. A group is a block, a rolling block or a called runbook. The notes of a later process have a higher Sequence.
 func (d *dueFollowUps) hasGroupRerunSince(f followUpOn) bool {
-	last := 0
+	lastEnded := 0
 	for _, note := range slices.Concat(d.completions[f], d.completions[followUpOn{f.node, onAllHosts}]) {
-		last = max(last, note.Sequence)
+		lastEnded = max(lastEnded, note.Sequence)
 	}
-	isLater := func(note followup.Note) bool { return isItemCompletion(note) && note.Sequence > last }
+	isLater := func(note followup.Note) bool { return isItemCompletion(note) && note.Sequence > lastEnded }
 	for _, earlier := range d.book.nodes[:f.node.index] {
 		for _, host := range d.hostsByTask[earlier] {
 			ranAgain := hostsOverlap(host, f.host) && slices.ContainsFunc(d.completions[followUpOn{earlier, host}], isLater)

@@ -59,20 +59,14 @@ func (f *freshChanges) has(n *node, host string) bool {
 	return false
 }
 
-// requiresRerun reports whether the finished task n must run again on a host. There are three reasons:
-//
-//  1. An earlier task has a fresh change on the same host.
-//  2. n uses an output that a fresh change on another host produces.
-//  3. n is a follow-up, and a fresh change on any host triggers it.
-//
-// The methods below check one reason each. They need mu to be held.
+// requiresRerun reports whether the finished task n must run again on a host. It holds mu for the three methods below.
 func (f *freshChanges) requiresRerun(b *book, n *node, host string, s Scope) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.changesHostBefore(b, n, host) || f.renewsOutputFor(b, n, host) || f.triggersFollowUp(b, n, host, s)
 }
 
-// changesHostBefore checks reason 1.
+// changesHostBefore reports whether a task before n has a fresh change on the same host.
 func (f *freshChanges) changesHostBefore(b *book, n *node, host string) bool {
 	for changed := range f.tasks[host] {
 		if n.sharesRollingBlockWith(changed) && n.once() {
@@ -85,7 +79,7 @@ func (f *freshChanges) changesHostBefore(b *book, n *node, host string) bool {
 	return false
 }
 
-// renewsOutputFor checks reason 2.
+// renewsOutputFor reports whether n uses an output that a fresh change on another host produces.
 func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 	for _, tasks := range f.tasks {
 		for source := range tasks {
@@ -103,7 +97,9 @@ func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 	return false
 }
 
-// triggersFollowUp checks reason 3. A follow-up has a condition such as `when = task.config.changed`. The changes of earlier
+// triggersFollowUp reports whether a fresh change on any host triggers the follow-up n.
+//
+// A follow-up has a condition such as `when = task.config.changed`. The changes of earlier
 // processes must not trigger it a second time, so it is evaluated on a copy of the results that shows only fresh changes.
 func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) bool {
 	followsFreshChange := false
@@ -118,11 +114,12 @@ func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) 
 			continue
 		}
 		onlyFresh := map[string]HostResult{}
-		for name := range actual {
-			onlyFresh[name] = HostResult{Status: event.OK}
-			// If n has written a file, the mere retry of a keep_going task does not trigger it: later tasks may have added to the file.
-			if f.tasks[name][source] && !b.past.keepsFileDespiteRetry(source, n, host) {
-				onlyFresh[name] = HostResult{Status: event.Changed, Changed: true}
+		for sourceHost := range actual {
+			onlyFresh[sourceHost] = HostResult{Status: event.OK}
+			// One kind of fresh change does not count. Suppose that source has failed with keep_going, n has then written a
+			// file, and later tasks have added to it. If the retry of source triggered n, those additions would be lost.
+			if f.tasks[sourceHost][source] && !b.past.keepsFileDespiteRetry(source, n, host) {
+				onlyFresh[sourceHost] = HostResult{Status: event.Changed, Changed: true}
 				followsFreshChange = true
 			}
 		}

@@ -4,11 +4,14 @@ import "errors"
 
 // A resume executes a Lua script again from its first line. This file decides for each call whether it is executed, or
 // replayed: it then only returns the result that an earlier process has recorded. The first rule that applies decides:
-//  1. A write to a file that somebody has changed, and has chosen to keep, is replayed.
+//  1. A write to a file is replayed if somebody has edited the file since, and the user has chosen to keep that edit.
 //  2. A call that was never made, or never ended, is executed.
 //  3. A call in work that starts over is executed, unless it has read data that the run has overwritten since.
 //  4. A call whose result this controller lacks is executed if that is safe. Otherwise the resume is refused.
 //  5. Any other call is replayed.
+//
+// For example, a script reads a setting, lowers it and fails. An undo reverts the change, so this work starts over. The change is
+// executed again, but the read is replayed, because only the record is sure to have the original setting.
 //
 // A completed step repeats no work. Its function is only executed on replayed calls, to set the script's variables.
 // A dry run executes the script before the resume, without changes, to see which calls it would make.
@@ -30,15 +33,16 @@ func (c *Call) Replay(line func() string) (string, error) {
 		return mustExecute, nil
 	}
 	startsOver := s.isInWorkThatStartsOver(recorded)
-	replaysAll := s.dryRun != nil && s.dryRun.replaysAll                   // a dry run that only retraces the recorded calls
-	if startsOver && !replaysAll && !s.past.mustPreserveAnswer(recorded) { // rule 3
+	onlyRetracesRecord := s.dryRun != nil && s.dryRun.replaysAll
+	if startsOver && !onlyRetracesRecord && !s.past.mustPreserveAnswer(recorded) { // rule 3
 		return mustExecute, nil
 	}
 	value := s.valueOf(recorded.Entry)
 	if isLost := value == ""; isLost { // rule 4
 		return mustExecute, s.handleLostResult(recorded, line)
 	}
-	if startsOver && !recorded.answerReplaced {
+	isFirstResult := !recorded.answerReplaced // A resume can replace the recorded result with a newer one.
+	if startsOver && isFirstResult {
 		s.warnOnce(line() + " reuses its first result, because the run's own changes may have altered the data. A new run reads the data again")
 	}
 	c.noteReplayed(recorded, line)
@@ -55,8 +59,9 @@ func (s *Scope) isInWorkThatStartsOver(recorded *pastCall) bool {
 	return recorded.invalidated || s.resultsOutdated
 }
 
-// isSkippedInRestartedStep reports whether the approved plan shows a change as skipped, although TryRestartStep has since made its
-// completed step run again. The user has not approved a repeat, so the change stays finished. Call it with mu held.
+// isSkippedInRestartedStep protects a finished change from a repeat that the user has not approved. A completed step is
+// restarted if its function makes other calls than it has recorded (TryRestartStep). If the approved plan has shown a change
+// of that step as skipped, the change stays finished. Call it with mu held.
 func (s *Scope) isSkippedInRestartedStep(recorded *pastCall) bool {
 	return recorded.Kind == ChangeDone && s.restartedSteps[s.past.stepAround(s.name)] && s.cfg.Review.skipped[recorded.address()]
 }
