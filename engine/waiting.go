@@ -11,16 +11,18 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// A wait emits a changed status at most once per newReadingEvery, and repeats an unchanged status once per
-// sameReadingEvery.
+// While a task waits, for example until Ceph is healthy, it repeats a check. What a failed check has observed, such as
+// "2 OSDs are down", is a reading. This file emits the readings as events, so that the user sees why the task still waits.
+
+// A changed reading is emitted at most once per newReadingEvery, and an unchanged one once per sameReadingEvery.
 const (
 	newReadingEvery  = 2 * time.Second
 	sameReadingEvery = 15 * time.Second
 )
 
-// reportWait emits the latest failed check of a wait, unless the previous report is too recent.
-func (t *target) reportWait(ctx context.Context, last *event.Waiting, saw error, waited time.Duration) {
-	reading, gates := readingOf(saw)
+// reportWait emits the reading of a failed check, unless the previous event, last, is too recent. It updates last.
+func (t *target) reportWait(ctx context.Context, last *event.Waiting, failure error, waited time.Duration) {
+	reading, gates := readingOf(failure)
 	since := waited - last.Duration
 	isRecentRepeat := reading == last.Saw && since < sameReadingEvery
 	if t.n.task.Sensitive || since < newReadingEvery || isRecentRepeat {
@@ -34,35 +36,36 @@ func (t *target) reportWait(ctx context.Context, last *event.Waiting, saw error,
 
 // readingOf returns what a failed check observed, and the gates that failed. It omits a refusal's advice, which is
 // shown only if the wait fails.
-func readingOf(saw error) (reading string, gates []string) {
-	reading = saw.Error()
-	if refusals, ok := errors.AsType[module.Refusals](saw); ok {
+func readingOf(failure error) (reading string, gates []string) {
+	reading = failure.Error()
+	if refusals, ok := errors.AsType[module.Refusals](failure); ok {
 		var seen []string
 		for _, r := range refusals {
 			seen, gates = append(seen, r.Saw), append(gates, r.Gate)
 		}
 		reading = strings.Join(seen, "; ")
 	}
-	if closed, ok := errors.AsType[*module.ClosedGatesError](saw); ok {
+	if closed, ok := errors.AsType[*module.ClosedGatesError](failure); ok {
 		gates = closed.Gates
 	}
 	return reading, slices.Compact(slices.Clone(gates))
 }
 
-// ReportWait implements module.WaitReporter, for a module that polls by itself. The module calls saw after each failed
+// ReportWait implements module.WaitReporter, for a module that polls by itself. The module calls onFailure after each failed
 // check, and end when the wait is over.
-func (t *target) ReportWait(ctx context.Context, name string, limit time.Duration) (saw func(error), end func(error)) {
+func (t *target) ReportWait(ctx context.Context, name string, limit time.Duration) (onFailure func(error), end func(error)) {
 	began := t.e.cfg.Clock.Now()
 	last := event.Waiting{For: name, Limit: limit}
 	summary := event.Waited{For: name}
-	saw = func(err error) {
+	onFailure = func(err error) {
 		summary.Looks++
-		if summary.Looks == 1 { // report the first check at once, because the next may be much later
+		// The first check is reported at once, because the next may be much later. So pretend that the previous event is old.
+		if isFirstCheck := summary.Looks == 1; isFirstCheck {
 			last.Duration = -sameReadingEvery
 		}
 		t.reportWait(ctx, &last, err, t.e.cfg.Clock.Now().Sub(began))
 	}
-	return saw, func(err error) {
+	return onFailure, func(err error) {
 		if summary.Looks == 0 || t.n.task.Sensitive {
 			return
 		}

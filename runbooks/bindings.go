@@ -28,7 +28,8 @@ type binding struct {
 	env  *environment // the variables and tasks of the runbook that contains expr
 	// uses lists the expression's dependencies (host, facts, task results), including those of the bindings it refers to.
 	uses uses
-	// taskResults has the entries of uses.tasks, deduplicated and marked as indirect, for expressions that use the binding.
+	// taskResults is what an expression inherits by using the binding: whoever reads local.release indirectly reads
+	// task.uname.stdout. It has the entries of uses.tasks, without duplicates.
 	taskResults []taskUse
 	// convert, if set, fits an argument to its declaration, or marks a sensitive output as secret.
 	convert func(cty.Value) (cty.Value, diag.List)
@@ -83,6 +84,7 @@ func (b *binding) String() string {
 
 // collectUses sets b.uses and b.taskResults. It must already have run for the bindings that the expression refers to.
 func (b *binding) collectUses() {
+	// A binding belongs to no task and to no rolling block, hence the two empty arguments.
 	b.uses = b.env.usesIn("", nil, b.expr)
 	syntax, ok := b.expr.(hclsyntax.Expression)
 	if !ok || len(b.uses.tasks) == 0 {
@@ -139,14 +141,15 @@ func (t taskUse) unavailableResultError(valueName string, at hcl.Range) diag.Lis
 
 // checkResultsOf checks that the tasks which a local value uses have ended at the place where it is used.
 func (l *loader) checkResultsOf(b *binding, sc scope, at hcl.Range) diag.List {
-	for _, t := range b.taskResults {
-		if t.env != b.env {
-			continue // it comes from an argument, which was checked in the caller
+	for _, use := range b.taskResults {
+		if use.env != b.env {
+			continue // The result is passed in as an argument, which was checked in the calling runbook.
 		}
-		diags := l.checkTask(*t.reference, sc)
-		if diags != nil && sc.tasks.later(t.name) { // checkTaskNames reports a task that does not exist
+		// Check the reference as if it were written here. A task that does not exist at all is left to checkTaskNames.
+		diags := l.checkTask(*use.reference, sc)
+		if existsButUnavailable := diags != nil && sc.tasks.later(use.name); existsButUnavailable {
 			return diag.Error(diags[0].Summary, fmt.Sprintf("%s depends on %s (%s). %s",
-				b.ref, t.written, place(t.reference.SourceRange()), diags[0].Detail), at)
+				b.ref, use.written, place(use.reference.SourceRange()), diags[0].Detail), at)
 		}
 	}
 	return nil

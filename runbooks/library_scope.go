@@ -36,7 +36,8 @@ func (l *loader) checkLibraryReference(t hcl.Traversal) diag.List {
 	return diag.Error("Not allowed in a library", detail, t.SourceRange())
 }
 
-// localsOfLibrary is the suffix of ref.kind for a library's local value, as in "LIBRARY.local".
+// The loader identifies each value by a ref, which has a kind and a name. The site's local.port is ref{"local", "port"}.
+// In the library "ops", it is ref{"ops.local", "port"}, so that the two cannot collide. localsOfLibrary is that suffix.
 const localsOfLibrary = ".local"
 
 // kindAt returns the ref.kind for the first name of a reference. In a library's file, "local" means that library's
@@ -60,19 +61,19 @@ func (l *loader) computeLibraryValue(r ref) cty.Value {
 	return cty.DynamicVal
 }
 
-// evaluateLibraries makes the object library for the site, and the object local for each library.
+// evaluateLibraries computes the values that the site reads as library.NAME, and those that each library reads as local.NAME.
 func (l *loader) evaluateLibraries() {
-	object := func(kind string, names []string) cty.Value {
+	evaluateAll := func(kind string, names []string) cty.Value {
 		values := map[string]cty.Value{}
 		for _, name := range names {
 			values[name] = l.get(ref{kind, name}, hcl.Range{})
 		}
 		return cty.ObjectVal(values)
 	}
-	l.values["library"] = object("library", l.decls.libraries.order)
+	l.values["library"] = evaluateAll("library", l.decls.libraries.order)
 	l.libraryLocals = map[*library.Library]cty.Value{}
 	for _, lib := range l.libraries.all {
-		l.libraryLocals[lib] = object(lib.Name+localsOfLibrary, l.libraries.decls[lib].localNames)
+		l.libraryLocals[lib] = evaluateAll(lib.Name+localsOfLibrary, l.libraries.decls[lib].localNames)
 	}
 }
 
@@ -97,12 +98,12 @@ func libraryEnvFunc(lib *library.Library) function.Function {
 }
 
 // grantPaths lets a library use the absolute paths in an argument that comes from outside the library.
-func (all libraries) grantPaths(argument *Variable, g given) {
+func (all libraries) grantPaths(argument *Variable, passed given) {
 	lib := all.byFile[argument.Range.Filename]
-	if lib == nil || all.byFile[g.at.Filename] == lib {
+	if lib == nil || all.byFile[passed.at.Filename] == lib {
 		return
 	}
-	plain, _ := g.value.UnmarkDeep()
+	plain, _ := passed.value.UnmarkDeep()
 	_ = cty.Walk(plain, func(_ cty.Path, v cty.Value) (bool, error) { // only the callback could fail
 		if v.IsKnown() && !v.IsNull() && v.Type() == cty.String && filepath.IsAbs(v.AsString()) {
 			lib.Grant(v.AsString())
@@ -116,7 +117,7 @@ func (l *loader) readerFor(filename string) fileReader {
 	return fileReader{dir: filepath.Dir(l.src.open(filename)), home: l.around.home, seen: l.around.seen, library: l.libraries.byFile[filename]}
 }
 
-// optionsFor returns the options with the functions that compile a Lua file.
+// optionsFor returns the options for compiling a Lua file. For a file in a library, that library's compiler replaces the site's.
 func (l *loader) optionsFor(script string) Options {
 	o := l.opts
 	if lib := l.libraries.all.Holding(script); lib != nil && o.InLibrary != nil {
@@ -132,5 +133,6 @@ func (a *arguments) decodeInto(v cty.Value, args any) []*schema.Error {
 	if template, ok := args.(functionUser); ok {
 		template.UseFunctions(a.functions)
 	}
-	return append(wrong, a.libraries.Bind(a.library, a.module.Args(), args)...)
+	forbiddenPaths := a.libraries.Bind(a.library, a.module.Args(), args)
+	return append(wrong, forbiddenPaths...)
 }

@@ -18,10 +18,11 @@ import (
 // started. The facts come from the schedule's entry on the cluster's board. If the board cannot be read, they come from
 // this machine's copy, the schedule.Memory.
 
-// CheckSchedule is the catalogue's check of a schedule's last success.
+// CheckSchedule is the name of the check under which these findings are reported.
 const CheckSchedule = "schedule"
 
-// StalledFinding describes a schedule whose last due runs have not succeeded. entry is nil if the board cannot be read.
+// StalledFinding describes a schedule whose last due runs have not succeeded. count has the number of those runs, the due
+// time up to which they were counted, and the time of the last success. entry is nil if the board cannot be read.
 func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch schedule.Schedule, count schedule.Success, entry *schedule.Entry) pve.Finding {
 	last := "no successful run is recorded"
 	if !count.Last.IsZero() {
@@ -41,7 +42,8 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 	case entry.Claim != nil:
 		cause = "the run on " + entry.Claim.Controller + " has not finished"
 		remedy = "check that run: pxrun runs show " + cmp.Or(entry.Claim.Run, "last") + c.Hint(r)
-	case len(entry.History) > 0 && !count.Counted.After(entry.Settled): // the last due run has an outcome
+	case len(entry.History) > 0 && !count.Counted.After(entry.Settled):
+		// Settled is the due time of the latest run with an outcome. No later run was counted, so that outcome is the cause.
 		outcome := entry.History[len(entry.History)-1]
 		cause = "last result: " + string(outcome.Status)
 		if outcome.Reason != "" {
@@ -65,21 +67,24 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 func (m *Monitor) addSchedules(ctx context.Context, s *monitoredSite, cluster string, b *schedule.Board, status *ClusterStatus) {
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
+	const noCluster = ""
 	boards := map[string]*schedule.Board{cluster: b}
-	hasClusterless := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Enabled && d.Cluster == "" })
+	hasClusterless := slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Enabled && d.Cluster == noCluster })
 	if hasClusterless && cluster == s.doc.Site.Clusters[0].Name {
-		store := m.c.Board(s.doc, s.net, "")
+		store := m.c.Board(s.doc, s.net, noCluster)
 		defer store.Close()
-		boards[""], _, _ = store.Read(ctx) // the finding says if it rests on this machine's memory
+		// After an error the board is nil, and the finding says that it cannot be read.
+		boards[noCluster], _, _ = store.Read(ctx)
 	}
 	status.LastSuccess = map[string]time.Time{}
 	for _, d := range s.doc.Schedules {
-		if b, own := boards[d.Cluster]; own && d.Enabled {
-			m.addSchedule(ctx, s, d.Schedule, b, status)
+		if board, belongsHere := boards[d.Cluster]; belongsHere && d.Enabled {
+			m.addSchedule(ctx, s, d.Schedule, board, status)
 		}
 	}
 }
 
+// addSchedule adds a schedule's last success, and a finding if it is stalled or paused without an end.
 func (m *Monitor) addSchedule(ctx context.Context, s *monitoredSite, sch schedule.Schedule, b *schedule.Board, status *ClusterStatus) {
 	local := m.c.ScheduleMemory(s.Request, sch.Name)
 	var entry *schedule.Entry
@@ -93,6 +98,7 @@ func (m *Monitor) addSchedule(ctx context.Context, s *monitoredSite, sch schedul
 	}
 	count := sch.CountLost(b, local, m.c.Now(), schedule.SkipPlanned)
 	if count.Stalled() && entry != nil {
+		// Somebody may have resumed the failed run by hand. Correct the entry, which is a part of b, and count again.
 		m.amendResumedRun(ctx, s, sch, entry)
 		count = sch.CountLost(b, local, m.c.Now(), schedule.SkipPlanned)
 	}
@@ -108,7 +114,7 @@ func (m *Monitor) addSchedule(ctx context.Context, s *monitoredSite, sch schedul
 	}
 }
 
-// amendResumedRun updates a copy of the entry if a person has finished its last run. The board learns of that later.
+// amendResumedRun updates the entry in memory if a person has finished its last run. The stored board learns of that later.
 func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch schedule.Schedule, entry *schedule.Entry) {
 	id := entry.OpenRun(m.c.Now())
 	if id == "" {

@@ -26,15 +26,19 @@ func (p Policy) WithIncidents(names []string) Policy {
 // isIncidentIn reports whether names accepts an incident. Two lost disks are one incident today, but used to be two, and p.Former
 // then has both former names. The user must give either the present name, or all the former ones.
 func isIncidentIn(names []string, p Problem) bool {
+	// Every incident has at least one former name, and no other problem has any.
 	if isIncident := len(p.Former) > 0; !isIncident {
 		return false
 	}
+	// Look for the present name, which covers matches as --accept does. covers would also translate a former name, so it is
+	// not given any: the name of one lost disk must not accept both.
 	for _, name := range names {
 		isFormerName := strings.HasPrefix(name, formerRedundancy)
-		if name == p.Name() || (!isFormerName && covers(name, p)) { // covers matches as --accept does
+		if name == p.Name() || (!isFormerName && covers(name, p)) {
 			return true
 		}
 	}
+	// Otherwise all former names are required.
 	for _, former := range p.Former {
 		if !matchesFormerName(names, former) {
 			return false
