@@ -31,13 +31,17 @@ type externalChange struct {
 	overwritten bool // The old value is not available, and the run itself has replaced it, so the resume must refuse.
 }
 
-// askAboutExternalChange returns the question, or the result of the user's choice. If the change does not matter, it returns
-// fromJournal, the decision that was made without looking at the host.
+// askAboutExternalChange returns the question, or the result of the user's choice. There are three cases:
+//
+//  1. The change matters by itself. The user is asked about it, or has chosen already.
+//  2. It is a new answer that raises no question, but the user has made a choice about another one. It is accepted too.
+//  3. Otherwise fromJournal stands, which is the decision that was made without looking at the host.
 func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
 	w := p.b.past
 	change.Finished = true // Only finished calls get here.
 	label := w.labelOfExternalChange(pc, change)
 	decision := w.decideWithChoice(pc, change.History, label) // This also records a new choice.
+	// The reason Finished means that nothing speaks against skipping the call.
 	if changeMatters := decision.Reason != resume.Finished; changeMatters {
 		return p.resumptionAfterChange(pc, decision, change)
 	}
@@ -51,6 +55,7 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 // acceptNewAnswer records that the run continues with a new answer that raised no question of its own. Suppose that a task runs if
 // "installed && enabled", and that both reads have become true. The user was asked only about "enabled", but the run needs both.
 func (w *pastWork) acceptNewAnswer(read pastCall, label string) resume.Decision {
+	// The choice to continue is stored as Skip. The label still makes the read itself run again.
 	toContinue := resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}
 	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: label})
 	return toContinue

@@ -14,13 +14,14 @@ import (
 
 // supersession is the verdict on one call. The zero value lets the call be planned again.
 type supersession struct {
+	// supersedes says that later work supersedes the call, so the resume skips the call.
 	supersedes bool
 	// assumedCause is a later change, such as a shell command, that may or may not have altered the call's state. If the call is
 	// skipped although its state differs, the plan warns of that, and names this change as the possible cause.
 	assumedCause *certainty.Change
 }
 
-// findSupersession judges a finished call. The search s holds that call, what it reads, and the run's history.
+// findSupersession decides whether the resume must skip a finished call.
 func (w *pastWork) findSupersession(pc pastCall) supersession {
 	if pc.awaitsItsOnlyRun() || !pc.recorded.IsDone() {
 		return supersession{}
@@ -111,9 +112,12 @@ func (s laterChangeSearch) isSafeToRestore() bool {
 func (s laterChangeSearch) mustBePreserved(change *certainty.Change) bool {
 	n, host := s.past.book.nodes[change.Task], change.Subject
 	_, recorded := s.past.hostAndProgressOf(n, host)
-	if recorded.IsDone() || recorded.HasMade(progress.AnyItem) || !n.usesGeneralModule() { // It is not a failed command.
+	anyPartSucceeded := recorded.IsDone() || recorded.HasMade(progress.AnyItem)
+	isFailedCommand := !anyPartSucceeded && n.usesGeneralModule()
+	if !isFailedCommand {
 		return true
 	}
+	// A guard, such as `creates`, could prevent the next attempt. Unknown arguments may contain one.
 	args, _ := n.argumentsOf(Scope{Host: s.past.book.host(host)})
-	return args == nil || footprintOf(args).HasGuard() // A guard, such as `creates`, could prevent the next attempt.
+	return args == nil || footprintOf(args).HasGuard()
 }

@@ -112,7 +112,7 @@ type rollbackLog struct {
 	history rollbacks.History
 	// upgrade is the run's own runbook.
 	upgrade *Runbook
-	// userLimit keeps the upgrade's --userLimit after the rollback has replaced Config.Limit.
+	// userLimit keeps the upgrade's --limit after the rollback has replaced Config.Limit.
 	userLimit *[]string
 }
 

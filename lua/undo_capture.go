@@ -24,6 +24,9 @@ import (
 // The record is made from an undoCapture, a copy of the variables in memory. The copy has one slot for each global, upvalue
 // (an outer local, such as stopped) and table field. undo_encode.go walks the variables and encodes the slots, and
 // undo_tracking.go updates the slots after later assignments.
+//
+// The same walk serves two purposes. When the preamble ends, a scan notes which values it has created (noteRecreatable). At
+// undo.call, a capture records the variables, with a marker in place of each of those values (captureUndo).
 
 // captureUndo records what a function needs at the time of its registration.
 func (s *session) captureUndo(l *lua.LState, name string) (*undoCapture, error) {
@@ -51,8 +54,9 @@ type undoCapture struct {
 	trackingState
 
 	// recreatable has the functions, secrets and strings that the preamble recreates, by paths such as "config.token".
+	// A scan fills this map, and a capture reads it.
 	recreatable map[string]lua.LValue
-	// scanOnly is set by scanUndoVariables. encodeVariables then fills the map above, and the record is discarded.
+	// scanOnly says that this is a scan, whose record is discarded.
 	scanOnly bool
 	slots    map[slotKey]*slot
 	tables   map[*lua.LTable]*capturedTable
@@ -66,13 +70,13 @@ type reachedValues struct {
 	usedSlots   []*slot
 	usedTables  []*capturedTable
 	usesRequire bool
-	// postponed queues the encoding of updated slots, which must come last.
+	// postponed encodes the slots that the script has assigned since undo.call. They must come last: see encodeSlot.
 	postponed []func() error
 }
 
-func (s *session) newCapture(l *lua.LState, name string, preamble map[string]lua.LValue) *undoCapture {
+func (s *session) newCapture(l *lua.LState, name string, recreatable map[string]lua.LValue) *undoCapture {
 	return &undoCapture{
-		session: s, thread: l, name: name, recreatable: preamble,
+		session: s, thread: l, name: name, recreatable: recreatable,
 		slots: map[slotKey]*slot{}, tables: map[*lua.LTable]*capturedTable{},
 	}
 }
@@ -126,6 +130,7 @@ func (s *session) globalKey(name string) slotKey {
 // empty, because the script has yet to fill it, or if it appears after the registration.
 func (c *undoCapture) slotAt(key slotKey) *slot {
 	if c.slots[key] == nil {
+		// A capture gets its ID when undo.call registers it.
 		afterRegistration := c.id != ""
 		c.slots[key] = &slot{
 			slotKey: key, undoValue: key.scriptValue(), isVariable: key.upvalue != nil || key.table == c.session.state.G.Global,

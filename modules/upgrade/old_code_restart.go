@@ -60,7 +60,9 @@ func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartAr
 		return lists.Map(outdated, func(p oldcode.Process) module.Change { return restartService(host, p) }), nil
 	case t.Block() == nil:
 		return nil, errors.New(`of = "vms" needs a rolling block with a drain: use the runbook rolling_restart`)
-	case module.Performing(t): // the guest policies kept these VMs on the node, and old_code reports them
+	case module.Performing(t):
+		// The run has reached this task, so the drain is over. The VMs that are still outdated have stayed on the node because
+		// of their guest policies. The module old_code reports them.
 		return nil, nil
 	}
 	return []module.Change{{
@@ -94,7 +96,8 @@ func runsNewCode(ctx context.Context, t module.Target, host, service string) err
 	if slices.Contains(old.Names(), service) {
 		return fmt.Errorf("the service still has outdated processes (check: journalctl -u %s)", service)
 	}
-	if err != nil || service == oldcode.Manager {
+	isSystemdItself := service == oldcode.Manager
+	if err != nil || isSystemdItself {
 		return err
 	}
 	active := transport.Command{Argv: []string{"systemctl", "is-active", service + ".service"}, Timeout: time.Minute}

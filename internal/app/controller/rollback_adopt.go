@@ -16,8 +16,8 @@ import (
 // then finishes that node without changing a package. Its journal must still name the node, in a rollbacks.Restoring
 // event, or the node's rollback would count as unfinished for ever.
 
-// adoptRollback records that this run continues the unfinished rollback of another run. The module downgrade records
-// only the nodes on which it still has packages to change.
+// adoptRollback records that this run continues the unfinished rollback of another run. Normally the "downgrade" task
+// emits Restoring, but only for the nodes on which it still has packages to change.
 func (s *session) adoptRollback(ctx context.Context, plan *engine.Plan) {
 	if !s.isRollback() || !s.req.selectsAllTasks() || plan.Blocked() != nil {
 		return
@@ -59,8 +59,9 @@ func rollbackHosts(plan *engine.Plan) (hosts []string) {
 	return hosts
 }
 
-// hasUnfinishedRollback judges by the last run that has rolled the upgrade back on host. Without such a run, it looks
-// for a rollback in the upgrade's own journal.
+// hasUnfinishedRollback reports whether the last separate run that rolled the upgrade back on host has not finished.
+// Without such a run, the upgrade may have begun a rollback itself (on_node_failure = "rollback"). That one counts as
+// unfinished here, whatever its outcome.
 func hasUnfinishedRollback(upgrade *journal.Record, host string) bool {
 	if last := upgrade.Rollbacks.On(host); last.Run != "" {
 		return !last.Finished

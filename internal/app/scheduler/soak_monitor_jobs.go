@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,11 +35,15 @@ func (s *Scheduler) isMonitored(sch schedule.Schedule) bool {
 
 // awaitingSoak returns the schedules that wait for the soak of sch: later waves, and those whose after block names it.
 func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule) {
-	reachedOwnWave := false // a Family has the schedules of one block, in the order of their waves
+	ownWaveSoaks := sch.Wave != nil && sch.Wave.Soak > 0
+	// The schedules of one schedule block share a Family, and are listed in the order of their waves.
+	reachedOwnSchedule := false
 	for _, d := range s.doc.Schedules {
-		reachedOwnWave = reachedOwnWave || (d.Name == sch.Name && sch.Wave != nil)
-		laterWave := reachedOwnWave && d.Family == sch.Family && d.Wave != sch.Wave
-		if (laterWave && sch.Wave.Soak > 0) || waitsForSoakOf(d.Schedule, sch) {
+		if d.Name == sch.Name {
+			reachedOwnSchedule = true
+		}
+		laterWave := reachedOwnSchedule && d.Family == sch.Family && d.Wave != sch.Wave
+		if (laterWave && ownWaveSoaks) || waitsForSoakOf(d.Schedule, sch) {
 			all = append(all, d.Schedule)
 		}
 	}
@@ -53,15 +56,20 @@ func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
 	if !m.LastRunSucceeded() || nextRunHasBegun {
 		return time.Time{}
 	}
-	ends := []time.Time{{}}
+	successfulRuns := m.Green
+	var latest time.Time
 	for _, next := range s.awaitingSoak(m.Schedule) {
+		var end time.Time
 		if waitsForSoakOf(next, m.Schedule) {
-			ends = append(ends, next.Ready(*m.Green)) // the end of its after block's waiting period
+			end = next.Ready(*successfulRuns) // the end of its after block's waiting period
 		} else {
-			ends = append(ends, m.SoakEnd()) // the end of the wave's soak
+			end = m.SoakEnd() // the end of the wave's soak
+		}
+		if end.After(latest) {
+			latest = end
 		}
 	}
-	return slices.MaxFunc(ends, time.Time.Compare)
+	return latest
 }
 
 // wakeMonitor lets the next tick check whether a soak has begun.
