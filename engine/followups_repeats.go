@@ -13,9 +13,7 @@ import (
 // This file finds the follow-ups to repeat. It begins at each pending one, and visits the tasks (nodes) that it needs, then the
 // tasks that those need, and so on. A task needs, above all, the rest of its block and the tasks whose outputs it uses.
 //
-// A task that only reads is an exception: it is repeated alone, and the search does not go on to the rest of its block. Take
-// the block "read the version, restart", in which the restart uses the versions of all hosts. A pending restart on pve1 needs
-// the read on pve2. Without the exception, that read would in turn need the restart on pve2.
+// "Block" here means any group of follow-ups: a block, a rolling block or a called runbook (see sharesGroupWith).
 
 // repeatVisit is one step of the search: a follow-up that will run on a host.
 type repeatVisit struct {
@@ -33,7 +31,8 @@ func (d *dueFollowUps) markRepeated() {
 
 // markDependenciesRepeated marks everything that v needs, in a depth-first search.
 func (d *dueFollowUps) markDependenciesRepeated(v repeatVisit, visited map[repeatVisit]bool) {
-	visitWithBlock := repeatVisit{followUpOn: v.followUpOn} // If this wider visit was made, v can find nothing new.
+	// If the task was already visited together with its block, visiting it alone finds nothing new.
+	visitWithBlock := repeatVisit{followUpOn: v.followUpOn, alone: false}
 	if visited[v] || visited[visitWithBlock] {
 		return
 	}
@@ -51,6 +50,7 @@ func (d *dueFollowUps) markDependenciesRepeated(v repeatVisit, visited map[repea
 	}
 }
 
+// visitNeeds reports whether the search continues from v to the task other.
 func (d *dueFollowUps) visitNeeds(v repeatVisit, other *node) bool {
 	onlySharesBlock := v.node.sharesGroupWith(other) && !d.book.usesOutputOf(v.node, other)
 	if onlySharesBlock && v.alone {
@@ -59,8 +59,12 @@ func (d *dueFollowUps) visitNeeds(v repeatVisit, other *node) bool {
 	return d.book.needsFollowUp(v.node, other)
 }
 
-// isRepeatedAlone reports whether task is a read that can run without its block. It cannot if neededBy uses its output from
-// outside that block: in "stop the service, read its data, start it", nothing else would then stop the service for the read.
+// isRepeatedAlone reports whether task is a read that is repeated without the rest of its block. There are two cases:
+//
+//   - Normally a read is repeated alone. In the block "read the version, restart", a pending restart on pve1 may use the
+//     version of pve2. Reading that version again must not restart pve2.
+//   - If neededBy is outside the block and uses the read's output, the whole block is repeated. In the block "stop the
+//     service, read its data, start it", nothing else would stop the service for the read.
 func (d *dueFollowUps) isRepeatedAlone(task, neededBy *node) bool {
 	usedOutsideBlock := d.book.usesOutputOf(neededBy, task) && !neededBy.sharesGroupWith(task)
 	return d.book.onlyReads(task) && !usedOutsideBlock

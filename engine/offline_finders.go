@@ -14,7 +14,7 @@ import (
 // Some tasks, such as those of an upgrade, examine every Proxmox VE node of the cluster. Such a task (a finder) can confirm that
 // a node which does not respond (a silent node) is offline. For each offline node, the first rule that applies decides:
 //
-//  1. This run has taken it down, or a rolling block has no other host. It stays in the run, as an unreachable host.
+//  1. This run has taken it down, or all hosts of its rolling block are silent. It stays in the run, as an unreachable host.
 //  2. The user has accepted the problem, with --accept or the older argument tolerate. The node is skipped.
 //  3. A finder is in a rolling block, and the plan needs the node. The plan is refused.
 //  4. Otherwise it stays in the run.
@@ -32,23 +32,26 @@ func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node
 	}
 	t := &target{e: e, b: b, n: finders[0], hosts: b.inventory(b.rb.Cluster.Nodes)}
 	policy := t.AcceptPolicy().With(checks.Overrides{Tolerate: e.toleratedNodes(b, finders)})
-	rolls := slices.ContainsFunc(finders, (*node).isInRollingBlock)
+	hasRollingFinder := slices.ContainsFunc(finders, (*node).isInRollingBlock)
 	finder, _ := t.n.task.Module.NewArgs().(offline.Finder)
-	var found []offlineNode
+	var excluded []offlineNode
 	for _, name := range finder.FindOffline(ctx, t, silent) {
 		o := offlineNode{name: name}
 		excuse, excused := policy.Excuses(o.problem())
 		switch {
-		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name): // The node stays in the run, as an unreachable host.
-		case excused: // The user has accepted the problem.
+		case e.hasTakenDown(name), b.hasBlockOnlyFor(silent, name):
+			// Rule 1: the node stays in the run.
+		case excused:
+			// Rule 2: the node is skipped.
 			o.excuse = excuse
 			o.recordAcceptance(t)
-			found = append(found, o)
-		case rolls && b.requiresNode(name): // Nobody has accepted the problem, so addOffline will refuse the plan.
-			found = append(found, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
+			excluded = append(excluded, o)
+		case hasRollingFinder && b.requiresNode(name):
+			// Rule 3: the node is marked, so that addOffline will refuse the plan.
+			excluded = append(excluded, offlineNode{name: name, excuse: checks.Excuse{Text: assumedExcuse}, refused: true})
 		}
 	}
-	b.excludeOfflineNodes(found)
+	b.excludeOfflineNodes(excluded)
 }
 
 // offlineFinders are the tasks that examine every node of the cluster.
@@ -80,7 +83,7 @@ func (e *Engine) hasTakenDown(name string) bool {
 	return open && e.cfg.Past != nil
 }
 
-// hasBlockOnlyFor reports whether a rolling block has the named node, and only silent ones. Skipping them would turn
+// hasBlockOnlyFor reports whether the named node is in a rolling block whose hosts are all silent. Skipping them would turn
 // "pxrun maintenance NODE" into a success that has done nothing.
 func (b *book) hasBlockOnlyFor(silent []string, name string) bool {
 	return slices.ContainsFunc(b.offlineFinders(), func(n *node) bool {

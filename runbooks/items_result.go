@@ -18,8 +18,8 @@ import (
 //  1. resultsOfParts collects the result of each engine task, as the current host sees it.
 //  2. joinResults merges them attribute by attribute. For example, `changed` is true if any item has changed.
 //
-// The block has a taskShape, whose parts are the taskShapes of the engine tasks. A part's flag items says that its result
-// has the attribute `items` of a for_each.
+// A taskShape describes a result. The example has three: one for the whole block, and one for each of its parts, the engine
+// tasks NAME[a] and NAME[b].
 
 // engineTasks returns the shapes of the engine tasks that were built from one task block.
 func (s *taskShape) engineTasks() []*taskShape {
@@ -33,9 +33,10 @@ func (s *taskShape) engineTasks() []*taskShape {
 // withHostResults adds task.NAME.results, the results by host.
 func (s *taskShape) joinedValue(current engine.Scope, usage resultUsage, withHostResults bool) cty.Value {
 	joined := joinResults(s.resultsOfParts(current, usage, withHostResults)).AsValueMap()
-	hasForEach := s.parts[0].items // otherwise "items" is an output of the module
-	if items, has := joined["items"]; has && hasForEach {
-		joined["items"] = usage.inOrder(items) // a loop gets "2" before "10"
+	// A module may have its own output named "items". Only the items of a for_each are sorted, so that "2" precedes "10".
+	itemsAreOfForEach := s.parts[0].items
+	if items, has := joined["items"]; has && itemsAreOfForEach {
+		joined["items"] = usage.inOrder(items)
 	}
 	return cty.ObjectVal(joined)
 }
@@ -49,24 +50,25 @@ func (s *taskShape) resultsOfParts(current engine.Scope, usage resultUsage, with
 		result := part.value(current, usage, withHostResults)
 		_, ran := current.Results[part.name]
 		if ranElsewhere := ran && !part.hasOwnResult(current); ranElsewhere && hostHasItem {
-			result = part.asSkipped(result, current, usage)
+			result = partAsSkipped(part, result, current, usage)
 		}
 		results = append(results, result)
 	}
 	return results
 }
 
-// asSkipped is called on a part that ran on other hosts. It gives the result the status "skipped", and removes its outputs.
-func (s *taskShape) asSkipped(result cty.Value, current engine.Scope, usage resultUsage) cty.Value {
+// partAsSkipped takes the result of a part that ran on other hosts, gives it the status "skipped", and removes its outputs.
+func partAsSkipped(part *taskShape, result cty.Value, current engine.Scope, usage resultUsage) cty.Value {
 	attrs := result.AsValueMap()
 	addStatus(attrs, engine.HostResult{Status: event.Skipped})
-	for _, name := range s.outputs {
+	for _, name := range part.outputs {
 		delete(attrs, name)
 	}
-	// pve1 can still ask for task.NAME.items["b"], unless that has no definite value.
-	dependsOnHostOrder := s.block != nil && s.block == usage.block // the expression is in the task's own rolling block
-	ranOnSeveralHosts := len(current.Results[s.name].Hosts) > 1
-	if s.items && (dependsOnHostOrder || ranOnSeveralHosts) {
+	// pve1 can still ask for task.NAME.items["b"], unless that has no definite value. Within the task's own rolling block, pve2
+	// may run before or after pve1. And an item that ran on several hosts has several values.
+	usedInOwnRollingBlock := part.block != nil && part.block == usage.block
+	ranOnSeveralHosts := len(current.Results[part.name].Hosts) > 1
+	if part.items && (usedInOwnRollingBlock || ranOnSeveralHosts) {
 		attrs["items"] = cty.EmptyObjectVal
 	}
 	return cty.ObjectVal(attrs)

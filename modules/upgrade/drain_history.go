@@ -25,7 +25,7 @@ type drainHistory struct {
 	outside  []*ledger // nodes that --limit excludes, and that may have the update
 }
 
-// pendingCanary returns the pending canary, or "" if there is none.
+// pendingCanary returns the pending canary, or "" if there is none. run is the ID of this run.
 func (h drainHistory) pendingCanary(run string) (node string, noneFinishedByThisRun bool) {
 	switch byThisRun := recordsOfRun(h.finished, run); len(byThisRun) {
 	case 0:
@@ -52,8 +52,9 @@ func (h drainHistory) canaryOfEarlierRun() string {
 	return latest.Node
 }
 
-// belongsToPresentUpdate guesses which update a drain was for. The waiting nodes lack the present update. If one of
-// them was drained later or by the same run, the drain was for an older update.
+// belongsToPresentUpdate guesses which update a drain was for. Suppose that pve1 was drained on Monday and pve2 on Tuesday,
+// and that pve2 is still waiting for the present update. Then Tuesday's drain was for an older update, and so was Monday's.
+// The same holds if one run drained both nodes.
 func (h drainHistory) belongsToPresentUpdate(drain *ledger) bool {
 	return !slices.ContainsFunc(h.waiting, func(other *ledger) bool { return other.Since > drain.Since || other.Run == drain.Run })
 }
@@ -62,8 +63,9 @@ func recordsOfRun(records []*ledger, run string) []*ledger {
 	return lists.Filter(records, func(record *ledger) bool { return record.Run == run })
 }
 
-// drainHistoryOf groups the latest drain records by the state of their nodes in the rolling block.
-func (w *world) drainHistoryOf(t module.Target, block module.Roll, remaining []rolling.Node) (history drainHistory) {
+// drainHistoryOf groups the latest drain records by the state of their nodes in the rolling block. planned has the
+// nodes of the simulated run, with the versions that they will get.
+func (w *world) drainHistoryOf(t module.Target, block module.Roll, planned []rolling.Node) (history drainHistory) {
 	for _, node := range slices.Sorted(maps.Keys(w.latest)) {
 		record := w.latest[node]
 		host, inBlock := block.Find(node)
@@ -75,7 +77,7 @@ func (w *world) drainHistoryOf(t module.Target, block module.Roll, remaining []r
 			history.finished = append(history.finished, record)
 		case inBlock:
 			history.waiting = append(history.waiting, record)
-		case !t.Selected(node) && inService && !w.lacksPlannedVersions(node, remaining):
+		case !t.Selected(node) && inService && !w.lacksPlannedVersions(node, planned):
 			history.outside = append(history.outside, record)
 		}
 	}
@@ -84,8 +86,8 @@ func (w *world) drainHistoryOf(t module.Target, block module.Roll, remaining []r
 
 // lacksPlannedVersions reports whether a node is known to lack versions that others are about to get.
 func (w *world) lacksPlannedVersions(node string, others []rolling.Node) bool {
-	has := w.Nodes[node]
-	return has == nil || slices.ContainsFunc(others, func(n rolling.Node) bool {
-		return pve.CompareVersions(has.QEMU, n.Work.QEMU) < 0 || pve.CompareVersions(has.Manager, n.Work.Manager) < 0
+	installed := w.Nodes[node]
+	return installed == nil || slices.ContainsFunc(others, func(n rolling.Node) bool {
+		return pve.CompareVersions(installed.QEMU, n.Work.QEMU) < 0 || pve.CompareVersions(installed.Manager, n.Work.Manager) < 0
 	})
 }

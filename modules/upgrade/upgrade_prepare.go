@@ -17,14 +17,18 @@ import (
 //  3. If the host was not drained, check that the downloaded packages need no drain.
 //  4. Check the gates of the cluster (upgrade_install_gates.go).
 //
+// A run fixes the versions that it installs on each host, so that a later release cannot slip in. minorUpgrade.Pin stores them
+// in the run's saved settings, which have nothing to do with apt's pins. A staging cluster fixes versions by testing them.
+//
 // In a packages.State, Upgrade is apt's simulation, and objections are reasons not to upgrade, such as a full disk.
 // heading is the title of any refusal.
 
 // prepare downloads the host's planned package versions, and checks the gates right before the upgrade.
 func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading string, s packages.State) (packages.State, error) {
 	host := t.Host().Name
-	if parallelInstalls := together(t, host); len(parallelInstalls) > 0 { // refused, because packages restart corosync
-		return s, parallelInstalls
+	// Several nodes must not be upgraded together, because packages restart corosync.
+	if refusals := together(t, host); len(refusals) > 0 {
+		return s, refusals
 	}
 	wasAlreadyDownloaded := s.IsDownloaded()
 	s, err := a.downloadPackages(ctx, t, host, s)
@@ -36,7 +40,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 			return s, err
 		}
 	}
-	if expect.KeptInPlace(t, host) { // not drained
+	if notDrained := expect.KeptInPlace(t, host); notDrained {
 		if rs := refuseIfDrainNeeded(host, heading, s.Demand(s.Upgrade).Drain); len(rs) > 0 {
 			return s, rs
 		}
@@ -44,12 +48,12 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 	return s, a.checkClusterGates(ctx, t, heading, s)
 }
 
-// downloadPackages fetches the host's planned package versions. It first refreshes old package lists, unless the
-// versions are already fixed.
+// downloadPackages fetches the host's planned package versions. It first refreshes old package lists, unless this
+// run has already fixed the versions, in which case s.ListAge is zero.
 func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	heading := "upgrade " + host
 	objections := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
-	if s.ListAge > a.MaxAge { // ListAge is zero once the versions are fixed
+	if s.ListAge > a.MaxAge {
 		var err error
 		if s, err = a.refreshBeforeDownload(ctx, t, host, heading, s); err != nil {
 			return s, err
@@ -57,16 +61,19 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 	}
 	fixedByThisRun, fixedByStagingCluster := s.Terms.Pinned, s.Terms.Tested != nil
 	if !fixedByThisRun && !fixedByStagingCluster {
+		// Install nothing newer than what the run has fixed for the other nodes.
 		s = minorUpgrade.LimitToClusterVersions(t, host, s)
 	}
 	simulated := s.Unknown == ""
-	if s.Upgrade.Nothing() && simulated { // record that this run installs nothing here
+	if s.Upgrade.Nothing() && simulated {
+		// Record that this run installs nothing on the host.
 		minorUpgrade.Pin(t, packages.Node{Name: host, State: s})
 		return s, nil
 	}
 	if rs := refused(host, heading, objections(s)); len(rs) > 0 {
 		return s, rs
 	}
+	// The downloader checks apt's final choice of packages for objections again, and prepares the rollback.
 	mayGetOtherVersions := a.Other
 	downloader := minorStock(t, host, heading, a.Hold, mayGetOtherVersions, a.limits(), objections)
 	return downloader.Download(ctx, t, host, s)

@@ -15,7 +15,10 @@ import (
 
 // The periodic review of a cluster includes the readiness check, which plans each scheduled upgrade in advance. An
 // obstacle is a problem that would make that upgrade refuse. This file turns the check's answers into
-// schedule.Conditions. A condition's News is sent when its Holds changes, so the user hears of each obstacle once.
+// schedule.Conditions.
+//
+// A condition is a named statement, such as "this obstacle exists". Holds says whether it is true now. The message News is
+// sent only when Holds changes, so the user hears of each obstacle once. Calm is the quiet period below.
 
 // obstacleQuietPeriod is how long an obstacle that comes and goes must be stable before it is notified again. It exceeds a
 // day, so that a guest or a server that is switched on daily is not reported daily.
@@ -35,6 +38,7 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (condition
 	return append(conditions, v.heldBackConditions(ctx, heldPackages, now)...)
 }
 
+// readiness returns one answer for each scheduled upgrade, with the obstacles from its plan and those from nextRun.
 func (v review) readiness(ctx context.Context) []readiness.Readiness {
 	answers := v.planUpgrades(ctx)
 	return lists.Map(answers, v.nextRun(ctx).addObstacles)
@@ -57,8 +61,10 @@ func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	planning, cancel := context.WithTimeout(ctx, reviewWithin/2)
 	defer cancel()
 	answers, _ := v.c.planReadiness(planning, v.net.Conn, v.doc.Site, requests)
+	// A run that began during planning would cause false obstacles. So if there are any, read the cluster's state afresh and
+	// repeat the check from above.
 	if slices.ContainsFunc(answers, func(a readiness.Readiness) bool { return a.State == readiness.Blocked }) {
-		// A run that began during planning would cause false obstacles. Drop the cached status, so that v.cachedHealth reads again.
+		// v.reports is the cache of v.cachedHealth.
 		delete(v.reports, v.req.Cluster)
 	}
 	if reason := whyUnplannable(v.cachedHealth(ctx, v.req.Cluster)); reason != nil {
@@ -94,7 +100,7 @@ func incompleteCheckConditions(answer readiness.Readiness) []schedule.Condition 
 
 // obstacleConditions returns one condition per problem. A notification is sent for each new problem, and when the last
 // problem is gone.
-func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (conditions []schedule.Condition) {
+func obstacleConditions(answer readiness.Readiness, previous schedule.Conditions) (conditions []schedule.Condition) {
 	prefix := "obstacle " + answer.Schedule + " "
 	names, text := answer.Names(), answer.Text()
 	for _, name := range names {
@@ -108,9 +114,9 @@ func obstacleConditions(answer readiness.Readiness, known schedule.Conditions) (
 	if answer.State == readiness.Ready {
 		news = "ready again: " + text
 	}
-	for _, key := range slices.Sorted(maps.Keys(known)) {
+	for _, key := range slices.Sorted(maps.Keys(previous)) {
 		if name, found := strings.CutPrefix(key, prefix); found && !slices.Contains(names, name) {
-			conditions = append(conditions, schedule.Condition{Name: key, News: news, Calm: obstacleQuietPeriod})
+			conditions = append(conditions, schedule.Condition{Name: key, Holds: false, News: news, Calm: obstacleQuietPeriod})
 		}
 	}
 	return conditions

@@ -53,18 +53,19 @@ func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decisi
 		}
 	}
 	err := w.updateAndNotify(ctx, func(b *schedule.Board, now time.Time, post postFunc) error {
-		if !due.After(b.Digest) {
+		if alreadySent := !due.After(b.Digest); alreadySent {
 			return nil
 		}
 		b.Digest = due
-		var week []Status
+		var schedules []Status
 		for _, d := range w.doc.Schedules {
 			if d.Cluster == w.sch.Cluster {
-				count := d.CountLost(b, w.controller.ScheduleMemory(w.siteRequest, d.Name), now, schedule.SkipPlanned)
-				week = append(week, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now, Success: count})
+				// Count the due runs in a row that had no success. Too many of them mean that the schedule has stalled.
+				lostRuns := d.CountLost(b, w.controller.ScheduleMemory(w.siteRequest, d.Name), now, schedule.SkipPlanned)
+				schedules = append(schedules, Status{Schedule: d.Schedule, Entry: *b.Entry(d.Name), Now: now, Success: lostRuns})
 			}
 		}
-		m := digestOf(week, due.AddDate(0, 0, -7), w.command("runs"))
+		m := digestOf(schedules, due.AddDate(0, 0, -7), w.command("runs"))
 		m.ID = w.messageIDPrefix(due)
 		post(m)
 		return nil
@@ -75,20 +76,22 @@ func (w *worker) sendDigest(ctx context.Context, due time.Time) (schedule.Decisi
 	return schedule.Decision{Action: schedule.Done}, nil
 }
 
-// digestOf builds the summary of a cluster's scheduled runs since a time. runsCommand lists them.
-func digestOf(week []Status, since time.Time, runsCommand string) notify.Message {
+// digestOf builds the summary of a cluster's scheduled runs since a time. runsCommand is the command with which the
+// user can list them.
+func digestOf(schedules []Status, since time.Time, runsCommand string) notify.Message {
 	var body strings.Builder
 	var total, succeeded int
-	qualifier := ""
+	totalPrefix := ""
 	troubled := false
-	for _, s := range week {
+	for _, s := range schedules {
 		fmt.Fprintf(&body, "\n%s (%s)\n", s.Name, s.Runbook)
-		if s.Forgotten.After(since) { // the board's history does not cover the whole week
-			qualifier = "the last "
+		if s.Forgotten.After(since) {
+			// The board has dropped some runs of this week, so the verdict reads "3 of the last 5 runs succeeded".
+			totalPrefix = "the last "
 			fmt.Fprintf(&body, "  earlier runs: %s\n", runsCommand)
 		}
-		expired := s.Claim != nil && !s.Claim.Live(s.Now)
-		troubled = troubled || expired || s.Success.Stalled()
+		claimExpired := s.Claim != nil && !s.Claim.Live(s.Now)
+		troubled = troubled || claimExpired || s.Success.Stalled()
 		for _, o := range s.History {
 			if o.Ended.After(since) {
 				total++
@@ -105,12 +108,12 @@ func digestOf(week []Status, since time.Time, runsCommand string) notify.Message
 			fmt.Fprintf(&body, "  next: %s\n", s.Stamp(next))
 		}
 	}
-	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, qualifier, total), "Nothing to do."
+	verdict, advice := fmt.Sprintf("%d of %s%d runs succeeded", succeeded, totalPrefix, total), "Nothing to do."
 	if succeeded < total || troubled {
 		advice = "The reasons are listed below. For details: " + runsCommand
 	}
 	return notify.Message{
-		Event: event.MomentDigest, Subject: "pxrun: weekly summary" + onClusterSuffix(week[0].Cluster) + ": " + verdict,
+		Event: event.MomentDigest, Subject: "pxrun: weekly summary" + onClusterSuffix(schedules[0].Cluster) + ": " + verdict,
 		Body: verdict + ". " + advice + "\n" + body.String(),
 	}
 }

@@ -7,40 +7,43 @@ import (
 )
 
 // A volatile read of a Lua runbook, such as the command date, gives another result ("answer") every time. A resume
-// keeps the first answer without asking, unless the new answer changes the outcome of a condition or a check.
+// keeps the first answer without asking, unless the present answer changes the outcome of a condition or a check.
 //
-// To find that out, a dry run executes the script with the new answer and makes no change. Its calls are
+// To find that out, a dry run executes the script with the present answer and makes no change. Its calls are
 // compared with those of r.predictedResume, the dry run with the first answer. "mkdir /backup/Tue" in place of
 // "mkdir /backup/Mon" counts as the same call.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
 func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
-	read, now := r.describe(c), r.presentAnswer(c)
-	if !read.Volatile || now.Failed {
+	read, present := r.describe(c), r.presentAnswer(c)
+	if !read.Volatile || present.Failed {
 		return false
 	}
-	dry := r.dryRunWithAnswer(c, now.Value)
-	before, after := r.predictedResume.callsByScope(), dry.callsByScope()
-	for i := range min(len(before), len(after)) {
-		old := before[i]
-		if old.address == after[i].address {
+	dry := r.dryRunWithAnswer(c, present.Value)
+	withFirstAnswer, withPresentAnswer := r.predictedResume.callsByScope(), dry.callsByScope()
+	for i := range min(len(withFirstAnswer), len(withPresentAnswer)) {
+		call, counterpart := withFirstAnswer[i], withPresentAnswer[i]
+		if call.address == counterpart.address {
 			continue // the same call with the same arguments
 		}
-		if !equalApartFromAnswers(r.descriptions[old.address], r.descriptions[after[i].address], read.FirstAnswer.Text, now.Text) {
+		a, b := r.descriptions[call.address], r.descriptions[counterpart.address]
+		if !equalApartFromAnswers(a, b, read.FirstAnswer.Text, present.Text) {
 			return false
 		}
-		if r.resultMayAffectScript(old) {
-			return true // The dry run lacks the recorded result of this call, so only the calls up to here can be compared.
+		// The journal has a result for "ls /backup/Mon", but none for "ls /backup/Tue". If the script uses that result, its later
+		// calls cannot be compared. All calls up to here have matched, which is taken as enough.
+		if r.resultMayAffectScript(call) {
+			return true
 		}
 	}
-	return len(before) == len(after) && dry.failed() == r.predictedResume.failed()
+	return len(withFirstAnswer) == len(withPresentAnswer) && dry.failed() == r.predictedResume.failed()
 }
 
 // resultMayAffectScript reports whether the script's later calls may depend on the result of v.
 func (r *reviewer) resultMayAffectScript(v *dryRunCall) bool {
 	wasChange := v.replayed && v.record.Kind == ChangeDone
-	calledForEffect := r.descriptions[v.address].Reads == ""
-	isRead := !v.wouldChange && !wasChange && !calledForEffect
+	isChange := v.wouldChange || wasChange
+	isRead := r.descriptions[v.address].Reads != "" && !isChange
 	return isRead || v.inCompletedStep || r.outputUsed[v.address]
 }
 
