@@ -29,7 +29,8 @@ type acceptedLog struct {
 // add is given the records that tasks report. It keeps the first finding of each accepted problem, and ignores the rest.
 func (l *acceptedLog) add(record module.Record) {
 	r, ok := record.(module.Reading)
-	if !ok || r.Problem == "" || r.Override == "" {
+	isAcceptedProblem := ok && r.Problem != "" && r.Override != ""
+	if !isAcceptedProblem {
 		return
 	}
 	l.matched.Store(r.Problem, true)
@@ -87,15 +88,16 @@ func (n *node) withRunbookArgument(record module.Record) module.Record {
 	return finding
 }
 
-// overrideAsArgument translates a text such as "ATTRIBUTE = true". The text stays the same if no argument sets the attribute.
+// overrideAsArgument turns "ATTRIBUTE = true" into "ARGUMENT = true", if a runbook argument sets the attribute.
 func (n *node) overrideAsArgument(override string) string {
 	// Task.Choices makes this translation only for refusals, so wrap the text in one.
 	attribute, _, _ := strings.Cut(override, " = ")
 	assignment := override[len(attribute):]
 	refusal := permit.With(&module.Refusal{}, permit.Attribute(attribute).Then(assignment))
 
-	// The first choice is the whole translation. One more follows for each runbook argument in it.
-	if choices := n.task.Choices(refusal); len(choices) > 1 {
+	// Choices returns the translated text, followed by an entry for the runbook argument if there is one.
+	choices := n.task.Choices(refusal)
+	if hasArgument := len(choices) > 1; hasArgument {
 		return choices[0].Text
 	}
 	return override

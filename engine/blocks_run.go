@@ -32,6 +32,7 @@ func (r *run) performBlock(ctx context.Context, s *Parallel, rollingHosts []stri
 		if r.stopped() != nil || ctx.Err() != nil {
 			return false
 		}
+		// After a step has failed, only the steps of the always section run, until one of those fails too.
 		inAlways := s.sectionOf(i) == flow.Always
 		if !stepFailed || (inAlways && !alwaysFailed) {
 			succeeded := r.admitStepInBlock(step, rollingHosts) && r.step(ctx, step, rollingHosts)
@@ -71,9 +72,11 @@ func (f blockFailure) preventsProcedure() bool {
 	return !f.rescued && f.node.task.OnFailure != Continue
 }
 
-// endsRun reports whether the failure is neither rescued nor tolerated by the task's on_failure.
+// endsRun reports whether the failure is neither rescued nor tolerated. Two values of on_failure tolerate it: Continue goes on
+// without the host, and KeepGoing goes on with it.
 func (f blockFailure) endsRun() bool {
-	return f.preventsProcedure() && f.node.task.OnFailure != KeepGoing
+	tolerated := f.node.task.OnFailure == Continue || f.node.task.OnFailure == KeepGoing
+	return !f.rescued && !tolerated
 }
 
 // leaveBlock acts on the failures that a block has not rescued.

@@ -21,11 +21,11 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 	stopChecks := g.monitor.start(ctx)
 	defer stopChecks()
 
-	// beginSoak records the start, and endSoak waits until the time is up. A canary that is tested with the guests of the next
-	// host does not wait here: that host is drained first, and the test then waits for the rest of the soak.
 	if block.Soak > 0 {
 		g.beginSoak(ctx, host)
 	}
+	// Normally endSoak waits here until the time is up. But if the canary test needs the guests of pve2 on pve1, the drain of
+	// pve2 may overlap the soak. The test then waits for the rest of it.
 	if !block.overlapsSoak(canaryTest) {
 		g.endSoak(ctx, host)
 	}
@@ -34,7 +34,8 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 	}
 	ok = r.steps(ctx, block.Between, []string{host})
 
-	// The block itself checks when it starts a host and when it ends. If neither is about to happen, check once more now.
+	// The block itself checks for incidents only when it starts a host and when it ends. If all hosts have started and some are
+	// still in progress, neither happens soon, so check once more now.
 	hosts := r.blockOf(block, host)
 	if inProgress, notStarted := hosts.Away, hosts.Later; len(inProgress) > 0 && len(notStarted) == 0 {
 		g.monitor.poll(ctx)

@@ -20,22 +20,23 @@ import (
 
 // noteModule is called after require has loaded a module.
 func (s *session) noteModule(l *lua.LState, name string) error {
-	if missedRestore := s.undos.isRunningUndo() && s.undos.invocation.restorer != nil; missedRestore {
-		return s.restoreModule(name) // The undo function itself has loaded the module, after step 3.
+	// If the undo function itself loads a module, step 3 is already over. That module gets its data now.
+	if s.undos.isRunningUndo() && s.undos.invocation.restorer != nil {
+		return s.restoreModule(name)
 	}
 	s.undos.modules = append(s.undos.modules, name)
 	s.markModuleRecreatable(l, name)
 	return nil
 }
 
-// markModuleRecreatable is step 1. Functions and secrets cannot be stored, so each undo function has a map of the values that
-// another process can recreate. The values of a freshly loaded module are added to these maps.
+// markModuleRecreatable is step 1. Functions and secrets cannot be stored. But those of a freshly loaded module need not be,
+// because another process recreates them by loading it too. They are noted for each undo function that can reach them.
 func (s *session) markModuleRecreatable(l *lua.LState, name string) {
-	for undoName, recreatable := range s.undos.recreatable {
+	for undoName, noted := range s.undos.recreatable {
 		reachable := s.scanUndoVariables(l, undoName).recreatable // functions, secrets and strings, by path
 		for path, v := range reachable {
 			if strings.HasPrefix(path, modulePath(name)) {
-				recreatable[path] = v
+				noted[path] = v
 			}
 		}
 	}
@@ -46,7 +47,8 @@ func modulePath(name string) string { return fmt.Sprintf("require(%q)", name) }
 
 // hasUnrecordedModule reports whether the undo function uses require, and the script has loaded a module that the record lacks.
 func (c *undoCapture) hasUnrecordedModule() bool {
-	return c.usesRequire && len(c.record.Modules)/2 < len(c.session.undos.modules)
+	recordedModules := len(c.record.Modules) / 2
+	return c.usesRequire && recordedModules < len(c.session.undos.modules)
 }
 
 // encodeModule is step 2. It adds a module's current data to the record.
@@ -78,10 +80,11 @@ func (s *session) restoreModule(name string) error {
 		old = lua.LNil
 	}
 	for i := 0; i+1 < len(invocation.record.Modules); i += 2 {
-		if invocation.record.Modules[i] != name {
+		recordedName, data := invocation.record.Modules[i], invocation.record.Modules[i+1]
+		if recordedName != name {
 			continue
 		}
-		value, err := invocation.restorer.decode(invocation.record.Modules[i+1], old)
+		value, err := invocation.restorer.decode(data, old)
 		if err != nil {
 			return fmt.Errorf("%s: %w", modulePath(name), err)
 		}

@@ -14,8 +14,8 @@ import (
 // This file computes a binding's value. How long the value is cached depends on what the binding reads:
 //
 //	dir  = "/srv/${self.name}"    1. neither facts nor results: for the whole run, in binding.cache
-//	text = upper(task.a.stdout)   2. facts or results: only while one consumer is evaluated, in the map `evaluated`
-//	out  = task.a.stdout          3. an alias of a result: not at all, because the value depends on the consumer
+//	out  = task.a.stdout          2. an alias of a result: not at all, because the value depends on the consumer
+//	text = upper(task.a.stdout)   3. facts or results: only while one consumer is evaluated, in the map `evaluated`
 
 // value returns the binding's value. consumerUsage says where the consumer is, and how it reads the results of tasks.
 func (b *binding) value(current engine.Scope, consumerUsage resultUsage, evaluated map[*binding]bindingResult) bindingResult {
@@ -78,17 +78,19 @@ func (b *binding) isAlias() bool {
 	return !diags.HasErrors() && len(t) > 1
 }
 
-// throughAlias handles case 3. If task a has no stdout, reading task.a.stdout is an error, except in an expression that tests
+// throughAlias handles case 2. If task a has no stdout, reading task.a.stdout is an error, except in an expression that tests
 // it for null. The test `local.out == null` must work too, although it is in the consumer and does not mention stdout.
 // So the alias is evaluated with its own usage and the consumer's combined.
 func (usage resultUsage) throughAlias(consumerUsage resultUsage, alias string) resultUsage {
-	usage.testsForNull = maps.Clone(consumerUsage.testsForNull)
-	if usage.testsForNull[alias] { // a test of "out" counts as a test of "stdout"
-		maps.Copy(usage.testsForNull, usage.reads)
+	combined := usage
+	// Both maps are sets of names. If the consumer tests "out", the names that the alias reads, such as "stdout", count as tested.
+	combined.testsForNull = maps.Clone(consumerUsage.testsForNull)
+	if consumerUsage.testsForNull[alias] {
+		maps.Copy(combined.testsForNull, usage.reads)
 	}
-	usage.reads = maps.Clone(usage.reads)
-	maps.Copy(usage.reads, consumerUsage.reads)
-	return usage
+	combined.reads = maps.Clone(usage.reads)
+	maps.Copy(combined.reads, consumerUsage.reads)
+	return combined
 }
 
 // evaluate evaluates the binding's expression. For an argument, it also checks the value against the declaration.

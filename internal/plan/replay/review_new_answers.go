@@ -20,14 +20,17 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		return
 	}
 	harmless, doubts := r.classifyNewAnswers(changed)
+	// This only marks the doubts; the user is asked later. That choice replaces any earlier decision to start over.
 	for _, c := range doubts {
 		c.askAboutNewAnswer()
-		c.startOverArranged = false // The user's choice replaces any earlier decision to start over.
+		c.startOverArranged = false
 	}
+	// Each doubt is updated to its present answer. The exception is a script that continues and still needs the first answer,
+	// for example to restore a setting that it has overwritten.
 	doubtsToUpdate := doubts
 	if r.choice == resume.ChoiceContinue && len(doubts) > 0 {
 		for _, c := range doubts {
-			if c.keepsFirstAnswer { // The script has overwritten a setting, for example, and must restore the first value.
+			if c.keepsFirstAnswer {
 				r.acceptAsOwnChange(c)
 			}
 		}
@@ -64,7 +67,8 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 // updateRetryDescriptions keeps the plan from announcing the retry of a failed "install 1.0" that the script no longer calls.
 // It compares the changes that the script would make with the first answers and with the present ones.
 func (r *reviewer) updateRetryDescriptions() {
-	withPresentAnswers := r.dryRunWith() // It includes the decisions that were just made.
+	// A new dry run sees the answers that usePresentAnswer has just recorded. r.predictedResume was made before that.
+	withPresentAnswers := r.dryRunWith()
 	withFirstAnswers := r.predictedResume
 	before, after := withFirstAnswers.plannedChanges(), withPresentAnswers.plannedChanges()
 	for i, at := range before {
