@@ -34,11 +34,12 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
-# The demo and the checks share one compilation of pxrun's own code without inlining, which saves a quarter of the time. Only the
-# packages in which tests spend their time keep it. `make build`, packages and releases are fully optimised.
-# Keep this list short: the go command compiles each pattern again for every dependency of every test.
-INLINED := $(addprefix github.com/pxrun/pxrun/lab/,internal/... machine/... vfs)
-NO_INLINING := '-gcflags=work=-l -dwarf=false' $(INLINED:%=-gcflags=%=-dwarf=false)
+# The demo and the checks share one compilation, mostly without inlining, which saves a quarter of the time. The packages in
+# which tests spend their time keep it. `make build`, packages and releases are fully optimised.
+# Keep the patterns few: the go command compiles each one again for every dependency of every test.
+INLINED := $(addprefix github.com/,hashicorp/... zclconf/go-cty/... yuin/...) \
+  $(addprefix github.com/pxrun/pxrun/lab/,internal/... machine/... vfs)
+NO_INLINING := '-gcflags=github.com/...=-l -dwarf=false' '-gcflags=net/...=-l -dwarf=false' $(INLINED:%=-gcflags=%=-dwarf=false)
 demo demo-night quick test stories simulations race e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
@@ -91,9 +92,10 @@ EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# The compiler collects garbage only when it reaches its memory limit.
 build: ## build the binary ./pxrun
 	@echo 'Compiling pxrun. The first time, this takes about 2 minutes on two processors.'
-	@$(PLAIN) GOMAXPROCS=$(COMPILER_THREADS) $(GO) build -p $(PROCESSORS) $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
+	@$(PLAIN) GOGC=off GOMAXPROCS=$(COMPILER_THREADS) $(GO) build -p $(PROCESSORS) $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
 
 package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS, VERSION, MAINTAINER
 	$(PLAIN) $(GO) build $(STAMP) -trimpath -ldflags '$(LDFLAGS)' -o '$(DIST)/pxrun' .
