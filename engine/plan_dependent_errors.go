@@ -34,12 +34,14 @@ type failedHostPlan struct {
 // collapseDependentErrors edits the plans of the task n, so that one mistake produces one message.
 func (p *planner) collapseDependentErrors(n *node, plans []HostPlan) {
 	failures := p.explainModuleErrors(n, plans)
-	if !n.keepsGoing() {
-		// Two tasks may also run into the very same problem. This sets Follows if an earlier task has reported it.
+	onFailure := n.task.OnFailure
+	if onFailure != KeepGoing {
+		// Independent tasks may meet the same problem, as a preflight check and a cluster join do. p.told has the problems that
+		// were reported so far, and follow sets Follows in each plan that only repeats them.
 		p.told.follow(n.task.Path, plans)
 	}
 	// If the run continues after the task's failure, later tasks must report their own errors.
-	if failureStopsRun := n.task.OnFailure != Continue && !n.keepsGoing(); failureStopsRun {
+	if onFailure != Continue && onFailure != KeepGoing {
 		for _, f := range failures {
 			p.failed = append(p.failed, unplannedTask{Task: f.task, step: cmp.Or(f.plan.Follows, n.task.Path)})
 		}
@@ -90,7 +92,9 @@ func (p *planner) describeDependencies(n *node, h *HostPlan) depends.Task {
 	// After a panic the arguments are not known, and the problem is shown as the task's own.
 	_ = guard(n.spec.Name, func() error { args = n.task.Module.Args().Encode(h.args); return nil })
 	t := depends.Describe(n.task.Module, cmp.Or(n.task.Label, n.task.Name), args, nodes)
-	t.Unreached = h.Unreachable && !h.needsAll // The task itself is fine then, and its objects from earlier runs still exist.
+	// Unreached means that the task has failed only because of an unreachable host that it can do without. The task itself is
+	// fine then, and its objects from earlier runs still exist.
+	t.Unreached = h.Unreachable && !h.needsAll
 	if !n.isClusterWide() {
 		t.Host = h.Host
 	}

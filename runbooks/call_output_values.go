@@ -32,9 +32,10 @@ func (s *taskShape) addRunbookOutputs(attrs map[string]cty.Value, current engine
 // whyMissing is the explanation for the user.
 func (s *taskShape) outputValue(name string, current engine.Scope, usage resultUsage) (v cty.Value, whyMissing string) {
 	output, when := s.returns.byName[name], s.returns.when
-	result, ran := s.combinedResult(current)
+	result, hasResult := s.combinedResult(current)
+	// An expression that refers to `self`, as in self.name, can only be evaluated for a host.
 	needsHost := output.uses.self || when.self
-	if !ran && needsHost {
+	if !hasResult && needsHost {
 		return cty.DynamicVal, ""
 	}
 	hosts := slices.Collect(maps.Keys(result.Hosts))
@@ -65,18 +66,20 @@ func (s *taskShape) isSkipped(current engine.Scope) (skipped, known bool) {
 	if unconditional := s.returns.when.evaluate == nil; unconditional {
 		return false, true
 	}
-	result, ran := s.combinedResult(current)
+	result, hasResult := s.combinedResult(current)
 	status := result.Status
 	if current.Host != nil {
 		status = cmp.Or(result.Hosts[current.Host.Name].Status, status)
 	}
-	hasRealResult := ran && !result.Forecast
+	hasRealResult := hasResult && !result.Forecast
 	if hasRealResult && status != event.Skipped {
 		return status == event.NotRun, true // a call that was never reached has no outputs either
 	}
-	// The status Skipped is ambiguous: the call's condition was false, or each of its tasks was skipped by its own.
+	// The condition decides if there is no real result yet. It also decides for the status Skipped, which a call gets even
+	// with a true condition if all of its tasks are skipped.
 	holds, unknown, _ := s.returns.when.evaluate(current)
-	return !holds, unknown == nil || hasRealResult
+	mustWaitForRun := unknown != nil && !hasRealResult
+	return !holds, !mustWaitForRun
 }
 
 // onHost returns a copy of current for the named host.

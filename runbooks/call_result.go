@@ -41,6 +41,7 @@ func (s *taskShape) runbookCallValue(current engine.Scope, usage resultUsage, wi
 
 // standardCallAttributes returns the attributes that an ordinary task would have with the call's combined result.
 func (s *taskShape) standardCallAttributes(current engine.Scope, usage resultUsage, withHostResults bool) map[string]cty.Value {
+	// Make up an ordinary task with an empty name, and a scope in which that task has the combined result.
 	ordinary := &taskShape{}
 	ordinaryScope := current
 	ordinaryScope.Results = nil
@@ -59,7 +60,7 @@ func (s *taskShape) combinedResult(current engine.Scope) (engine.TaskResult, boo
 		if !ran {
 			return engine.TaskResult{}, false
 		}
-		// In a rolling block, Hosts has only the current host.
+		// The loop below is not enough for these flags, because in a rolling block result.Hosts has only the current host.
 		all.Changed = all.Changed || result.Changed
 		all.Failed = all.Failed || result.Failed
 		all.Forecast = all.Forecast || result.Forecast

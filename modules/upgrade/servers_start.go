@@ -36,10 +36,12 @@ func (w *waiting) startServers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	drainRecord := *record
-	drainRecord.Ignored = nil // hide the guests whose HA the drain has suspended, so that HA stays suspended for now
+	// Ignored lists the guests whose HA the drain has suspended. Starting one of them would also restore its HA, which must
+	// stay suspended for now.
+	recordWithoutHA := *record
+	recordWithoutHA.Ignored = nil
 	timeouts := releaseArgs{Start: startLimit, Move: w.args.Within}
-	returnToService := filling{node: w.host, w: cluster, l: drainRecord, args: timeouts}
+	returnToService := filling{node: w.host, w: cluster, l: recordWithoutHA, args: timeouts}
 	for _, entry := range returnToService.inStartOrder() {
 		if err := returnToService.startServer(ctx, w.t, entry); err != nil {
 			return err
@@ -55,7 +57,7 @@ func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerG
 	if !stillStopped || !isServer || !entry.DownWithNode() || g.Node != f.node {
 		return nil
 	}
-	// The drain left such a guest running, so a user may have stopped it on purpose.
+	// If the drain has left the guest running, a user may have stopped it on purpose. It then stays stopped.
 	if entry.StaysOnDrainedNode() {
 		drainedAt := f.l.Since
 		if onPurpose, err := stoppedOnPurpose(ctx, t, g, drainedAt); onPurpose || err != nil {
@@ -63,6 +65,5 @@ func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerG
 		}
 	}
 	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
-	var onLocked func() // no queue of starts needs to know that the guest is locked
-	return f.start(ctx, t, g, entry, onLocked)
+	return f.start(ctx, t, g, entry, nil)
 }

@@ -71,12 +71,15 @@ func (s *Scheduler) withRejections(
 
 // inherited returns own, the blocked versions of cluster, plus those of the clusters in ahead.
 //
-// Suppose that A has rolled back a version, and B has inherited that entry. Cluster C then ignores B's copy if it has
-// A's list, so that unblocking the version on B does not unblock it on C. A never takes its own entry back from B.
+// The origin of an entry is the cluster that has rolled the version back. Suppose that this is "test", and that "staging"
+// has inherited a copy. That copy is ignored in two cases:
+//
+//   - test never takes its own entry back from staging.
+//   - "prod" ignores it if test's own list was read, so that unblocking the version on staging does not unblock it on prod.
 func (all blockedByCluster) inherited(cluster string, own packages.Rejections, ahead []string) packages.Rejections {
 	for _, other := range ahead {
 		own = own.Inherit(other, lists.Filter(all[other], func(r packages.Rejection) bool {
-			// r.Cluster is where other has inherited the entry from, or "" for other's own rollback.
+			// r.Cluster is the origin of a copy. It is "" in an original entry, which therefore always passes.
 			originatedHere := r.Cluster == cluster
 			originWasRead := all[r.Cluster] != nil
 			return !originatedHere && !originWasRead
@@ -91,14 +94,15 @@ func (s *Scheduler) copyBlockedVersions(ctx context.Context, all blockedByCluste
 	if !slices.ContainsFunc(ahead, func(other string) bool { return all[other] != nil }) {
 		return nil
 	}
-	failures := wait.All(s.hosts(cluster), maxConnections, func(h inventory.Host) error {
+	errPerNode := wait.All(s.hosts(cluster), maxConnections, func(h inventory.Host) error {
 		return s.withRejections(ctx, h, func(ctx context.Context, n *rejections.Node) error {
 			record := all.inherited(cluster, n.Boot.Rejected, ahead)
 			return errors.Join(n.MergeLocalCopy(ctx, record), n.WriteClusterCopy(ctx)) // writes the node's own copy, and the shared one in /etc/pve
 		})
 	})
-	if len(failures) == 0 || slices.Contains(failures, nil) { // one node is enough: the others read the shared copy
+	// Success on one node is enough, because the others read the shared copy.
+	if len(errPerNode) == 0 || slices.Contains(errPerNode, nil) {
 		return nil
 	}
-	return fmt.Errorf("cluster %s: cannot block the package versions that other clusters have rolled back: %w", cluster, failures[0])
+	return fmt.Errorf("cluster %s: cannot block the package versions that other clusters have rolled back: %w", cluster, errPerNode[0])
 }

@@ -19,6 +19,9 @@ import (
 // file notifies the user when the monitor finds a fault: the cluster is unreachable, or has an incident such as a
 // crashed guest. The alert says that the next cluster is on hold, and how to continue. The monitor's state remembers
 // the alert between checks.
+//
+// Suppose that the cluster "test" was upgraded, and "prod" is next. Then w is the worker of test, soaking is what the monitor
+// has read from test, and waiting is a worker for prod.
 
 // updateSoakAlert notifies the first fault of a soak, and the first permanent fault. A crash loop thus sends one
 // message.
@@ -43,14 +46,16 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 	}
 	hold.Blocker = w.sch
 	hold.Blocked = waiting.sch
-	if waiting.sch.Wave != nil { // updateAndNotify also counts skipped runs, and attributes them to this hold.
+	// updateAndNotify also counts the waiting schedule's skipped runs. With waves, it takes their reason from skippedByWave.
+	if waiting.sch.Wave != nil {
 		waiting.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: schedule.Rollout{soaking}}
 	}
 	message := soakAlert(waiting, soaking, hold)
 	message.ID = soakAlertID(hold)
 	err := waiting.updateAndNotify(ctx, func(b *schedule.Board, _ time.Time, post postFunc) error {
 		history := b.Entry(waiting.sch.Name).History
-		if len(history) == 0 || history[len(history)-1].Reason != hold.Reason { // else a scheduled run has reported it
+		reportedByLastRun := len(history) > 0 && history[len(history)-1].Reason == hold.Reason
+		if !reportedByLastRun {
 			post(message)
 		}
 		return nil

@@ -14,22 +14,28 @@ import "context"
 type Outcome struct {
 	// Value has the results or the error. It is "" if they cannot be stored.
 	Value string
-	// ChecksumText is the text whose checksum the journal gets for a private read. It is "" if the results may be secret.
-	ChecksumText string
-	// SecretText replaces Value if the results contain a known secret. Only its checksum is stored, in the private file.
-	SecretText string
 	// Failed means that the call has raised a Lua error.
 	Failed bool
 	// ListsGuests means that the result is a list of guests.
 	ListsGuests bool
-	// Harmless marks a read that is not private because it is a fixed query, such as cluster:votes.
-	Harmless bool
-	// Confidential marks a change that is private, namely an HTTP request.
-	Confidential bool
-	// Textless marks a read that is not private because its result is only a status.
-	Textless bool
 	// Read is what the call has read, if it made no change.
 	Read Subject
+
+	// These flags are the exceptions to the default.
+
+	// Harmless marks a read that is not private because it is a fixed query, such as cluster:votes.
+	Harmless bool
+	// Textless marks a read that is not private because its result is only a status.
+	Textless bool
+	// Confidential marks a change that is private, namely an HTTP request.
+	Confidential bool
+
+	// Only the checksums of these texts are stored. They let a resume recognise a result whose Value it does not have.
+
+	// ChecksumText is the result of a private read, or "" if it may be secret. Its checksum goes to the journal.
+	ChecksumText string
+	// SecretText replaces Value if the results contain a known secret. Its checksum goes to the private file.
+	SecretText string
 }
 
 func (o Outcome) isPrivateRead() bool { return !o.Harmless && !o.Textless }
@@ -50,7 +56,8 @@ func (c *Call) End(ctx context.Context, o Outcome) error {
 	case c.hasEverBegunChange() && !o.Failed:
 		return s.write(ctx, append(c.conditions, pendingEntry{Entry: c.entry(ChangeDone, o.Value), private: o.Confidential}))
 	case o.ListsGuests && c.isFirst && !o.Failed:
-		// The first list stays valid even if its step starts over, because a resume must work on the same guests.
+		// A step may make the same query for guests several times. The first list stays valid even if the step starts over,
+		// because a resume must work on the same guests.
 		s.addPending(pendingEntry{Entry: c.readEntry(GuestSelection, o)})
 	default: // A read, or an error without a failed task.
 		c.bufferConditions()
@@ -80,6 +87,13 @@ func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	return e
 }
 
+// Expect prepares a call for Report. outcomeOf converts the raw output of the command or request.
+func (c *Call) Expect(outcomeOf func(result any) Outcome) {
+	if c != nil {
+		c.outcomeOf = outcomeOf
+	}
+}
+
 // Report ends a successful command or HTTP request early, before the engine marks its change as done in the journal. If the
 // result were written after that mark, a kill between the two writes would make a resume repeat the call.
 func (c *Call) Report(ctx context.Context, result any) {
@@ -90,11 +104,4 @@ func (c *Call) Report(ctx context.Context, result any) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	c.outcomeWritten = err == nil // after an error, the interpreter's own call of End tries again
-}
-
-// Expect prepares a call for Report. outcomeOf converts the raw output of the command or request.
-func (c *Call) Expect(outcomeOf func(result any) Outcome) {
-	if c != nil {
-		c.outcomeOf = outcomeOf
-	}
 }
