@@ -42,7 +42,11 @@ func (p *planner) leavesFailureToRun(n *node, host string, err error) bool {
 	if err == nil || !n.isInBlockOrIgnored() {
 		return false
 	}
-	return n.handlesError(err) || (statusOf(err) != event.Unreachable && p.b.past.hasBlockChangedHost(n, host))
+	if n.handlesError(err) {
+		return true
+	}
+	// A block that has changed the host before the resume must clean up, which it can only do on a reachable host.
+	return statusOf(err) != event.Unreachable && p.b.past.hasBlockChangedHost(n, host)
 }
 
 // predictFailedResult gives the plan a failed result if the task is certain to fail in the run too. Later tasks are then
@@ -53,12 +57,13 @@ func (p *planner) predictFailedResult(n *node, hp *HostPlan) {
 	}
 }
 
+// failsForCertain reports whether a deferred failure will also occur in the run. Only such a failure has a predicted result.
 func (h HostPlan) failsForCertain() bool { return h.failureDeferred && h.result != nil }
 
 // mayPassInRun reports whether a task that fails now may find another state, or get other arguments, in the run.
 func (p *planner) mayPassInRun(n *node, hp *HostPlan) bool {
-	// The work on other hosts or in parallel branches may come first. That does not matter to the internal plan with which a
-	// rolling block asks whether a host has anything to do right now.
+	// In a rolling or parallel block, the work on other hosts or branches may come first and remove the cause.
+	// A plan that only looks for work ignores this: its question is whether the host has anything to do now.
 	othersMayGoFirst := n.isInRollingBlock() || n.branches != nil
 	if othersMayGoFirst && !p.onlyLooksForWork() {
 		return true
@@ -72,7 +77,7 @@ func (p *planner) mayPassInRun(n *node, hp *HostPlan) bool {
 
 func (p *planner) replaceErrorWithNote(n *node, hp *HostPlan) {
 	note, reason := describeToleratedFailure(n, hp)
-	if checksDrift := p.e.cfg.Compare; checksDrift && n.performsAction() {
+	if p.isDriftCheck() && n.performsAction() {
 		hp.Skipped = note // No run follows to which a command could be deferred.
 	} else {
 		hp.Deferred = note + ": " + reason

@@ -19,8 +19,10 @@ import (
 //  2. All three tasks have finished, and then the user has edited the copy.
 //  3. The copy has failed, and the run has continued to the unmount, as with keep_going.
 //
-// The type node is a task, and "command" is always the mount. Time is measured in two ways. A position, such as a task's
-// LastChange, is an index into the journal. A stop is an end of the run: stop 1 precedes the first resume, stop 2 the second.
+// The type node is a task, and "command" is always the mount. Time is measured in two ways:
+//
+//   - A position, such as a task's LastChange, is an index into the journal.
+//   - A stop is an end of the run: stop 1 precedes the first resume, stop 2 the second.
 //
 // The user must be asked only once about each failure or edit. So the search for each situation returns a label that identifies
 // what it has found, such as "2" for a block that failed at stop 2. The label is "" if the situation does not apply.
@@ -65,7 +67,7 @@ func (w *pastWork) failedBlockAfter(command pastCall) (label string) {
 }
 
 // isInLaterBlockThan reports whether n follows the command, and the block that handles n's failure is not the command's block.
-// handlingBlocks are the enclosingBlocks without those outside the task's rolling block or built-in runbook.
+// In "block A { command, rolling { block B { n } } }" that is so: A encloses both tasks, but only B handles a failure of n.
 func (n *node) isInLaterBlockThan(command *node) bool {
 	return n.index > command.index && n.handlingBlocks.Outermost() != command.enclosingBlocks.Outermost()
 }
@@ -90,27 +92,27 @@ func (w *pastWork) editedTaskAfter(command pastCall) (label string) {
 	return ""
 }
 
-// mayHaveCleanedUpAfter reports whether anything that could be the unmount has run after n, the copy.
-func (w *pastWork) mayHaveCleanedUpAfter(n *node, command pastCall) bool {
+// mayHaveCleanedUpAfter reports whether anything that could be the unmount has run after the edited task, the copy.
+func (w *pastWork) mayHaveCleanedUpAfter(edited *node, command pastCall) bool {
 	host := command.host
-	// A rescue or always section has made a change after n.
-	if w.cleanupRanAfter(n, host) {
+	// A rescue or always section has made a change after the copy.
+	if w.cleanupRanAfter(edited, host) {
 		return true
 	}
-	// n has keep_going, so a later task may be meant to clean up even if n fails.
-	if n.keepsGoing() && w.lastPossibleCleanup(n, host) > 0 {
+	// The copy has keep_going, so a later task may be meant to clean up even if the copy fails.
+	if edited.keepsGoing() && w.lastPossibleCleanup(edited, host) > 0 {
 		return true
 	}
-	// n is itself a command, and both n and a later task have done more than write a file.
+	// The copy is itself a command, and both the copy and a later task have done more than write a file.
 	hasActed := func(task *node) bool {
 		return task.changesMoreThanFiles() && task.isUserTask() && w.progressOf(task, host).HasMade(progress.AnyItem)
 	}
-	if n.hasImperativeModule() && hasActed(n) && slices.ContainsFunc(w.book.nodes[n.index+1:], hasActed) {
+	if edited.hasImperativeModule() && hasActed(edited) && slices.ContainsFunc(w.book.nodes[edited.index+1:], hasActed) {
 		return true
 	}
 	// The mount and the copy are in one block, which has made a further change.
-	inSameBlock := n.handlingBlocks.Outermost() == command.node.handlingBlocks.Outermost()
-	return inSameBlock && w.hasLaterChangeInBlock(n, host)
+	inSameBlock := edited.handlingBlocks.Outermost() == command.node.handlingBlocks.Outermost()
+	return inSameBlock && w.hasLaterChangeInBlock(edited, host)
 }
 
 // failedTaskAfter looks for a later failed task that was followed by a possible cleanup (situation 3). The label is the number

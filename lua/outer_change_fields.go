@@ -18,8 +18,12 @@ import (
 //  2. a value that the step assigns to the field (assignedField);
 //  3. either of these in a table from which t inherits through __index (field).
 //
-// Three special names are treated like fields: unknownKeySlot is t[k] with an unknown k, keysSlot stands for the keys of t,
-// and metatableSlot for its metatable.
+// c.slots has the values that the step assigns, by table and field name. Four special names are treated like fields:
+//
+//	unknownKeySlot  t[k] with an unknown k
+//	allFieldsSlot   everything that is assigned to any field of t
+//	keysSlot        the keys of t
+//	metatableSlot   the metatable of t
 
 // setField notes the assignment table[name] = value, and reports it if the table may be from outside.
 func (c *changeSearch) setField(tables referents, name string, values referents) {
@@ -116,7 +120,10 @@ func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 	values := referents{}
 	switch name {
 	case metatableSlot:
-		c.outerValue(t) // Only its check of the metamethods is needed here, which thus covers _G too.
+		// outerValue checks the metamethods of most tables, but the table of globals gets here without passing through it.
+		if metatable, ok := t.Metatable.(*lua.LTable); ok {
+			c.reportScriptMetamethods(metatable)
+		}
 		return c.outerValue(t.Metatable)
 	case keysSlot:
 		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
@@ -152,8 +159,10 @@ func (c *changeSearch) reportScriptMetamethods(metatable any) {
 	c.visited[metatable] = true
 	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
 		for method := range c.rawField(referents{metatable: true}, "__"+name) {
+			// A script can install its own function or a built-in one, such as table.insert. The metamethods that pxrun
+			// installs are neither.
 			f, _ := method.(*lua.LFunction)
-			if hasLuaSource(method) || c.session.builtinNames[f] != "" { // pxrun's own metamethods have no name.
+			if hasLuaSource(method) || c.session.builtinNames[f] != "" {
 				c.reportChange()
 			}
 		}

@@ -20,22 +20,21 @@ import (
 //     private file on the controller.
 //  4. Anything else is written as it is.
 //
-// To learn what the preamble has made, the same walk runs at its end with scanOnly set, and fills c.recreatable.
+// The variables are therefore encoded once at the end of the preamble, with c.scanOnly set. That scan serves only to fill
+// c.recreatable with the values that the preamble has made.
 
 // encodeSpecial is the encoder's hook. path names the value, such as "config.token". If done is false, the encoder
 // writes the value to the journal as it is.
 func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done bool, err error) {
 	if t, isTable := v.(*lua.LTable); isTable && !c.session.isLibrary(t) {
-		if !c.scanOnly {
-			c.session.resolvePlaceholder(c.thread, t, "") // the table may be a stand-in for a call's result, which is now used
-		}
-		stored, err = c.encodeTable(path, c.captureTable(t))
+		stored, err = c.encodeScriptTable(path, t)
 		return stored, true, err
 	}
 	text, isText := v.(lua.LString)
 	_, isFunction := v.(*lua.LFunction)
 	unstorable := isFunction || isSecret(v) || c.session.isLibrary(v) || (isText && c.session.isSecretText(string(text)))
 	if !unstorable && !isText {
+		// Rule 4 applies, as to a number or a boolean.
 		return nil, false, nil
 	}
 	if c.scanOnly {
@@ -46,6 +45,15 @@ func (c *undoCapture) encodeSpecial(path string, v lua.LValue) (stored any, done
 		return stored, true, err
 	}
 	return c.encodeIfSuspect(path, string(text))
+}
+
+// encodeScriptTable applies rule 1.
+func (c *undoCapture) encodeScriptTable(path string, t *lua.LTable) (any, error) {
+	if !c.scanOnly {
+		// In a plan, the result of a call may be a placeholder that gets its fields on first use. Recording it is such a use.
+		c.session.resolvePlaceholder(c.thread, t, "")
+	}
+	return c.encodeTable(path, c.captureTable(t))
 }
 
 // encodeUnstorable applies rule 2.
@@ -102,7 +110,7 @@ func (s *session) isSecretText(text string) bool {
 
 // looksSecret reports whether a text may be a secret, by the name of its variable or as the address of a webhook.
 func looksSecret(path, text string) bool {
-	if strings.HasSuffix(path, keySuffix) {
+	if isTableKey := strings.HasSuffix(path, keySuffix); isTableKey {
 		return false
 	}
 	name := path[strings.LastIndex(path, ".")+1:]

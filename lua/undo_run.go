@@ -19,21 +19,31 @@ import (
 //	undo.call("start", {node = "pve1"})
 //
 // This file runs such a function, perhaps much later and in another process. A function cannot be stored, so the script is
-// started again. Only its preamble runs: the code before the first call that may reach a host or a server, which includes
-// undo.define. In place of that first call, endPreamble (undo_preamble.go) calls the undo function and ends the script.
+// started again:
+//
+//  1. runUndoSession runs the script's preamble: the code before the first call that may reach a host or a server. The
+//     preamble includes undo.define.
+//  2. In place of that first call, endPreamble (undo_preamble.go) calls callUndo, and stores the result in the undoInvocation.
+//  3. endPreamble then stops the script with the error errUndone. runUndoSession discards it, and returns the stored result.
 
 // undoInvocation is one execution of an undo function.
 type undoInvocation struct {
 	function string           // "start" in the example
 	values   map[string]Value // {node = "pve1"} in the example
-	inputs   undo.Inputs      // the stored record of the function's outer variables, and how far it can be trusted
-	record   undoRecord       // inputs.Record, decoded
+
+	// inputs has the recorded outer variables of the function as JSON, and says whether they can be trusted.
+	inputs undo.Inputs
+	// record is that JSON, decoded.
+	record undoRecord
 
 	// The values and the record may come from a node, which could have forged them. checkAccess therefore limits the function.
 
-	trustedTexts      []string // the script's files, and strings of the site
-	hasUntrustedWords bool     // it gets simple names such as "pve1", so it may contact only the servers in trustedTexts
-	hasUntrustedText  bool     // it gets arbitrary strings, so it may contact only the hosts that hold the record
+	// trustedTexts are the script's files and the strings of the site. A server is known if it appears in one of them.
+	trustedTexts []string
+	// hasUntrustedWords limits HTTP requests to known servers. It is set if a plain word, such as "pve1", may be forged.
+	hasUntrustedWords bool
+	// hasUntrustedText forbids HTTP, and all hosts but those that store the record. It is set if any other string may be forged.
+	hasUntrustedText bool
 
 	// The other fields change while the script runs.
 
@@ -88,8 +98,7 @@ func (s *Script) runUndoSession(ctx context.Context, call Call, invocation *undo
 	}
 	_, err := run.run(afterLastLine)
 	if invocation.called {
-		// The function's own result replaces errUndone. It does not count as a failure if the function only lacked
-		// the response to an HTTP request that was skipped on purpose.
+		// The function has not failed if it only lacked the response to an HTTP request that was skipped on purpose.
 		_, err = run.tolerateSkippedRequests(Result{}, invocation.err)
 	}
 	return err

@@ -30,13 +30,16 @@ import (
 // applyRunbook is the first label of such a task.
 const applyRunbook = "apply_runbook"
 
-// isApplyRunbook reports whether a block is an apply_runbook task. In the site's files, the site's own module or
-// runbook of that name takes precedence. In a library's files, only the library's own does.
+// isApplyRunbook reports whether a block is an apply_runbook task.
 func (bu *builder) isApplyRunbook(b *hcl.Block) bool {
 	if b.Type != "task" || b.Labels[0] != applyRunbook {
 		return false
 	}
-	return !bu.l.shadows(applyRunbook) || bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b)
+	if !bu.l.shadows(applyRunbook) {
+		return true
+	}
+	// The site has its own module or runbook named apply_runbook. That takes precedence, except in built-in files and libraries.
+	return bu.l.isBuiltIn(b.DefRange.Filename) || bu.l.refersOutsideLibrary(b)
 }
 
 // applyRunbookTask is a parsed apply_runbook task. An attribute that is unset or not yet known is "".
@@ -115,8 +118,8 @@ func (bu *builder) reportUnknownAppliedRunbook(task applyRunbookTask) {
 	bu.l.report(diag.Error(diag.Unknown("runbook"), detail, task.attributes["name"].Expr.Range()))
 }
 
-// isFinalRunbookName reports whether a run would use this name. That is not so if the calling runbook is only being validated:
-// its arguments are then unknown, and `name = arg.runbook` has no value.
+// isFinalRunbookName reports whether a run would use this name, so that a missing runbook is an error. While a runbook is
+// only being validated, its arguments are unknown: `name = arg.runbook` then gives "", which is no mistake.
 func (bu *builder) isFinalRunbookName(name string) bool {
 	if bu.env.base.Variables["arg"].IsWhollyKnown() {
 		return true
@@ -129,9 +132,10 @@ func (bu *builder) isFinalRunbookName(name string) bool {
 // expandOnOwnHosts builds the named runbook as if task called it without arguments, and without restricting its hosts.
 func (bu *builder) expandOnOwnHosts(name string, called, task *hcl.Block, pos position) ([]engine.Step, map[string]taskInfo) {
 	bu.l.askForSecrets(called.Body)
+	// A called runbook is limited to its caller's hosts. So call it from a copy of the builder that has the same hosts as it.
 	caller := *bu
 	caller.hosts = runbookContent(called).Attributes["hosts"]
-	caller.hostsOwner = nil // the attribute counts as not inherited
+	caller.hostsOwner = nil
 	call := &hcl.Block{Type: task.Type, Labels: []string{name, task.Labels[1]}, Body: hcl.EmptyBody(), DefRange: task.DefRange, LabelRanges: task.LabelRanges}
 	steps, tasks := caller.expand(called, call, pos)
 	bu.checks = caller.checks // keep the validations that the copy has deferred

@@ -34,8 +34,10 @@ const (
 func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, reviewPrefix) }
 
 // reviewJobs returns an internal job that calls Controller.Review for each cluster with acceptances, guest policies or
-// a scheduled upgrade. The job's Cron is a hash of those settings, so an edit or an expiry resets the cursor and makes
-// the job due.
+// a scheduled upgrade.
+//
+// Such a job needs no cron expression, so its field Cron holds a digest of those settings instead. A cursor is reset when
+// Cron changes. A review is therefore due at once when a setting is edited or an acceptance expires.
 func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
 	for _, cluster := range s.doc.Site.Clusters {
 		accepted := slices.Clone(controller.ReviewedAcceptances(s.doc, cluster.Name))
@@ -58,7 +60,8 @@ func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
 	return all
 }
 
-// reviewedUpgrades are the names, windows and arguments of the schedules whose readiness is notified.
+// reviewedUpgrades describes the cluster's upgrade schedules for that digest, in one flat list of names, windows and
+// arguments. The list is empty if the site sends no notifications.
 func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 	if len(s.doc.Notifies) == 0 {
 		return nil
@@ -86,11 +89,14 @@ func (w *worker) runReview(ctx context.Context, dir string) error {
 	if progress.Failing.IsZero() || progress.Failing.After(now) {
 		progress.Failing = now
 	}
-	switch {
-	case ctx.Err() != nil, len(w.reviewedUpgrades(w.sch.Cluster)) == 0: // interrupted, or no upgrade is at risk
-	case w.isLockedOut(failure), now.Sub(progress.Failing) >= outageGrace:
+	// The failure deserves a notification only if the review was not interrupted, and an upgrade is at risk.
+	if ctx.Err() != nil || len(w.reviewedUpgrades(w.sch.Cluster)) == 0 {
+		return progress.save(dir, w.sch.Name)
+	}
+	if w.isLockedOut(failure) || now.Sub(progress.Failing) >= outageGrace {
 		w.reportUnchecked(ctx, progress.Failing, failure)
-	default:
+	} else {
+		// A node may only be rebooting. Try again when the grace period ends.
 		progress.NotBefore = progress.Failing.Add(outageGrace)
 	}
 	return progress.save(dir, w.sch.Name)
