@@ -26,9 +26,9 @@ import (
 func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
 	isHTTP := strings.HasPrefix(name, "http.")
 	switch {
-	case isHTTP && invocation.hasUntrustedText:
+	case isHTTP && invocation.onlyHostsWithRecord:
 		return errors.New(unverifiedAdvice)
-	case isHTTP && invocation.hasUntrustedWords:
+	case isHTTP && invocation.onlyKnownServers:
 		address, _ := args[0].(string)
 		return checkServer(address, invocation.trustedTexts)
 	}
@@ -37,7 +37,7 @@ func (invocation *undoInvocation) checkAccess(name string, args []Value) error {
 		return nil
 	}
 	holdsRecord := slices.Contains(invocation.inputs.Keepers, host)
-	if invocation.hasUntrustedText && !holdsRecord {
+	if invocation.onlyHostsWithRecord && !holdsRecord {
 		return errors.New(unverifiedAdvice)
 	}
 	limit := invocation.inputs.Limit
@@ -69,9 +69,9 @@ func (invocation *undoInvocation) classifyRestoredText(text string, old lua.LVal
 	case invocation.inputs.Trusted:
 		invocation.trustedTexts = append(invocation.trustedTexts, text)
 	case isPlainWord(text):
-		invocation.hasUntrustedWords = true
+		invocation.onlyKnownServers = true
 	default:
-		invocation.hasUntrustedText = true
+		invocation.onlyHostsWithRecord = true
 	}
 }
 

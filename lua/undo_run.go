@@ -40,10 +40,10 @@ type undoInvocation struct {
 
 	// trustedTexts are the script's files and the strings of the site. A server is known if it appears in one of them.
 	trustedTexts []string
-	// hasUntrustedWords limits HTTP requests to known servers. It is set if a plain word, such as "pve1", may be forged.
-	hasUntrustedWords bool
-	// hasUntrustedText forbids HTTP, and all hosts but those that store the record. It is set if any other string may be forged.
-	hasUntrustedText bool
+	// onlyKnownServers limits HTTP requests to known servers. It is set if a plain word, such as "pve1", may be forged.
+	onlyKnownServers bool
+	// onlyHostsWithRecord forbids HTTP, and all hosts but those that store the record. It is set if any other string may be forged.
+	onlyHostsWithRecord bool
 
 	// The other fields change while the script runs.
 
@@ -65,7 +65,7 @@ func (s *Script) Undo(ctx context.Context, call Call, function string, values ma
 	}
 	invocation := &undoInvocation{
 		function: function, values: values, trustedTexts: slices.Clone(siteTexts),
-		hasUntrustedWords: len(values) > 0, inputs: undo.InputsOf(ctx),
+		onlyKnownServers: len(values) > 0, inputs: undo.InputsOf(ctx),
 	}
 	if invocation.inputs.Record != "" {
 		if err := json.Unmarshal([]byte(invocation.inputs.Record), &invocation.record); err != nil {
