@@ -5,9 +5,14 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// The plan of a task (node) is conditional if an earlier task may change what it reads. After planning each task, the planner
-// therefore adds the task's possible changes to planner.changed. These are its planned changes, and, if the plan is not
-// certain, everything that its footprint allows it to write.
+// Suppose that one task installs nginx, and the next edits nginx.conf. The plan of the second task is conditional, because the
+// first may change what it reads. To notice this, the planner adds each task (node) that it has planned to two lists:
+//
+//   - p.changed has what the tasks so far may change. Later tasks compare their reads with it.
+//   - p.fresh has the tasks that have work to do. In a resume, finished tasks after them may have to run again.
+//
+// A question to the user is also planned as a change, but counts for neither list. A deferred task counts for both, because it
+// can be planned only when the run reaches it.
 
 // recordPossibleChanges records what a task may change for a host and item, for the tasks and items after it.
 func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item *Item) {
@@ -15,13 +20,16 @@ func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item 
 		return
 	}
 	if len(withoutQuestions(hp.Changes)) > 0 || hp.isDeferred() {
-		p.fresh.add(n, s.name) // p.fresh has the new changes of a resume, after which completed tasks may have to run again.
+		p.fresh.add(n, s.name)
 	}
+	// A drift check or an older version's plan has no conditional tasks, and a task that acts on no machine changes nothing.
 	if !p.considersEarlierTasks() || len(s.machines) == 0 {
 		return
 	}
-	skippedForNow := hp.isSkipped() && hp.isConditional() // An earlier change may yet make its "when" true.
-	if hp.isDeferred() || skippedForNow {                 // Derive the footprint from the arguments that are known.
+	// A skipped task may still run if an earlier change makes its "when" true. As for a deferred task, its footprint is derived
+	// from the arguments that are known so far.
+	skippedForNow := hp.isSkipped() && hp.isConditional()
+	if hp.isDeferred() || skippedForNow {
 		args, _ := n.argumentsOf(p.e.scope(p.b, n, p.b.host(s.name), item, p.results.view()))
 		hp.setFootprint(n, s.machines[0].Name, args)
 	}
@@ -40,7 +48,8 @@ func (p *planner) addChanges(n *node, hp *HostPlan) {
 	}
 	for _, c := range withoutQuestions(hp.Changes) {
 		change := p.b.changeOf(n, plannedFor, c.Host, hp.footprint)
-		// A change in place lets no path appear or disappear. A new target for a symbolic link may do both, below the link.
+		// InPlace means that the same paths exist afterwards, as when a file is edited. That does not hold for a symbolic link
+		// that gets a new target, because other paths then appear below the link.
 		change.InPlace = c.Action == module.Update && !hp.footprint.Link
 		// Reach is how much of the host a change may alter. Some changes know that better than their task's footprint.
 		switch {

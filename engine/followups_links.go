@@ -14,6 +14,9 @@ import (
 //  1. both belong to one group, such as a block of "stop, convert, start", or
 //  2. it uses the other's output, or
 //  3. the other is an earlier read after the same change, such as the config test before a restart.
+//
+// A task's path begins with the runbooks that contain it, as in site/reload/restart. If the task is part of a built-in runbook,
+// such as rolling_reboot, Task.Procedure is the path of that runbook. Task.Blocks has the paths of the blocks around the task.
 
 // needsFollowUp reports whether the follow-up n must not run without another.
 func (b *book) needsFollowUp(n, other *node) bool {
@@ -36,8 +39,9 @@ func (n *node) sharesGroupWith(other *node) bool {
 	return sameBlock || n.sharesRollingBlockWith(other) || n.sharesFollowUpRunbook(other)
 }
 
-// sharesFollowUpRunbook finds the innermost runbook with both tasks, such as site/reload for site/reload/test and
-// site/reload/restart. That runbook is called as a follow-up if both tasks have the same source outside it.
+// sharesFollowUpRunbook reports whether both tasks are in a runbook that is called as a follow-up. It looks only at the innermost
+// runbook with both, such as site/reload for site/reload/test and site/reload/restart. That runbook is a follow-up if both
+// tasks have the same source outside it, such as site/config.
 func (n *node) sharesFollowUpRunbook(other *node) bool {
 	for runbook := path.Dir(n.task.Path); len(runbook) > 1; runbook = path.Dir(runbook) {
 		if strings.HasPrefix(other.task.Path, runbook+"/") {
@@ -107,8 +111,8 @@ func (b *book) withDependents(tasks []*node) []*node {
 	return all
 }
 
-// isInBuiltInFollowUpOf reports whether a task is in a built-in runbook that is called as a follow-up of source. All tasks of that
-// runbook are due until all have succeeded.
+// isInBuiltInFollowUpOf reports whether the follow-up n is in a built-in runbook, while its source is outside that runbook. The
+// whole runbook is then the follow-up, and all its tasks are due until all have succeeded.
 func (n *node) isInBuiltInFollowUpOf(source *node) bool {
 	return n.task.Procedure != "" && n.task.Procedure != source.task.Procedure
 }

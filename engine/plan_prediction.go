@@ -16,21 +16,24 @@ type prediction struct {
 	result *HostResult
 	// resultInCurrentState is the result that a conditional task would have if no earlier task changed the host.
 	resultInCurrentState *HostResult
-	// guessed says that the task's condition, hosts, items or arguments are not known, so later tasks must not build on its changes.
+	// guessed says that the plan rests on an assumption about the task's "when", hosts, items or arguments. For example, "when"
+	// uses the output of a command that has not run yet. Later tasks must not rely on the changes of such a plan.
 	guessed bool
-	// argumentsGuessed says that more than the condition is guessed. The approval then covers the task, whatever its changes are.
+	// argumentsGuessed is set as well if the assumption is about the hosts, items or arguments, and not only about "when".
+	// The approval then covers the task, whatever its changes are.
 	argumentsGuessed bool
 	// plannedArgs are the arguments of a task whose module is not specific to Proxmox. The run compares its own with them.
 	plannedArgs any
 
-	// The next three fields are about the outputs of earlier read-only tasks ("reads"), and serve the comparison with a saved plan.
-	// A read is declared volatile if its output differs every time, as the current time does.
+	// Before a saved plan is applied, it is compared with a new plan, and is stale if they differ. The next three fields serve that
+	// comparison if the task uses the output of a read, which is an earlier read-only task. The user declares a read volatile
+	// if its output differs every time, as that of `date` does.
 
-	// usesVolatileRead says that the values of the changes are not compared.
+	// usesVolatileRead says that the task uses a volatile read, so the values of its changes are not compared.
 	usesVolatileRead bool
 	// deferredChanges are the changes that a deferred task would make with the current outputs. They are compared, but not shown.
 	deferredChanges []module.Change
-	// possiblyVolatileReads names the other reads that the task uses, for the advice after a stale plan.
+	// possiblyVolatileReads names the task's reads that are not declared volatile, for the advice after a stale plan.
 	possiblyVolatileReads []string
 
 	// itemsUnknown marks the plan that stands for all items of a host.

@@ -21,7 +21,7 @@ import (
 // resumeByJournal handles three exceptions, and leaves all other calls to the table. fresh has the tasks that make new changes
 // during this resume.
 func (w *pastWork) resumeByJournal(pc pastCall, fresh *freshChanges) resumption {
-	// The user has already chosen to run this very call again.
+	// The user has already chosen to start this call over, or has made a choice that needs this read or check again.
 	if choice := w.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
 		return w.repeatCall(pc, choice.Decision)
 	}
@@ -67,7 +67,8 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 	hasRun := hasRecordedArguments || pc.hasMadeChange()
 	changesHost := pc.node.affectsLaterTasks() && !pc.isRead()
 	switch {
-	case !changesHost || !hasRun: // No second change is possible, so the call runs without being announced as a repeat.
+	case !changesHost || !hasRun:
+		// The call cannot make a second change, so it is planned again whatever the choice. The plan lists it as finished work.
 		return w.repeatCall(pc, decisionForFinishedWork())
 	case choice.Action == resume.Skip:
 		return w.skipCall(pc, choice.Decision)
@@ -77,6 +78,8 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
 func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
+	// A label identifies the question to the user, for example by the digest of the edited arguments. If the user has already
+	// chosen to continue for that label, the question is not asked again.
 	reason := decisionWithoutChoice(facts.History).Reason
 	decision := w.decideWithChoice(pc, facts.History, facts.labels[reason])
 	if decision.Action == resume.StartOver {

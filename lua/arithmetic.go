@@ -41,8 +41,10 @@ func stringArithmetic() map[string]lua.LGFunction {
 	return methods
 }
 
-// call applies the operator to the two operands on the stack. If there is a third argument, it replaces the left
-// operand: Lua reads a local variable only after it has evaluated the right operand (see inRegister).
+// call applies the operator to its two arguments: `a % b` becomes call(a, b).
+//
+// In `n % f()`, f may change the local variable n, and Lua then uses the new value. That expression therefore becomes
+// call(n, f(), n), and the third argument, which is read after f has run, replaces the first.
 func (o operator) call(l *lua.LState) int {
 	left, right := l.Get(1), l.Get(2)
 	if l.GetTop() > 2 {
@@ -56,6 +58,7 @@ func (o operator) call(l *lua.LState) int {
 	}
 	for _, operand := range []lua.LValue{left, right} {
 		method := l.GetMetaField(operand, o.metamethod)
+		// A string's metamethod is this very function, so calling it would never end.
 		if method != lua.LNil && operand.Type() != lua.LTString {
 			l.Push(callForValue(l, method, left, right))
 			return 1
@@ -77,6 +80,7 @@ func negate(l *lua.LState) int {
 // loopBound converts the start, limit or step of a numeric for loop from a string to a number. It returns any other
 // value unchanged, and the interpreter reports the error.
 func loopBound(l *lua.LState) int {
+	// "return 1" returns the top of the stack, which is the argument itself unless a number is pushed.
 	if l.Get(1).Type() != lua.LTString {
 		return 1
 	}

@@ -17,9 +17,12 @@ import (
 // has failed, but never one that somebody has stopped on purpose. This file tells the two apart from the task log of
 // Proxmox VE. A deliberate start or stop of a guest is called an "order".
 
-// taskLogFuncs defines two shell functions, which take a guest's ID and a Unix time. tasks_of prints listTasksScript,
-// which it finds in $task_log, with these arguments. It does not run the script, because an undo may have to run it on
-// another node. last_order reads the script's output, and prints the last order.
+// taskLogFuncs defines two shell functions. Together, they print the last order for guest 100 since a Unix time:
+//
+//	sh -c "$(tasks_of 100 1700000000)" | last_order 100 1700000000
+//
+// tasks_of prints the text of listTasksScript ($task_log), with the ID and the time filled in. Running that text is left to
+// the caller, because an undo may have to run it on another node. last_order picks the last order from the listed tasks.
 //
 // The stops of a node's reboot are not orders, so last_order ignores those between the task stopall and the next boot.
 // It recognizes boots before the current one by their task startall.

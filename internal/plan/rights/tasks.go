@@ -33,13 +33,13 @@ type Task struct {
 // Open reports whether an argument's value is known only during a run.
 func (t Task) Open(name string) bool { return t.Opaque || slices.Contains(t.Unknown, name) }
 
-// Gives reports whether an argument is known to be written, even as an empty list.
+// Gives reports whether the task is known to set an argument at all, even to an empty list.
 func (t Task) Gives(name string) bool {
 	_, given := t.Values[name]
 	return given
 }
 
-// Has reports whether an argument is known to have a value.
+// Has reports whether value is among the known values of an argument, as "ops" is in groups = ["dev", "ops"].
 func (t Task) Has(name, value string) bool { return slices.Contains(t.Values[name], value) }
 
 // Absent reports whether the task removes what it names.
@@ -66,14 +66,15 @@ func (all Tasks) Running() bool {
 	return slices.ContainsFunc(all, func(t Task) bool { return t.Running })
 }
 
-// Counted removes the tasks of the runbooks that the given module's tasks list in ignore_runbooks. The runbook of the
-// current command is never removed.
+// Counted returns the tasks whose declarations count. module is the module that looks for undeclared access. If one of its
+// tasks sets ignore_runbooks = ["old"], the tasks of the runbook "old" are left out, unless the current command plans it.
 func (all Tasks) Counted(module string) Tasks {
 	ignored := lists.Filter(all.Of(module), func(t Task) bool { return !t.Off }).Values("ignore_runbooks")
 	return lists.Filter(all, func(t Task) bool { return t.Running || !slices.Contains(ignored, t.Runbook) })
 }
 
-// Index returns a search for the tasks whose argument has a value, or may have it.
+// Index returns a function that looks tasks up by an argument. Index("id")("ben@pve") returns the tasks with that id, and
+// those whose id is known only during a run.
 func (all Tasks) Index(name string) func(value string) Tasks {
 	byValue := map[string]Tasks{}
 	for _, t := range all {
@@ -85,7 +86,8 @@ func (all Tasks) Index(name string) func(value string) Tasks {
 	return func(value string) Tasks { return slices.Concat(byValue[value], open) }
 }
 
-// With are the values that the arguments of a task must have to declare something.
+// With identifies a right by the arguments of a task that would declare it. For example, With{"id": "ben@pve", "groups": "ops"}
+// is that user's membership in that group.
 type With map[string]string
 
 // Verdict says whether the tasks declare a right.
