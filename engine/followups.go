@@ -30,8 +30,9 @@ type followUpState struct {
 	mu sync.Mutex
 	// earlierChanges were recorded by other processes, and ownChanges by this one.
 	earlierChanges, ownChanges []followup.Note
-	completions                []followup.Note // of other processes
-	// completed has the completions of all processes, and completedByThisProcess those of this one.
+	// completions has the completion notes that were read from the hosts, and those with which this process has withdrawn a change.
+	completions []followup.Note
+	// completed says whether any process has completed a follow-up, and completedByThisProcess whether this one has.
 	completed, completedByThisProcess map[completionKey]bool
 	// Each process numbers its completions higher than those before. lastSequence is the highest number of earlier processes.
 	lastSequence int

@@ -13,6 +13,8 @@ import (
 )
 
 // In an emergency stop, each node gets a schedule by which it shuts its guests down and powers off without further help.
+// It is unrelated to the schedules that start runbooks.
+//
 // This file delivers the schedules, and keeps the list of the nodes that have one. A node can lose its schedule:
 //
 //   - If its boot ID has changed, it has rebooted. It leaves the list, and so gets the schedule again.
@@ -39,7 +41,7 @@ func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error
 	return nil
 }
 
-// keepScheduled gives a node its schedule whenever it has none, until ctx ends. confirm reports a lasting failure.
+// keepScheduled gives a node its schedule whenever it has none, until ctx ends. confirmPowerOff reports a lasting failure.
 func (h *emergencyStop) keepScheduled(ctx context.Context, node string) {
 	for h.t.Sleep(ctx, time.Second) == nil {
 		if !slices.Contains(h.scheduledNodes(), node) {
@@ -102,7 +104,9 @@ func (h *emergencyStop) confirmPowerOff(ctx context.Context, node string) error 
 	if err := h.updateScheduledNodes(scheduled, v); err != nil {
 		return err
 	}
-	uncertain, reachable := len(h.uncertainNodes(v)) > 0, len(v.up) > 0 // v has only this node
+	// Only this node was read, so each list is either empty or names this node.
+	uncertain := len(h.uncertainNodes(v)) > 0
+	reachable := len(v.up) > 0
 	switch {
 	case uncertain && reachable:
 		return errors.New(node + " is rebooting, which cancels its scheduled power-off" + byHand)

@@ -16,7 +16,7 @@ import (
 //
 //  1. An earlier task will refresh the package lists of some nodes. The other nodes may then need a refresh too.
 //  2. Some nodes are outdated: their lists lack versions that another node has seen. They are refreshed first.
-//  3. An earlier task will write new apt pins. No refresh is needed.
+//  3. An earlier task will write new apt pins, which change the versions that are blocked after a rollback. No refresh is needed.
 //
 // Change.Predicted tells the user why a change is only a forecast, and Change.Code tells later tasks the same.
 // module.Untouched marks an error as having left the node unchanged.
@@ -69,7 +69,7 @@ func (a upgradeCheckArgs) forecastRefreshes(t module.Target, nodes, fetching []p
 // catch up with that node, so the plan expects neither new lists nor an upgrade there.
 const upgradedAlready = "the node is already upgraded; if other nodes find even newer packages, you must create a new plan"
 
-// planOutdatedRefreshes handles case 2. It skips the outdated nodes that may catch up through new apt pins alone.
+// planOutdatedRefreshes handles case 2. It skips a node that may lag only because its old apt pins still block a version.
 func (a upgradeCheckArgs) planOutdatedRefreshes(t module.Target, nodes []packages.Node, outdated []string) (changes []module.Change) {
 	for _, n := range nodes {
 		heldBackByPins := awaitsAptPins(t, n.Name) && n.NewPinsMayAddPackages()
@@ -80,9 +80,11 @@ func (a upgradeCheckArgs) planOutdatedRefreshes(t module.Target, nodes []package
 	return changes
 }
 
+func refreshChangeID(host string) string { return host + "/lists" }
+
 func (a upgradeCheckArgs) planRefresh(host string) module.Change {
 	return module.Change{
-		ID: host + "/lists", Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true,
+		ID: refreshChangeID(host), Host: host, Action: module.Update, Group: "lists", CacheOnly: true, Imperative: true,
 		Summary: "refresh the package lists and download updates: another node has newer lists",
 		Apply: func(ctx context.Context, t module.Target) error {
 			return module.Untouched(a.refreshAndDownload(ctx, t, host))
@@ -104,8 +106,10 @@ func (a upgradeCheckArgs) nodesWithOldLists(nodes []packages.Node) []string {
 // refreshAndDownload fetches a node's package lists and updates, so that nothing is downloaded while the node is out
 // of service.
 func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Target, host string) error {
-	runVersions := minorUpgrade.LimitToRunVersions(t, host, packages.State{}).Terms // these do not depend on the state
-	if runVersions.Pinned {                                                         // newer lists would not change what this run installs
+	// Once the run has chosen its exact versions, newer lists would not change what it installs. Pinned refers to that choice,
+	// and not to apt pins. The choice is stored with the run, so an empty State is enough to look it up.
+	runVersions := minorUpgrade.LimitToRunVersions(t, host, packages.State{}).Terms
+	if runVersions.Pinned {
 		return nil
 	}
 	if err := refreshLists(ctx, t, host, checkHeading); err != nil {
@@ -135,7 +139,8 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 	if err := a.checkUpgrades(t, nodes); err != nil {
 		return err
 	}
-	minorUpgrade.Pin(t, nodes...) // fixes the compared versions for the rest of the run
+	// The rest of the run installs exactly the versions that were compared.
+	minorUpgrade.Pin(t, nodes...)
 	return nil
 }
 
@@ -148,8 +153,12 @@ func refreshPlanned(t module.Target, host string) bool {
 func fetchesPackageLists(c forecast.Change) bool {
 	// A download is Predicted for one of two reasons: it first fetches new lists, or it waits for new apt pins.
 	downloadAwaitsLists := c.Does(forecast.Downloads) && c.Predicted != "" && c.Code != reasons.OutdatedPins
-	madeByPlanRefresh := c.Does(forecast.Compares) && c.ID == c.Host+"/lists"
-	return downloadAwaitsLists || (madeByPlanRefresh && c.Code != reasons.AlreadyUpgraded)
+
+	// An earlier upgrade_check task, whose effect is forecast.Compares, may have planned a refresh. On a node that is already
+	// upgraded, that refresh is only a precaution, and is not expected to happen.
+	isRefreshByEarlierCheck := c.Does(forecast.Compares) && c.ID == refreshChangeID(c.Host)
+	isOnlyPrecaution := c.Code == reasons.AlreadyUpgraded
+	return downloadAwaitsLists || (isRefreshByEarlierCheck && !isOnlyPrecaution)
 }
 
 // awaitsAptPins reports whether the download on a host waits for new apt pins, which block versions that were

@@ -18,7 +18,9 @@ import (
 // refusals that hold it stay comparable.
 type Permission struct {
 	text string
-	last any // a link, or nil: == compares this by content, unlike a pointer or a slice
+	// last holds the link of the last setting, or nil. It is an interface so that == compares the whole list by content.
+	// A pointer would be compared by address, and a slice cannot be compared.
+	last any
 }
 
 // link is an element of an immutable list of settings, which leads from the last setting to the first.
@@ -115,10 +117,10 @@ func Join(separator string, parts ...Permission) (all Permission) {
 	return all
 }
 
-// After puts words before p.
+// After returns advice in which p comes after the words. Set("force", true).After("set ") reads "set force = true".
 func (p Permission) After(words string) Permission { return Join("", Text(words), p) }
 
-// Then puts words behind p.
+// Then returns advice in which the words follow p.
 func (p Permission) Then(words string) Permission { return Join("", p, Text(words)) }
 
 // Settings are in the order of the text.

@@ -22,18 +22,21 @@ func (r *reviewer) refuseIfOverwritten(c *pastCall) {
 	if r.refusal != nil || !r.checksumsShowOwnChange(c) {
 		return
 	}
+	// Conditions 2 and 3.
 	d := r.describe(c)
 	expectsNewAnswer := c.mustReadAgain || d.Volatile
 	if expectsNewAnswer || !r.passesAnswerOn(c) {
 		return
 	}
+	// Condition 4.
 	if second, answered := r.fetchAnswerAgain(c); answered && second.Value != r.hostAnswers[c.address().digest()].Value {
 		return // the answer differs every time, like a new token
 	}
 	r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Label, Host: d.Host}}
 }
 
-// checksumsShowOwnChange tests condition 1. A checksum is "" if this controller does not have it.
+// checksumsShowOwnChange tests condition 1. It compares the answer at three times: when the script first read it, when the
+// run stopped, and at present. A checksum is "" if this controller does not have it.
 func (r *reviewer) checksumsShowOwnChange(c *pastCall) bool {
 	present := r.log.checksumOf(r.presentAnswer(c).ChecksumText)
 	first, atStop := r.log.recordedChecksum(c.Entry), r.log.recordedChecksum(c.atStop)
