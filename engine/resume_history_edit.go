@@ -18,7 +18,7 @@ import (
 // This file only sets these flags, and the flag Edited. resume.Decide draws the conclusion. Throughout, pc is one call: a task
 // (pc.node), evaluated for one host and item, together with its entry in the journal.
 
-// addUserEdit sets the flags in h. fresh has the tasks that make changes in this process.
+// addUserEdit sets the flags in h, the facts for resume.Decide. fresh has the tasks that make changes in this process.
 func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 	w.addEditOfArguments(h, pc)
 	h.CleanedUp = w.cleanupRanAfter(pc.node, pc.host) && w.isLaterTaskOfBlockEdited(pc)
@@ -71,8 +71,8 @@ func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (diffe
 }
 
 // addEditOnFinishedHost arranges that the user is asked before a command runs on a host that its rolling block has finished.
-// resume.Decide asks that question only about a call that is Finished, Edited and HostFinished. Two similar cases are therefore
-// described in the same way.
+// resume.Decide asks that question only about a call that is Finished, Edited and HostFinished. Two similar cases need the same
+// question, so they get the flag that they lack.
 func (w *pastWork) addEditOnFinishedHost(h *callFacts, pc pastCall) {
 	// The first is a task that the user has added. It would otherwise count as remaining work, and simply run.
 	if isAddedTask := pc.hasNoRecord(); isAddedTask {

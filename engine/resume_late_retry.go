@@ -19,7 +19,8 @@ import (
 // To run B again would discard the line of C, so B stays finished (keepsFileDespiteRetry). Only if the retry gives B other
 // arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile).
 
-// belongsToLateRetry reports whether task n is like A, B or C. w.inLateRetry must have the answers for the tasks before n.
+// belongsToLateRetry reports whether task n is retried late (A), uses a result of a late retry (B), or shares a file with
+// one (C). w.inLateRetry must have the answers for the tasks before n.
 func (w *pastWork) belongsToLateRetry(n *node) bool {
 	return w.isRetriedLate(n) || w.usesResultOfLateRetry(n) || w.sharesFileWithLateRetry(n)
 }

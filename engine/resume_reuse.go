@@ -21,7 +21,7 @@ import (
 //
 // The functions return a resumption. Unless it says skipped, the call is planned again, and finds whatever is left to do.
 
-// reuseResult resumes such a call. It first deals with the calls that have no result to reuse.
+// reuseResult resumes an ordinary call. It first deals with the calls that have no result to reuse.
 func (w *pastWork) reuseResult(pc pastCall) resumption {
 	n := pc.node
 	if failure := w.failureToReplay(n, pc.call); failure != nil { // The call fails as before, without another try.
@@ -116,7 +116,8 @@ func (w *pastWork) hasFailedAssertionOn(n *node, host string) bool {
 	})
 }
 
-// hasAssertionRejectedResult does that test for one assertion, which uses the result that the task source had on a host.
+// hasAssertionRejectedResult reports whether the assertion has failed on the result that the task source had on a host.
+// A failure before a crash does not count.
 func (w *pastWork) hasAssertionRejectedResult(assertion, source *node, host string) bool {
 	checkingHosts := w.recordedHosts[assertion.task.Path]
 	if checksOwnResult := slices.Contains(checkingHosts, host) && !source.once(); checksOwnResult {

@@ -38,7 +38,7 @@ type Obligation struct {
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// SoakSince is the start time of an unfinished soak.
 	SoakSince time.Time `json:"soak_since,omitzero"`
-	// Unclosed and Served have a meaning only in an Inherited event. They are the earlier run's HostTerms.Open and HostTerms.Soaked.
+	// Unclosed and Served describe the earlier run: it has left the host Open, and it has finished that open host's soak.
 	Unclosed bool `json:"unclosed,omitempty"`
 	Served   bool `json:"served,omitempty"`
 }

@@ -19,7 +19,7 @@ import (
 // minRebootWait is the shortest time that a rebooting node gets to respond.
 const minRebootWait = 20 * time.Second
 
-// powerCycleHungNodes does so for each reboot among the interrupted changes, and returns messages for the journal. After a
+// powerCycleHungNodes uses the grant of each interrupted reboot whose node hangs, and returns messages for the journal. After a
 // power cycle it sets the change's Since to now, so that the caller's wait for the node starts again.
 func (s *session) powerCycleHungNodes(ctx context.Context, run string, interrupted []event.Unfinished) (messages []string, _ error) {
 	hosts := &powerCycleHosts{s: s}

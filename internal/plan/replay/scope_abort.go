@@ -13,8 +13,8 @@ import (
 
 // Abort is called for each scope that an error leaves, from the inside out. Only the scope in which the error arose records it.
 //
-// raisedHere means that the scope's own Lua code has raised the error, and not a call or an inner step. The code has then done
-// so either onPurpose, with error, assert or fail, or through a bug such as nil + 1.
+// raisedHere means that the scope's own Lua code has raised the error, and not a call or an inner step. In that case,
+// onPurpose is true for error, assert and fail, and false for a bug such as nil + 1.
 func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
