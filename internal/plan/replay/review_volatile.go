@@ -22,11 +22,11 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 	dry := r.dryRunWithAnswer(c, present.Value)
 	withFirstAnswer, withPresentAnswer := r.predictedResume.callsByScope(), dry.callsByScope()
 	for i := range min(len(withFirstAnswer), len(withPresentAnswer)) {
-		call, counterpart := withFirstAnswer[i], withPresentAnswer[i]
-		if call.address == counterpart.address {
+		call, matchingCall := withFirstAnswer[i], withPresentAnswer[i]
+		if call.address == matchingCall.address {
 			continue // the same call with the same arguments
 		}
-		a, b := r.descriptions[call.address], r.descriptions[counterpart.address]
+		a, b := r.descriptions[call.address], r.descriptions[matchingCall.address]
 		if !equalApartFromAnswers(a, b, read.FirstAnswer.Text, present.Text) {
 			return false
 		}
