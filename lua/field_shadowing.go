@@ -1,6 +1,11 @@
 package lua
 
-import "github.com/pxrun/pxrun/internal/base/lazy"
+import (
+	"bytes"
+
+	"github.com/yuin/gopher-lua/ast"
+	"github.com/yuin/gopher-lua/parse"
+)
 
 // A script may store its own fields in the table of a guest:
 //
@@ -17,21 +22,25 @@ const (
 	calledMethod                      // x:name(…)
 )
 
-// fieldOrMethod matches ".field =", but not ".field ==", or else ":method".
-var fieldOrMethod = lazy.Compile(`\.(\w+)\s*=[^=]|:\s*(\w+)`)
-
-// nameUses finds the fields that a script assigns and the methods that it calls.
+// nameUses finds the fields that a script assigns and the methods that it calls. It reads tokens, so that strings, comments
+// and white space make no difference.
 func nameUses(src []byte) map[string]nameUse {
 	uses := map[string]nameUse{}
-	for _, match := range fieldOrMethod.FindAllSubmatch(src, -1) {
-		field, method := match[1], match[2]
-		if field != nil {
-			uses[string(field)] |= assignedField
-		} else {
-			uses[string(method)] |= calledMethod
+	scanner := parse.NewScanner(bytes.NewReader(parserInput(src)), "")
+	var lexer parse.Lexer
+	var beforePrevious, previous ast.Token
+	for {
+		token, err := scanner.Scan(&lexer)
+		switch {
+		case err != nil, token.Type == parse.EOF:
+			return uses
+		case previous.Type == ':':
+			uses[token.Str] |= calledMethod
+		case beforePrevious.Type == '.' && token.Type == '=':
+			uses[previous.Str] |= assignedField
 		}
+		beforePrevious, previous = previous, token
 	}
-	return uses
 }
 
 // addNameUses merges the name uses of a script, a library or a line of the interactive prompt into the session.
