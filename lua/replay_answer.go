@@ -32,12 +32,18 @@ func (s *session) encodeAnswer(l *lua.LState, name string, args, values []Value,
 		values = nil
 	}
 	defer l.SetTop(l.GetTop()) // pops what pushAll leaves on the Lua stack
+	hasSecret := false
+	noteSecret := func(text string) (refuse bool) { // The encoder passes each string to it, including the keys of tables.
+		hasSecret = hasSecret || s.scopeOf(l).IsSecret(text)
+		return false
+	}
 	var err error
-	if stored.Values, err = (&encoder{s: s}).encodeAll(s.pushAll(l, name, values)); err != nil {
+	if stored.Values, err = (&encoder{s: s, isSecret: noteSecret}).encodeAll(s.pushAll(l, name, values)); err != nil {
 		return replay.Answer{}
 	}
 	encoded := stored.text()
 	answer := s.answerFromStored(l, args, encoded)
+	answer.Secret = answer.Secret || hasSecret
 	answer.ChecksumText = encoded // Only a result that was just read gets a checksum.
 	// A command's exit status is an answer. Any other failure, such as a lost connection, says nothing about the host.
 	_, exited := errors.AsType[*exitError](failure)

@@ -2,6 +2,7 @@ package lua_test
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -158,4 +159,12 @@ func TestAcceptingRevertedWorkStoresNoSecret(t *testing.T) {
 	_, err = r.process(src)
 	require.NoError(t, err)
 	assert.NotContains(t, fmt.Sprintf("%v %s", r.journal, r.files), password)
+}
+
+func TestASecretInTheKeyOfAnAnswerIsNotStored(t *testing.T) {
+	r := newRecordedRun(t)
+	// This API answers with its parameters. The byte 255 causes the key to be encoded, which hides the secret.
+	_, err := r.process(`cluster():api("/x", {["\255` + password + `"] = 1}) h:run("set y") h:run("need ready")`)
+	require.ErrorContains(t, err, "not ready")
+	assert.NotContains(t, fmt.Sprintf("%v %s", r.journal, r.files), base64.StdEncoding.EncodeToString([]byte("\xff"+password)))
 }
