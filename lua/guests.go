@@ -76,8 +76,7 @@ func (s *session) guestMetatable() *lua.LTable {
 		method := s.function(f, typeGuest+":"+f.Name, typeGuest)
 		methods.RawSetString(f.Name, s.state.NewFunction(s.withFieldRefresh(method)))
 	}
-	meta := s.state.CreateTable(0, 1)
-	meta.RawSetString("__index", s.state.NewFunction(func(l *lua.LState) int {
+	return s.newIndexMetatable(func(l *lua.LState) int {
 		table, key := l.Get(1), l.Get(2)
 		member := methods.RawGet(key)
 		if member != lua.LNil && s.uses[key.String()] == assignedField {
@@ -91,8 +90,7 @@ func (s *session) guestMetatable() *lua.LTable {
 		}
 		l.Push(member)
 		return 1
-	}))
-	return meta
+	})
 }
 
 // withFieldRefresh wraps a guest method so that each call copies the guest's current fields to its Lua table.

@@ -42,15 +42,14 @@ func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LV
 	if s.omitted.repeats[r.request] > maxRepeats {
 		return nil, s.meter.end(errNeedsAnswer)
 	}
-	meta := l.CreateTable(0, 1)
-	meta.RawSetString("__index", l.NewFunction(func(l *lua.LState) int {
+	meta := s.newIndexMetatable(func(l *lua.LState) int {
 		if l.Get(2) != lua.LString("status") {
 			s.endScript(l, errNeedsAnswer)
 		}
 		s.omitted.statusWasRead = true
 		l.Push(lua.LNumber(http.StatusOK))
 		return 1
-	}))
+	})
 	response := l.CreateTable(0, 0)
 	response.Metatable = meta
 	return response, s.meter.alloc(2*tableCost + objectCost + int64(len(r.request)))

@@ -25,26 +25,31 @@ import (
 type outerChange struct {
 	// line is a line that may modify a variable or table, or 0.
 	line int
+	// unloadedLine is a line that requires a file which is not loaded yet, or 0. That file has not been searched.
+	unloadedLine int
 	// guests has the guests whose methods the step may call. A method updates the fields of its guest.
 	guests map[*lua.LTable]bool
 }
 
-// findOuterChange searches a step's function, and the functions that it calls.
+// findOuterChange searches a step's function, and the functions that it calls, with the present values of their variables.
 func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 	c := &changeSearch{
-		session: s, file: f.Proto.SourceName, line: max(f.Proto.LineDefined, 1),
-		slots: map[valueSlot]referents{}, visited: map[any]bool{}, captured: map[sourceFunction]visibleNames{},
+		session: s, line: 1,
+		slots: map[valueSlot]referents{}, checkedMetatables: referents{}, captured: map[sourceFunction]visibleNames{},
 		found: outerChange{guests: map[*lua.LTable]bool{}},
 	}
-	c.indexDefinitions()
-	if s.guestMeta != nil { // The guests that the step looks up share this metatable with all others.
-		c.reportScriptMetamethods(s.guestMeta)
+	if writtenInLua := !f.IsG; writtenInLua {
+		c.file = f.Proto.SourceName
+		c.line = max(f.Proto.LineDefined, 1)
 	}
+	c.checkGuestMetatable()
+	callOfStep := &ast.FuncCallExpr{} // as if the source said f()
 	// In a Lua loop, a later assignment affects earlier statements. The search repeats until a pass learns nothing new.
 	for {
 		c.grown = false
-		c.visited = map[any]bool{}
-		c.call(&ast.FuncCallExpr{}, referents{f: true}, referentList{}) // as if the source said f(); leads to searchBlock
+		c.searchedFunctions = referents{}
+		c.checkedMetatables = referents{}
+		c.call(callOfStep, referents{f: true}, referentList{}) // leads to searchBlock
 		if c.found.line != 0 || !c.grown {
 			return c.found
 		}
@@ -53,13 +58,14 @@ func (s *session) findOuterChange(f *lua.LFunction) outerChange {
 
 // changeSearch is the state of findOuterChange.
 type changeSearch struct {
-	session     *session
-	definitions map[definitionLine][]*ast.FunctionExpr // the source of each compiled function
-	slots       map[valueSlot]referents                // what each local variable and field of the step may hold
-	captured    map[sourceFunction]visibleNames        // the locals around each function that the step creates
+	session  *session
+	slots    map[valueSlot]referents         // what each local variable and field of the step may hold
+	captured map[sourceFunction]visibleNames // the locals around each function that the step creates
 
-	grown   bool         // this pass has added to slots
-	visited map[any]bool // the functions and metatables that this pass has searched
+	grown             bool      // this pass has added to slots
+	searchedFunctions referents // in this pass
+	checkedMetatables referents // in this pass
+	builtinDepth      int       // the number of calls of Go functions around the current place
 
 	file  string // the step's file
 	line  int    // the current line in that file; inside a required file, the line of the call
@@ -80,21 +86,30 @@ func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNam
 		if inStepFile := in.function.closure.Proto.SourceName == c.file; inStepFile {
 			c.line = cmp.Or(statement.Line(), c.line)
 		}
-		local, declares := statement.(*ast.LocalAssignStmt)
-		if !declares {
+		if local, declares := statement.(*ast.LocalAssignStmt); declares {
+			in = c.searchLocal(in, local)
+		} else {
 			c.searchStatement(in, statement)
-			continue
 		}
-		if len(local.Names) == 1 && len(local.Exprs) == 1 && is[*ast.FunctionExpr](local.Exprs[0]) {
-			// Inside `local function f`, f is the function itself. Inside `local f = function`, it is an earlier f.
-			// The syntax tree is the same for both, so f must stand for either. It is declared here with the earlier value,
-			// and the second declaration below adds the function to the same slot.
-			earlier := c.variable(in, local.Names[0])
-			in = c.declare(in, local, local.Names, referentList{first: []referents{earlier}})
-		}
-		in = c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
 	}
 	return in
+}
+
+// searchLocal searches a `local` statement, and returns the names that are visible after it.
+func (c *changeSearch) searchLocal(in visibleNames, local *ast.LocalAssignStmt) visibleNames {
+	declaresOneFunction := len(local.Names) == 1 && len(local.Exprs) == 1 && is[*ast.FunctionExpr](local.Exprs[0])
+	if !declaresOneFunction {
+		return c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
+	}
+	// The function can call itself. In the form `local f = function`, it does so by a hidden name: see rewrite_scope.go.
+	ownName := local.Names[0]
+	if !isLocalFunction(local) {
+		ownName = selfName(ownName)
+	}
+	inFunction := c.declare(in, local, []string{ownName}, referentList{})
+	function := c.evaluate(inFunction, local.Exprs[0])
+	c.addToSlot(inFunction.locals[ownName], function)
+	return c.declare(in, local, local.Names, listOf(function))
 }
 
 // declare returns the names that are visible after a declaration.

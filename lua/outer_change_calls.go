@@ -17,8 +17,8 @@ import (
 
 // call searches every function that the call at site may reach, and returns all their results as one set.
 func (c *changeSearch) call(site ast.Expr, callees referents, args referentList) referents {
-	if len(callees) == 0 { // strings are not tracked, so this is one of their methods, as in s:gsub(...)
-		return c.callGo(site, args)
+	if alreadyFound := c.found.line != 0; alreadyFound {
+		return nil
 	}
 	results := referents{}
 	for callee := range callees {
@@ -28,21 +28,21 @@ func (c *changeSearch) call(site ast.Expr, callees referents, args referentList)
 }
 
 func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) referents {
-	if hasLuaSource(callee) {
-		return c.callLua(callee, args)
-	}
 	switch f := callee.(type) {
-	case *lua.LFunction:
-		if name, known := c.session.builtinNames[f]; known {
-			return c.callBuiltin(site, name, args)
+	case sourceFunction: // The step creates this function.
+		return c.searchFunction(f, c.captured[f].locals, args)
+	case *lua.LFunction: // This function existed before the step.
+		if writtenInGo := f.IsG; writtenInGo {
+			return c.callBuiltin(site, c.session.builtinNames[f], args)
 		}
-		c.reportChange() // The function may be an iterator from outside the step, which has a state.
-	case tableIterator:
-		c.reportChange() // Only loopValues follows the results of pairs.
-	default: // The callee is a method of a host, a cluster or a guest.
+		return c.searchClosure(f, args)
+	case pairsIterator:
+		return c.entries(args.at(0))
+	case goResult, unknownOuter: // This is a method of a host, a cluster or a guest, or the step's own string.gmatch iterator.
 		c.noteGuests(args.at(0))
+		return referents{goResult{site}: true}
 	}
-	return c.callGo(site, args)
+	return nil // Only __call makes any other value callable, and checkMetatable reports that.
 }
 
 // noteGuests records the guests from outside the step among the possible receivers of a method.
@@ -54,26 +54,17 @@ func (c *changeSearch) noteGuests(receivers referents) {
 	}
 }
 
-func hasLuaSource(value any) bool {
-	if f, ok := value.(*lua.LFunction); ok {
-		return !f.IsG
+// searchClosure searches the source of a Lua function that existed before the step.
+func (c *changeSearch) searchClosure(f *lua.LFunction, args referentList) (results referents) {
+	var definitions []*ast.FunctionExpr
+	if file := c.session.files[f.Proto.SourceName]; file != nil {
+		definitions = file.definitionsOf(f.Proto)
 	}
-	_, ok := value.(sourceFunction)
-	return ok
-}
-
-func (c *changeSearch) callLua(callee any, args referentList) (results referents) {
-	switch f := callee.(type) {
-	case sourceFunction: // the step creates it
-		return c.searchFunction(f, c.captured[f].locals, args)
-	case *lua.LFunction: // it existed before the step
-		definitions := c.definitions[definitionLine{f.Proto.SourceName, f.Proto.LineDefined, int(f.Proto.NumParameters)}]
-		if len(definitions) == 0 { // Without its source, the function may do anything.
-			c.reportChange()
-		}
-		for _, definition := range definitions {
-			results = unionOf(results, c.searchFunction(sourceFunction{definition, f}, nil, args))
-		}
+	if len(definitions) == 0 { // Without its source, the function may do anything.
+		c.reportChange()
+	}
+	for _, definition := range definitions {
+		results = unionOf(results, c.searchFunction(sourceFunction{definition, f}, nil, args))
 	}
 	return results
 }
@@ -84,8 +75,8 @@ func (c *changeSearch) searchFunction(f sourceFunction, captured map[string]valu
 	parameters := f.definition.ParList.Names
 	in := c.declare(visibleNames{f, captured}, f, parameters, args)
 	c.addToSlot(valueSlot{f, varargsSlot}, args.from(len(parameters)).all())
-	if !c.visited[f] {
-		c.visited[f] = true
+	if !c.searchedFunctions[f] {
+		c.searchedFunctions[f] = true
 		lineOfCall := c.line
 		c.searchBlock(in, f.definition.Stmts)
 		c.line = lineOfCall
@@ -93,32 +84,26 @@ func (c *changeSearch) searchFunction(f sourceFunction, captured map[string]valu
 	return c.slots[valueSlot{f, returnedSlot}]
 }
 
-// definitionLine matches a compiled function to its source. If several definitions match, all are searched.
-type definitionLine struct {
-	file             string
-	line, parameters int
+// definitionKey is what a compiled function and its source have in common. It is not unique within a line.
+type definitionKey struct{ line, parameters int }
+
+// definitionsOf returns the definitions in the script from which a function may have been compiled.
+func (s *Script) definitionsOf(compiled *lua.FunctionProto) []*ast.FunctionExpr {
+	s.indexOnce.Do(s.indexDefinitions)
+	return s.definitions[definitionKey{compiled.LineDefined, int(compiled.NumParameters)}]
 }
 
-// indexDefinitions finds the functions of the script and of the files that it has required.
-func (c *changeSearch) indexDefinitions() {
-	c.definitions = map[definitionLine][]*ast.FunctionExpr{}
-	files := []*Script{c.session.script}
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(c.session.loaded)), c.session.loading) {
-		if file := c.session.script.runtime.required(name); file != nil {
-			files = append(files, file)
-		}
-	}
-	for _, file := range files {
-		walk(file.statements(), func(node any) {
-			switch n := node.(type) {
-			case *ast.FuncDefStmt: // walk visits it before its FunctionExpr
-				if n.Name.Method != "" {
-					n.Func.ParList.Names = slices.Insert(n.Func.ParList.Names, 0, "self")
-				}
-			case *ast.FunctionExpr:
-				at := definitionLine{file.Name, n.Line(), len(n.ParList.Names)}
-				c.definitions[at] = append(c.definitions[at], n)
+func (s *Script) indexDefinitions() {
+	s.definitions = map[definitionKey][]*ast.FunctionExpr{}
+	walk(s.statements(), func(node any) {
+		switch n := node.(type) {
+		case *ast.FuncDefStmt: // walk visits it before its FunctionExpr
+			if n.Name.Method != "" {
+				n.Func.ParList.Names = slices.Insert(n.Func.ParList.Names, 0, "self")
 			}
-		})
-	}
+		case *ast.FunctionExpr:
+			key := definitionKey{n.Line(), len(n.ParList.Names)}
+			s.definitions[key] = append(s.definitions[key], n)
+		}
+	})
 }

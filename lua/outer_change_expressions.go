@@ -1,9 +1,9 @@
 package lua
 
 import (
-	"maps"
 	"slices"
 
+	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
@@ -43,7 +43,7 @@ func (c *changeSearch) evaluate(visible visibleNames, expr ast.Expr) referents {
 			return c.call(e, c.evaluate(visible, e.Func), args)
 		}
 		self := c.evaluate(visible, e.Receiver)
-		args.first = slices.Insert(args.first, 0, self)
+		args = referentList{first: slices.Insert(args.first, 0, self), rest: args.rest}
 		return c.call(e, c.field(self, e.Method), args)
 	}
 	return c.evaluateOperator(visible, expr)
@@ -51,7 +51,8 @@ func (c *changeSearch) evaluate(visible visibleNames, expr ast.Expr) referents {
 
 // evaluateList returns the referents of each expression in list.first. A final call or "..." may yield any number of
 // further values, for which list.rest stands.
-func (c *changeSearch) evaluateList(visible visibleNames, exprs ...ast.Expr) (list referentList) {
+func (c *changeSearch) evaluateList(visible visibleNames, exprs ...ast.Expr) referentList {
+	list := referentList{written: exprs}
 	for i, e := range exprs {
 		value := c.evaluate(visible, e)
 		list.first = append(list.first, value)
@@ -83,35 +84,58 @@ func (c *changeSearch) evaluateOperator(visible visibleNames, expr ast.Expr) ref
 	return nil
 }
 
-// variable looks a name up as Lua does: among the locals, then among the captured variables, and then among the globals.
+// variable looks a name up as Lua does: among the local variables, and then among the globals.
 func (c *changeSearch) variable(visible visibleNames, name string) referents {
+	if values, isLocal := c.localVariable(visible, name); isLocal {
+		return values
+	}
+	// Inside `local f = function`, f() calls the function itself if there is no global f: see rewrite_scope.go.
+	itself, _ := c.localVariable(visible, selfName(name))
+	return unionOf(c.global(name), itself)
+}
+
+// localVariable finds a local variable of the step, or one from outside the step that the function has captured.
+func (c *changeSearch) localVariable(visible visibleNames, name string) (values referents, found bool) {
 	if local, isLocal := visible.locals[name]; isLocal {
-		return c.slots[local]
+		return c.slots[local], true
 	}
 	f := visible.function.closure // a real closure, whose outer variables can be inspected
 	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
-		return c.outerValue(f.Upvalues[i].Value())
+		return c.outerValue(f.Upvalues[i].Value()), true
 	}
-	return c.field(referents{c.session.state.G.Global: true}, name)
+	return nil, false
+}
+
+func (c *changeSearch) global(name string) referents {
+	return c.inheritedField(c.outerValue(c.session.state.G.Global), name)
 }
 
 // loopValues returns what the variables of `for k, v in ...` may hold. With pairs(t) or ipairs(t), k has the keys of t and
 // v its values. With any other iterator, each variable may hold any of its results.
 func (c *changeSearch) loopValues(visible visibleNames, loop *ast.GenericForStmt) referentList {
+	if call, isCall := loop.Exprs[0].(*ast.FuncCallExpr); isCall && len(loop.Exprs) == 1 && c.isPairs(visible, call.Func) {
+		tables := c.evaluateList(visible, call.Args...).at(0)
+		return listOf(c.rawField(tables, keysSlot), c.rawField(tables, unknownKeySlot))
+	}
 	// Lua runs `for k in iterator, state, initial` by calling iterator(state, initial), and then iterator(state, k) repeatedly.
 	afterIn := c.evaluateList(visible, loop.Exprs...)
 	iterators, state, initial := afterIn.at(0), afterIn.at(1), afterIn.at(2)
 	previousKey := c.slots[valueSlot{loop, loop.Names[0]}]
-	iteratorArgs := referentList{first: []referents{state, unionOf(initial, previousKey)}}
-	tables, results := referents{}, referents{}
-	for f := range iterators {
-		if iterator, fromPairs := f.(tableIterator); fromPairs && len(loop.Exprs) == 1 {
-			tables[iterator.table] = true
-		} else {
-			maps.Copy(results, c.call(loop.Exprs[0], referents{f: true}, iteratorArgs))
+	return referentList{rest: c.call(loop.Exprs[0], iterators, listOf(state, unionOf(initial, previousKey)))}
+}
+
+// isPairs reports whether an expression is a variable that holds no function other than the original pairs or ipairs.
+func (c *changeSearch) isPairs(visible visibleNames, expr ast.Expr) bool {
+	ident, isVariable := expr.(*ast.IdentExpr)
+	if !isVariable {
+		return false
+	}
+	values := c.variable(visible, ident.Value)
+	for value := range values {
+		f, _ := value.(*lua.LFunction)
+		if name := c.session.builtinNames[f]; name != "pairs" && name != "ipairs" {
+			return false
 		}
 	}
-	keys := unionOf(results, c.rawField(tables, keysSlot))
-	values := unionOf(results, c.rawField(tables, unknownKeySlot))
-	return referentList{first: []referents{keys}, rest: values}
+	return len(values) > 0
 }

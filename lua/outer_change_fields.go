@@ -2,7 +2,6 @@ package lua
 
 import (
 	"maps"
-	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 )
@@ -16,7 +15,7 @@ import (
 //
 //  1. the value that the field had before the step (initialField);
 //  2. a value that the step assigns to the field (assignedField);
-//  3. either of these in a table from which t inherits through __index (field).
+//  3. either of these in a table from which t inherits through __index (inheritedField).
 //
 // c.slots has the values that the step assigns, by table and field name. Four special names are treated like fields:
 //
@@ -29,9 +28,9 @@ import (
 func (c *changeSearch) setField(tables referents, name string, values referents) {
 	for table := range tables {
 		switch table.(type) {
+		case *lua.LFunction: // A function has no fields, so Lua raises an error.
+			continue
 		case lua.LValue, unknownOuter:
-			c.reportChange()
-		case tableIterator: // after `local _, u = pairs(t)`, u is t, which the search does not follow
 			c.reportChange()
 		}
 		c.addToSlot(valueSlot{table, name}, values)
@@ -41,36 +40,36 @@ func (c *changeSearch) setField(tables referents, name string, values referents)
 	}
 }
 
-// field returns what table[name] may be, including what the tables inherit through __index.
-func (c *changeSearch) field(tables referents, name string) referents {
-	tables = unionOf(tables) // This makes a copy.
-	values := c.addedStringFields(name)
-	// Each round adds the tables from which the present ones inherit. The loop ends when a round has added none.
-	for countBefore := 0; countBefore < len(tables); {
-		countBefore = len(tables)
-		for table := range maps.Clone(tables) {
-			one := referents{table: true}
-			maps.Copy(values, c.rawField(one, name))
-			if t, isOuter := table.(*lua.LTable); isOuter && t.RawGetString(name) != lua.LNil {
-				continue // Lua uses __index only for missing fields.
-			}
-			metatables := c.rawField(one, metatableSlot)
-			maps.Copy(tables, c.rawField(metatables, "__index"))
-		}
+// field returns what x[name] may be. Strings have no referents, so any x may also be a string, whose fields are those of the
+// string library.
+func (c *changeSearch) field(x referents, name string) referents {
+	stringLibrary := c.session.state.GetMetaField(lua.LString(""), "__index")
+	return c.inheritedField(unionOf(x, c.outerValue(stringLibrary)), name)
+}
+
+// inheritedField returns what table[name] may be, including what the tables inherit through __index.
+func (c *changeSearch) inheritedField(tables referents, name string) referents {
+	values, searched := referents{}, referents{}
+	for len(tables) > 0 { // Each round continues with the tables from which the present ones inherit.
+		maps.Copy(values, c.rawField(tables, name))
+		maps.Copy(searched, tables)
+		metatables := c.rawField(mayLackField(tables, name), metatableSlot)
+		tables = c.rawField(metatables, "__index")
+		maps.DeleteFunc(tables, func(table any, _ bool) bool { return searched[table] })
 	}
 	return values
 }
 
-// addedStringFields finds a function that the script has added to the string library, as with `function string.trim(s)`.
-// Any x in x:trim() may be a string, and would then have that field. The library's own functions are left out.
-func (c *changeSearch) addedStringFields(name string) referents {
-	library := c.session.state.GetMetaField(lua.LString(""), "__index")
-	fields := c.rawField(referents{library: true}, name)
-	maps.DeleteFunc(fields, func(field any, _ bool) bool {
-		f, _ := field.(*lua.LFunction)
-		return strings.HasPrefix(c.session.builtinNames[f], "string.")
-	})
-	return fields
+// mayLackField omits the tables that are known to have a field. Lua uses __index only for the others.
+func mayLackField(tables referents, name string) referents {
+	lacking := referents{}
+	for table := range tables {
+		t, isOuter := table.(*lua.LTable)
+		if hasField := isOuter && name != unknownKeySlot && t.RawGetString(name) != lua.LNil; !hasField {
+			lacking[table] = true
+		}
+	}
+	return lacking
 }
 
 // entries returns the keys and values of tables.
@@ -93,12 +92,14 @@ func (c *changeSearch) initialField(table any, name string) referents {
 	switch t := table.(type) {
 	case *lua.LTable:
 		return c.outerField(t, name)
-	case lua.LValue, unknownOuter, sourceFunction: // userdata, or a function that serves as __index, can yield anything
+	case *lua.LFunction:
+		if c.session.isOwnIndex(t) { // It computes fields, such as the methods of a guest.
+			return referents{unknownOuter{}: true}
+		}
+	case *lua.LUserData, unknownOuter:
 		return referents{unknownOuter{}: true}
 	case goResult: // the result of one of pxrun's functions also stands for the tables nested in it
 		return referents{t: true}
-	case tableIterator: // not followed, as in setField
-		c.reportChange()
 	}
 	return nil
 }
@@ -120,10 +121,6 @@ func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 	values := referents{}
 	switch name {
 	case metatableSlot:
-		// outerValue checks the metamethods of most tables, but the table of globals gets here without passing through it.
-		if metatable, ok := t.Metatable.(*lua.LTable); ok {
-			c.reportScriptMetamethods(metatable)
-		}
 		return c.outerValue(t.Metatable)
 	case keysSlot:
 		t.ForEach(func(key, _ lua.LValue) { maps.Copy(values, c.outerValue(key)) })
@@ -141,30 +138,11 @@ func (c *changeSearch) outerValue(value lua.LValue) referents {
 	switch v := value.(type) {
 	case *lua.LTable:
 		if metatable, ok := v.Metatable.(*lua.LTable); ok {
-			c.reportScriptMetamethods(metatable)
+			c.checkMetatable(metatable)
 		}
 		return referents{v: true}
 	case *lua.LFunction, *lua.LUserData:
 		return referents{v: true}
 	}
 	return nil
-}
-
-// reportScriptMetamethods reports a change if the script has put a function into a metatable. The search cannot tell when Lua
-// calls a metamethod, nor with which arguments.
-func (c *changeSearch) reportScriptMetamethods(metatable any) {
-	if c.visited[metatable] {
-		return
-	}
-	c.visited[metatable] = true
-	for name := range strings.FieldsSeq("index newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
-		for method := range c.rawField(referents{metatable: true}, "__"+name) {
-			// A script can install its own function or a built-in one, such as table.insert. The metamethods that pxrun
-			// installs are neither.
-			f, _ := method.(*lua.LFunction)
-			if hasLuaSource(method) || c.session.builtinNames[f] != "" {
-				c.reportChange()
-			}
-		}
-	}
 }

@@ -10,7 +10,10 @@ import (
 // resumeWithoutReplay resumes a script on another controller, which cannot replay the step with the given body.
 func resumeWithoutReplay(t *testing.T, before, body, after string) ([]lua.Value, error) {
 	t.Helper()
-	src := before + ` step("s", function() local v = h:query("get x"); ` + body + ` end) h:run("die") ` + after
+	// The step gets a line of its own, because the search cannot distinguish functions that begin in the same line.
+	src := before + `
+		step("s", function() local v = h:query("get x");
+		` + body + ` end) h:run("die") ` + after
 	return killedElsewhere(t, src).process(src)
 }
 
@@ -42,6 +45,27 @@ func TestAResumeNeverDropsAnIndirectWriteOfAStep(t *testing.T) {
 		{before: `setmetatable(t, {__call = table.insert})`, body: `t(1)`},
 		{before: `setmetatable(_G, {__index = function() t[1] = 1 end})`, body: `local _ = unset`},
 		{before: `getmetatable(cluster():guests()[1]).__call = function() t[1] = 1 end`, body: `cluster():guests()[1]()`},
+		{before: `getmetatable(cluster():guests()[1]).__newindex = t`, body: `cluster():guests()[1][1] = 1`},
+		{before: `getmetatable(cluster():guests()[1]).__index = {at = t}`, body: `cluster():guests()[1].at[1] = 1`},
+		{before: `setmetatable(string, {__index = {at = t}})`, body: `v.at[1] = 1`},
+		{before: `function tostring() t[1] = 1 return "" end`, body: `print(v)`},
+		{before: `all["(keys)"] = t`, body: `all["(keys)"][1] = 1`},
+		{before: `local visit = function(u, deeper) if deeper then visit(t) else u[1] = 1 end end`, body: `visit({}, true)`},
+		{before: `local u = setmetatable({}, {__call = pairs({})}) u[t] = 1`, body: `u()[1] = 1`},
+		{body: `local visit = function(u, deeper) if deeper then visit(t) else u[1] = 1 end end visit({}, true)`},
+		{body: `local u do local u = function() u = t end u() end u[1] = 1`},
+		{body: `local function f(...) select(2, ...)[1] = 1 end f(1, unpack(all))`},
+		{body: `local u = {} setmetatable({}, {__newindex = u}).at = t u.at[1] = 1`},
+		{body: `local u = list.map({"{}"}, json.decode)[1] u.at = t u.at[1] = 1`},
+		{body: `local s = "a" or {gsub = function() end} s:gsub(".", function(c) set(t) end)`},
+		{body: `list.map({{[t] = 1}}, (pairs({})))[1][1] = 1`},
+		{body: `for _, u in pairs((select(2, pairs(all)))) do u[1] = 1 end`},
+		{body: `local function each() return pairs({}), all end for _, u in each() do u[1] = 1 end`},
+		{body: `xpcall(function() error(t) end, set)`},
+		{body: `pcall(unpack({pcall, set, t}))`},
+		{body: `wait(function() return t end)[1] = 1`},
+		{body: `step("inner", function() set(t) end)`},
+		{body: `table.sort({t, t}, set)`},
 	} {
 		t.Run(tt.body, func(t *testing.T) {
 			values, err := newRecordedRun(t).process(shared + tt.before + ` local v = ""; ` + tt.body + ` return t[1]`)
@@ -62,10 +86,42 @@ func TestAStepThatOnlyReadsOuterTablesNeedsNoReplay(t *testing.T) {
 		`local u = {} for word in v:gmatch("%a+") do u[word] = all[1].name end`,
 		`for _, g in ipairs(list.sort(cluster():guests(), "id")) do g.note = v end`,
 		`local function count(n) return n > 0 and count(n - 1) end count(2)`,
+		`local u = {[all[1]] = {2, 1}} for _, numbers in pairs(u) do table.sort(numbers) end`,
+		`local function each(u) return ipairs(u) end for _, u in each(all) do print(u.name) end`,
+		`local rows = list.map(all, function(u) return {} end) rows[1].n = 1`,
+		`local C = {} C.__index = C function C:set() self.n = 1 end setmetatable({}, C):set()`,
+		`setmetatable({}, {__index = all[1]}).name = v`,
+		`local actions = {yes = function(u) return u.name end} actions[v](all[1])`,
+		`if v == 1 then for _, library in ipairs({math, os, time, text, regex, yaml, http, report, undo}) do library[v](all) end end`,
+		`if v == 1 then for _, f in ipairs({log, fail, task, notify, var, secret, type, tonumber, table.concat}) do f(all) end end`,
+		`if v == 1 then list[v](all) end`,
 	} {
 		_, err := resumeWithoutReplay(t, `local all = {{name = "a"}}`, body, "")
 		require.NoError(t, err, body)
 	}
+}
+
+// The failed replay runs up to the lost read. By then, these functions have removed the only path that leads to them.
+func TestAFailedReplayDoesNotHideAWrite(t *testing.T) {
+	for _, call := range []string{`once(h)`, `require("lib").once(h)`} {
+		src := `function once(h) once = type seen = h:query("get x") end
+			step("s", function() ` + call + ` end) h:run("die")`
+		_, err := killedElsewhere(t, src).process(src)
+		require.ErrorContains(t, err, "may change a variable outside itself", call)
+	}
+}
+
+func TestASkippedStepMayRequireOnlyWhatItsReplayHasLoaded(t *testing.T) {
+	const src = `step("s", function() require("lib").add({}, h:query("get x")) end) h:run("die")`
+	_, err := killedElsewhere(t, src).process(src)
+	require.NoError(t, err)
+
+	_, err = resumeWithoutReplay(t, "", `require("lib")`, "")
+	require.ErrorContains(t, err, "may change a variable outside itself")
+}
+
+func TestTheFunctionOfAStepMayBeBuiltIn(t *testing.T) {
+	newRecordedRun(t).resumed(`step("s", time.now) h:run("die")`)
 }
 
 // The search for outer changes relies on this, because it treats g.host as a value of the step.

@@ -1,8 +1,8 @@
 package lua
 
 import (
-	"cmp"
 	"maps"
+	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
@@ -27,13 +27,13 @@ import (
 //	*ast.TableExpr   the table that this constructor in the step creates, such as {list = hosts}
 //	sourceFunction   a function whose source is known
 //	goResult         the result of a call of one of pxrun's functions, including the tables nested in it
-//	tableIterator    any of the results of pairs(table)
+//	pairsIterator    the function that pairs or ipairs returns
 type referents map[any]bool
 
 type (
 	unknownOuter  struct{}
 	goResult      struct{ call ast.Expr }
-	tableIterator struct{ table any }
+	pairsIterator struct{}
 )
 
 type sourceFunction struct {
@@ -56,7 +56,11 @@ func unionOf(sets ...referents) referents {
 type referentList struct {
 	first []referents
 	rest  referents
+	// written has the source of the values. It is nil if they are passed indirectly, as by pcall or in a method call.
+	written []ast.Expr
 }
+
+func listOf(values ...referents) referentList { return referentList{first: values} }
 
 func (l referentList) at(i int) referents {
 	if i < len(l.first) {
@@ -66,7 +70,7 @@ func (l referentList) at(i int) referents {
 }
 
 func (l referentList) from(i int) referentList {
-	return referentList{l.first[min(i, len(l.first)):], l.rest}
+	return referentList{first: l.first[min(i, len(l.first)):], rest: l.rest}
 }
 
 func (l referentList) all() referents { return unionOf(unionOf(l.first...), l.rest) }
@@ -88,10 +92,10 @@ const (
 	raisedSlot     = "(raised)"    // the arguments of error()
 )
 
-// fieldSlot returns the name of the slot for t[key].
+// fieldSlot returns the name of the slot for t[key]. A key that resembles the names above counts as unknown.
 func fieldSlot(key ast.Expr) string {
-	if text, ok := key.(*ast.StringExpr); ok {
-		return cmp.Or(text.Value, unknownKeySlot)
+	if text, ok := key.(*ast.StringExpr); ok && !strings.HasPrefix(text.Value, "(") {
+		return text.Value
 	}
 	return unknownKeySlot
 }

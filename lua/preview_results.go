@@ -53,14 +53,12 @@ func (s *session) placeholderTable(l *lua.LState, p placeholder) (lua.LValue, er
 		return nil, err
 	}
 	t := made.(*lua.LTable)
-	meta := l.CreateTable(0, 1)
-	meta.RawSetString("__index", l.NewFunction(func(l *lua.LState) int {
+	t.Metatable = s.newIndexMetatable(func(l *lua.LState) int {
 		key := l.Get(2)
 		s.resolvePlaceholder(l, t, shortKey(key))
 		l.Push(t.RawGet(key))
 		return 1
-	}))
-	t.Metatable = meta
+	})
 	if s.unread == nil {
 		s.unread = map[*lua.LTable]placeholder{}
 	}

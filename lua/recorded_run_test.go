@@ -132,6 +132,7 @@ func (helperFile) Source(string) (string, []byte, error) {
 	return "lib.lua", []byte(`local M, n = {}, 0
 		function M.add(to, v) to[v] = true end
 		function M.count() n = n + 1 end
+		function M.once(h) M.once = type n = h:query("get x") end
 		return M`), nil
 }
 

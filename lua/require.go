@@ -85,6 +85,7 @@ func (s *session) require(l *lua.LState) int {
 	s.loading = append(s.loading, name)
 	defer func() { s.loading = s.loading[:len(s.loading)-1] }()
 	s.addNameUses(script)
+	s.files[script.Name] = script
 	l.Push(l.NewFunctionFromProto(script.proto))
 	for _, f := range s.charges {
 		l.Push(f)
@@ -100,6 +101,7 @@ func (s *session) require(l *lua.LState) int {
 	}
 	s.loaded[name] = value
 	s.must(l, s.noteModule(l, name))
+	s.searchReplayedSteps()
 	l.Push(s.loaded[name])
 	return 1
 }

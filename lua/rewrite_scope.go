@@ -20,12 +20,14 @@ import (
 // selfName returns the real name of SELF. Because of the parentheses, it cannot clash with a name in the script.
 func selfName(name string) string { return "(function " + name + ")" }
 
+// isLocalFunction recognizes the form `local function g`. The parser sets a last line only for this form.
+func isLocalFunction(s *ast.LocalAssignStmt) bool { return s.LastLine() != 0 }
+
 // local rewrites a `local` statement of a block, and makes its variables visible.
 func (r *rewriter) local(s *ast.LocalAssignStmt, block *frame) []ast.Stmt {
 	rewritten := []ast.Stmt{s}
-	isLocalFunction := s.LastLine() != 0 // the parser leaves no other trace of `local function g`
 	switch {
-	case isLocalFunction: // in this form, standard Lua too lets the function see its own name
+	case isLocalFunction(s): // in this form, standard Lua too lets the function see its own name
 		r.declare(s.Names...)
 		r.exprs(s.Exprs, block)
 	case len(s.Names) == 1 && len(s.Exprs) == 1:

@@ -77,7 +77,9 @@ type session struct {
 	guestChecks guestChecks
 	order       *itemOrder // nil outside a parallel
 	// builtinNames has the original names of the Go functions, such as "table.insert", for findOuterChange.
-	builtinNames map[*lua.LFunction]string
+	builtinNames  map[*lua.LFunction]string
+	files         map[string]*Script     // the script and the files that it has required, by their paths
+	replayedSteps map[*replayedStep]bool // the completed steps that are being replayed at the moment
 
 	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
 	guests    map[lua.LValue]guestObject // by their tables
@@ -138,9 +140,11 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 		SkipOpenLibs:     true,
 	})
 	s.hosts = map[string]lua.LValue{}
+	s.files = map[string]*Script{script.Name: script}
 	s.waits = map[*lua.LState]int{}
 	if s.root = replay.Of(ctx); s.root != nil {
 		s.scopes = map[*lua.LState]*replay.Scope{s.state: s.root}
+		s.replayedSteps = map[*replayedStep]bool{}
 	}
 	s.open()
 	if s.preview = preview.Of(ctx); s.preview != nil {

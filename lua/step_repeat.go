@@ -30,9 +30,11 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	}
 	scope := s.scopeOf(l).ReplayStep(s.scopeName(name)) // only opens the step's record
 	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
+	step, stopWatching := s.watchReplay(f) // prepares rule 2
+	defer stopWatching()
 	results, replayed := s.replayFunction(l, name, scope, f)
 	if !replayed {
-		return s.handleFailedReplay(l, name, f, scope, recorded)
+		return s.handleFailedReplay(l, name, step, scope, recorded)
 	}
 	// Rule 1. Results that differ from the record are accepted only after a retry.
 	newResults, err := s.encodeStepResults(l, scope, results)
@@ -45,10 +47,10 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 
 // handleFailedReplay applies rules 2 to 5.
 func (s *session) handleFailedReplay(
-	l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults,
+	l *lua.LState, name string, step *replayedStep, scope *replay.Scope, recorded stepResults,
 ) []lua.LValue {
-	// Rule 2. change.line is the line in which f may assign an outer variable, or 0 if there is none.
-	change := s.findOuterChange(f)
+	// Rule 2. change.line is the line in which the step may assign an outer variable, or 0 if there is none.
+	change := s.changeAfterFailedReplay(step)
 	if change.line > 0 {
 		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
 	}
@@ -71,7 +73,7 @@ func (s *session) handleFailedReplay(
 	}
 	scope.Warn(differs + ", so it runs again")
 	delete(s.random, scope.Name()) // the step draws its random numbers from the start again
-	return s.runStep(l, name, f)
+	return s.runStep(l, name, step.function)
 }
 
 // restoreGuestFields updates guests as the method calls of a skipped step did. Otherwise g.node and g.host would still be
