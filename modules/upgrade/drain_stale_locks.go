@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -61,10 +62,7 @@ func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int
 func (w *world) hasStaleLock(ctx context.Context, t module.Target, g guest.Guest) bool {
 	ctx = transport.Afresh(ctx)
 	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true, NoGuests: true})
-	mayHold := func(task gates.Worker) bool {
-		concerns := task.ID == "" || strings.Contains(task.ID, strconv.Itoa(g.ID)) // a job for several guests names none
-		return concerns && !task.Harmless()
-	}
+	mayHold := func(task gates.Worker) bool { return mayHoldLock(task, g.ID) }
 	if f.WorkersErr != nil || slices.ContainsFunc(f.Workers, mayHold) {
 		return false
 	}
@@ -74,4 +72,11 @@ func (w *world) hasStaleLock(ctx context.Context, t module.Target, g guest.Guest
 	}
 	now, _ := site.Guest(g.ID)
 	return now.Node == g.Node && now.Lock == g.Lock
+}
+
+// mayHoldLock reports whether a task may have locked a guest. A task's ID can have more than the guest's ID, as in "vm:100".
+func mayHoldLock(task gates.Worker, guestID int) bool {
+	numbers := strings.FieldsFunc(task.ID, func(r rune) bool { return !unicode.IsDigit(r) })
+	concerns := task.ID == "" || slices.Contains(numbers, strconv.Itoa(guestID)) // a job for several guests names none
+	return concerns && !task.Harmless()
 }
