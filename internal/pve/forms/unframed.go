@@ -4,7 +4,7 @@ import "github.com/pxrun/pxrun/internal/base/unread"
 
 // This file has the forms of scripts that do not run in a frame. Their parsers call these functions.
 
-const serverKinds = `(access|gateway|dns|qdevice|server|monitor|mount|target)`
+const serverKinds = `(access|gateway|dns|qdevice|server|monitor|osd|mount|target)`
 
 var (
 	locations = all(some(`^(own|disk|mounted|`+serverKinds+`) `),

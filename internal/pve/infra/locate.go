@@ -40,6 +40,10 @@ const (
 	// monitorKind is a monitor of an external Ceph cluster. It makes only a guest a server, because Ceph's own checks
 	// cover the monitors on nodes.
 	monitorKind = "monitor"
+
+	// These are hosts of OSDs, which also make only guests servers. See osds.go.
+	externalOSDKind = "osd"
+	ownOSDKind      = "own-osd"
 )
 
 // Location is where a node finds a server, or the router on the way to it.
@@ -130,6 +134,13 @@ func mayRun(site *guest.Site, g guest.Guest) bool {
 	return !g.Template && (runs || !known)
 }
 
+func (l Location) rolesOfGuest(site *guest.Site, g guest.Guest) []Role {
+	if l.kind == externalOSDKind || l.kind == ownOSDKind {
+		return l.osdRoles(site, g)
+	}
+	return l.roles(site)
+}
+
 func (l Location) roles(site *guest.Site) (roles []Role) {
 	if role := Role(l.kind); slices.Contains([]Role{QDevice, Gateway, DNS, NetworkAccess}, role) {
 		return []Role{role}
@@ -173,7 +184,7 @@ func Find(site *guest.Site, locations []Location, byName bool) Roles {
 			guestsAt[place] = l.guests(site)
 		}
 		for _, g := range guestsAt[place] {
-			found.Add(g.ID, l.roles(site)...)
+			found.Add(g.ID, l.rolesOfGuest(site, g)...)
 		}
 		if Role(l.kind) == DNS {
 			resolvers = lists.AppendNew(resolvers, l.address)

@@ -59,6 +59,22 @@ locate_monitors() {
 		locate monitor "$monitor" &
 	done
 }
+# locate_osds finds the hosts to whose Ceph ports the node has connected. The number of processes is the same for any number
+# of hosts. A line of ss is "0 0 LOCAL:PORT PEER:PORT".
+locate_osds() {
+	{
+		ip neigh show
+		ss -Htn state established dport ge :6800 and dport le :7568 and sport ge :32768
+	} | awk '
+		/ lladdr / { entry[$1] = $0 }
+		$1 ~ /^[0-9]+$/ {
+			peer = $4
+			sub(/:[0-9]+$/, "", peer)
+			gsub(/[^0-9a-f.:]/, "", peer)
+			if (!printed[peer]++) print "osd -", peer, entry[peer]
+		}'
+}
+case $servers in *monhost*) locate_osds ;; esac
 seen=
 while read -r key value hop options rest; do
 	case $seen in *"<$key $value $hop>"*) continue ;; esac
