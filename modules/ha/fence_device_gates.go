@@ -69,9 +69,7 @@ func (d device) clusterRefuses(ctx context.Context, t module.Target) module.Refu
 			Want: "quorum without the node", Look: "pvecm status", Fix: "bring the other nodes back first",
 		})
 	}
-	if d.args.Guests == "lose" { // otherwise no guest may run there
-		refusals = append(refusals, refuseLostServers(ctx, t, d.node, "cut the power of "+d.node, states)...)
-	}
+	refusals = append(refusals, refuseLostServers(ctx, t, d.node, "cut the power of "+d.node, states)...)
 	for _, s := range pve.MembersOf(states, t.Cluster().Name) {
 		if s.Host == d.node || !s.Writable {
 			continue

@@ -17,25 +17,27 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
-// refuseLostServers refuses to cut a node off while the others depend on its guests. A node that has left the cluster
+// refuseLostServers refuses to cut a node off while the others depend on it or its guests. A node that has left the cluster
 // may always be fenced.
 func refuseLostServers(ctx context.Context, t module.Target, node, gate string, states []pve.NodeState) module.Refusals {
 	witnesses := lists.Filter(states, func(s pve.NodeState) bool { return s.Host != node && s.Writable && s.Members.Online(node) })
 	if len(witnesses) == 0 {
 		return nil
 	}
-	servers, err := readServers(ctx, t, append(lists.Map(witnesses, func(s pve.NodeState) string { return s.Host }), node))
+	reachable := lists.Filter(states, func(s pve.NodeState) bool { return s.Err == nil })
+	servers, err := readServers(ctx, t, witnesses[0].Host, lists.Map(reachable, func(s pve.NodeState) string { return s.Host }))
 	if err != nil {
 		return module.Refusals{accept.Named(&module.Refusal{
 			Host: node, Gate: gate, Saw: err.Error(), Want: "the list of guests that the cluster depends on",
 			Look: "pxrun status", Fix: "plan again when the other nodes are reachable",
 		}, checks.Problem{Check: "unverified", Node: node, Subject: infra.Check})}
 	}
-	for _, s := range states { // An unreachable node is no witness, but it may still run guests.
+	for _, s := range states { // An unreachable node was not asked, but it may still run guests.
 		if servers.Coverage[s.Host] == infra.NotAsked {
 			servers.Coverage[s.Host] = infra.Silent
 		}
 	}
+	gates.MarkMissingNodes(t, servers.Coverage)
 	outage := servers.Without(node, func(guest.Guest) infra.Fate { return infra.Dies })
 	outage = servers.WithNodeDown(outage, node, func(g guest.Guest) string {
 		if servers.RunsOn(g) == node && g.ByHA() { // HA would try to start it without its disks
@@ -46,8 +48,9 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 	outage = servers.WithPossibleNodeClients(outage, node, servers.RunsOn) // this covers the clients of the node's guests
 	var refusals module.Refusals
 	for _, h := range outage.Harms {
-		h.Fix = "migrate " + h.Server.String() + " to another node first"
-		if h.Server.ID == 0 {
+		if h.Server.ID != 0 {
+			h.Fix = "migrate " + h.Server.String() + " to another node first"
+		} else if len(h.Clients) > 0 {
 			h.Fix = "move the clients' data to a storage that " + node + " does not serve, or shut the clients down first"
 		}
 		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), h.Problem, h.Refusal(node, gate))...)
@@ -65,8 +68,8 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 	return refusals
 }
 
-func readServers(ctx context.Context, t module.Target, nodes []string) (infra.Servers, error) {
-	site, err := moves.Read(ctx, t, nodes[0])
+func readServers(ctx context.Context, t module.Target, witness string, nodes []string) (infra.Servers, error) {
+	site, err := moves.Read(ctx, t, witness)
 	if err != nil {
 		return infra.Servers{}, err
 	}

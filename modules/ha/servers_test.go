@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -17,10 +18,11 @@ func TestAPowerCycleSparesThePossibleServerOfAnUnknownNode(t *testing.T) {
 		fault canned.Fact
 		want  []string
 	}{
-		"known":       {canned.All(), nil},
-		"powered off": {canned.Off("pve2"), nil},
-		"cut off":     {canned.Exits(`^pve2: # locate the servers`, 137, "", ""), unlocated},
-		"unreachable": {canned.Silent("pve2"), unlocated},
+		"known":                  {canned.All(), nil},
+		"offline":                {canned.Off("pve2"), unlocated},
+		"offline, but reachable": {canned.Unseen("pve2"), nil},
+		"cut off":                {canned.Exits(`^pve2: # locate the servers`, 137, "", ""), unlocated},
+		"unreachable":            {canned.Silent("pve2"), unlocated},
 	} {
 		target := canned.New(t,
 			canned.Read("storages", "dir: data\n\tpath /mnt/data\n"),
@@ -30,4 +32,37 @@ func TestAPowerCycleSparesThePossibleServerOfAnUnknownNode(t *testing.T) {
 		refusals := refuseLostServers(t.Context(), target, "pve1", "cut the power", states)
 		require.ElementsMatch(t, c.want, lists.Map(refusals, func(r *module.Refusal) string { return r.Problem }), name)
 	}
+}
+
+type withOfflineNodes struct {
+	module.Target
+	accepted, skipped []string
+}
+
+func (w withOfflineNodes) AcceptPolicy() checks.Policy {
+	return checks.PolicyOf(checks.FromFlags(w.accepted), "")
+}
+
+func (w withOfflineNodes) OfflineNodes() []string { return w.skipped }
+
+func TestANodeThatIsKnownToBeOffHasNoPossibleClients(t *testing.T) {
+	target := canned.New(t, canned.Guest(101, "pve2", "scsi0: /mnt/data/disk.raw"), canned.Running(101), canned.Off("pve2")).Target
+	states := gates.ReadStates(t.Context(), target.Cluster().Nodes, pve.CorosyncQuery{Votes: true}, target.Conn).States
+	refusals := func(target module.Target, node string) module.Refusals {
+		return refuseLostServers(t.Context(), target, node, "cut the power", states)
+	}
+	require.Len(t, refusals(target, "pve1"), 1)
+	require.Empty(t, refusals(target, "pve2"), "the offline node itself can be fenced")
+	require.Empty(t, refusals(withOfflineNodes{Target: target, accepted: []string{"offline:pve2"}}, "pve1"))
+	require.Empty(t, refusals(withOfflineNodes{Target: target, skipped: []string{"pve2"}}, "pve1"))
+}
+
+func TestAPowerCycleSparesAServerWithoutGuests(t *testing.T) {
+	target := canned.New(t,
+		canned.Says(`ceph`, ""), canned.Says(`# locate the servers`, "server pve1 -\n"),
+		canned.Read("storages", "nfs: tank\n\tserver pve1\n"),
+		canned.Guest(101, "pve2", "scsi0: tank:101/vm-101-disk-0.raw"), canned.Running(101),
+	).Target
+	refusals := device{node: "pve1"}.clusterRefuses(t.Context(), target)
+	require.Contains(t, lists.Map(refusals, func(r *module.Refusal) string { return r.Problem }), "infrastructure:pve1:clients")
 }

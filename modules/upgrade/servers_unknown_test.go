@@ -38,8 +38,8 @@ func harmNames(o infra.Outage) []string {
 
 func TestARollbackDoesNotRebootTheServerOfAnUnknownNode(t *testing.T) {
 	serves := canned.Says(`^pve1: # locate the servers`, "own - 192.0.2.99\nserver 192.0.2.99 192.0.2.99\n")
-	refused := func(target module.Target) []string {
-		o := gates.Options{GoesDown: true, NoCeph: true, Only: []string{infra.Check}, Policy: accept.PolicyOf(target)}
+	refused := func(target module.Target, moreGates ...string) []string {
+		o := gates.Options{GoesDown: true, NoCeph: true, Only: append(moreGates, infra.Check), Policy: accept.PolicyOf(target)}
 		return lists.Map(gates.Look(t.Context(), target, "pve1", o).Refusals(""), func(r *module.Refusal) string { return r.Problem })
 	}
 	for name, unknown := range map[string]canned.Fact{
@@ -49,7 +49,8 @@ func TestARollbackDoesNotRebootTheServerOfAnUnknownNode(t *testing.T) {
 		require.Equal(t, []string{unlocatedOnPve2}, refused(withShareClient(t, "pve1,pve2", unknown, serves)), name)
 		require.Empty(t, refused(withShareClient(t, "pve1,pve2", unknown)), "%s, with an external server", name)
 	}
-	require.Empty(t, refused(withShareClient(t, "pve2", canned.Off("pve2"))))
+	require.Equal(t, []string{"offline:pve2"}, refused(withShareClient(t, "pve2", canned.Off("pve2")), gates.Others))
+	require.Equal(t, []string{unlocatedOnPve2}, refused(withShareClient(t, "pve2", canned.Off("pve2"))))
 	require.Empty(t, refused(withShareClient(t, "pve2", canned.Says(locatorOfPve2, "changed\n"), canned.Stopped(101))))
 }
 

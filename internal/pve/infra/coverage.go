@@ -23,6 +23,7 @@ type Answer int
 const (
 	NotAsked Answer = iota
 	Silent          // the node was not reached
+	Missing         // like Silent, but the node may run guests even if the cluster does not see it
 	Partial         // the output was cut off or not understood
 	Complete
 )
@@ -50,10 +51,10 @@ func NewCoverage(nodes, away []string) Coverage {
 }
 
 // UnknownNodes are the nodes that may run guests, and whose servers are not all known. A silent node counts as powered
-// off if the cluster does not see it either.
+// off if the cluster does not see it either, because another check refuses an offline node. Without that check, use Missing.
 func (c Coverage) UnknownNodes(isOnline func(node string) bool) []string {
 	return lists.Filter(slices.Sorted(maps.Keys(c)), func(node string) bool {
-		return c[node] == Partial || (c[node] == Silent && isOnline(node))
+		return c[node] == Partial || (c[node] == Silent && isOnline(node)) || c[node] == Missing
 	})
 }
 
@@ -95,7 +96,7 @@ func Unlocated(node, clients string) Harm {
 		Saw:  fmt.Sprintf("pxrun cannot locate the storage servers of %s, so %s may depend on a server that would go down", node, clients),
 		Want: "the storage servers of every node that runs guests",
 		Look: "on " + node + ": ip -o addr; ip neigh; cat /etc/pve/storage.cfg /proc/mounts",
-		Fix:  "repair the node, or shut these guests down. If their storage does not depend on what goes down, accept the problem",
+		Fix:  "repair the node, or shut these guests down. If the node is off, or their storage does not depend on what goes down, accept the problem",
 	}}
 }
 

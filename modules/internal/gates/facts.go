@@ -69,6 +69,8 @@ type ReadOptions struct {
 
 	// noVotes and noLinks are set if no selected gate needs these answers of corosync.
 	noVotes, noLinks bool
+	// noOthersGate is set if no selected gate refuses an offline node.
+	noOthersGate bool
 	// poll is set by a Poller.
 	poll *frame.Poll
 }

@@ -167,7 +167,7 @@ func (o Options) readOptions() ReadOptions {
 	losesVote := o.selects(Quorum) && !o.StaysUp
 	return ReadOptions{
 		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown,
-		noVotes: !losesVote && !o.StopsQDevice, noLinks: !o.selects(Links),
+		noVotes: !losesVote && !o.StopsQDevice, noLinks: !o.selects(Links), noOthersGate: !o.selects(Others),
 	}
 }
 

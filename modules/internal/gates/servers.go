@@ -10,7 +10,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -98,6 +100,19 @@ func LocatorAnswer(t module.Target, parseErr error) infra.Answer {
 	return infra.AnswerOf(parseErr)
 }
 
+// MarkMissingNodes is for work that does not refuse offline nodes. A node that has lost only some of its networks still runs
+// its guests, so a silent node counts as powered off only if the user has accepted that it is offline.
+func MarkMissingNodes(t module.Target, coverage infra.Coverage) {
+	for node, answer := range coverage {
+		if answer != infra.Silent || offline.Skips(t, node) {
+			continue
+		}
+		if !accept.PolicyOf(t).Allows(pve.OfflineProblem(node)) {
+			coverage[node] = infra.Missing
+		}
+	}
+}
+
 // addLocations records a node's answer, even an incomplete one.
 func (r *reader) addLocations(host string, found []infra.Location, err error) {
 	r.mu.Lock()
@@ -116,6 +131,9 @@ func (r *reader) readClients(ctx context.Context) {
 	slices.SortFunc(r.unlocated, func(a, b infra.Harm) int { return cmp.Compare(a.Problem.Node, b.Problem.Node) })
 	r.unlocated = append(r.unlocated, r.unseenExports()...)
 	r.f.served.Harms = r.unlocated
+	if r.o.noOthersGate {
+		MarkMissingNodes(r.t, r.coverage)
+	}
 	unknown := lists.Filter(r.coverage.UnknownNodes(r.isSeenOnline), func(node string) bool { return node != r.node })
 	serves := len(r.f.States) > 1 && infra.MayExport(r.node, r.locations)
 	if !serves && len(unknown) == 0 {
