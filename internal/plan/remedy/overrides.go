@@ -46,7 +46,8 @@ func namesToAccept(r *module.Refusal) (names []string) {
 	if r.Override == "" { // The refusal offers no override.
 		return nil
 	}
-	override, _ := r.Permission.(permit.Permission) // This is the text r.Override in structured form.
+	// permit.OverrideOf would lose the names: the engine may have reworded r.Override with the runbook's arguments by now.
+	override, _ := r.Permission.(permit.Permission)
 	// The runbook is not known here. Assume that it can set task attributes if it has supplied arguments for this refusal.
 	hasArguments := len(Preferred(r)) > 0
 	settable := func(string) bool { return hasArguments }

@@ -44,6 +44,14 @@ defaults "up" {
 `)
 }
 
+func TestARewordedOverrideKeepsItsNamesAndAReplacedOneDoesNot(t *testing.T) {
+	r := permit.With(&module.Refusal{}, permit.Join(", or ", permit.Accept("time:pve1"), permit.Set("force", true)))
+	r.Override = "--accept time:pve1, or --arg hurry=true"
+	require.Equal(t, []string{"time:pve1"}, remedy.Merge(module.Refusals{r}, nil, remedy.Invocation{}).Accept)
+	permit.Offer(r, permit.Set("force", true))
+	require.Nil(t, remedy.Merge(module.Refusals{r}, nil, remedy.Invocation{}))
+}
+
 func TestObstaclesAreListedOnce(t *testing.T) {
 	fatal := &module.Refusal{Problem: "pmxcfs:pve1", Fix: "restart it"}
 	require.Nil(t, remedy.Merge(module.Refusals{fatal}, nil, remedy.Invocation{}))
