@@ -205,6 +205,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque, Identities: act.identity}
 	if act.asked != nil {
 		r.fresh.add(n, act.asked.host)
+		r.warnOfRepeatedCommand(ctx, n, act.asked.host, c)
 		if n.isDelegated() {
 			started.For = act.asked.host
 		}

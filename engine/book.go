@@ -43,6 +43,8 @@ type book struct {
 	ledger     *salvage.SetbackLog // nil unless a task keeps going
 	// repeatsCall says that the tasks come from a call of a Lua script that had finished before the resume.
 	repeatsCall bool
+	// retriesCall says that they come from a call that had failed or was interrupted.
+	retriesCall bool
 }
 
 // node is one task of the runbook.

@@ -221,6 +221,8 @@ type site struct {
 	outputs *memoryOutputs
 	// journal has the events of all processes of the run.
 	journal []event.Event
+	// adjust, if set, edits the runbook whenever it is loaded.
+	adjust func(*engine.Runbook)
 }
 
 // siteOf takes the tasks, and after a line "---" other blocks. Each "HOSTS KEY=VALUE" in state is set beforehand.
@@ -257,6 +259,9 @@ func (s *site) load() *engine.Runbook {
 	require.False(s.t, problems.HasErrors(), "%v", problems)
 	rb, problems := doc.Runbook("site")
 	require.False(s.t, problems.HasErrors(), "%v", problems)
+	if s.adjust != nil {
+		s.adjust(rb)
+	}
 	return rb
 }
 

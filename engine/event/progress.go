@@ -3,7 +3,9 @@ package event
 import (
 	"cmp"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // addProgress converts a journal event into an entry of History.Progress, from which a resume learns how far each task
@@ -21,7 +23,15 @@ func (f *Folding) addProgress(e Event) {
 	case progress.Chosen:
 		entry = progress.Entry{Kind: progress.ResumeChosen, Chosen: &b}
 	case UndoRegistered:
+		if belongsToTaskHook(b.Undo) { // Only the hook's change is temporary, and not the task's own work.
+			return
+		}
 		entry.Kind = progress.Temporary
+	case UndoDone:
+		if hasRun := !b.ByChange && cmp.Or(b.Of, e.Run) == e.Run; hasRun {
+			f.h.revertProgress(f.pending[undoKey{e.Host, b.ID}])
+		}
+		return
 	case ChangeStarted:
 		entry = progress.Entry{Kind: progress.Began, Step: e.Step, Host: cmp.Or(b.For, e.Host), Change: b.Change.ID, Identities: b.Identities}
 		// Progress belongs to the host for which the task runs (For). ChangeDone lacks that host, so remember it.
@@ -33,9 +43,12 @@ func (f *Folding) addProgress(e Event) {
 		key := changeKey{e.Step, e.Host, b.ID}
 		entry = progress.Entry{Kind: progress.Made, Step: e.Step, Host: f.subjects[key], Change: b.ID}
 		delete(f.subjects, key)
-		if b.Error != "" {
+		switch {
+		case b.Error != "":
 			entry.Kind = progress.NotMade
-		} else if b.Unchanged {
+		case f.open[key].Change.Hook == module.Before: // Its success must not pass for that of the task's own change.
+			return
+		case b.Unchanged:
 			entry.Kind = progress.Unchanged
 		}
 	case HostDone:
@@ -53,6 +66,18 @@ func (f *Folding) addProgress(e Event) {
 		return
 	}
 	f.h.Progress = append(f.h.Progress, entry)
+}
+
+// belongsToTaskHook reports whether an undo comes from the before or after script of a task.
+func belongsToTaskHook(u module.Undo) bool { return u.Origin != nil && u.Origin.Hook != "" }
+
+// revertProgress notes that the undo p has run. The undo of a task's hook may also revert the task's work, as the rollback of a
+// snapshot does. The after script and an `always` undo cannot be meant to do that, because they also run after a success.
+func (h *History) revertProgress(p Pending) {
+	origin := p.Undo.Origin
+	if belongsToTaskHook(p.Undo) && origin.Kind != undo.AfterHook && !origin.Always {
+		h.Progress = append(h.Progress, progress.Entry{Kind: progress.Reverted, Step: p.Step, Host: origin.Host, Item: origin.Item})
+	}
 }
 
 func endingOf(s Status) progress.Kind {

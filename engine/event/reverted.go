@@ -10,7 +10,7 @@ import (
 // undo, so the monitoring is active again. A's journal still says that the hook has finished, but a resume of A must silence the
 // monitoring again. This file corrects A's history when it is loaded for that resume.
 
-// Reverted tells the history that another run has executed the undo p. Finished work is remembered in three places.
+// Reverted tells the history that another run has executed the undo p. Finished work is remembered in four places.
 func (h *History) Reverted(p Pending) {
 	// 1. The log of a Lua runbook's calls, from which a resume works out which calls to repeat.
 	h.addCall(replay.Entry{Kind: replay.UndoRan, Key: p.callKey()})
@@ -26,6 +26,9 @@ func (h *History) Reverted(p Pending) {
 	h.BeforeRestart = slices.DeleteFunc(slices.Clone(h.BeforeRestart), func(command Completed) bool {
 		return command.Step == task && command.Host == changedHost
 	})
+
+	// 4. The progress of an HCL task.
+	h.revertProgress(p)
 }
 
 // forgetStepResults deletes the results of the Lua steps that registered the undo, so that a resume runs them again.

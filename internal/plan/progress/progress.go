@@ -26,12 +26,15 @@ const (
 	WorkChecked
 	// ResumeChosen says that the user has chosen whether finished work runs again. Entry.Chosen has the choices.
 	ResumeChosen
+	// Reverted says that an undo of the task's before or after script has run, and may have reverted the work of Entry.Item.
+	Reverted
 )
 
 // Entry is one event of the journal. Host is the host for which the task acted, and Change the ID of a change.
 type Entry struct {
 	Kind               Kind
 	Step, Host, Change string
+	Item               string // only for Reverted
 	// Failure is the error of a task that has failed or was refused. Handled says that it is ignored or rescued.
 	Failure    string
 	Handled    bool

@@ -69,6 +69,10 @@ func addTaskEntry(task *Task, e Entry, position int) {
 		task.Made[e.Change] = position
 		task.indexByIdentity(e.Change)
 		addItems(task.UnchangedItems, e.Change)
+	case Reverted:
+		if !task.IsDone() { // Another run's undo is listed last, even if a resume has completed the task since.
+			maps.DeleteFunc(task.Made, func(id string, _ int) bool { return belongsToItem(id, e.Item) })
+		}
 	case NotMade: // the change has failed, so there is nothing to add
 	default: // the task has completed, was skipped or has failed
 		task.End = position
@@ -112,9 +116,8 @@ func (t Task) IsDone() bool { return t.End > t.LastChange && t.Ending != Failed 
 
 // MadeAt is the position at which a change of an item last succeeded.
 func (t Task) MadeAt(item string) (position int) {
-	suffix := "[" + item + "]"
 	for id, at := range t.Made {
-		if item == AnyItem || strings.HasSuffix(id, suffix) {
+		if belongsToItem(id, item) {
 			position = max(position, at)
 		}
 	}
@@ -123,3 +126,7 @@ func (t Task) MadeAt(item string) (position int) {
 
 // HasMade reports whether a change of an item has succeeded.
 func (t Task) HasMade(item string) bool { return t.MadeAt(item) > 0 }
+
+func belongsToItem(changeID, item string) bool {
+	return item == AnyItem || strings.HasSuffix(changeID, "["+item+"]")
+}

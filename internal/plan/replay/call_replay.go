@@ -135,6 +135,9 @@ func (c *Call) FinishedBefore() bool {
 	return c != nil && c.IsRecorded() && c.recordedCall().isFinished()
 }
 
+// IsRetried reports whether the call has failed or was interrupted in an earlier process. c may be nil.
+func (c *Call) IsRetried() bool { return c != nil && c.IsRecorded() && !c.FinishedBefore() }
+
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {
 	recorded := c.recordedCall()

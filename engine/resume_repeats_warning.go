@@ -1,0 +1,34 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+)
+
+// warnOfRepeatedCommand warns before a command runs that has already succeeded in this run. Normally the plan's list of work
+// that starts over is enough. But a crashed run may continue unattended, and for a Lua script that list has only whole calls:
+// if task("command", …) has failed on one of three hosts, the retry of that call runs the command on all three.
+func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
+	replaysCrash := r.b.past != nil && r.e.cfg.Replay
+	if !replaysCrash && !r.b.retriesCall {
+		return
+	}
+	isCommand := c.Impact.Opaque && n.usesGeneralModule()
+	isRepeatableHook := c.Hook != "" || r.b.repeatsOnResume(n)
+	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path)
+	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(r.e.cfg.Past.Progress, n.keyOn(host), c.ID) {
+		text := "task " + n.task.Name + " runs again, although it has succeeded on this host before the resume"
+		r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
+	}
+}
+
+func hasSucceeded(entries []progress.Entry, task progress.Key, changeID string) bool {
+	return slices.ContainsFunc(entries, func(e progress.Entry) bool {
+		isSuccess := e.Kind == progress.Made || e.Kind == progress.Unchanged
+		return isSuccess && e.Step == task.Step && e.Host == task.Host && e.Change == changeID
+	})
+}

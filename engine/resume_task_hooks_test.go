@@ -1,0 +1,97 @@
+package engine_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const growThenLast = `task "exec" "grow" {{ key = "disk" }}
+	task "exec" "last" {{ key = "last" }}`
+
+// siteWithTaskHooks gives the first task a before script that sets the key "out", and an after script that sets "in".
+func siteWithTaskHooks(t *testing.T, tasks string) *site {
+	t.Helper()
+	s := siteOf(t, tasks)
+	s.adjust = func(rb *engine.Runbook) {
+		first := rb.Tasks()[0]
+		first.Before = hook("before", kv{Key: "out", Value: "1"})
+		first.After = hook("after", kv{Key: "in", Value: "1"})
+	}
+	return s
+}
+
+func TestACommandWithBeforeAndAfterScriptsIsNotRepeated(t *testing.T) {
+	for _, failing := range []string{"out", "disk", "in", "last"} {
+		s := siteWithTaskHooks(t, growThenLast)
+		s.failOn("b", failing)
+		require.Error(t, s.start().run())
+		s.failOn("b", "")
+		require.NoError(t, s.start().run(), failing)
+		want := "abc"
+		if failing == "disk" {
+			want = "abbc" // The failed attempt counts too.
+		}
+		assert.Equal(t, want, s.writers("disk"), failing)
+		assert.Equal(t, "1,1,1", s.values("in"), failing)
+	}
+	for _, killedAt := range []string{"run disk=1", "after: set in to 1", "run last=1"} {
+		s := siteWithTaskHooks(t, growThenLast)
+		s.start(oneAtATime).runUntil("b", killedAt)
+		require.NoError(t, s.start().run(), killedAt)
+		assert.Equal(t, []string{"abc", "abc", "abc"}, []string{s.writers("disk"), s.writers("in"), s.writers("last")}, killedAt)
+	}
+}
+
+func TestABeforeScriptDoesNotFinishItsItem(t *testing.T) {
+	s := siteWithTaskHooks(t, `task "exec" "grow" {{ for_each = ["disk"]; key = each.value }}`)
+	s.failOn("b", "disk")
+	require.Error(t, s.start().run())
+	assert.Len(t, s.start().decisions(resume.Retry), 1)
+}
+
+func TestACommandIsRepeatedWhereTheUndoOfItsBeforeScriptHasRun(t *testing.T) {
+	for _, c := range []struct {
+		kind            undo.Kind
+		always, dropped bool
+		writers         string
+	}{
+		{kind: undo.Command, writers: "abbc"},
+		{kind: undo.Command, always: true, writers: "abc"},
+		{kind: undo.Command, dropped: true, writers: "abc"},
+		{kind: undo.AfterHook, writers: "abc"},
+	} {
+		s := siteWithTaskHooks(t, growThenLast)
+		s.failOn("b", "in")
+		require.Error(t, s.start().run())
+		s.failOn("b", "")
+		origin := &undo.Origin{Kind: c.kind, Always: c.always, Host: "b", Hook: "before"}
+		s.journal = append(s.journal,
+			event.Event{Step: "site/grow", Host: "b", Body: event.UndoRegistered{ID: "u", Undo: module.Undo{Origin: origin}}},
+			event.Event{Host: "b", Body: event.UndoDone{ID: "u", ByChange: c.dropped}})
+		require.NoError(t, s.start().run())
+		assert.Equal(t, c.writers, s.writers("disk"), "%+v", c)
+		lateNotice := func(cfg *engine.Config) {
+			cfg.Past.Reverted(event.Pending{Step: "site/grow", Undo: module.Undo{Origin: origin}})
+		}
+		assert.Empty(t, s.start(lateNotice).decisions(resume.StartOver), "%+v", c)
+	}
+}
+
+func TestACrashReplayWarnsOfEachRepeatedCommand(t *testing.T) {
+	s := siteOf(t, `task "exec" "mute" {{ hosts = ["a"]; key = "mute" }}`+"\n"+growThenLast)
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	s.journal = slices.Insert(s.journal, 1, event.Event{Step: "site/mute", Host: "a", Body: event.UndoRegistered{ID: "u"}})
+	p := s.start()
+	assert.Equal(t, []string{"mute a undone", "grow a follows_change"}, p.decisions(resume.StartOver))
+	require.NoError(t, p.run())
+	const again = " runs again, although it has succeeded on this host before the resume"
+	assert.Equal(t, []string{"task mute" + again, "task grow" + again}, p.warnings())
+}
