@@ -10,9 +10,9 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// When a run stops, it records a fingerprint of each file that it manages: digests of the path, of the file's state, and of
-// the task's arguments. A resume compares the file with that fingerprint to detect a change by hand. This needs only the path,
-// so it works even if the content that the task wrote can no longer be computed.
+// This file lets a resume notice that a person has edited a file, such as /etc/app.conf, since the run stopped. At the stop,
+// the run records a fingerprint: digests of the path, of the file's state, and of the task's arguments. The comparison needs
+// only the path, so it works even if the content came from a command whose output is no longer available.
 
 // fingerprintFile describes the file of a finished call when the run stops.
 func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call) progress.Fingerprint {

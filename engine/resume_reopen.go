@@ -7,12 +7,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A resume normally skips the hosts that a rolling block has finished. But suppose that the block restarts a service on
-// each host, and the user corrects the config file that a task before the block writes. The finished hosts then need the
-// restart again: they are reopened. A node is a task, and a pastCall is a task on one host with its recorded progress.
+// This file decides whether a resume returns to ("reopens") a host that a rolling block has finished. For example, a runbook
+// writes app.conf on all hosts, and then restarts the app on one host after the other. The restart succeeds on pve1 and fails
+// on pve2. The resume normally skips pve1. But if the user has corrected app.conf, pve1 needs another restart.
 
-// reopensHost reports whether the decision about a call reopens its host. Only a command of the user that starts over can
-// do so, depending on why it starts over. fresh has the tasks that make changes in this process.
+// reopensHost reports whether the block must return to the host for pc, a task on one host (the restart on pve1). decision
+// says whether and why that task would run again. fresh has the tasks that make changes during this resume.
 func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
 	n := pc.node
 	isUserTaskInBlock := n.isInRollingBlock() && n.isUserTask()
@@ -32,9 +32,9 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 	}
 }
 
-// isCorrectionFor reports whether a task before the call's rolling block corrects or restores something since the call ran.
+// isCorrectionFor reports whether the task earlier (the write of app.conf) gives the host a state that pc (the restart) has not seen.
 func (w *pastWork) isCorrectionFor(pc pastCall, earlier *node, fresh *freshChanges) bool {
-	// Work that an undo, or a rescue or always section, has reverted is only done a second time. That corrects nothing.
+	// A task that runs again only because a cleanup has reverted it, such as a temporary mount, brings nothing new.
 	wasReverted := w.Temporary[earlier.task.Path] || w.cleanedUp[earlier.keyOn(pc.host)]
 	isInSameBlock := earlier.block == pc.node.block
 	configuresHost := earlier.spec.Purpose == module.State // It is not a check, nor a procedure such as an upgrade.

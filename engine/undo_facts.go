@@ -7,20 +7,18 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
-// Suppose that a before hook takes a host out of a load balancer, and registers an undo that puts the host back. Normally the
-// matching after hook puts the host back, and the undo is dropped. If the undo is still pending, undo_rules.go decides whether
-// it may run. This file collects two facts for that decision:
+// This file finds out whether it is safe to run an undo that a hook or script has registered. For example:
 //
-//  1. Whether there is a matching after hook. It cannot have run yet, or the undo would not be pending.
-//  2. Whether later changes are still in place, such as an upgrade of the host, or a drain whose own undo has not run.
+//	1  a before hook takes pve1 out of a load balancer, and registers the undo "add pve1 again"
+//	2  pxrun drains and upgrades pve1
+//	3  an after hook adds pve1 again, and the undo is discarded
 //
-// Where to look for both depends on what the undo's temporary change was made for:
-//
-//	one task                     a task's own hook has registered the undo
-//	the work on one host         a task in a rolling block has registered it, as a part of the block's hook or by itself
-//	the whole run                anything else has registered it
+// If line 1 fails, the undo can run at once. If line 2 fails, the undo must wait, or a half-upgraded host would get traffic.
+// So undo_rules.go, which decides, needs two facts: whether line 2 has left changes in place (hasLaterChanges), and whether
+// there is a line 3 that has not run (afterHookPending). Once line 3 has run, there is no undo left to ask about.
 
-// factsOf collects the facts about the undo p. n is the task that registered it, or nil for a runbook's own script.
+// factsOf collects the facts about the undo p. n is the task that registered p, or nil for a Lua runbook's own script.
+// The three cases differ in what line 2 is: one task, the work of a rolling block on one host, or the rest of the run.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -41,13 +39,13 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	return f
 }
 
-// hasLaterChangesOnHost gives fact 2 for one host. A process numbers its changes from 1, and lastChange is the latest one of the
-// task or block. An undo from an earlier process has no number, so changes are assumed to have followed it.
+// hasLaterChangesOnHost reports whether p's host was changed after p was registered. Changes and undos are numbered in order,
+// and lastChange is the newest change of the task or block. An undo from before a resume has no number, so the answer is then yes.
 func (u *undos) hasLaterChangesOnHost(p pendingUndo, lastChange int) bool {
 	return p.predatesThisProcess() || p.changeNumber < lastChange || u.waitsForUndoOnHost(p)
 }
 
-// waitsForUndoOnHost reports whether another undo for p's host must run before p. Undos run newest first.
+// waitsForUndoOnHost reports whether another undo for p's host (Subject) must run first, such as the one that ends its drain.
 func (u *undos) waitsForUndoOnHost(p pendingUndo) bool {
 	isBuiltInOnHost := func(q pendingUndo) bool { return q.isBuiltIn() && q.Subject() == p.Subject() }
 	for _, q := range u.pendingNewerThan(p) {
@@ -66,7 +64,7 @@ func (u *undos) waitsForUndoInRun(p pendingUndo) bool {
 	})
 }
 
-// waitsForScriptUndo reports whether newer is a script's undo that p must wait for. It must be of the same run and host.
+// waitsForScriptUndo reports whether a newer undo of a hook or script must run before p. Undos of one host run newest first.
 func (p pendingUndo) waitsForScriptUndo(newer pendingUndo) bool {
 	if newer.isBuiltIn() || newer.Run != p.Run || newer.Subject() != p.Subject() {
 		return false

@@ -7,21 +7,21 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// The Lua interpreter takes each call of a script through these methods:
-//  1. Scope.NewCall identifies the call, so that a later execution of the script finds its record.
-//  2. Replay returns the recorded result if the run is resumed and the call need not run again. That ends the call.
-//  3. BeginChange writes to the journal that a change is about to be made. A call that only reads omits this step.
-//  4. End records the result. For a command or a request, Report has already done that.
-//
-// Reads are not written at once. They stay pending in their Scope until a change follows, which may depend on them.
+// This file records a call of a Lua runbook in the journal. A resume executes the script again from its first line, and uses
+// these records to skip finished calls. For host:run("make-backup"), the interpreter uses these methods in order:
+//  1. Scope.NewCall derives a key from the function and its arguments. A resume derives the same key.
+//  2. Replay looks the key up. If the backup has finished before, the script gets the recorded output, and the call ends.
+//  3. BeginChange records that the backup starts. It also writes the script's earlier reads, which were only buffered
+//     ("pending"): a resume needs their results only once a change may depend on them.
+//  4. End records the output, unless Report has already done so.
 
-// Call is one call of a function that reads or changes something outside the script. A script that is not recorded has
-// a nil *Call, on which AddTask, BeginChange and Fail do nothing.
+// Call is one call of a function that reads or changes something outside the script. Only runbooks are recorded. Other
+// scripts, such as hooks, have a nil *Call, on which AddTask, BeginChange and Fail do nothing.
 type Call struct {
 	scope *Scope
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
 	Digest string
-	// Changes is what the call may change.
+	// Changes is what the call may change, such as a host or a guest.
 	Changes  Subject
 	isProbe  bool        // it only fetches the host's present result, before a resume
 	inDryRun *dryRunCall // its item in the list of calls that predicts a resume; otherwise nil
@@ -38,7 +38,7 @@ type Call struct {
 	// outcomeOf converts the argument of Report to an Outcome.
 	outcomeOf      func(result any) Outcome
 	outcomeWritten bool
-	// conditions are the reads that are written only when the call has ended.
+	// conditions are the reads that may have decided whether to make the call; see holdBackConditions.
 	conditions []pendingEntry
 }
 
@@ -67,7 +67,7 @@ func (s *Scope) NewUnrecordedCall(texts []string) *Call {
 	return &Call{scope: s, Digest: s.digest(texts), begun: true}
 }
 
-// Inner makes the scope of a script that the call runs.
+// Inner returns the Scope that records the calls of another Lua runbook, which this call runs with task("NAME").
 func (c *Call) Inner(name string) *Scope {
 	inner := c.scope.inner(name)
 	inner.caller = c
@@ -77,7 +77,7 @@ func (c *Call) Inner(name string) *Scope {
 // IsSecret reports whether a text contains a known secret.
 func (c *Call) IsSecret(text string) bool { return c.scope.IsSecret(text) }
 
-// AddTask notes the path of a task of the call, without the number of a repeated task: "file" for "file-2".
+// AddTask notes an engine task that carries out the call. stem is its path without the counter: "job/file" for "job/file-2".
 func (c *Call) AddTask(stem string) {
 	if c == nil {
 		return
@@ -87,8 +87,8 @@ func (c *Call) AddTask(stem string) {
 	c.tasks = append(c.tasks, stem)
 }
 
-// BeginChange must be called before a change. It writes the script's reads so far to the journal. An imperative change
-// is a command or a request, which cannot itself tell whether it is needed.
+// BeginChange writes the buffered reads and the start of the change to the journal. Call it before making the change.
+// imperative is true for a command or an HTTP request, for which no later plan can tell whether it has already run.
 func (c *Call) BeginChange(ctx context.Context, imperative bool) error {
 	if c == nil {
 		return nil
@@ -117,10 +117,10 @@ func (c *Call) BeginChange(ctx context.Context, imperative bool) error {
 	return s.write(ctx, append(entries, pendingEntry{Entry: c.entry(ChangeBegun, "")}))
 }
 
-// holdBackConditions sets aside the reads that may be the condition of a command, as in "if the server does not list the
-// host, register it". If the command is interrupted, they are not in the journal, so a resume tests the condition again.
-// Reads of the subject that the command changes are written nevertheless, because their original values would be lost.
-// Call it with mu held.
+// holdBackConditions keeps some reads out of the journal until the command has ended. Take "if the server does not list the
+// host, register it", with a crash during the registration. If "not listed" were recorded, the resume would register the host
+// twice. Without the record, it asks the server again. A read of data that the command may overwrite is not held back, because
+// its original value would be lost. Call it with mu held.
 func (c *Call) holdBackConditions() {
 	s := c.scope
 	isCondition := func(e pendingEntry) bool {
@@ -130,7 +130,7 @@ func (c *Call) holdBackConditions() {
 	s.pending = slices.DeleteFunc(s.pending, isCondition)
 }
 
-// bufferConditions makes the reads from holdBackConditions pending again. Call it with mu held.
+// bufferConditions returns the held-back reads to the buffer, to be written with the next change. Call it with mu held.
 func (c *Call) bufferConditions() {
 	for _, e := range c.conditions {
 		c.scope.addPending(e)

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Each recorded call of a Lua runbook names its scope: the step, parallel item or called runbook in which it was made.
-// This file works out how those scopes are nested. The entry of a step has the enclosing scope as its Value. Any other
-// scope is named like a path: "deploy/#2" is the second parallel item in "deploy". The outermost scope is "".
+// This file answers questions such as "was this call made inside the step deploy?", so that a resume knows which calls belong
+// together. Each call records its scope: the Lua step, parallel item or called runbook that made it, or "" at the top level.
+// A step's journal entry has the enclosing scope as its Value. Other scopes are paths: "deploy/#2" is item 2 of a parallel in "deploy".
 
 // outerScopes lists a scope and those around it, the innermost first.
 func (p *past) outerScopes(scope string) []string {

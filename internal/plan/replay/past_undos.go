@@ -7,17 +7,17 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// If a Lua runbook fails and its undos run, a resume must repeat the work that they have reverted. readPast calls these
-// methods to mark the recorded calls of that work, and to reopen its completed steps so that they run again.
-//  1. An undo that the script has registered reverts every call from its registration until it runs.
-//  2. An `always` undo, which also runs after a success, is only sure to revert the first change among those calls.
-//     In "register unmount, mount, back up", it reverts the mount, but perhaps not the backup.
-//  3. The undo of a task's temporary change reverts every call from that of the task until the undo runs.
-//  4. If such an undo has not run, only the task's call is repeated, to check that the change is still in place.
+// This file finds the finished calls of a Lua runbook that a resume must repeat because an undo has reverted them. For example,
+// a script registers the undo "unmount", mounts a disk, makes a backup, and fails. The undo runs, so the resume must mount again.
+// pxrun cannot know what an undo does, and goes by the order of the journal's entries (a position is an index into them):
+//  1. A script's undo counts as reverting all calls between its registration and its run: the mount and the backup.
+//  2. An `always` undo also runs after a success, so only the first change (the mount) is surely reverted.
+//  3. If a task has registered the undo, as task("drain") does, the reverted calls begin with that task's call.
+//  4. If a task's undo is still pending, only that task is repeated, to check that the node is still drained.
 //
-// A position is an index into the recorded entries.
+// A resume skips a completed Lua step as a whole. A step with reverted calls is therefore "reopened", so that they can run.
 
-// trackUndo follows an undo, whose ID is e.Key, through the journal. pending has the positions of the registrations.
+// trackUndo handles a journal entry about the undo with the ID e.Key. pending maps each pending undo to where it was registered.
 func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 	registeredAt, isPending := pending[e.Key]
 	switch e.Kind {
@@ -51,8 +51,8 @@ func (p *past) applyUndo(registeredAt, ranAt int) {
 	}
 }
 
-// markCallsUndone marks the calls from a position on as reverted by the undo that ran at ranAt. Each of them is to run again
-// (invalidated), with the undo as the reason (undone). If a change is not surelyUndone, the resume may ask the user first.
+// markCallsUndone marks the calls between the positions from and ranAt to run again. The resume may first ask the user about a
+// change that is not surelyUndone, such as the backup in rule 2.
 func (p *past) markCallsUndone(from, ranAt int) {
 	isAlwaysUndo := p.entries[from].Kind == ScriptUndoAdded && p.entries[ranAt].Value == AlwaysUndo
 	afterFirstChange := false
@@ -96,7 +96,7 @@ func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	}
 }
 
-// recheckTemporaryChange applies rule 4 to an undo that has not run.
+// recheckTemporaryChange marks the task of a pending undo to run again (rule 4).
 func (p *past) recheckTemporaryChange(registeredAt int) {
 	if p.entries[registeredAt].Kind != TaskUndoAdded {
 		return

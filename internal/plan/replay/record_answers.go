@@ -7,9 +7,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// When a Lua runbook stops, pxrun repeats the script's reads once more and stores their results ("answers"). A resume
-// can then distinguish the run's own changes, which these answers already show, from later changes by other people. The
-// reads are repeated in a dry run, which executes the script with its recorded results and changes nothing.
+// This file lets a resume distinguish the run's own changes from other people's. Suppose that a script reads "v1", installs v2
+// and fails. pxrun then repeats the read, and stores the result ("answer") "v2". If the resume reads "v3", somebody else has acted.
+// The reads are repeated in a dry run, which executes the script with its recorded results and changes nothing.
 
 // RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller. It borrows the
 // reviewer of a resume, so the answers are collected and written like that reviewer's decisions.

@@ -1,8 +1,8 @@
 package replay
 
-// A resume needs the result of a Lua script's read only if a change has followed it, or its step has completed. Until
-// then, the read's journal entry is pending: it waits in a buffer of its Scope, such as its step. This file manages that
-// buffer. The unexported methods must be called with mu held.
+// This file buffers the results of a Lua script's reads, so that 100 calls of host:read do not cause 100 writes to the journal.
+// A resume needs a result only once a change has followed it, or its step has completed. Until then, the entry is "pending" in
+// its Scope, such as its step. The unexported methods must be called with mu held.
 
 // Limits of what one scope keeps between two changes.
 const (

@@ -2,8 +2,8 @@ package replay
 
 import "math"
 
-// Turn is a point at which an item of a Lua parallel() continues after yielding to the other items. The items share
-// variables, so a resume must pass these points in the recorded order.
+// Turn lets a resume run the items of a Lua parallel() in their original order. If each item runs a command and then appends
+// to a shared list, that order decides the list. A Turn is one point at which an item continues after such a wait.
 type Turn struct {
 	log *Log
 	id  string
