@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -39,4 +40,12 @@ func TestProgress(t *testing.T) {
 	began.For = "b"
 	assert.Contains(t, progressOf("b", began, made).Made, made.ID, "a delegated change counts for the host that it is for")
 	assert.Empty(t, progressOf("a", began, made).Made)
+}
+
+func TestTheUndoOfAHookDoesNotMakeItsTaskTemporary(t *testing.T) {
+	for hook, want := range map[string]bool{"": true, "before": false, "after": false} {
+		registered := UndoRegistered{Undo: module.Undo{Origin: &undo.Origin{Hook: hook}}}
+		index := progress.NewIndex(Fold([]Event{{Step: "site/t", Body: registered}}).Progress)
+		assert.Equal(t, want, index.Temporary["site/t"], hook)
+	}
 }
