@@ -27,40 +27,50 @@ type outerChange struct {
 	line int
 	// unloadedLine is a line that requires a file which is not loaded yet, or 0. That file has not been searched.
 	unloadedLine int
-	// guests has the guests whose methods the step may call. A method updates the fields of its guest.
-	guests map[*lua.LTable]bool
+	// guests has the guests whose methods the step may call, with the line of a call. A method updates the fields of its guest.
+	guests map[*lua.LTable]int
 }
 
-// findOuterChange searches a step's function, and the functions that it calls, with the present values of their variables.
-func (s *session) findOuterChange(f *lua.LFunction) outerChange {
+func (s *session) newChangeSearch(f *lua.LFunction) *changeSearch {
 	c := &changeSearch{
-		session: s, line: 1,
-		slots: map[valueSlot]referents{}, checkedMetatables: referents{}, captured: map[sourceFunction]visibleNames{},
-		found: outerChange{guests: map[*lua.LTable]bool{}},
+		session: s, function: f, callOfStep: &ast.FuncCallExpr{}, line: 1,
+		evaluated: map[closureExpr]referents{},
+		slots:     map[valueSlot]referents{}, captured: map[sourceFunction]visibleNames{},
+		found: outerChange{guests: map[*lua.LTable]int{}},
 	}
 	if writtenInLua := !f.IsG; writtenInLua {
 		c.file = f.Proto.SourceName
 		c.line = max(f.Proto.LineDefined, 1)
 	}
-	c.checkGuestMetatable()
-	callOfStep := &ast.FuncCallExpr{} // as if the source said f()
+	return c
+}
+
+// findOuterChange searches a step's function, and the functions that it calls, with the present values of their variables
+// and those that its earlier calls have seen. The result is in c.found.
+func (c *changeSearch) findOuterChange() {
+	c.found.unloadedLine = 0
 	// In a Lua loop, a later assignment affects earlier statements. The search repeats until a pass learns nothing new.
 	for {
 		c.grown = false
 		c.searchedFunctions = referents{}
 		c.checkedMetatables = referents{}
-		c.call(callOfStep, referents{f: true}, referentList{}) // leads to searchBlock
+		c.checkGuestMetatable()
+		c.call(c.callOfStep, referents{c.function: true}, referentList{}) // leads to searchBlock
 		if c.found.line != 0 || !c.grown {
-			return c.found
+			return
 		}
 	}
 }
 
 // changeSearch is the state of findOuterChange.
 type changeSearch struct {
-	session  *session
-	slots    map[valueSlot]referents         // what each local variable and field of the step may hold
-	captured map[sourceFunction]visibleNames // the locals around each function that the step creates
+	session    *session
+	function   *lua.LFunction // the step's function
+	callOfStep ast.Expr       // as if the source called that function
+
+	evaluated map[closureExpr]referents       // what each expression has referred to so far
+	slots     map[valueSlot]referents         // what each local variable and field of the step may hold
+	captured  map[sourceFunction]visibleNames // the locals around each function that the step creates
 
 	grown             bool      // this pass has added to slots
 	searchedFunctions referents // in this pass

@@ -49,7 +49,7 @@ func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) ref
 func (c *changeSearch) noteGuests(receivers referents) {
 	for receiver := range receivers {
 		if t, isOuter := receiver.(*lua.LTable); isOuter && c.session.guests[t].Guest != nil {
-			c.found.guests[t] = true
+			c.found.guests[t] = c.line
 		}
 	}
 }

@@ -16,8 +16,25 @@ import (
 // table, and that table's slot x has the referents of u. Each table also has the slot keysSlot for its keys, and the slot
 // unknownKeySlot for t[k], which may be any of its fields.
 
-// evaluate searches the calls in an expression, and returns what the expression may refer to.
+// closureExpr is an expression in one closure. In another closure, the same source may have other outer variables.
+type closureExpr struct {
+	closure *lua.LFunction
+	expr    ast.Expr
+}
+
+// evaluate searches the calls in an expression, and returns what the expression may refer to. That includes its referents in
+// earlier searches, because the step may still hold a value that another item of parallel() has since removed from a variable.
 func (c *changeSearch) evaluate(visible visibleNames, expr ast.Expr) referents {
+	key := closureExpr{visible.function.closure, expr}
+	values := unionOf(c.evaluateNow(visible, expr), c.evaluated[key])
+	c.evaluated[key] = values
+	for value := range values {
+		c.checkMetatableOf(value) // It may have got a metatable since the earlier search.
+	}
+	return values
+}
+
+func (c *changeSearch) evaluateNow(visible visibleNames, expr ast.Expr) referents {
 	switch e := expr.(type) {
 	case *ast.IdentExpr:
 		return c.variable(visible, e.Value)
@@ -107,7 +124,12 @@ func (c *changeSearch) localVariable(visible visibleNames, name string) (values 
 }
 
 func (c *changeSearch) global(name string) referents {
-	return c.inheritedField(c.outerValue(c.session.state.G.Global), name)
+	globals := c.session.state.G.Global
+	// A script may give _G a metatable that rejects misspelt names. Reading an existing global does not use it.
+	if value := globals.RawGetString(name); value != lua.LNil {
+		return c.outerValue(value)
+	}
+	return c.inheritedField(c.outerValue(globals), name)
 }
 
 // loopValues returns what the variables of `for k, v in ...` may hold. With pairs(t) or ipairs(t), k has the keys of t and

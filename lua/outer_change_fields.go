@@ -137,9 +137,7 @@ func (c *changeSearch) outerField(t *lua.LTable, name string) referents {
 func (c *changeSearch) outerValue(value lua.LValue) referents {
 	switch v := value.(type) {
 	case *lua.LTable:
-		if metatable, ok := v.Metatable.(*lua.LTable); ok {
-			c.checkMetatable(metatable)
-		}
+		c.checkMetatableOf(v)
 		return referents{v: true}
 	case *lua.LFunction, *lua.LUserData:
 		return referents{v: true}

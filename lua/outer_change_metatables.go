@@ -12,6 +12,15 @@ import (
 //   - plain inheritance, as in setmetatable(object, {__index = defaults});
 //   - pxrun's own, which newIndexMetatable makes.
 
+// checkMetatableOf checks the present metatable of a value, if the value is a table from outside the step.
+func (c *changeSearch) checkMetatableOf(value any) {
+	if t, isOuter := value.(*lua.LTable); isOuter {
+		if metatable, ok := t.Metatable.(*lua.LTable); ok {
+			c.checkMetatable(metatable)
+		}
+	}
+}
+
 // checkMetatable reports a change unless the search can follow the metatable.
 func (c *changeSearch) checkMetatable(metatable any) {
 	if c.checkedMetatables[metatable] {
@@ -20,8 +29,10 @@ func (c *changeSearch) checkMetatable(metatable any) {
 	c.checkedMetatables[metatable] = true
 	tables := referents{metatable: true}
 	for name := range strings.FieldsSeq("newindex call tostring len eq lt le concat unm add sub mul div mod pow") {
-		if len(c.rawField(tables, "__"+name)) > 0 {
-			c.reportChange()
+		for method := range c.rawField(tables, "__"+name) {
+			if !c.isStringFunction(method) {
+				c.reportChange()
+			}
 		}
 	}
 	for index := range c.rawField(tables, "__index") {
@@ -36,10 +47,16 @@ func (c *changeSearch) isHarmlessIndex(index any) bool {
 	case sourceFunction, pairsIterator:
 		return false
 	case *lua.LFunction:
-		// String functions get here with {__index = x[k]}, because x may be a string. Called with a table, they only raise an error.
-		return c.session.isOwnIndex(f) || strings.HasPrefix(c.session.builtinNames[f], "string.")
+		return c.session.isOwnIndex(f) || c.isStringFunction(f)
 	}
 	return true
+}
+
+// isStringFunction recognizes the functions that seem to enter a metatable with class[k] = x[k], because x may be a string.
+// As metamethods, they would modify nothing.
+func (c *changeSearch) isStringFunction(value any) bool {
+	f, _ := value.(*lua.LFunction)
+	return strings.HasPrefix(c.session.builtinNames[f], "string.")
 }
 
 // checkGuestMetatable reports a change if the script has edited the metatable that all guests share. The search assumes that

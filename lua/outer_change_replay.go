@@ -2,8 +2,8 @@ package lua
 
 import (
 	"cmp"
-	"maps"
 
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -16,20 +16,22 @@ import (
 //	  version = node:query("pveversion") -- The replay fails here.
 //	end
 //
-// So a step is searched before its replay, after each file that the replay loads, and after the failure.
+// So a step is searched before its replay, after each file that the replay loads, and after the failure. Inside
+// parallel(), other items may alter the variables too, so the step is also searched when the items take turns.
 
 // replayedStep collects the results of these searches.
 type replayedStep struct {
-	function *lua.LFunction
-	found    outerChange
+	*changeSearch
+	thread *lua.LState
+	scope  *replay.Scope
 }
 
 // watchReplay makes the first search. The caller must defer stop.
-func (s *session) watchReplay(f *lua.LFunction) (step *replayedStep, stop func()) {
-	step = &replayedStep{function: f, found: outerChange{guests: map[*lua.LTable]bool{}}}
+func (s *session) watchReplay(l *lua.LState, scope *replay.Scope, f *lua.LFunction) (step *replayedStep, stop func()) {
+	step = &replayedStep{changeSearch: s.newChangeSearch(f), thread: l, scope: scope}
 	// A resume makes many dry runs. They change nothing, so they save time by making only the last search.
 	if !s.root.IsDryRun() {
-		s.searchStep(step)
+		step.findOuterChange()
 		s.replayedSteps[step] = true
 	}
 	return step, func() { delete(s.replayedSteps, step) }
@@ -38,21 +40,24 @@ func (s *session) watchReplay(f *lua.LFunction) (step *replayedStep, stop func()
 // searchReplayedSteps must be called when require has loaded a file.
 func (s *session) searchReplayedSteps() {
 	for step := range s.replayedSteps {
-		s.searchStep(step)
+		step.findOuterChange()
+	}
+}
+
+// searchStepsAtTurn must be called when a thread of parallel() continues. A step sees the variables only in the turns of its
+// own thread. After its replay has failed, those turns no longer happen, and any turn may stand for one of them.
+func (s *session) searchStepsAtTurn(l *lua.LState) {
+	for step := range s.replayedSteps {
+		if step.thread == l || step.scope.HasDiverged() {
+			step.findOuterChange()
+		}
 	}
 }
 
 // changeAfterFailedReplay makes the last search, and returns what all searches have found.
-func (s *session) changeAfterFailedReplay(step *replayedStep) outerChange {
-	s.searchStep(step)
+func (step *replayedStep) changeAfterFailedReplay() outerChange {
+	step.findOuterChange()
 	change := step.found
 	change.line = cmp.Or(change.line, change.unloadedLine) // A file that is still not loaded may set globals.
 	return change
-}
-
-func (s *session) searchStep(step *replayedStep) {
-	latest := s.findOuterChange(step.function)
-	step.found.line = cmp.Or(step.found.line, latest.line)
-	step.found.unloadedLine = latest.unloadedLine
-	maps.Copy(step.found.guests, latest.guests)
 }

@@ -2,6 +2,7 @@ package lua_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/require"
@@ -91,6 +92,7 @@ func TestAStepThatOnlyReadsOuterTablesNeedsNoReplay(t *testing.T) {
 		`local rows = list.map(all, function(u) return {} end) rows[1].n = 1`,
 		`local C = {} C.__index = C function C:set() self.n = 1 end setmetatable({}, C):set()`,
 		`setmetatable({}, {__index = all[1]}).name = v`,
+		`local C = {} for k in pairs(all[1]) do C[k] = all[1][k] end setmetatable({}, C)`,
 		`local actions = {yes = function(u) return u.name end} actions[v](all[1])`,
 		`if v == 1 then for _, library in ipairs({math, os, time, text, regex, yaml, http, report, undo}) do library[v](all) end end`,
 		`if v == 1 then for _, f in ipairs({log, fail, task, notify, var, secret, type, tonumber, table.concat}) do f(all) end end`,
@@ -99,6 +101,45 @@ func TestAStepThatOnlyReadsOuterTablesNeedsNoReplay(t *testing.T) {
 		_, err := resumeWithoutReplay(t, `local all = {{name = "a"}}`, body, "")
 		require.NoError(t, err, body)
 	}
+}
+
+func TestAMetatableOfTheGlobalsDoesNotPreventAResume(t *testing.T) {
+	_, err := resumeWithoutReplay(t, `setmetatable(_G, {__index = error, __newindex = error})`, `print(text.trim(v))`, "")
+	require.NoError(t, err)
+}
+
+// The other item runs after one second, and has removed its alias before the step ends.
+func TestAnotherItemOfParallelDoesNotHideAWrite(t *testing.T) {
+	for _, tt := range []struct{ body, other string }{
+		{`lost() pause() alias[1] = 1`, `alias = t pause() alias = nil`},
+		{`pause() local u = alias pause() lost() u[1] = 1`, `alias = t pause() alias = nil`},
+		{`lost() pause() alias[1] = 1`, `wait(function() alias = t pause() alias = nil return true end)`},
+		{`lost() put(pause() and alias, 1)`, `put = nil alias = t pause() alias = nil`},
+		{`lost() local u = box pause() u.at[1] = 1`, `local u = box box = nil u.at = t pause() u.at = nil`},
+		{`lost() local u = box pause() u()`, `setmetatable(box, {__call = function(_) t[1] = 1 end}) box = nil`},
+	} {
+		src := `local t, box, put, alias = {}, {}, table.insert
+			local function lost() h:query("get x") end
+			local function pause() return h:query("2s") end
+			local function body() ` + tt.body + ` pause() end
+			parallel({1, 2}, function(i) if i == 1 then step("s", body) else h:query("1s")
+				` + tt.other + ` end end)
+			if t[1] then h:run("die") end`
+		synctest.Test(t, func(t *testing.T) {
+			_, err := killedElsewhere(t, src).process(src)
+			require.ErrorContains(t, err, "may change a variable outside itself", src)
+		})
+	}
+}
+
+func TestALostMethodCallMayHaveResetAFieldOfItsGuest(t *testing.T) {
+	const guest = `local g = cluster():guests()[1] `
+	for _, edit := range []string{`g.status = "todo"`, `table.insert(g.tags, "todo")`} {
+		_, err := resumeWithoutReplay(t, guest+edit, `g:query("x")`, "")
+		require.ErrorContains(t, err, "may change a variable outside itself", edit)
+	}
+	_, err := resumeWithoutReplay(t, guest+`g.note = "todo"`, `g:query("x")`, "")
+	require.NoError(t, err)
 }
 
 // The failed replay runs up to the lost read. By then, these functions have removed the only path that leads to them.

@@ -39,8 +39,11 @@ func (o *itemOrder) isNext(position int) bool {
 // time limit bounds the wait.
 func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
 	// No order is kept outside parallel(), in a script that is not recorded, or inside wait().
-	if s.order == nil || s.root == nil || s.waits[l] > 0 {
+	if s.order == nil || s.root == nil {
 		return func() {}
+	}
+	if s.waits[l] > 0 {
+		return func() { s.searchStepsAtTurn(l) }
 	}
 	turn := s.scopeOf(l).NextTurn(label)
 	s.order.move(l, turn.Position)
@@ -51,6 +54,7 @@ func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
 		}
 		s.cause, s.explained = cause, explained
 		turn.Take()
+		s.searchStepsAtTurn(l)
 	}
 }
 

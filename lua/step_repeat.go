@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
@@ -30,7 +31,7 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	}
 	scope := s.scopeOf(l).ReplayStep(s.scopeName(name)) // only opens the step's record
 	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
-	step, stopWatching := s.watchReplay(f) // prepares rule 2
+	step, stopWatching := s.watchReplay(l, scope, f) // prepares rule 2
 	defer stopWatching()
 	results, replayed := s.replayFunction(l, name, scope, f)
 	if !replayed {
@@ -50,13 +51,18 @@ func (s *session) handleFailedReplay(
 	l *lua.LState, name string, step *replayedStep, scope *replay.Scope, recorded stepResults,
 ) []lua.LValue {
 	// Rule 2. change.line is the line in which the step may assign an outer variable, or 0 if there is none.
-	change := s.changeAfterFailedReplay(step)
+	change := step.changeAfterFailedReplay()
 	if change.line > 0 {
 		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
 	}
 	// Rule 3. No warning is needed, because nothing suggests that the step has changed.
 	if scope.Divergence() == replay.Lost {
 		s.restoreGuestFields(l, scope, change.guests)
+		for guest, line := range change.guests {
+			if s.hasEditedField(l, guest) { // A method whose result is lost may have reset the field.
+				s.endScript(l, fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope)))
+			}
+		}
 		return s.useRecordedStepResults(l, name, recorded)
 	}
 	// Rule 4.
@@ -78,7 +84,7 @@ func (s *session) handleFailedReplay(
 
 // restoreGuestFields updates guests as the method calls of a skipped step did. Otherwise g.node and g.host would still be
 // the node from before a g:migrate in that step.
-func (s *session) restoreGuestFields(l *lua.LState, step *replay.Scope, guests map[*lua.LTable]bool) {
+func (s *session) restoreGuestFields(l *lua.LState, step *replay.Scope, guests map[*lua.LTable]int) {
 	if len(guests) == 0 {
 		return
 	}
@@ -95,6 +101,21 @@ func (s *session) restoreGuestFields(l *lua.LState, step *replay.Scope, guests m
 			}
 		}
 	}
+}
+
+// hasEditedField reports whether the script has altered a field that the guest's methods overwrite, as in g.status = "todo".
+func (s *session) hasEditedField(l *lua.LState, guest *lua.LTable) bool {
+	for name, field := range s.guests[guest].visibleFields() {
+		inScript, err := s.lua(l, field) // Converting both ways gives the field the same Go types as the script's value.
+		s.must(l, err)
+		original, err := s.value(inScript)
+		s.must(l, err)
+		present, err := s.value(guest.RawGetString(name))
+		if err != nil || !reflect.DeepEqual(present, original) {
+			return true
+		}
+	}
+	return false
 }
 
 // useRecordedStepResults converts the results to Lua values, after checking that nobody has replaced a guest in them.
