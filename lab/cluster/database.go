@@ -78,7 +78,9 @@ func (i *inode) clone() *inode {
 // lookup finds an inode by its path, "/" being the root.
 func (d *database) lookup(p string) *inode {
 	at := d.root
-	for part := range strings.SplitSeq(strings.Trim(p, "/"), "/") {
+	for p != "" { // An iterator would allocate where inlining is off.
+		var part string
+		part, p, _ = strings.Cut(p, "/")
 		if part == "" {
 			continue
 		}

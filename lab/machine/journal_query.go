@@ -152,13 +152,26 @@ func (q *journalQuery) grep(pattern string) error {
 	if pattern == strings.ToLower(pattern) {
 		mode = "(?i)"
 	}
-	re, err := compileLongest(mode + pattern)
+	matches, err := messageMatcher(mode + pattern)
 	if err != nil {
 		return fmt.Errorf("Bad pattern %q: %w", pattern, err)
 	}
-	q.where(func(r record) bool { return re.MatchString(r.Text) })
+	q.where(func(r record) bool { return matches(r.Text) })
 	return nil
 }
+
+// messageMatcher remembers its verdicts, because each poll searches the same messages with the same long expression.
+var messageMatcher = memoized(func(expr string) (func(string) bool, error) {
+	re, err := compileLongest(expr)
+	if err != nil {
+		return nil, err
+	}
+	verdict := memoized(func(message string) (bool, error) { return re.MatchString(message), nil })
+	return func(message string) bool {
+		matches, _ := verdict(message)
+		return matches
+	}, nil
+})
 
 var logLevels = []string{"emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"}
 

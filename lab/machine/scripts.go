@@ -67,6 +67,21 @@ func (k *Scripts) parse(lang syntax.LangVariant, text string) (list []*syntax.St
 	if ok {
 		return list, true
 	}
+	list, ok = parseStatements(lang, text)
+	if !ok || len(text) > longestScript {
+		return list, ok
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.kept == nil || k.size+len(text) > scriptsRoom {
+		k.kept, k.size = map[scriptKey][]*syntax.Stmt{}, 0
+	}
+	k.kept[key] = list
+	k.size += len(text)
+	return list, true
+}
+
+func parseStatements(lang syntax.LangVariant, text string) (list []*syntax.Stmt, ok bool) {
 	if !utf8.ValidString(text) || strings.Contains(text, "\r\n") { // see scriptReader
 		return nil, false
 	}
@@ -74,64 +89,24 @@ func (k *Scripts) parse(lang syntax.LangVariant, text string) (list []*syntax.St
 	if err != nil {
 		return nil, false
 	}
-	if len(text) > longestScript {
-		return file.Stmts, true
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.kept == nil || k.size+len(text) > scriptsRoom {
-		k.kept, k.size = map[scriptKey][]*syntax.Stmt{}, 0
-	}
-	k.kept[key] = file.Stmts
-	k.size += len(text)
 	return file.Stmts, true
 }
 
-// command is parse for one command of a stream. Those that differ only in their last word, such as a number or a name that is new
-// each time, share a tree but for that word.
+// command is parse for one command line of a stream. Such a line often has a long statement that recurs, and then short ones
+// with a word that is new each time. Only the recurring part is kept.
 func (k *Scripts) command(lang syntax.LangVariant, text string) (list []*syntax.Stmt, ok bool) {
-	const standIn = "x"
-	front, word := cutLastWord(text)
-	if word != "" {
-		if list, ok = k.parse(lang, front+standIn+"\n"); ok {
-			if list, ok = withLastWord(list, standIn, word); ok {
-				return list, true
-			}
-		}
+	lastClosing := strings.LastIndexAny(text, `'")}`)
+	_, tail, found := strings.Cut(text[lastClosing+1:], ";")
+	if !found || strings.HasPrefix(tail, "&") { // ";&" is one token
+		return k.parse(lang, text)
 	}
-	return k.parse(lang, text)
-}
-
-// cutLastWord splits a line before its last word; word is empty unless it is a plain one after a blank.
-func cutLastWord(text string) (front, word string) {
-	text = strings.TrimSuffix(text, "\n")
-	at := strings.LastIndexByte(text, ' ') + 1
-	if at == 0 {
-		return text, ""
+	front := strings.TrimSuffix(text, tail)
+	first, ok := k.parse(lang, front)
+	endsStatement := ok && len(first) > 0 && first[len(first)-1].End().Offset() == uint(len(front))
+	if !endsStatement || !first[len(first)-1].Semicolon.IsValid() {
+		return k.parse(lang, text)
 	}
-	for _, c := range []byte(text[at:]) {
-		if c != '-' && c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') {
-			return text, ""
-		}
-	}
-	return text[:at], text[at:]
-}
-
-// withLastWord copies a list as far as needed to replace its last word; ok is false unless that is the last argument of a command.
-func withLastWord(list []*syntax.Stmt, old, word string) (changed []*syntax.Stmt, ok bool) {
-	if len(list) == 0 {
-		return nil, false
-	}
-	last := len(list) - 1
-	st := *list[last]
-	c, ok := st.Cmd.(*syntax.CallExpr)
-	if !ok || len(c.Args) < 2 || len(st.Redirs) > 0 || c.Args[len(c.Args)-1].Lit() != old {
-		return nil, false
-	}
-	lit := *c.Args[len(c.Args)-1].Parts[0].(*syntax.Lit)
-	lit.Value = word
-	call := *c
-	call.Args = append(slices.Clone(c.Args[:len(c.Args)-1]), &syntax.Word{Parts: []syntax.WordPart{&lit}})
-	st.Cmd = &call
-	return append(slices.Clone(list[:last]), &st), true
+	linesAbove := strings.Repeat("\n", strings.Count(front, "\n")) // for the line numbers in messages
+	rest, ok := parseStatements(lang, linesAbove+tail)
+	return slices.Concat(first, rest), ok
 }

@@ -15,10 +15,8 @@ func (s *shell) input() {
 		text, ok := in.command(room)
 		room = text
 		var list []*syntax.Stmt
-		if ok {
+		if ok || mayBeWhole(text) {
 			list, ok = s.m.scripts.command(s.lang, string(text))
-		} else if mayBeWhole(text) {
-			list, ok = s.m.scripts.parse(s.lang, string(text))
 		}
 		if !ok {
 			in.front = text
