@@ -64,9 +64,8 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	if result, lacksOutput := w.skipConsumerOfLostOutput(n, c); lacksOutput {
 		return resumption{skipped: true, result: result}
 	}
-	// A temporary change is made again, because its undo may have reverted it.
-	if w.Temporary[n.task.Path] {
-		return resumption{decision: decisionWithoutChoice(resume.History{Finished: pc.recorded.IsDone(), Undone: true})}
+	if r, applies := w.resumeTemporaryChange(pc); applies {
+		return r
 	}
 	if n.usesGeneralModule() {
 		return w.resumeCommandOrFile(pc, fresh)
@@ -80,8 +79,17 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}
-	handledOutcome, _ := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // If there is none, this lets the call be planned.
-	return handledOutcome
+	r, isHandled := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // Unless it is handled, r lets the call be planned.
+	if isHandled || !pc.node.usesSiteModule() {
+		return r
+	}
+	// A module written in Lua lists an imperative change, such as sending a message, in every plan.
+	isDueAgain := w.runbookEdited || w.followsNewChange(pc, fresh) || w.hasFailedAssertionOn(pc.node, pc.host)
+	mayBeCleanedUp := w.failedBlockAfter(pc) != "" || w.failedTaskAfter(pc) != ""
+	if !isDueAgain && !mayBeCleanedUp {
+		r.isAlreadyMade = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
+	}
+	return r
 }
 
 // resumeCommandOrFile decides by what the journal says about the call. resumeByJournal has the detailed rules.

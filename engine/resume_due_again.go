@@ -9,7 +9,7 @@ import (
 // A node is a task of the runbook, and a position is the number of an event in the journal.
 
 // makesDueAgain reports whether the finished task n must run again when the task changed makes another change on the host.
-// That is true of all tasks after it, except for three kinds of change, which reach fewer tasks.
+// That is true of all tasks after it, except for four kinds of change, which reach fewer tasks.
 func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	if changed.index >= n.index || !changed.affectsLaterTasks() || runInParallel(b.rb.Steps, changed.task, n.task) {
 		return false
@@ -30,7 +30,8 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 		usesIt := b.refersToResult(n, changed) && !b.past.keepsFileDespiteRetry(changed, n, host)
 		return usesIt || b.past.writeSameFile(changed, n, host)
 	}
-	return true
+	// 4. A script that renews its change, such as a silence, is written to be repeated at any time. It reaches no task.
+	return !b.past.Renewed[changed.task.Path]
 }
 
 // affectsLaterTasks reports whether the changes of a task can make later tasks due again.

@@ -27,8 +27,8 @@ func (w *pastWork) consumerNeedsOutput(consumer, source *node, host string) bool
 	if hostsUnknown != nil || !itemsKnown {
 		return true // Its hosts or items depend on results, so it cannot be shown to be finished.
 	}
-	if w.book.repeatsOnResume(consumer) || w.Temporary[consumer.task.Path] {
-		return true // Hooks and temporary changes run again even if they are finished.
+	if w.book.repeatsOnResume(consumer) || w.alwaysRedoesTemporaryChange(consumer) {
+		return true // It runs again even if it is finished.
 	}
 	bothRunPerHost := source.hostKey(host) != onAllHosts && consumer.hostKey(host) != onAllHosts // Neither is run_once or cluster-wide.
 	if bothRunPerHost && slices.Contains(consumerHosts, host) {
@@ -36,7 +36,8 @@ func (w *pastWork) consumerNeedsOutput(consumer, source *node, host string) bool
 	}
 	for _, h := range consumerHosts {
 		// A finished consumer counts if remaining work needs its output in turn.
-		if _, recorded := w.hostAndProgressOf(consumer, h); !recorded.IsDone() || w.needsOutput(consumer, h) {
+		_, recorded := w.hostAndProgressOf(consumer, h)
+		if len(recorded.UndoneItems) > 0 || !recorded.IsDone() || w.needsOutput(consumer, h) {
 			return true
 		}
 	}

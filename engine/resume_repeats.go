@@ -29,6 +29,9 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 	if !n.affectsLaterTasks() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
 		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
+	if w.Renewed[n.task.Path] { // A renewal makes no later task due again.
+		return
+	}
 	isAdded := w.wasAddedByEdit(n, decision, hp.Host)
 	hasChanges := len(withoutQuestions(hp.Changes)) > 0
 	mayChange := hasChanges || hp.isDeferred() // A deferred call is planned only during the run.
@@ -60,7 +63,9 @@ func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPl
 	case resume.Finished:
 		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
 	case simplyPlannedAgain: // This is the reason for Proxmox objects. They are not checked at a stop, so assume that they were intact.
-		return recorded.IsDone() && n.isUserTask() && n.footprintOfModule().Reads == traits.Objects
+		return recorded.IsDone() && n.isUserTask() && (n.usesSiteModule() || n.footprintOfModule().Reads == traits.Objects)
+	case resume.Undone: // An `always` undo also runs after a success, so it is probably not meant to revert the later work.
+		return recorded.UndoneItems[hp.Item] == progress.UndoneAlways
 	default:
 		return false
 	}

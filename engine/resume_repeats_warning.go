@@ -14,10 +14,11 @@ import (
 // if task("command", …) has failed on one of three hosts, the retry of that call runs the command on all three.
 func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
 	replaysCrash := r.b.past != nil && r.e.cfg.Replay
-	if !replaysCrash && !r.b.retriesCall {
+	isUnlisted := r.b.past != nil && n.usesSiteModule() // That list omits the modules written in Lua.
+	if !replaysCrash && !r.b.retriesCall && !isUnlisted {
 		return
 	}
-	isCommand := c.Impact.Opaque && n.usesGeneralModule()
+	isCommand := (c.Impact.Opaque && n.usesGeneralModule()) || (c.Imperative && n.usesSiteModule())
 	isRepeatableHook := c.Hook != "" || r.b.repeatsOnResume(n)
 	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path)
 	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(r.e.cfg.Past.Progress, n.keyOn(host), c.ID) {

@@ -1,7 +1,7 @@
 package engine_test
 
 import (
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
@@ -85,13 +85,22 @@ func TestACommandIsRepeatedWhereTheUndoOfItsBeforeScriptHasRun(t *testing.T) {
 	}
 }
 
-func TestACrashReplayWarnsOfEachRepeatedCommand(t *testing.T) {
-	s := siteOf(t, `task "exec" "mute" {{ hosts = ["a"]; key = "mute" }}`+"\n"+growThenLast)
-	s.start(oneAtATime).runUntil("a", "run last=1")
-	s.journal = slices.Insert(s.journal, 1, event.Event{Step: "site/mute", Host: "a", Body: event.UndoRegistered{ID: "u"}})
-	p := s.start()
-	assert.Equal(t, []string{"mute a undone", "grow a follows_change"}, p.decisions(resume.StartOver))
-	require.NoError(t, p.run())
-	const again = " runs again, although it has succeeded on this host before the resume"
-	assert.Equal(t, []string{"task mute" + again, "task grow" + again}, p.warnings())
+func TestALoopWithBeforeAndAfterScriptsRepeatsNoItem(t *testing.T) {
+	const loop = `task "exec" "grow" {{ for_each = ["x", "y"]; key = each.value }}`
+	const last = `; task "exec" "last" {{ key = "last" }}`
+	for _, tasks := range []string{loop + last, `rolling "r" {{ over = ["a", "b", "c"]; ` + loop + last + ` }}`} {
+		for _, stop := range []string{"out", "y", "in", "last", "run y=1", "after: set in to 1", "run last=1"} {
+			s := siteWithTaskHooks(t, tasks)
+			if isKill := strings.Contains(stop, " "); isKill {
+				s.start(oneAtATime).runUntil("b", stop)
+			} else {
+				s.failOn("b", stop)
+				require.Error(t, s.start().run())
+				require.Error(t, s.start().run())
+				s.failOn("b", "")
+			}
+			require.NoError(t, s.start().run(), stop)
+			assert.Equal(t, []string{"abc", "1,1,1", "1,1,1"}, []string{s.writers("x"), s.values("y"), s.values("in")}, stop+": "+tasks)
+		}
+	}
 }

@@ -34,3 +34,8 @@ func (n *node) hasOneResultForAllHosts() bool { return n.isClusterWide() || n.is
 func (n *node) isSupportingTask() bool { return n.yields() }
 
 func (n *node) isRescueTask() bool { return n.handlingBlocks.RescueOf() != nil }
+
+// usesSiteModule reports whether the task's module is the site's own code, written in Lua.
+func (n *node) usesSiteModule() bool {
+	return !n.usesGeneralModule() && n.footprintOfModule().Writes == traits.Anything
+}

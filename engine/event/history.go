@@ -23,6 +23,8 @@ type Pending struct {
 	ID    string      `json:"id"`
 	Since time.Time   `json:"since"`
 	Undo  module.Undo `json:"undo"`
+	// Updated is when a script last registered the undo again. Since keeps the time of the first registration.
+	Updated time.Time `json:"updated,omitzero"`
 	// Back is a change that was to take it back, and was begun: if its task does not want that any more, it has.
 	Back *Taking `json:"back,omitempty"`
 }
@@ -170,6 +172,7 @@ func (f *Folding) Add(e Event) {
 	f.addProgress(e)
 	f.updateNodeStates(e)
 	f.addCalls(e)
+	f.closeSettledCommands(e)
 	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {
 	case expect.InPlace:
@@ -180,7 +183,7 @@ func (f *Folding) Add(e Event) {
 		}
 		h.Runbook, h.Hosts, h.Tasks = b.Runbook, b.Hosts, b.Tasks
 		h.Ended, h.Status, h.HandedOver = false, "", nil
-		clear(f.open) // what the attempt before left unknown was told when this one began
+		f.forgetCheckableChanges()
 		h.GoesOn = nil
 	case HostConnected:
 		if b.Error == "" {
@@ -252,6 +255,7 @@ func (f *Folding) Add(e Event) {
 	case UndoRegistered:
 		p := Pending{Run: e.Run, Step: e.Step, ID: b.ID, Since: e.Time, Undo: b.Undo}
 		if was, updates := f.pending[undoKey{e.Host, b.ID}]; updates && b.Undo.Origin != nil {
+			p.Updated = e.Time
 			p.Since = was.Since // the undo of a script keeps its place in the order
 		}
 		f.pending[undoKey{e.Host, b.ID}] = p

@@ -27,6 +27,7 @@ func (f *Folding) addProgress(e Event) {
 			return
 		}
 		entry.Kind = progress.Temporary
+		entry.Renewed = b.Undo.Origin != nil && b.Undo.Origin.Renewed
 	case UndoDone:
 		if hasRun := !b.ByChange && cmp.Or(b.Of, e.Run) == e.Run; hasRun {
 			f.h.revertProgress(f.pending[undoKey{e.Host, b.ID}])
@@ -75,9 +76,19 @@ func belongsToTaskHook(u module.Undo) bool { return u.Origin != nil && u.Origin.
 // snapshot does. The after script and an `always` undo cannot be meant to do that, because they also run after a success.
 func (h *History) revertProgress(p Pending) {
 	origin := p.Undo.Origin
-	if belongsToTaskHook(p.Undo) && origin.Kind != undo.AfterHook && !origin.Always {
-		h.Progress = append(h.Progress, progress.Entry{Kind: progress.Reverted, Step: p.Step, Host: origin.Host, Item: origin.Item})
+	if origin == nil || origin.Kind == undo.AfterHook {
+		return
 	}
+	entry := progress.Entry{Kind: progress.Undone, Step: p.Step, Host: origin.Host, Item: origin.Item}
+	switch {
+	case belongsToTaskHook(p.Undo) && origin.Always:
+		return
+	case belongsToTaskHook(p.Undo):
+		entry.Kind = progress.Reverted
+	case origin.Always:
+		entry.Kind = progress.UndoneAlways
+	}
+	h.Progress = append(h.Progress, entry)
 }
 
 func endingOf(s Status) progress.Kind {

@@ -49,3 +49,17 @@ func TestTheUndoOfAHookDoesNotMakeItsTaskTemporary(t *testing.T) {
 		assert.Equal(t, want, index.Temporary["site/t"], hook)
 	}
 }
+
+func TestACommandStaysUnknownAfterABlockedResume(t *testing.T) {
+	began := ChangeStarted{Change: module.Change{ID: "a/run", Imperative: true}}
+	for _, end := range []Body{ChangeDone{ID: "a/run"}, HostDone{Status: OK}, RunDone{Status: OK}} {
+		var f Folding
+		for _, body := range []Body{began, RunStarted{}, StepStarted{Planning: true}, HostDone{Status: OK}, RunDone{Status: Refused}} {
+			f.Add(Event{Step: "site/t", Host: "a", Body: body})
+		}
+		assert.Len(t, f.History().Unknown, 1)
+		f.Add(Event{Step: "site/t", Body: StepStarted{}})
+		f.Add(Event{Step: "site/t", Host: "a", Body: end})
+		assert.Empty(t, f.History().Unknown)
+	}
+}

@@ -418,7 +418,7 @@ func (s *Store) PendingAmong(ids []string) ([]event.Pending, error) {
 	event.Mark(pending, takings)
 	pending = slices.DeleteFunc(pending, func(p event.Pending) bool {
 		at, reverted := undone[event.Undone{Run: p.Run, Host: p.Undo.Host, ID: p.ID}]
-		return reverted && !p.Since.After(at) // a resumed run may have made it again
+		return reverted && !p.Since.After(at) && !p.Updated.After(at) // a resumed run may have made it again
 	})
 	slices.SortStableFunc(pending, func(a, b event.Pending) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Run, b.Run)) })
 	return pending, nil

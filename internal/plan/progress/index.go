@@ -13,6 +13,8 @@ type Index struct {
 	Tasks map[Key]Task
 	// Temporary has the steps that have registered an undo.
 	Temporary map[string]bool
+	// Renewed has those whose change expires unless a running process renews it.
+	Renewed map[string]bool
 	// A run that stops checks its finished work. Checks has the newest result for each item, and CheckCount their number.
 	Checks     map[Work]Check
 	CheckCount map[Work]int
@@ -27,7 +29,10 @@ type Index struct {
 
 // NewIndex reads entries in the order of the journal.
 func NewIndex(entries []Entry) Index {
-	index := Index{Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Checks: map[Work]Check{}, CheckCount: map[Work]int{}}
+	index := Index{
+		Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Renewed: map[string]bool{},
+		Checks: map[Work]Check{}, CheckCount: map[Work]int{},
+	}
 	for i, e := range entries {
 		position := i + 1
 		switch e.Kind {
@@ -35,6 +40,7 @@ func NewIndex(entries []Entry) Index {
 			index.stops = append(index.stops, position)
 		case Temporary:
 			index.Temporary[e.Step] = true
+			index.Renewed[e.Step] = index.Renewed[e.Step] || e.Renewed
 		case WorkChecked:
 			for _, check := range e.Checked.Checks {
 				index.Checks[check.Work] = check

@@ -28,13 +28,18 @@ const (
 	ResumeChosen
 	// Reverted says that an undo of the task's before or after script has run, and may have reverted the work of Entry.Item.
 	Reverted
+	// Undone says that an undo of the task's own script has run for Entry.Item.
+	Undone
+	// UndoneAlways takes the place of Undone if that undo also runs after a success.
+	UndoneAlways
 )
 
 // Entry is one event of the journal. Host is the host for which the task acted, and Change the ID of a change.
 type Entry struct {
 	Kind               Kind
 	Step, Host, Change string
-	Item               string // only for Reverted
+	Item               string // only for Reverted, Undone and UndoneAlways
+	Renewed            bool   // only for Temporary: the change expires unless it is renewed
 	// Failure is the error of a task that has failed or was refused. Handled says that it is ignored or rescued.
 	Failure    string
 	Handled    bool

@@ -31,6 +31,8 @@ type Task struct {
 	ChangedItems map[string]bool
 	// UnchangedItems has those whose command has run, but whose changed_when was false.
 	UnchangedItems map[string]bool
+	// UndoneItems has those whose own undo has run since they last succeeded. The value is Undone or UndoneAlways.
+	UndoneItems map[string]Kind
 	// Identities holds the digest of the arguments with which each item last ran.
 	Identities Identities
 	// ItemsByIdentity lists the successful items by that digest, so that a resume recognises a command that an edit has moved.
@@ -43,6 +45,7 @@ func newTask() Task {
 	return Task{
 		Made: map[string]int{}, ItemsByIdentity: map[string][]string{}, Identities: Identities{}, Checksums: Checksums{},
 		BegunItems: map[string]bool{}, ChangedItems: map[string]bool{}, UnchangedItems: map[string]bool{},
+		UndoneItems: map[string]Kind{},
 	}
 }
 
@@ -62,16 +65,18 @@ func addTaskEntry(task *Task, e Entry, position int) {
 		delete(task.Made, e.Change)
 		addItems(task.BegunItems, e.Change)
 	case Made:
-		task.Made[e.Change] = position
-		task.indexByIdentity(e.Change)
+		task.addSuccess(e.Change, position)
 		addItems(task.ChangedItems, e.Change)
 	case Unchanged: // a command has succeeded, but does not count as a change
-		task.Made[e.Change] = position
-		task.indexByIdentity(e.Change)
+		task.addSuccess(e.Change, position)
 		addItems(task.UnchangedItems, e.Change)
 	case Reverted:
 		if !task.IsDone() { // Another run's undo is listed last, even if a resume has completed the task since.
 			maps.DeleteFunc(task.Made, func(id string, _ int) bool { return belongsToItem(id, e.Item) })
+		}
+	case Undone, UndoneAlways:
+		if task.UndoneItems[e.Item] != Undone {
+			task.UndoneItems[e.Item] = e.Kind
 		}
 	case NotMade: // the change has failed, so there is nothing to add
 	default: // the task has completed, was skipped or has failed
@@ -80,6 +85,12 @@ func addTaskEntry(task *Task, e Entry, position int) {
 		task.Failure = e.Failure
 		task.Handled = e.Handled
 	}
+}
+
+func (t Task) addSuccess(change string, position int) {
+	t.Made[change] = position
+	t.indexByIdentity(change)
+	maps.DeleteFunc(t.UndoneItems, func(item string, _ Kind) bool { return belongsToItem(change, item) })
 }
 
 // indexByIdentity lists the item of a successful change under the digest of its present arguments.

@@ -40,6 +40,8 @@ type Origin struct {
 	Steps []string `json:"steps,omitempty"`
 	// Always means that the undo also runs after a success.
 	Always bool `json:"always,omitempty"`
+	// Renewed means that the change expires unless its script is repeated; see Request.Renew.
+	Renewed bool `json:"renewed,omitempty"`
 
 	// Function identifies the Lua function, and Values are the values that the script has explicitly registered for it.
 	Function string         `json:"function,omitempty"`

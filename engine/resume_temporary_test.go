@@ -1,0 +1,133 @@
+package engine_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const runsAgain = " runs again, although it has succeeded on this host before the resume"
+
+// siteWithUndo begins with a task on a, which sets the key "mute" and registers an undo that sets "unmute".
+func siteWithUndo(t *testing.T, req undo.Request) *site {
+	t.Helper()
+	req.Origin.Kind = undo.Command
+	req.On = "a"
+	req.Command = transport.Command{Argv: []string{"set", "unmute", "1"}}
+	plan := func(ctx context.Context, t module.Target, a execArgs) ([]module.Change, error) {
+		changes, err := planExec(ctx, t, a)
+		for i, c := range changes {
+			changes[i].Apply = func(ctx context.Context, t module.Target) error {
+				if err := t.(undo.Keeper).RegisterUndo(ctx, req); err != nil {
+					return err
+				}
+				return c.Apply(ctx, t)
+			}
+		}
+		return changes, err
+	}
+	s := siteOf(t, `task "exec" "mute" {{ hosts = ["a"]; key = "mute" }}; `+growThenLast)
+	s.adjust = func(rb *engine.Runbook) {
+		rb.Tasks()[0].Module = module.Define(module.Spec{Name: "exec"}, module.Funcs[execArgs, kvOut]{Plan: plan})
+	}
+	return s
+}
+
+func (s *site) failAtLastTask() {
+	s.t.Helper()
+	s.failOn("a", "last")
+	require.Error(s.t, s.start().run())
+	s.failOn("a", "")
+}
+
+// cutJournalAt leaves the journal as after a kill before the first event of a kind.
+func (s *site) cutJournalAt(body event.Body) {
+	s.journal = s.journal[:slices.IndexFunc(s.journal, func(e event.Event) bool { return e.Body.Kind() == body.Kind() })]
+}
+
+func TestAPendingUndoRepeatsNothing(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{})
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	s.machines["a"].put("unmute", "") // Unlike a killed process, the test's process may have run the undo.
+	s.failAtLastTask()
+	assert.Equal(t, []string{"a", "abc", "1,,"}, []string{s.writers("mute"), s.writers("disk"), s.values("unmute")})
+
+	// Now the undo has run, so the work starts over, but only once.
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"aa", "aabc"}, []string{s.writers("mute"), s.writers("disk")})
+	assert.Empty(t, event.Fold(s.journal).Pending)
+}
+
+func TestARenewalRestartsWithoutLaterCommands(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{Every: time.Hour, Renew: func(context.Context) error { return nil }})
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"aa", "abc"}, []string{s.writers("mute"), s.writers("disk")})
+}
+
+func TestACommandAfterAnAlwaysUndoAsks(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{Origin: undo.Origin{Always: true}})
+	s.failAtLastTask()
+	assert.Equal(t, []string{"grow a may_follow"}, s.start().decisions(resume.Ask))
+	require.NoError(t, s.start(continuing).run())
+	assert.Equal(t, []string{"aa", "abc"}, []string{s.writers("mute"), s.writers("disk")})
+}
+
+func TestAKillDuringAnUndoAsks(t *testing.T) {
+	for want, choice := range map[string]func(*engine.Config){"abc": continuing, "aabc": startingOver} {
+		s := siteWithUndo(t, undo.Request{})
+		s.failAtLastTask()
+		s.cutJournalAt(event.UndoDone{})
+		assert.Equal(t, []string{"mute a may_have_prepared"}, s.start().decisions(resume.Ask))
+		require.NoError(t, s.start(choice).run())
+		assert.Equal(t, want, s.writers("disk"))
+	}
+}
+
+func TestACrashReplayWarnsOfEachRepeatedCommand(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{})
+	s.failAtLastTask()
+	s.cutJournalAt(event.RunDone{})
+	p := s.start()
+	assert.Equal(t, []string{"mute a undone", "grow a follows_change"}, p.decisions(resume.StartOver))
+	require.NoError(t, p.run())
+	assert.Equal(t, []string{"task mute" + runsAgain, "task grow" + runsAgain}, p.warnings())
+}
+
+// luaModule has the footprint of a module written in Lua.
+type luaModule struct{ module.Module }
+
+func (luaModule) Footprint() traits.Footprint {
+	return traits.Footprint{Reads: traits.Anything, Writes: traits.Anything}
+}
+
+func TestAnImperativeChangeOfALuaModuleStaysFinished(t *testing.T) {
+	send := func(ctx context.Context, t module.Target, _ serveArgs) ([]module.Change, error) {
+		return planExec(ctx, t, execArgs{Key: "sent", Value: "1"})
+	}
+	s := siteOf(t, `task "object" "send" {{ hosts = ["a"]; value = "1" }}; `+growThenLast)
+	s.adjust = func(rb *engine.Runbook) {
+		rb.Tasks()[0].Module = luaModule{module.Define(module.Spec{Name: "object"}, module.Funcs[serveArgs, kvOut]{Plan: send})}
+	}
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	s.failAtLastTask()
+	s.failAtLastTask()
+	assert.Equal(t, "a", s.writers("sent"))
+
+	p := s.start(edited, continuing)
+	require.NoError(t, p.run())
+	assert.Equal(t, []string{"task send" + runsAgain}, p.warnings())
+	assert.Equal(t, "abc", s.writers("disk"))
+}
