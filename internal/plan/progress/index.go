@@ -98,13 +98,13 @@ func possiblyMadeChanges(entries []Entry) map[taskChange]bool {
 }
 
 // StopsBefore counts how often the run had ended before a position.
-func (x Index) StopsBefore(position int) int {
+func (x *Index) StopsBefore(position int) int {
 	count, _ := slices.BinarySearch(x.stops, position)
 	return count
 }
 
 // FailedBeforeKill reports whether a task has failed, and the run has not come to its end since.
-func (x Index) FailedBeforeKill(k Key) bool {
+func (x *Index) FailedBeforeKill(k Key) bool {
 	t := x.Tasks[k]
 	stillFailed := t.Ending == Failed && t.End > t.LastChange
 	runEndedSince := x.StopsBefore(t.End) < len(x.stops)
