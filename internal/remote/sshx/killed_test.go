@@ -13,7 +13,7 @@ func TestASurvivorOfAKilledReadCannotPrintIntoTheNextAnswer(t *testing.T) {
 	dir := t.TempDir()
 	fifos := []string{filepath.Join(dir, "print"), filepath.Join(dir, "printed")}
 	results, err := c.Batch(t.Context(), []transport.Command{
-		{Argv: fifos, Script: `mkfifo "$@"; (trap '' PIPE HUP; : <"$1"; echo late; : >"$2") & exit 137`},
+		{Argv: fifos, Script: `mkfifo "$@"; trap '' PIPE HUP; (: <"$1"; echo late; : >"$2") & exit 137`},
 		{Argv: fifos, Script: `: >"$1"; : <"$2"; echo own`},
 	})
 	require.NoError(t, err)
