@@ -1,5 +1,5 @@
-// Package pkgarchive is what a host keeps to take an upgrade back, and the decisions about it. Secure says what to keep
-// before an upgrade, Host.Find finds an upgrade again, and Host.Plan says what goes back.
+// Package pkgarchive describes the packages that a host keeps for a rollback. Secure decides what to keep before an upgrade,
+// Host.Find finds the record of an upgrade, and Host.Plan decides which packages a rollback restores.
 package pkgarchive
 
 import (
