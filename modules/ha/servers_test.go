@@ -66,3 +66,16 @@ func TestAPowerCycleSparesAServerWithoutGuests(t *testing.T) {
 	refusals := device{node: "pve1"}.clusterRefuses(t.Context(), target)
 	require.Contains(t, lists.Map(refusals, func(r *module.Refusal) string { return r.Problem }), "infrastructure:pve1:clients")
 }
+
+func TestAPowerCycleSparesAGuestWithOSDsOfTheOwnCeph(t *testing.T) {
+	target := canned.New(t,
+		canned.Says(`# locate the servers`, "osd - 192.0.2.80\n"), canned.Read("storages", "rbd: own\n"),
+		canned.Guest(100, "pve1", "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0\nipconfig0: ip=192.0.2.80/24"), canned.Running(100),
+		canned.Guest(101, "pve2", "scsi0: own:vm-101-disk-0"), canned.Running(101),
+	).Target
+	states := gates.ReadStates(t.Context(), target.Cluster().Nodes, pve.CorosyncQuery{Votes: true}, target.Conn).States
+	refusals := refuseLostServers(t.Context(), target, "pve1", "cut the power", states)
+	require.Len(t, refusals, 1)
+	require.Equal(t, "infrastructure:vm100:clients", refusals[0].Problem)
+	require.Empty(t, refuseLostServers(t.Context(), target, "pve3", "cut the power", states))
+}

@@ -5,8 +5,6 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -56,10 +54,6 @@ func (w *world) findServers(l *serverLocator) {
 	w.unreadQueries = l.unread
 	if failedEverywhere := !l.anyAnswered && l.lastErr != nil; failedEverywhere {
 		w.Unread["the neighbour tables"] = l.lastErr.Error() // Unread lists the missing information
-	}
-	if w.ceph != nil {
-		hosts := lists.Map(w.ceph.Map.OSDs, func(o ceph.OSD) string { return o.NodeName })
-		l.locations = append(l.locations, infra.OwnOSDLocations(w.Site, hosts)...)
 	}
 	w.servers.Coverage = l.coverage
 	w.servers.Roles = gates.ServerRoles(l.t, w.Site, l.locations)        // what each guest provides

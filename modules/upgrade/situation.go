@@ -102,12 +102,12 @@ func lookThrough(
 		w.takeNodes(nodes)
 		w.findReusedGuestIDs(t)
 		w.askIdleMachines(ctx, t)
-		if w.ceph, w.silence = told.ceph, told.silence; name != first || !settled {
-			w.askCeph(ctx, t, w.actors(avoid, nil))
-		}
 		w.findServers(located)
 		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)
+		if w.ceph, w.silence = told.ceph, told.silence; name != first || !settled {
+			w.askCeph(ctx, t, w.actors(avoid, nil))
+		}
 		return w, nil
 	}
 	for _, s := range w.states {

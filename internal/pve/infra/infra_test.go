@@ -68,6 +68,7 @@ func TestTheProbeInARealShell(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"grep":   "{ " + mounts + "printf '%s\\n' 'nameserver 192.0.2.53' '  host: 198.51.100.5' '" + storages + `'; } | /bin/grep "$1" "$2"`,
+		"ss":     "echo Recv-Q",
 		"getent": "echo '192.0.2.60      STREAM nas.lan'",
 		"ip": `case $* in
 "-6 route show default") echo "default via fe80::1 dev vmbr0 proto ra";;

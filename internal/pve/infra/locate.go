@@ -41,9 +41,8 @@ const (
 	// cover the monitors on nodes.
 	monitorKind = "monitor"
 
-	// These are hosts of OSDs, which also make only guests servers. See osds.go.
-	externalOSDKind = "osd"
-	ownOSDKind      = "own-osd"
+	// osdKind is a host of OSDs, which also makes only a guest a server. See osds.go.
+	osdKind = "osd"
 )
 
 // Location is where a node finds a server, or the router on the way to it.
@@ -135,7 +134,7 @@ func mayRun(site *guest.Site, g guest.Guest) bool {
 }
 
 func (l Location) rolesOfGuest(site *guest.Site, g guest.Guest) []Role {
-	if l.kind == externalOSDKind || l.kind == ownOSDKind {
+	if l.kind == osdKind {
 		return l.osdRoles(site, g)
 	}
 	return l.roles(site)
@@ -177,7 +176,11 @@ func Find(site *guest.Site, locations []Location, byName bool) Roles {
 	found := Roles{}
 	var resolvers []netip.Addr
 	guestsAt := map[Location][]guest.Guest{} // most nodes give the same answers
+	owners := ownersOf(locations)
 	for _, l := range locations {
+		if l.kind == osdKind && len(owners[l.address]) > 0 { // a guest may have a node's address in a separate network
+			continue
+		}
 		place := l
 		place.node = ""
 		if _, known := guestsAt[place]; !known && l.kind != ownKind {

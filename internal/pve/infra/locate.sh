@@ -44,7 +44,7 @@ $addresses
 EOF
 servers="$(ip -4 route show default)
 $(ip -6 route show default)
-$(grep -hsE '^[[:space:]]*(nameserver|host:|server|portal|monhost)[[:space:]]|^[^# ][^ ]* /[^ ]* (nfs4?|cifs|smb3|fuse.sshfs) ' \
+$(grep -hsE '^[[:space:]]*(nameserver|host:|server|portal|monhost|rbd:|cephfs:)[[:space:]]|^[^# ][^ ]* /[^ ]* (nfs4?|cifs|smb3|fuse.sshfs) ' \
 	/etc/resolv.conf /etc/corosync/corosync.conf /etc/pve/storage.cfg /proc/mounts)"
 # locate_share SOURCE POINT OPTIONS takes the fields of a line in /proc/mounts.
 locate_share() {
@@ -59,22 +59,25 @@ locate_monitors() {
 		locate monitor "$monitor" &
 	done
 }
-# locate_osds finds the hosts to whose Ceph ports the node has connected. The number of processes is the same for any number
-# of hosts. A line of ss is "0 0 LOCAL:PORT PEER:PORT".
+# locate_osds finds the hosts to whose Ceph ports a Ceph daemon, a VM, a mount or the kernel (cgroup "/") has connected.
+# It takes three processes, and fails unless ss prints its header. A line of ss is "0 0 LOCAL:PORT PEER:PORT ... cgroup:PATH".
 locate_osds() {
 	{
 		ip neigh show
-		ss -Htn state established dport ge :6800 and dport le :7568 and sport ge :32768
+		exec ss -etn state established dport ge :6800 and dport le :7568 and sport ge :32768
 	} | awk '
 		/ lladdr / { entry[$1] = $0 }
+		/Recv-Q/ { answered = 1 }
+		/ cgroup:\/[^ ]/ && !/ceph|qemu|\.mount/ { next }
 		$1 ~ /^[0-9]+$/ {
 			peer = $4
-			sub(/:[0-9]+$/, "", peer)
-			gsub(/[^0-9a-f.:]/, "", peer)
+			sub(/^\[(::ffff:)?/, "", peer)
+			sub(/\]?(%.*)?:[0-9]+$/, "", peer)
 			if (!printed[peer]++) print "osd -", peer, entry[peer]
-		}'
+		}
+		END { if (!answered) exit 1 }'
 }
-case $servers in *monhost*) locate_osds ;; esac
+case $servers in *rbd:* | *cephfs:*) locate_osds || trap 'exit 1' EXIT ;; esac
 seen=
 while read -r key value hop options rest; do
 	case $seen in *"<$key $value $hop>"*) continue ;; esac
