@@ -25,7 +25,8 @@ var locateScript string
 // Probe asks a node where its servers are. It sends no packet but those that resolve their names.
 var Probe = transport.Command{
 	Script: "# locate the servers of the node\ntimeout -s KILL 10 sh -c " +
-		shellescape.Quote("connection=$SSH_CONNECTION\n[ -n \"$connection\" ] || connection=$("+sshd.ShowConnection+")\n"+locateScript+disksScript),
+		shellescape.Quote("connection=$SSH_CONNECTION\n[ -n \"$connection\" ] || connection=$("+sshd.ShowConnection+")\n") +
+		shellescape.Quote(locateScript) + shellescape.Quote(disksScript), // joining them first would cost a copy at every start
 	Timeout: 30 * time.Second,
 }
 
