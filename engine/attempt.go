@@ -49,6 +49,9 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
 	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
 	look.resumed = r.b.past.decideResumption(n, c, scope, &r.fresh)
+	if r.b.scripted {
+		look.resumed = r.e.resumeInScript(ctx, r.b, n, c)
+	}
 	if refusal := r.checkResumedCall(ctx, n, c, scope, look.resumed); refusal != nil {
 		return refusal
 	}
@@ -237,6 +240,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	} else {
 		r.owe(n, c, true)
 		r.saveCommandOutput(ctx, act)
+		r.recordScriptCommand(ctx, act, c)
 		r.disconnectRestartedGuest(c)
 		if c.Action == module.Create && act.asked != nil {
 			r.b.ledger.NoteCreated(act.asked.args)

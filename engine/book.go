@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -41,10 +42,8 @@ type book struct {
 	identities identity.Digester
 	findings   *findings           // nil in a Series
 	ledger     *salvage.SetbackLog // nil unless a task keeps going
-	// repeatsCall says that the tasks come from a call of a Lua script that had finished before the resume.
-	repeatsCall bool
-	// retriesCall says that they come from a call that had failed or was interrupted.
-	retriesCall bool
+	// scriptCall is the recorded call of a Lua script from which the tasks come, or nil.
+	scriptCall *replay.Call
 }
 
 // node is one task of the runbook.

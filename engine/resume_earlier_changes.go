@@ -22,7 +22,7 @@ func (t *target) HasEarlierChange(matches func(id string) bool) bool {
 // RepeatsWork reports whether this task began the change, or was completed on this host, before this resume.
 func (t *target) RepeatsWork(changeID string) bool {
 	// A Lua script knows this from its own record of calls, even if an edit has renamed the task.
-	if t.b.repeatsCall {
+	if t.b.scriptCall.FinishedBefore() {
 		return true
 	}
 	past := t.e.cfg.Past

@@ -10,12 +10,12 @@ import (
 )
 
 // warnOfRepeatedCommand warns before a command runs that has already succeeded in this run. Normally the plan's list of work
-// that starts over is enough. But a crashed run may continue unattended, and for a Lua script that list has only whole calls:
-// if task("command", …) has failed on one of three hosts, the retry of that call runs the command on all three.
+// that starts over is enough. But a crashed run may continue unattended, and the journal of an older release lacks the
+// commands within a script's task() call, so that the retry of such a call repeats them.
 func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
 	replaysCrash := r.b.past != nil && r.e.cfg.Replay
 	isUnlisted := r.b.past != nil && n.usesSiteModule() // That list omits the modules written in Lua.
-	if !replaysCrash && !r.b.retriesCall && !isUnlisted {
+	if !replaysCrash && !r.b.scriptCall.IsRetried() && !isUnlisted {
 		return
 	}
 	isCommand := (c.Impact.Opaque && n.usesGeneralModule()) || (c.Imperative && n.usesSiteModule())

@@ -166,8 +166,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	s.mu.Lock()
 	b.before, b.scripted = s.tasks, true
 	b.past = nil // a script is resumed by its steps
-	b.repeatsCall = replay.CallOf(ctx).FinishedBefore()
-	b.retriesCall = replay.CallOf(ctx).IsRetried()
+	b.scriptCall = replay.CallOf(ctx)
 	s.tasks += len(b.nodes)
 	s.done = append(s.done, steps...)
 	earlier := slices.Clone(s.planned)

@@ -245,6 +245,23 @@ time.sleep("2m")`, "http = true")
 	})
 }
 
+func TestATakeoverSkipsTheHostsOnWhichAScriptsCommandHasSucceeded(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.plainHosts()
+		n.script("job", `local run = "echo -n x >>/root/visits; test $(hostname) = web1 || sleep 60; printf done"
+local result = task("command", {hosts = {"web1", "web2"}, run = run})
+host("web1"):run("echo -n " .. result.results.web1.stdout .. " >>/root/visits")`)
+		ann, bob := n.laptop("ann"), n.laptop("bob")
+		ann.start("apply", "job", "--auto-approve")
+		n.untilVisits("x,x")
+		n.pass(5 * time.Second)
+		ann.kill()
+		n.pass(3 * time.Minute)
+		bob.must("resume", "--auto-approve")
+		require.Equal(t, "xdone,xx", n.visits())
+	})
+}
+
 func TestAStepIsOnTheHostsBeforeTheScriptGoesOn(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.plainHosts()

@@ -39,6 +39,7 @@ func (s *session) replayConfig() replay.Config {
 		cfg.Past = s.past.Calls
 		cfg.Attended = !s.req.unattended()
 		cfg.Edited = s.scriptWasEdited()
+		cfg.SiteEdited = s.edited
 	}
 	if s.run != nil {
 		cfg.Files = s.run // confidential results go to files in the run's local folder, not into the journal

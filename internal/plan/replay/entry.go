@@ -25,6 +25,9 @@ const (
 	ChangeDone  Kind = "change"
 	// TaskFailed holds the error of a call whose task has failed. The error is replayed until a RunFailed entry follows.
 	TaskFailed Kind = "failure"
+	// CommandDone has the outputs of one command within a call. CommandDropped cancels the entry with the same Key.
+	CommandDone    Kind = "command"
+	CommandDropped Kind = "command_dropped"
 	// StepBegun says that a step begins. Its Value is the scope around it.
 	StepBegun Kind = "step"
 	// StepResult has what the function of a step has returned.
@@ -107,6 +110,8 @@ type Entry struct {
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.
 	On Subject `json:"on,omitempty"`
+	// Command is set in a CommandDone entry.
+	Command *Command `json:"command,omitempty"`
 	Use
 }
 

@@ -31,6 +31,8 @@ type Config struct {
 	// Past has the entries of the run's earlier processes. Edited says that the script or its inputs have changed since.
 	Past   []Entry
 	Edited bool
+	// SiteEdited says that the site's files have changed, which may define the runbooks that the script calls.
+	SiteEdited bool
 	// Attended says that a person has started the resume, and can answer a question.
 	Attended bool
 	// Review has the decisions of a resume.
@@ -81,6 +83,8 @@ type Log struct {
 	parallelOrder []string
 	// restartedSteps are the completed steps that this pass executes anew, because their calls no longer match the record.
 	restartedSteps map[string]bool
+	// claims says for which task each finished command stands; see ClaimCommand.
+	claims map[*pastCommand]address
 }
 
 // New makes a log, and returns the scope of the code outside all steps.
@@ -89,7 +93,7 @@ func New(cfg Config) *Scope {
 		cfg: cfg, past: readPast(slices.Concat(cfg.Past, entriesIn(cfg.Review.entries))),
 		approvedTimes: map[address]string{}, privateFile: "script/" + rand.Text(),
 		callCounts: map[address]int{}, loadedFiles: map[string]map[string]string{}, warned: map[string]bool{},
-		loops: map[address]clockLoop{}, restartedSteps: map[string]bool{},
+		loops: map[address]clockLoop{}, restartedSteps: map[string]bool{}, claims: map[*pastCommand]address{},
 	}
 	for _, e := range cfg.Planned {
 		l.approvedTimes[e.address()] = e.Value

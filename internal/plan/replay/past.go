@@ -18,6 +18,8 @@ type past struct {
 	callAt     []*pastCall           // by position; nil if that entry is not a call
 	keptFiles  map[address]*pastCall // the writes of files that the user chose not to overwrite
 	lastChange map[Subject]int       // the position of the last change of each host, guest or other subject
+	// commands has the successful commands of each unfinished call.
+	commands map[address][]*pastCommand
 
 	// The script's steps, by name.
 	steps        map[string]Entry // the entry with which the step began
@@ -47,7 +49,7 @@ func (p *past) isSinceLastReview(c *pastCall) bool { return c.position > p.revie
 // readPast goes through the entries in the order of the journal.
 func readPast(entries []Entry) *past {
 	p := &past{
-		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)),
+		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)), commands: map[address][]*pastCommand{},
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
 	}
@@ -58,6 +60,8 @@ func readPast(entries []Entry) *past {
 			p.trackUndo(position, e, pendingUndos)
 		case Retry, Invalidated, AnswerReplaced, AnswerAtStop, SourcesAtStop, FileKept: // these amend an earlier call
 			p.applyAmendment(position, e)
+		case CommandDone, CommandDropped:
+			p.trackCommand(position, e)
 		case StepBegun: // a step begins, perhaps not for the first time
 			p.steps[e.Scope] = e
 			delete(p.changeCounts, e.Scope)
@@ -102,6 +106,9 @@ func (p *past) addCall(position int, e Entry) {
 		// The reads that led to a command are only written when it ends. The change must still count as later than those.
 		p.lastChange[e.On] = position
 	default:
+	}
+	if e.Kind == ChangeDone {
+		delete(p.commands, e.address()) // a finished call is skipped or repeated as a whole
 	}
 	c := &pastCall{Entry: e, position: position}
 	c.facts.Finished = c.isFinished()

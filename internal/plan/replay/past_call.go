@@ -40,6 +40,7 @@ type pastCall struct {
 
 	// The other fields are not in the journal. The present resume sets them while it decides which calls run again.
 	facts             resume.History // the input of resume.Decide
+	commandItems      []resume.Item  // the decisions about the successful commands of an unfinished call
 	omissionNote      string         // tells the user which work the script would omit with a new answer
 	startOverArranged bool           // the resume has arranged that the call runs again
 	keepsFirstAnswer  bool           // the answer has changed, but the first one stays if the user chooses to continue

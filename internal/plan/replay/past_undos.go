@@ -55,6 +55,7 @@ func (p *past) applyUndo(registeredAt, ranAt int) {
 // change that is not surelyUndone, such as the backup in rule 2.
 func (p *past) markCallsUndone(from, ranAt int) {
 	isAlwaysUndo := p.entries[from].Kind == ScriptUndoAdded && p.entries[ranAt].Value == AlwaysUndo
+	p.markCommandsUndone(from, p.entries[from].Kind == ScriptUndoAdded && !isAlwaysUndo)
 	afterFirstChange := false
 	for _, c := range p.callAt[from:ranAt] {
 		if c == nil {

@@ -21,6 +21,8 @@ type Review struct {
 	Refusal error            // an *OverwrittenError if no choice makes the resume safe
 	entries []pendingEntry   // the decisions, for the journal
 	skipped map[address]bool // true for the calls that the plan does not announce as running again
+	// abandoned has the unfinished calls with successful commands that the script no longer makes.
+	abandoned []address
 }
 
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
@@ -58,12 +60,13 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.reviewAnswers()
 	r.reviewFiles()
 	r.arrangeStartOvers()
+	abandoned := r.reviewCommands()
 
 	if hasNewFailure {
 		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again
 	}
 	r.markUnpredictedRepeats()
-	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decisions, skipped: r.skippedCalls()}
+	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decisions, skipped: r.skippedCalls(), abandoned: abandoned}
 }
 
 // reviewer is the state of ReviewPast.

@@ -38,6 +38,7 @@ func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 		return
 	}
 	// Rule 2: ChangesAfterFailure leads to a question.
+	failure.facts.ChangesAfterFailure = true // for the commands that have succeeded within it
 	for _, c := range slices.Concat(perhapsReverted, cleanups) {
 		c.facts.ChangesAfterFailure = true
 	}

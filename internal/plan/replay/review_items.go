@@ -16,6 +16,7 @@ import (
 // items returns the list, in the order of the calls.
 func (r *reviewer) items() (items []resume.Item) {
 	for _, c := range r.recordedCalls {
+		items = append(items, c.commandItems...)
 		if item, isListed := r.itemFor(c); isListed {
 			items = append(items, item)
 		}

@@ -1,0 +1,110 @@
+package replay
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+)
+
+// One call of task() can run many commands: on several hosts, or in an HCL runbook. If it fails on the third host, a resume
+// retries the call, but must not repeat the command on the first two. So each successful command gets a CommandDone entry,
+// which counts until its call has finished. The entry's Key is that of the call, a space, and a random text.
+
+// Command describes a command that has succeeded within a call.
+type Command struct {
+	// Task is the task's path in its HCL runbook, or the module that the script has called. Edits of the script do not alter it.
+	Task string `json:"task"`
+	Host string `json:"host,omitempty"`
+	Item string `json:"item,omitempty"`
+	// Arguments is a digest from package identity.
+	Arguments string `json:"arguments"`
+	// Unchanged says that its changed_when was false.
+	Unchanged bool `json:"unchanged,omitempty"`
+	// FromFile says that another file defines the command, so that an edit does not show in the call's arguments.
+	FromFile bool `json:"from_file,omitempty"`
+	// MayBeNeeded says that the retry may need the command again, for example because a block has cleaned up after it.
+	MayBeNeeded bool `json:"may_be_needed,omitempty"`
+}
+
+// pastCommand is a CommandDone entry of an unfinished call.
+type pastCommand struct {
+	Entry
+	position int
+	// undone means that an undo may have reverted the command, and surelyUndone that this is certain.
+	undone, surelyUndone bool
+}
+
+func (c *pastCommand) dropped() Entry { return Entry{Kind: CommandDropped, Scope: c.Scope, Key: c.Key} }
+
+func (p *past) trackCommand(position int, e Entry) {
+	key, _, _ := strings.Cut(e.Key, " ")
+	call := address{e.Scope, key}
+	if e.Kind == CommandDropped {
+		p.commands[call] = slices.DeleteFunc(p.commands[call], func(c *pastCommand) bool { return c.Key == e.Key })
+	} else if e.Command != nil {
+		p.commands[call] = append(p.commands[call], &pastCommand{Entry: e, position: position})
+	}
+}
+
+// markCommandsUndone marks the commands after a position.
+func (p *past) markCommandsUndone(from int, surely bool) {
+	for _, commands := range p.commands {
+		for _, c := range commands {
+			if c.position > from {
+				c.undone = true
+				c.surelyUndone = c.surelyUndone || surely
+			}
+		}
+	}
+}
+
+// RecordCommand writes a successful command to the journal. outputs is "" if they are needed, but must not be stored.
+// Private outputs stay on the controller.
+func (c *Call) RecordCommand(ctx context.Context, command Command, outputs string, private bool) error {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	// The reads that led to the call now count. Otherwise this command could alter them, and the resume would omit the other hosts.
+	entries := slices.Concat(c.conditions, []pendingEntry{c.commandEntry(command, outputs, private)})
+	c.conditions = nil
+	return c.scope.write(ctx, entries)
+}
+
+func (c *Call) commandEntry(command Command, outputs string, private bool) pendingEntry {
+	e := Entry{Kind: CommandDone, Scope: c.scope.name, Key: c.key + " " + rand.Text(), Value: outputs, Command: &command}
+	return pendingEntry{Entry: e, private: private}
+}
+
+// HasCommand reports whether an earlier attempt of the call has finished a task's command on a host.
+func (c *Call) HasCommand(task, host string) bool {
+	own := c.scope.past.commands[address{c.scope.name, c.key}]
+	return slices.ContainsFunc(own, func(old *pastCommand) bool { return old.Command.Task == task && old.Command.Host == host })
+}
+
+// ClaimCommand finds a finished command that matches, and returns it with its outputs, or nil. A command stands for only one
+// claimant, which names a task and item within the call.
+//
+// An edit, such as the removal of the failed host, makes a call look new. So the search includes the calls that the script no
+// longer makes, for which own is false.
+func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(old Command, own bool) bool) (_ *Command, outputs string) {
+	s := c.scope
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	here, claim := address{s.name, c.key}, address{s.name, c.key + " " + claimant}
+	for _, call := range append([]address{here}, s.cfg.Review.abandoned...) {
+		for _, old := range s.past.commands[call] {
+			holder, isClaimed := s.claims[old]
+			if (isClaimed && holder != claim) || !matches(*old.Command, call == here) {
+				continue
+			}
+			s.claims[old] = claim
+			outputs = s.valueOf(old.Entry)
+			if !isClaimed && call != here {
+				moved := c.commandEntry(*old.Command, outputs, old.File != "")
+				_ = s.write(ctx, []pendingEntry{moved, {Entry: old.dropped()}}) // after an error, the old entry still counts
+			}
+			return old.Command, outputs
+		}
+	}
+	return nil, ""
+}
