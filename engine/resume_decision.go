@@ -73,8 +73,9 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	return w.resumeProxmoxTask(pc, fresh)
 }
 
-// resumeProxmoxTask normally lets the task be planned again. But if the runbook has already handled its outcome, as when a
-// rescue section has run after its failure, that outcome is replayed, unless the user has edited the runbook or starts over.
+// resumeProxmoxTask handles the modules for Proxmox VE and those written in Lua. It normally lets the task be planned again.
+// But if the runbook has already handled the task's outcome, as when a rescue section has run after its failure, that outcome
+// is replayed, unless the user has edited the runbook or starts over.
 func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
@@ -83,7 +84,8 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	if isHandled || !pc.node.usesSiteModule() {
 		return r
 	}
-	// A module written in Lua lists an imperative change, such as sending a message, in every plan.
+	// A module written in Lua lists an imperative change, such as sending a message, in every plan. Only the journal shows
+	// that the change was already made.
 	isDueAgain := w.runbookEdited || w.followsNewChange(pc, fresh) || w.hasFailedAssertionOn(pc.node, pc.host)
 	mayBeCleanedUp := w.failedBlockAfter(pc) != "" || w.failedTaskAfter(pc) != ""
 	if !isDueAgain && !mayBeCleanedUp {

@@ -9,9 +9,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// warnOfRepeatedCommand warns before a command runs that has already succeeded in this run. Normally the plan's list of work
-// that starts over is enough. But a crashed run may continue unattended, and the journal of an older release lacks the
-// commands within a script's task() call, so that the retry of such a call repeats them.
+// warnOfRepeatedCommand warns before a resume repeats a command that has already succeeded. The plan normally lists such
+// commands under "Start over", so the warning is given only where the user may not learn it from that list:
+//   - after a crash, when the run may continue unattended;
+//   - in a script's retried task() call, whose commands an older release did not record;
+//   - for a module written in Lua.
 func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
 	replaysCrash := r.b.past != nil && r.e.cfg.Replay
 	isUnlisted := r.b.past != nil && n.usesSiteModule() // That list omits the modules written in Lua.

@@ -19,16 +19,20 @@ import (
 // A Lua script calls task("command", …) for three hosts, and the command fails on one. A resume retries that call, but must
 // skip the other two hosts. This file records each successful command in the script's log, and looks it up for the retry.
 // Package replay has by then dropped the commands that must start over.
+//
+// b.scriptCall is the script's call of task(). The type call is smaller: one task (node), evaluated for one host and item.
 
 // outputsNotNeeded is recorded in place of outputs that nothing uses.
 const outputsNotNeeded = "unused"
 
-// resumesByScriptLog is false for built-in runbooks, hooks and Proxmox modules, which are simply planned again.
+// resumesByScriptLog reports whether the script's log decides how to resume a task. Built-in runbooks, hooks, Proxmox modules
+// and modules written in Lua are simply planned again.
 func (b *book) resumesByScriptLog(n *node) bool {
 	return b.scriptCall != nil && n.isUserTask() && n.usesGeneralModule()
 }
 
-// nameInScriptLog does not use the task's path, whose number depends on the order of the script's calls.
+// nameInScriptLog returns the task's path in its HCL runbook, or else its module's name. Task.Path would not survive an
+// edit, because its number, as in "command-2", depends on the order of the script's calls.
 func (n *node) nameInScriptLog() string { return cmp.Or(n.task.Declared, n.spec.Name) }
 
 // recordScriptCommand records a successful change if it is a command of a script's call.
@@ -68,7 +72,8 @@ func (r *run) outputsForScriptLog(act *target) string {
 	return string(data)
 }
 
-// resumeInScript keeps a finished command from running again, and gives it its recorded result.
+// resumeInScript decides how to resume a task within a script's task() call. A finished command gets its recorded result
+// instead of running again. Any other task is planned again, unless it has a supersedingCommand.
 func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) resumption {
 	if e.cfg.Past == nil || !b.resumesByScriptLog(n) || !c.runs() {
 		return resumption{}
@@ -107,8 +112,8 @@ func (b *book) isSameCommand(n *node, c *call, old replay.Command, own bool) boo
 	return arguments == identity.Same && (isSameTask || wasRenamed)
 }
 
-// supersedingCommand returns a finished command after a task that writes, or nil. If the task stops a service and the
-// command starts it, a repeat of the task alone would leave the service down.
+// supersedingCommand returns a later, finished command because of which the resume must skip task n, or nil. If n stops a
+// service and the command starts it, a repeat of n alone would leave the service down.
 func (b *book) supersedingCommand(n *node, c *call) *node {
 	if footprintOf(c.args).Writes == traits.Nothing || n.outputsUsed() {
 		return nil

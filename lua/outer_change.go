@@ -45,8 +45,8 @@ func (s *session) newChangeSearch(f *lua.LFunction) *changeSearch {
 	return c
 }
 
-// findOuterChange searches a step's function, and the functions that it calls, with the present values of their variables
-// and those that its earlier calls have seen. The result is in c.found.
+// findOuterChange searches a step's function and the functions that it calls, and leaves the result in c.found. If it is
+// called again, it considers both the present values of the variables and the values from the earlier searches.
 func (c *changeSearch) findOuterChange() {
 	c.found.unloadedLine = 0
 	// In a Lua loop, a later assignment affects earlier statements. The search repeats until a pass learns nothing new.

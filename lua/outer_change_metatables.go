@@ -52,8 +52,8 @@ func (c *changeSearch) isHarmlessIndex(index any) bool {
 	return true
 }
 
-// isStringFunction recognizes the functions that seem to enter a metatable with class[k] = x[k], because x may be a string.
-// As metamethods, they would modify nothing.
+// isStringFunction reports whether a value is a function of the string library, which is harmless as a metamethod. The search
+// assumes that any x may be a string, so after class[k] = x[k] these functions seem to be in the metatable class.
 func (c *changeSearch) isStringFunction(value any) bool {
 	f, _ := value.(*lua.LFunction)
 	return strings.HasPrefix(c.session.builtinNames[f], "string.")

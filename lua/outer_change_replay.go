@@ -37,15 +37,16 @@ func (s *session) watchReplay(l *lua.LState, scope *replay.Scope, f *lua.LFuncti
 	return step, func() { delete(s.replayedSteps, step) }
 }
 
-// searchReplayedSteps must be called when require has loaded a file.
+// searchReplayedSteps searches all steps that are being replayed again. Call it when require has loaded a file.
 func (s *session) searchReplayedSteps() {
 	for step := range s.replayedSteps {
 		step.findOuterChange()
 	}
 }
 
-// searchStepsAtTurn must be called when a thread of parallel() continues. A step sees the variables only in the turns of its
-// own thread. After its replay has failed, those turns no longer happen, and any turn may stand for one of them.
+// searchStepsAtTurn must be called when the thread l of parallel() continues. It searches that thread's steps again, because
+// other threads may have altered their variables. A step whose replay has failed is searched when any thread continues,
+// because it is not known when the rest of that step would have run.
 func (s *session) searchStepsAtTurn(l *lua.LState) {
 	for step := range s.replayedSteps {
 		if step.thread == l || step.scope.HasDiverged() {

@@ -8,8 +8,8 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// A resume may skip a completed step(name, fn) only if fn modifies nothing outside itself. findOuterChange checks that by
-// reading fn's source, without running it. It must see that this step modifies the outer table hosts:
+// If a completed step(name, fn) cannot be replayed, a resume may skip it only if fn modifies nothing outside itself.
+// findOuterChange checks that by reading fn's source. It must see that this step modifies the outer table hosts:
 //
 //	step("a", function()
 //	  local t = {list = hosts}
@@ -51,8 +51,8 @@ func unionOf(sets ...referents) referents {
 	return all
 }
 
-// referentList is a list of arguments or assigned values. For `a, b, f()`, first has the sets of a and b. The number of f's
-// results is not known, so the one set rest stands for every later position.
+// referentList is a list of arguments or assigned values. For `a, b, f()`, first has one set for each of the three. The number
+// of f's results is not known, so the one set rest stands for every later position.
 type referentList struct {
 	first []referents
 	rest  referents

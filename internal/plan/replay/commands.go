@@ -35,6 +35,7 @@ type pastCommand struct {
 	undone, surelyUndone bool
 }
 
+// dropped returns the entry that cancels the record of the command.
 func (c *pastCommand) dropped() Entry { return Entry{Kind: CommandDropped, Scope: c.Scope, Key: c.Key} }
 
 func (p *past) trackCommand(position int, e Entry) {
@@ -47,7 +48,7 @@ func (p *past) trackCommand(position int, e Entry) {
 	}
 }
 
-// markCommandsUndone marks the commands after a position.
+// markCommandsUndone notes that an undo may have reverted the commands that were recorded after the position from.
 func (p *past) markCommandsUndone(from int, surely bool) {
 	for _, commands := range p.commands {
 		for _, c := range commands {
@@ -64,7 +65,8 @@ func (p *past) markCommandsUndone(from int, surely bool) {
 func (c *Call) RecordCommand(ctx context.Context, command Command, outputs string, private bool) error {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	// The reads that led to the call now count. Otherwise this command could alter them, and the resume would omit the other hosts.
+	// Write the reads that led to the call too (see holdBackConditions). If a resume repeated them, they could show this
+	// command's effect, and the script might then omit the call although other hosts still need it.
 	entries := slices.Concat(c.conditions, []pendingEntry{c.commandEntry(command, outputs, private)})
 	c.conditions = nil
 	return c.scope.write(ctx, entries)
@@ -81,11 +83,11 @@ func (c *Call) HasCommand(task, host string) bool {
 	return slices.ContainsFunc(own, func(old *pastCommand) bool { return old.Command.Task == task && old.Command.Host == host })
 }
 
-// ClaimCommand finds a finished command that matches, and returns it with its outputs, or nil. A command stands for only one
-// claimant, which names a task and item within the call.
+// ClaimCommand returns a recorded command that matches, with its outputs, or nil. It reserves the record for claimant, a task
+// and item within the call, so that one record cannot make a resume skip two equal commands.
 //
 // An edit, such as the removal of the failed host, makes a call look new. So the search includes the calls that the script no
-// longer makes, for which own is false.
+// longer makes, for which own is false. A record from such a call is moved to this call.
 func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(old Command, own bool) bool) (_ *Command, outputs string) {
 	s := c.scope
 	s.mu.Lock()

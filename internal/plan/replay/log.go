@@ -83,7 +83,7 @@ type Log struct {
 	parallelOrder []string
 	// restartedSteps are the completed steps that this pass executes anew, because their calls no longer match the record.
 	restartedSteps map[string]bool
-	// claims says for which task each finished command stands; see ClaimCommand.
+	// claims maps each recorded command to the task and item that this pass skips because of it; see ClaimCommand.
 	claims map[*pastCommand]address
 }
 

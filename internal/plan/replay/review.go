@@ -21,7 +21,7 @@ type Review struct {
 	Refusal error            // an *OverwrittenError if no choice makes the resume safe
 	entries []pendingEntry   // the decisions, for the journal
 	skipped map[address]bool // true for the calls that the plan does not announce as running again
-	// abandoned has the unfinished calls with successful commands that the script no longer makes.
+	// abandoned has the unfinished calls that the script no longer makes, if commands have succeeded within them.
 	abandoned []address
 }
 
@@ -76,7 +76,7 @@ type reviewer struct {
 	runScript DryRunFunc
 	choice    resume.Choice
 	// untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts or the script since.
-	// The user is then only asked about a lost result or a changed file.
+	// The user is then only asked about a lost result, a changed file, or a command within an unfinished call.
 	untouchedSinceCrash bool
 
 	// What the earlier processes have recorded.

@@ -9,7 +9,8 @@ import (
 // A resume normally skips the commands that have succeeded within an unfinished task() call (see commands.go). This file
 // finds the exceptions, in which such a command starts over, or the user is asked.
 
-// reviewCommands decides about each such command. It returns the calls with commands that the script no longer makes.
+// reviewCommands decides about each such command, and drops the records of those that start over. It returns the calls that
+// have such commands, but that the script no longer makes.
 func (r *reviewer) reviewCommands() (abandoned []address) {
 	for _, call := range r.recordedCalls {
 		commands := r.past.commands[call.address()]
@@ -41,6 +42,7 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 	return abandoned
 }
 
+// commandFacts collects the input of resume.Decide for the successful command c of an unfinished call.
 func (r *reviewer) commandFacts(call *pastCall, c *pastCommand) resume.History {
 	facts := resume.History{
 		Finished:            true,
@@ -50,7 +52,7 @@ func (r *reviewer) commandFacts(call *pastCall, c *pastCommand) resume.History {
 		MayHavePrepared:     c.undone || c.Command.MayBeNeeded,
 		EditUnknown:         c.Command.FromFile && r.cfg.SiteEdited,
 	}
-	// In "stop the service, start it", a repeat of the first call needs the second one again.
+	// If an earlier call runs again and stops a service, this command may be needed to start the service again.
 	for _, earlier := range r.recordedCalls {
 		isChange := earlier.Kind == ChangeDone && !earlier.isNotification()
 		if !isChange || !r.machineOf(earlier).mayAlter(Subject("host/"+c.Command.Host)) {
