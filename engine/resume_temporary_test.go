@@ -59,7 +59,7 @@ func (s *site) cutJournalAt(body event.Body) {
 func TestAPendingUndoRepeatsNothing(t *testing.T) {
 	s := siteWithUndo(t, undo.Request{})
 	s.start(oneAtATime).runUntil("a", "run last=1")
-	s.machines["a"].put("unmute", "") // Unlike a killed process, the test's process may have run the undo.
+	require.Equal(t, ",,", s.values("unmute"), "an undo must not run unless the journal has its start")
 	s.failAtLastTask()
 	assert.Equal(t, []string{"a", "abc", "1,,"}, []string{s.writers("mute"), s.writers("disk"), s.values("unmute")})
 
@@ -85,15 +85,46 @@ func TestACommandAfterAnAlwaysUndoAsks(t *testing.T) {
 	assert.Equal(t, []string{"aa", "abc"}, []string{s.writers("mute"), s.writers("disk")})
 }
 
-func TestAKillDuringAnUndoAsks(t *testing.T) {
-	for want, choice := range map[string]func(*engine.Config){"abc": continuing, "aabc": startingOver} {
+func TestAnUndoThatHasBegunStartsTheWorkOver(t *testing.T) {
+	for name, ending := range map[string][]event.Body{
+		"a kill":          nil,
+		"a second Ctrl-C": {event.Interrupted{Count: 2}, event.RunDone{Status: event.Cancelled}},
+	} {
 		s := siteWithUndo(t, undo.Request{})
 		s.failAtLastTask()
 		s.cutJournalAt(event.UndoDone{})
-		assert.Equal(t, []string{"mute a may_have_prepared"}, s.start().decisions(resume.Ask))
-		require.NoError(t, s.start(choice).run())
-		assert.Equal(t, want, s.writers("disk"))
+		for _, body := range ending {
+			s.journal = append(s.journal, event.Event{Body: body})
+		}
+		require.NoError(t, s.start().run(), name)
+		assert.Equal(t, []string{"aa", "aabc"}, []string{s.writers("mute"), s.writers("disk")}, name)
 	}
+}
+
+func TestAKillBeforeAnUndoRepeatsNothing(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{})
+	s.failAtLastTask()
+	s.cutJournalAt(undo.Started{})
+	p := s.start()
+	assert.Empty(t, p.decisions(resume.StartOver))
+	assert.Empty(t, p.decisions(resume.Ask))
+}
+
+func TestAKillDuringAnAlwaysUndoAfterASuccess(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{Origin: undo.Origin{Always: true}})
+	require.NoError(t, s.start().run())
+	s.cutJournalAt(event.UndoDone{})
+	require.NoError(t, s.start().run())
+	assert.Equal(t, "aa", s.writers("mute"))
+	assert.Empty(t, event.Fold(s.journal).Pending)
+}
+
+func TestAPendingUndoOfAnOlderVersionStartsTheWorkOver(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{})
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	event.Fold(s.journal).Pending[0].Undo.Origin.RecordsStart = false
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"aa", "aabc"}, []string{s.writers("mute"), s.writers("disk")})
 }
 
 func TestACrashReplayWarnsOfEachRepeatedCommand(t *testing.T) {

@@ -129,6 +129,9 @@ func (e *Engine) attemptUndo(ctx context.Context, during *run, site *inventory.S
 	if origin != nil {
 		err = e.awaitInstallations(ctx, site, p)
 	}
+	if origin != nil && err == nil {
+		err = e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, undo.Started{ID: p.ID, Of: e.undoneOf(site, p).Of})
+	}
 	switch {
 	case err != nil:
 	case origin != nil && origin.Kind != undo.Command:

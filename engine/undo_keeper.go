@@ -42,6 +42,7 @@ func (t *target) originOfNewUndo(req undo.Request) (undo.Origin, error) {
 	}
 	origin := t.withScriptLocation(req.Origin)
 	origin.Renewed = req.Renew != nil
+	origin.RecordsStart = true
 	origin.Trusted = true // It comes from this machine, and not from a record on the nodes.
 	if req.OfRunbook {
 		// The runbook's script has created the current task only to register the undo, so the undo does not belong to that task.

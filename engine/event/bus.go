@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // Syncer is a sink that can be waited for: Sync returns when every event handled before it is safe on disk. The bus
@@ -101,7 +103,7 @@ func flushAfter(body Body) bool {
 	switch b := body.(type) {
 	case Note:
 		return b.Address != ""
-	case ChangeStarted, UndoRegistered, UndoDone, RunDone, Interrupted, StageDone, Paused, Continued, Rejected, HandedOver:
+	case ChangeStarted, UndoRegistered, undo.Started, UndoDone, RunDone, Interrupted, StageDone, Paused, Continued, Rejected, HandedOver:
 		return true
 	default:
 		return false

@@ -24,6 +24,7 @@ var kinds = []Body{
 	Progress{},
 	Output{}, Dropped{}, CommandRan{}, Waiting{}, Waited{}, Note{}, Warning{}, UndoRegistered{}, UndoDone{},
 	undo.Obsolete{},
+	undo.Started{},
 	progress.Checked{},
 	progress.Chosen{},
 	BlockPlanned{}, NodeStarted{}, NodeDone{}, Paused{}, Continued{}, Rejected{}, Inherited{},

@@ -27,8 +27,16 @@ func (f *Folding) addProgress(e Event) {
 			return
 		}
 		entry.Kind = progress.Temporary
-		entry.Renewed = b.Undo.Origin != nil && b.Undo.Origin.Renewed
-	case UndoDone:
+		if origin := b.Undo.Origin; origin != nil {
+			entry.Renewed = origin.Renewed
+			entry.MayHaveEnded = origin.Renewed || !origin.RecordsStart
+		}
+	case undo.Started:
+		if cmp.Or(b.Of, e.Run) == e.Run {
+			f.h.revertProgress(f.pending[undoKey{e.Host, b.ID}])
+		}
+		return
+	case UndoDone: // Older journals have only this event.
 		if hasRun := !b.ByChange && cmp.Or(b.Of, e.Run) == e.Run; hasRun {
 			f.h.revertProgress(f.pending[undoKey{e.Host, b.ID}])
 		}
@@ -72,7 +80,7 @@ func (f *Folding) addProgress(e Event) {
 // belongsToTaskHook reports whether an undo comes from the before or after script of a task.
 func belongsToTaskHook(u module.Undo) bool { return u.Origin != nil && u.Origin.Hook != "" }
 
-// revertProgress notes that the undo p has run. The undo of a task's hook may also revert the task's work, as the rollback of a
+// revertProgress notes that the undo p has begun. The undo of a task's hook may also revert the task's work, as the rollback of a
 // snapshot does. The after script and an `always` undo cannot be meant to do that, because they also run after a success.
 func (h *History) revertProgress(p Pending) {
 	origin := p.Undo.Origin

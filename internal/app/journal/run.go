@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
 // Run is a run that this process is at. It is an event.Sink and an event.Syncer.
@@ -178,7 +179,7 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 	r.hosts.write(e)
 	r.story.Add(e)
 	switch e.Body.(type) {
-	case event.ChangeStarted, event.UndoRegistered, event.UndoDone:
+	case event.ChangeStarted, event.UndoRegistered, undo.Started, event.UndoDone:
 		r.before = nil
 	}
 	if _, restoring := e.Body.(rollbacks.Restoring); restoring {

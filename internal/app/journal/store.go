@@ -247,6 +247,9 @@ func (s *Store) Resume(id string) (*Run, *Record, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, run.Close())
 	}
+	if err := s.addUndosStartedElsewhere(record); err != nil {
+		return nil, nil, errors.Join(err, run.Close())
+	}
 	m, run.meta = record.Meta, record.Meta // as read under the lock
 	if len(record.History.Pending) > 0 {   // other runs may have reverted some since
 		pending, err := s.Pending()

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
 )
@@ -71,6 +72,8 @@ type Mirror struct {
 	superseded   bool
 	unsettled    map[string]version // by run
 	asked        bool               // a node has listed its unsettled runs
+
+	revertsOtherRun bool // the resume of that run needs this record, even if the undo has failed
 }
 
 // NewMirror makes a mirror, which must be closed before the connections and the journal.
@@ -178,6 +181,13 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 			m.barrier = m.due
 		}
 		return m.start()
+	case undo.Started: // a successor must not rely on the temporary change
+		m.revertsOtherRun = m.revertsOtherRun || b.Of != ""
+		if m.soon(); m.started() || len(m.cfg.Run.Meta().Resumed) == 0 {
+			m.cover(e.Host)
+			m.barrier = m.due
+			return m.start()
+		}
 	case event.UndoDone:
 		if m.soon(); len(m.cfg.Run.Meta().Resumed) == 0 { // a resumed run needs the lease first
 			m.cover(e.Host)
@@ -287,7 +297,7 @@ func (m *Mirror) Close() error {
 	}
 	h := m.cfg.Run.History()
 	rolledBack := len(rollbacks.RollbacksIn(h.Rollback)) > 0 // every machine that knows the upgrade must learn of it
-	m.settled = h.Ended && !rolledBack && len(h.Pending)+len(h.Undone)+len(h.Terms.Owed()) == 0
+	m.settled = h.Ended && !rolledBack && !m.revertsOtherRun && len(h.Pending)+len(h.Undone)+len(h.Terms.Owed()) == 0
 	m.header.Revision++
 	m.header.Final = m.cfg.Run.Size()
 	hosts := slices.Concat(m.reachableTargets(), m.holders())

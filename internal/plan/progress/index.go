@@ -13,7 +13,10 @@ type Index struct {
 	Tasks map[Key]Task
 	// Temporary has the steps that have registered an undo.
 	Temporary map[string]bool
-	// Renewed has those whose change expires unless a running process renews it.
+	// MayHaveEnded has those with a change that can end without an entry in the journal. Either the change expires unless a
+	// running process renews it, or an older version has registered its undo.
+	MayHaveEnded map[string]bool
+	// Renewed has those whose temporary changes are all renewed. Any other undo may also revert the work of later tasks.
 	Renewed map[string]bool
 	// A run that stops checks its finished work. Checks has the newest result for each item, and CheckCount their number.
 	Checks     map[Work]Check
@@ -30,7 +33,7 @@ type Index struct {
 // NewIndex reads entries in the order of the journal.
 func NewIndex(entries []Entry) Index {
 	index := Index{
-		Tasks: map[Key]Task{}, Temporary: map[string]bool{}, Renewed: map[string]bool{},
+		Tasks: map[Key]Task{}, Temporary: map[string]bool{}, MayHaveEnded: map[string]bool{}, Renewed: map[string]bool{},
 		Checks: map[Work]Check{}, CheckCount: map[Work]int{},
 	}
 	for i, e := range entries {
@@ -39,8 +42,10 @@ func NewIndex(entries []Entry) Index {
 		case RunEnded:
 			index.stops = append(index.stops, position)
 		case Temporary:
+			isFirst := !index.Temporary[e.Step]
 			index.Temporary[e.Step] = true
-			index.Renewed[e.Step] = index.Renewed[e.Step] || e.Renewed
+			index.MayHaveEnded[e.Step] = index.MayHaveEnded[e.Step] || e.MayHaveEnded
+			index.Renewed[e.Step] = e.Renewed && (isFirst || index.Renewed[e.Step])
 		case WorkChecked:
 			for _, check := range e.Checked.Checks {
 				index.Checks[check.Work] = check

@@ -28,7 +28,7 @@ const (
 	ResumeChosen
 	// Reverted says that an undo of the task's before or after script has run, and may have reverted the work of Entry.Item.
 	Reverted
-	// Undone says that an undo of the task's own script has run for Entry.Item.
+	// Undone says that an undo of the task's own script has begun for Entry.Item.
 	Undone
 	// UndoneAlways takes the place of Undone if that undo also runs after a success.
 	UndoneAlways
@@ -40,6 +40,7 @@ type Entry struct {
 	Step, Host, Change string
 	Item               string // only for Reverted, Undone and UndoneAlways
 	Renewed            bool   // only for Temporary: the change expires unless it is renewed
+	MayHaveEnded       bool   // only for Temporary; see Index.MayHaveEnded
 	// Failure is the error of a task that has failed or was refused. Handled says that it is ignored or rescued.
 	Failure    string
 	Handled    bool

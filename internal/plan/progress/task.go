@@ -31,7 +31,7 @@ type Task struct {
 	ChangedItems map[string]bool
 	// UnchangedItems has those whose command has run, but whose changed_when was false.
 	UnchangedItems map[string]bool
-	// UndoneItems has those whose own undo has run since they last succeeded. The value is Undone or UndoneAlways.
+	// UndoneItems has those whose own undo has begun since they last succeeded. The value is Undone or UndoneAlways.
 	UndoneItems map[string]Kind
 	// Identities holds the digest of the arguments with which each item last ran.
 	Identities Identities
