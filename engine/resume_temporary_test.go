@@ -2,6 +2,8 @@ package engine_test
 
 import (
 	"context"
+	"errors"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -161,4 +163,27 @@ func TestAnImperativeChangeOfALuaModuleStaysFinished(t *testing.T) {
 	require.NoError(t, p.run())
 	assert.Equal(t, []string{"task send" + runsAgain}, p.warnings())
 	assert.Equal(t, "abc", s.writers("disk"))
+}
+
+func TestAnUndoWithoutAnAnswerStartsTheWorkOver(t *testing.T) {
+	for _, ending := range []error{context.Canceled, context.DeadlineExceeded, io.ErrUnexpectedEOF} {
+		s := siteWithUndo(t, undo.Request{})
+		interrupts := make(chan struct{}, 2)
+		s.machines["a"].onSet = func(ctx context.Context, key, _ string) error {
+			if key == "last" {
+				return errors.New("it broke")
+			}
+			if key != "unmute" {
+				return nil
+			}
+			if errors.Is(ending, context.Canceled) {
+				interrupts <- struct{}{}
+				interrupts <- struct{}{}
+				<-ctx.Done()
+			}
+			return ending
+		}
+		require.Error(t, s.start(func(c *engine.Config) { c.Interrupts = interrupts }).run())
+		assert.Equal(t, []string{"mute a undone", "grow a follows_change"}, s.start().decisions(resume.StartOver), ending)
+	}
 }
