@@ -241,6 +241,7 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.owe(n, c, true)
 		r.saveCommandOutput(ctx, act)
 		r.recordScriptCommand(ctx, act, c)
+		r.recordFollowedChange(ctx, act, c)
 		r.disconnectRestartedGuest(c)
 		if c.Action == module.Create && act.asked != nil {
 			r.b.ledger.NoteCreated(act.asked.args)

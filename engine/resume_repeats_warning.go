@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -24,7 +25,7 @@ func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c
 	isRepeatableHook := c.Hook != "" || r.b.repeatsOnResume(n)
 	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path)
 	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(r.e.cfg.Past.Progress, n.keyOn(host), c.ID) {
-		text := "task " + n.task.Name + " runs again, although it has succeeded on this host before the resume"
+		text := "task " + cmp.Or(n.task.Name, n.spec.Name) + " runs again, although it has succeeded on this host before the resume"
 		r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
 	}
 }

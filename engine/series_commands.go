@@ -59,6 +59,28 @@ func (r *run) recordScriptCommand(ctx context.Context, act *target, change modul
 	}
 }
 
+// recordFollowedChange records a change that has follow-up tasks, such as a new config file before a restart. The retry finds
+// the file correct, and would otherwise omit the restart.
+func (r *run) recordFollowedChange(ctx context.Context, act *target, change module.Change) {
+	n, c := act.n, act.currentCall()
+	if c == nil || change.Impact.Opaque || isFromHook(change) || !r.b.resumesByScriptLog(n) {
+		return
+	}
+	followers := lists.Filter(r.b.nodes, func(other *node) bool { return slices.Contains(other.task.Follows, n.task.Declared) })
+	// Nothing records that a follow-up such as a reboot has finished, so each resume would repeat it.
+	isUnrecorded := func(follower *node) bool { return !r.b.resumesByScriptLog(follower) }
+	if len(followers) == 0 || slices.ContainsFunc(followers, isUnrecorded) {
+		return
+	}
+	if err := r.b.scriptCall.RecordChangedTask(ctx, n.keyInScriptLog(c)); err != nil {
+		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "cannot record the change, so a resume may omit its follow-up tasks: " + err.Error()})
+	}
+}
+
+func (n *node) keyInScriptLog(c *call) replay.Command {
+	return replay.Command{Task: n.nameInScriptLog(), Host: n.hostKey(c.host), Item: c.item}
+}
+
 // outputsForScriptLog encodes the outputs of a command. It returns "" if they may be secret.
 func (r *run) outputsForScriptLog(act *target) string {
 	if !act.n.outputsUsed() || act.output == nil || act.output.value == nil {
@@ -79,16 +101,19 @@ func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) 
 		return resumption{}
 	}
 	result := HostResult{Status: event.OK}
+	if b.scriptCall.HasChangedTask(n.keyInScriptLog(c)) {
+		result = HostResult{Status: event.Changed, Changed: true}
+	}
 	if footprintOf(c.args).Writes != traits.Anything {
 		if later := b.supersedingCommand(n, c); later != nil {
 			return resumption{skipped: true, result: result, assumedCause: &certainty.Change{Task: later.index}}
 		}
-		return resumption{}
+		return resumption{result: result}
 	}
 	matches := func(old replay.Command, own bool) bool { return b.isSameCommand(n, c, old, own) }
 	old, outputs := b.scriptCall.ClaimCommand(ctx, n.task.Path+" "+c.item, matches)
 	if old == nil {
-		return resumption{}
+		return resumption{result: result}
 	}
 	if !old.Unchanged {
 		result = HostResult{Status: event.Changed, Changed: true}

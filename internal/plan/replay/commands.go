@@ -41,9 +41,13 @@ func (c *pastCommand) dropped() Entry { return Entry{Kind: CommandDropped, Scope
 func (p *past) trackCommand(position int, e Entry) {
 	key, _, _ := strings.Cut(e.Key, " ")
 	call := address{e.Scope, key}
-	if e.Kind == CommandDropped {
+	switch {
+	case e.Kind == CommandDropped:
 		p.commands[call] = slices.DeleteFunc(p.commands[call], func(c *pastCommand) bool { return c.Key == e.Key })
-	} else if e.Command != nil {
+	case e.Command == nil: // a damaged entry
+	case e.Kind == TaskChanged:
+		p.changedTasks[call] = append(p.changedTasks[call], *e.Command)
+	default:
 		p.commands[call] = append(p.commands[call], &pastCommand{Entry: e, position: position})
 	}
 }
@@ -109,4 +113,20 @@ func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(o
 		}
 	}
 	return nil, ""
+}
+
+// RecordChangedTask writes to the journal that a task other than a command has made a change.
+func (c *Call) RecordChangedTask(ctx context.Context, task Command) error {
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	entry := c.commandEntry(task, "", false)
+	entry.Kind = TaskChanged
+	return c.scope.write(ctx, []pendingEntry{entry})
+}
+
+// HasChangedTask reports whether an earlier attempt has recorded a task's change. It searches the same calls as ClaimCommand.
+func (c *Call) HasChangedTask(task Command) bool {
+	s := c.scope
+	hasTask := func(call address) bool { return slices.Contains(s.past.changedTasks[call], task) }
+	return hasTask(address{s.name, c.key}) || slices.ContainsFunc(s.cfg.Review.abandoned, hasTask)
 }

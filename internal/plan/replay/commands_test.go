@@ -52,3 +52,56 @@ func TestAFinishedCommandStandsForOnlyOneCall(t *testing.T) {
 	first, second := s.NewCall(nil), s.NewCall(nil)
 	assert.Equal(t, []string{"out", "", "out"}, []string{claim(first), claim(second), claim(first)})
 }
+
+func TestStoredChangedTasks(t *testing.T) {
+	const changed = `{"kind":"task_changed","key":"a Y","command":{"task":"conf","host":"h"}}`
+	hasChanged := func(later, host string) bool {
+		s := New(Config{Redact: strings.Clone, Past: journalWithCommand(t, later), Review: Review{abandoned: []address{{key: "a"}}}})
+		return s.NewCall(nil).HasChangedTask(Command{Task: "conf", Host: host})
+	}
+	assert.True(t, hasChanged(changed, "h"))
+	assert.False(t, hasChanged(changed, "other"))
+	assert.False(t, hasChanged(changed+`,{"kind":"change","key":"a"}`, "h"), "the call has finished")
+}
+
+func TestACleanupAfterAFinishedCommand(t *testing.T) {
+	for step, want := range map[string]resume.Action{"": resume.Ask, "backup": resume.StartOver} {
+		past := journalWithCommand(t, `{"kind":"step"},{"kind":"failure","key":"a"},{"kind":"change","key":"cleanup"}`)
+		for i := range past {
+			past[i].Scope = step
+		}
+		r := newReviewer(Config{Past: past}, nil)
+		r.predictedResume = &dryRun{reached: map[address]*dryRunCall{{step, "a"}: {}}}
+		failure := r.recordedCalls[0]
+		r.reviewCleanups(failure, r.predictedResume)
+		r.reviewCommands()
+		assert.Equal(t, want, failure.commandItems[0].Action, step)
+	}
+}
+
+func TestRepeatedEarlierWorkPutsACommandOnItsHostInDoubt(t *testing.T) {
+	for host, want := range map[Subject]resume.Action{"host/h": resume.Ask, "host/other": resume.Skip} {
+		past := append([]Entry{{Kind: ChangeDone, Key: "stop", On: host}}, journalWithCommand(t, `{"kind":"ended"}`)...)
+		r := newReviewer(Config{Past: past}, nil)
+		r.predictedResume = &dryRun{reached: map[address]*dryRunCall{{key: "a"}: {}}}
+		r.recordedCalls[0].startOverArranged = true
+		r.reviewCommands()
+		assert.Equal(t, want, r.recordedCalls[1].commandItems[0].Action, host)
+	}
+}
+
+// A takeover has nobody to ask, so the controller refuses it.
+func TestACommandStaysInDoubtAfterACrash(t *testing.T) {
+	for command, reason := range map[string]resume.Reason{
+		`"value":"out","command":{"task":"mount","may_be_needed":true}`: resume.MayHavePrepared,
+		`"command":{"task":"secret"}`:                                   resume.OutputLost,
+	} {
+		cfg := Config{Redact: strings.Clone, Past: journalWithCommand(t, `{"kind":"command","key":"a Y",`+command+`}`)}
+		review := ReviewPast(cfg, "", true, func(s *Scope) error {
+			s.dryRun.reached[address{key: "a"}] = &dryRunCall{}
+			return nil
+		})
+		assert.Equal(t, resume.Skip, review.Items[0].Action)
+		assert.Equal(t, resume.Decision{Action: resume.Ask, Reason: reason}, review.Items[1].Decision)
+	}
+}

@@ -20,6 +20,8 @@ type past struct {
 	lastChange map[Subject]int       // the position of the last change of each host, guest or other subject
 	// commands has the successful commands of each unfinished call.
 	commands map[address][]*pastCommand
+	// changedTasks has the tasks from the TaskChanged entries of each unfinished call.
+	changedTasks map[address][]Command
 
 	// The script's steps, by name.
 	steps        map[string]Entry // the entry with which the step began
@@ -52,6 +54,7 @@ func readPast(entries []Entry) *past {
 		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)), commands: map[address][]*pastCommand{},
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
+		changedTasks: map[address][]Command{},
 	}
 	pendingUndos := map[string]int{} // by ID, the position at which each was registered
 	for position, e := range entries {
@@ -60,7 +63,7 @@ func readPast(entries []Entry) *past {
 			p.trackUndo(position, e, pendingUndos)
 		case Retry, Invalidated, AnswerReplaced, AnswerAtStop, SourcesAtStop, FileKept: // these amend an earlier call
 			p.applyAmendment(position, e)
-		case CommandDone, CommandDropped:
+		case CommandDone, CommandDropped, TaskChanged:
 			p.trackCommand(position, e)
 		case StepBegun: // a step begins, perhaps not for the first time
 			p.steps[e.Scope] = e
@@ -109,6 +112,7 @@ func (p *past) addCall(position int, e Entry) {
 	}
 	if e.Kind == ChangeDone {
 		delete(p.commands, e.address()) // a finished call is skipped or repeated as a whole
+		delete(p.changedTasks, e.address())
 	}
 	c := &pastCall{Entry: e, position: position}
 	c.facts.Finished = c.isFinished()
