@@ -187,3 +187,9 @@ func TestAnUndoWithoutAnAnswerStartsTheWorkOver(t *testing.T) {
 		assert.Equal(t, []string{"mute a undone", "grow a follows_change"}, s.start().decisions(resume.StartOver), ending)
 	}
 }
+
+func TestAnUndoOfTheRunbookRunsWithoutAJournal(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{OfRunbook: true})
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	assert.Equal(t, "1,,", s.values("unmute"))
+}

@@ -130,7 +130,7 @@ func (e *Engine) attemptUndo(ctx context.Context, during *run, site *inventory.S
 		err = e.awaitInstallations(ctx, site, p)
 	}
 	if origin != nil && err == nil {
-		err = e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, undo.Started{ID: p.ID, Of: e.undoneOf(site, p).Of})
+		err = e.announceUndo(ctx, site, p)
 	}
 	switch {
 	case err != nil:
@@ -140,6 +140,18 @@ func (e *Engine) attemptUndo(ctx context.Context, during *run, site *inventory.S
 		out, err = e.takeBack(ctx, site, p)
 	}
 	return undoResult{began: began, stdout: out, err: err}
+}
+
+// announceUndo writes to the journal that the undo of a hook or script begins. An undo may start a guest, so it normally runs even
+// if the journal's disk is full. The undo of a lua task must wait instead, because a resume would take the task's work for intact.
+func (e *Engine) announceUndo(ctx context.Context, site *inventory.Site, p event.Pending) error {
+	err := e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, undo.Started{ID: p.ID, Of: e.undoneOf(site, p).Of})
+	origin := p.Undo.Origin
+	isOfLuaTask := origin.Task != originOfRunbookScript && origin.Hook == "" && origin.Kind != undo.AfterHook
+	if isOfLuaTask && !origin.Renewed {
+		return err
+	}
+	return nil
 }
 
 // recordUndo writes the result of an undo to the journal, and returns its error.
