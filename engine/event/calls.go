@@ -1,6 +1,9 @@
 package event
 
-import "github.com/pxrun/pxrun/internal/plan/replay"
+import (
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/undo"
+)
 
 // A resumed Lua runbook runs again from its first line, and skips the calls that the log History.Calls lists as done. The
 // calls alone are not enough. Suppose that a script stops a service, registers an undo that starts it, and fails. If that undo
@@ -22,6 +25,12 @@ func (f *Folding) addCalls(e Event) {
 		pending := Pending{ID: body.ID, Undo: body.Undo}
 		if !pending.isOfScript() { // The script's own undos arrive in a Batch.
 			history.addCall(replay.Entry{Kind: replay.TaskUndoAdded, Key: pending.callKey(), Value: e.Step})
+		}
+	case undo.Started:
+		pending := f.pending[undoKey{e.Host, body.ID}]
+		registeredByThisRun := body.Of == "" || body.Of == e.Run
+		if pending.isOfScript() && registeredByThisRun {
+			history.addCall(replay.Entry{Kind: replay.UndoBegun, Key: pending.callKey()})
 		}
 	case UndoDone:
 		pending, wasPending := f.pending[undoKey{e.Host, body.ID}]

@@ -32,7 +32,9 @@ func (s *Store) addUndosStartedElsewhere(record *Record) error {
 		}
 		events = withStartedUndos(events, other.Events, record.Meta.ID)
 	}
-	record.History.Progress = event.Fold(events).Progress
+	corrected := event.Fold(events)
+	record.History.Progress = corrected.Progress
+	record.History.Calls = corrected.Calls
 	return nil
 }
 

@@ -85,11 +85,12 @@ const (
 	RunFailed Kind = "ended"
 	// StepCompleted says that the step in Scope is complete.
 	StepCompleted Kind = "completed"
-	// In these three kinds, Key is the ID of an undo. TaskUndoAdded says that the task in Value has made a temporary change.
+	// In these four kinds, Key is the ID of an undo. TaskUndoAdded says that the task in Value has made a temporary change.
 	// UndoDropped says that later work has made an undo unnecessary. UndoRan is for the undos of both tasks and scripts.
 	TaskUndoAdded Kind = "registered"
 	UndoDropped   Kind = "dropped"
 	UndoRan       Kind = "reverted"
+	UndoBegun     Kind = "reverting" // only for the script's own undos
 )
 
 // Entry is one fact about a run of a script.

@@ -22,6 +22,8 @@ type past struct {
 	commands map[address][]*pastCommand
 	// changedTasks has the tasks from the TaskChanged entries of each unfinished call.
 	changedTasks map[address][]Command
+	// unfinishedUndos has the undos that have failed or were interrupted: by ID, the position at which each was registered.
+	unfinishedUndos map[string]int
 
 	// The script's steps, by name.
 	steps        map[string]Entry // the entry with which the step began
@@ -54,12 +56,13 @@ func readPast(entries []Entry) *past {
 		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)), commands: map[address][]*pastCommand{},
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
-		changedTasks: map[address][]Command{},
+		changedTasks:    map[address][]Command{},
+		unfinishedUndos: map[string]int{},
 	}
 	pendingUndos := map[string]int{} // by ID, the position at which each was registered
 	for position, e := range entries {
 		switch e.Kind {
-		case ScriptUndoAdded, TaskUndoAdded, UndoDropped, UndoRan:
+		case ScriptUndoAdded, TaskUndoAdded, UndoDropped, UndoBegun, UndoRan:
 			p.trackUndo(position, e, pendingUndos)
 		case Retry, Invalidated, AnswerReplaced, AnswerAtStop, SourcesAtStop, FileKept: // these amend an earlier call
 			p.applyAmendment(position, e)
@@ -80,6 +83,7 @@ func readPast(entries []Entry) *past {
 		case FailuresReviewed:
 			p.reviewedUpTo = position
 			p.errorPositions = nil
+			clear(p.unfinishedUndos) // that resume has asked about them
 		case Seed: // of the random numbers
 			p.seed = e.Value
 		case ParallelOrder:

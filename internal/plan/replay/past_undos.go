@@ -25,13 +25,16 @@ func (p *past) trackUndo(position int, e Entry, pending map[string]int) {
 		if !isPending {
 			pending[e.Key] = position
 		}
-	case UndoDropped:
-		delete(pending, e.Key)
-	case UndoRan:
+	case UndoBegun:
 		if isPending {
+			p.unfinishedUndos[e.Key] = registeredAt
+		}
+	case UndoDropped, UndoRan:
+		if isPending && e.Kind == UndoRan {
 			p.applyUndo(registeredAt, position)
 		}
 		delete(pending, e.Key)
+		delete(p.unfinishedUndos, e.Key)
 	default:
 	}
 }

@@ -52,6 +52,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 		r.reviewFailures()
 	}
 	r.reviewAlwaysUndos()
+	r.reviewUnfinishedUndos()
 	r.reviewAdditions(beforeRetries)
 	r.reviewEdits(beforeRetries)
 	r.arrangeStartOvers()
@@ -76,7 +77,7 @@ type reviewer struct {
 	runScript DryRunFunc
 	choice    resume.Choice
 	// untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts or the script since.
-	// The user is then only asked about a lost result, a changed file, or a command within an unfinished call.
+	// The user is then only asked about a lost result, a changed file, an unfinished undo, or a command within an unfinished call.
 	untouchedSinceCrash bool
 
 	// What the earlier processes have recorded.
