@@ -188,8 +188,8 @@ func TestAnUndoWithoutAnAnswerStartsTheWorkOver(t *testing.T) {
 	}
 }
 
-func TestAnUndoOfTheRunbookRunsWithoutAJournal(t *testing.T) {
-	s := siteWithUndo(t, undo.Request{OfRunbook: true})
+func TestARenewedChangeIsUndoneWithoutAJournal(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{Every: time.Hour, Renew: func(context.Context) error { return nil }})
 	s.start(oneAtATime).runUntil("a", "run last=1")
 	assert.Equal(t, "1,,", s.values("unmute"))
 }

@@ -44,15 +44,19 @@ func (r *run) recordScriptCommand(ctx context.Context, act *target, change modul
 	}
 	isInRunbook := n.task.Declared != ""
 	isChecked := n.outputsUsed() && slices.ContainsFunc(r.b.nodes, func(other *node) bool {
-		return other.isAssertion() && other.refersToTaskAt(n.task.Declared)
+		return other.isAssertion() && r.b.refersToResult(other, n)
 	})
 	mayHaveUndos := !footprintOf(c.args).IsCommand // a lua task
+	// A retry reads again, so that the remaining tasks may get another answer than this command had.
+	usesRead := slices.ContainsFunc(r.b.nodes, func(source *node) bool {
+		return source.outputsUsed() && !r.records[source.index].acted.Load() && r.b.refersToResult(n, source)
+	})
 	command := replay.Command{
 		Task: n.nameInScriptLog(), Host: c.host, Item: c.item,
 		Arguments:   r.b.identities.Of(c.args, n.task.Sensitive),
 		Unchanged:   act.output != nil && act.output.unchanged,
 		FromFile:    isInRunbook || identity.HasSource(c.args),
-		MayBeNeeded: len(n.enclosingBlocks) > 0 || isChecked || mayHaveUndos,
+		MayBeNeeded: len(n.enclosingBlocks) > 0 || isChecked || mayHaveUndos || usesRead,
 	}
 	if err := r.b.scriptCall.RecordCommand(ctx, command, r.outputsForScriptLog(act), isInRunbook); err != nil {
 		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "cannot record that the task succeeded, so a resume may repeat it: " + err.Error()})
@@ -96,13 +100,16 @@ func (r *run) outputsForScriptLog(act *target) string {
 
 // resumeInScript decides how to resume a task within a script's task() call. A finished command gets its recorded result
 // instead of running again. Any other task is planned again, unless it has a supersedingCommand.
-func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) resumption {
+func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call, fresh *freshChanges) resumption {
 	if e.cfg.Past == nil || !b.resumesByScriptLog(n) || !c.runs() {
 		return resumption{}
 	}
 	result := HostResult{Status: event.OK}
 	if b.scriptCall.HasChangedTask(n.keyInScriptLog(c)) {
 		result = HostResult{Status: event.Changed, Changed: true}
+	}
+	if b.followsRepeatedTask(n, c.host, fresh) {
+		return resumption{result: result}
 	}
 	if footprintOf(c.args).Writes != traits.Anything {
 		if later := b.supersedingCommand(n, c); later != nil {

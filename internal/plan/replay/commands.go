@@ -130,3 +130,22 @@ func (c *Call) HasChangedTask(task Command) bool {
 	hasTask := func(call address) bool { return slices.Contains(s.past.changedTasks[call], task) }
 	return hasTask(address{s.name, c.key}) || slices.ContainsFunc(s.cfg.Review.abandoned, hasTask)
 }
+
+// DropCommands cancels the records of the matching commands, so that later resumes run those commands again.
+func (c *Call) DropCommands(ctx context.Context, matches func(Command) bool) error {
+	s := c.scope
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var entries []pendingEntry
+	for _, call := range append([]address{{s.name, c.key}}, s.cfg.Review.abandoned...) {
+		for _, old := range s.past.commands[call] {
+			if matches(*old.Command) {
+				entries = append(entries, pendingEntry{Entry: old.dropped()})
+			}
+		}
+	}
+	if len(entries) == 0 {
+		return nil
+	}
+	return s.write(ctx, entries)
+}
