@@ -67,12 +67,15 @@ func (r *run) recordScriptCommand(ctx context.Context, act *target, change modul
 // the file correct, and would otherwise omit the restart.
 func (r *run) recordFollowedChange(ctx context.Context, act *target, change module.Change) {
 	n, c := act.n, act.currentCall()
-	if c == nil || change.Impact.Opaque || isFromHook(change) || !r.b.resumesByScriptLog(n) {
+	isCommand := change.Impact.Opaque && n.usesGeneralModule() // its own record says that it has changed the host
+	if c == nil || isCommand || isFromHook(change) || r.b.scriptCall == nil || !n.isUserTask() {
 		return
 	}
 	followers := lists.Filter(r.b.nodes, func(other *node) bool { return slices.Contains(other.task.Follows, n.task.Declared) })
 	// Nothing records that a follow-up such as a reboot has finished, so each resume would repeat it.
-	isUnrecorded := func(follower *node) bool { return !r.b.resumesByScriptLog(follower) }
+	isUnrecorded := func(follower *node) bool {
+		return !r.b.resumesByScriptLog(follower) && (follower.spec.Purpose == module.Procedure || follower.usesSiteModule())
+	}
 	if len(followers) == 0 || slices.ContainsFunc(followers, isUnrecorded) {
 		return
 	}
@@ -101,14 +104,14 @@ func (r *run) outputsForScriptLog(act *target) string {
 // resumeInScript decides how to resume a task within a script's task() call. A finished command gets its recorded result
 // instead of running again. Any other task is planned again, unless it has a supersedingCommand.
 func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call, fresh *freshChanges) resumption {
-	if e.cfg.Past == nil || !b.resumesByScriptLog(n) || !c.runs() {
+	if e.cfg.Past == nil || b.scriptCall == nil || !n.isUserTask() || !c.runs() {
 		return resumption{}
 	}
 	result := HostResult{Status: event.OK}
 	if b.scriptCall.HasChangedTask(n.keyInScriptLog(c)) {
 		result = HostResult{Status: event.Changed, Changed: true}
 	}
-	if b.followsRepeatedTask(n, c.host, fresh) {
+	if !n.usesGeneralModule() || b.followsRepeatedTask(n, c.host, fresh) {
 		return resumption{result: result}
 	}
 	if footprintOf(c.args).Writes != traits.Anything {
