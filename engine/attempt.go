@@ -50,7 +50,8 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
 	look.resumed = r.b.past.decideResumption(n, c, scope, &r.fresh)
 	if r.b.scripted {
-		look.resumed = r.e.resumeInScript(ctx, r.b, n, c, &r.fresh)
+		look.resumed = r.e.resumeInScript(ctx, r.b, n, c)
+		r.warnOfOmittedTask(ctx, n, c)
 	}
 	if refusal := r.checkResumedCall(ctx, n, c, scope, look.resumed); refusal != nil {
 		return refusal
@@ -208,9 +209,6 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque, Identities: act.identity}
 	if act.asked != nil {
 		r.fresh.add(n, act.asked.host)
-		if err := r.dropLaterCommands(ctx, n, act.asked.host); err != nil {
-			return err
-		}
 		r.warnOfRepeatedCommand(ctx, n, act.asked.host, c)
 		if n.isDelegated() {
 			started.For = act.asked.host

@@ -53,6 +53,8 @@ type Config struct {
 	Compare bool
 	// Unreviewed says that the plan is approved in advance, so that it shows no text as certain that comes from a read.
 	Unreviewed bool
+	// Unattended says that no person has started this run or resume, as when another controller takes a scheduled run over.
+	Unattended bool
 	// Rehearsal keeps the run to its hosts: it sends nothing, and leaves the files of the controller alone.
 	Rehearsal bool
 	// Parallelism is how many hosts are worked on at once. Default 32.

@@ -223,6 +223,8 @@ type site struct {
 	journal []event.Event
 	// adjust, if set, edits the runbook whenever it is loaded.
 	adjust func(*engine.Runbook)
+
+	unattended bool
 }
 
 // siteOf takes the tasks, and after a line "---" other blocks. Each "HOSTS KEY=VALUE" in state is set beforehand.
@@ -278,6 +280,7 @@ func (s *site) start(edit ...func(*engine.Config)) siteProcess {
 	s.t.Helper()
 	configure := func(cfg *engine.Config) {
 		cfg.Outputs = s.outputs
+		cfg.Unattended = s.unattended
 		cfg.Facts.Gather = func(ctx context.Context, c transport.Conn) (cty.Value, error) {
 			r, err := c.Run(ctx, read("hostname"))
 			return cty.ObjectVal(map[string]cty.Value{"hostname": cty.StringVal(r.Out())}), err

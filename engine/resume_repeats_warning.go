@@ -36,3 +36,19 @@ func hasSucceeded(entries []progress.Entry, task progress.Key, changeID string) 
 		return isSuccess && e.Step == task.Step && e.Host == task.Host && e.Change == changeID
 	})
 }
+
+// warnOfOmittedTask warns if the retry of a runbook that a script has called skips a task because of a new read. In "start the
+// service if it was running", that read now sees the service that the first attempt has stopped.
+func (r *run) warnOfOmittedTask(ctx context.Context, n *node, c *call) {
+	isSkippedByCondition := c != nil && c.skip != "" && n.task.Condition != ""
+	if !isSkippedByCondition || !n.isUserTask() || !r.b.scriptCall.IsRetried() {
+		return
+	}
+	for _, source := range r.b.nodes[:n.index] {
+		if source.outputsUsed() && r.b.refersToResult(n, source) {
+			r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "task " + n.nameInScriptLog() + " is skipped, but the first attempt may have changed what " +
+				source.nameInScriptLog() + " reports. Check whether the task is still needed"})
+			return
+		}
+	}
+}

@@ -24,7 +24,7 @@ import (
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
 	if p.b.scripted {
-		return p.e.resumeInScript(ctx, p.b, n, c, &p.fresh)
+		return p.e.resumeInScript(ctx, p.b, n, c)
 	}
 	w := p.b.past
 	if isNewRun := w == nil; isNewRun {

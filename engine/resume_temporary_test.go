@@ -40,6 +40,7 @@ func siteWithUndo(t *testing.T, req undo.Request) *site {
 		return changes, err
 	}
 	s := siteOf(t, `task "exec" "mute" {{ hosts = ["a"]; key = "mute" }}; `+growThenLast)
+	s.unattended = true
 	s.adjust = func(rb *engine.Runbook) {
 		rb.Tasks()[0].Module = module.Define(module.Spec{Name: "exec"}, module.Funcs[execArgs, kvOut]{Plan: plan})
 	}
@@ -192,4 +193,12 @@ func TestARenewedChangeIsUndoneWithoutAJournal(t *testing.T) {
 	s := siteWithUndo(t, undo.Request{Every: time.Hour, Renew: func(context.Context) error { return nil }})
 	s.start(oneAtATime).runUntil("a", "run last=1")
 	assert.Equal(t, "1,,", s.values("unmute"))
+}
+
+func TestAManualRunNeedsNoJournalForItsUndo(t *testing.T) {
+	s := siteWithUndo(t, undo.Request{})
+	s.unattended = false
+	s.start(oneAtATime).runUntil("a", "run last=1")
+	assert.Equal(t, "1,,", s.values("unmute"))
+	assert.Equal(t, []string{"mute a undone", "grow a follows_change"}, s.start().decisions(resume.StartOver))
 }

@@ -143,12 +143,12 @@ func (e *Engine) attemptUndo(ctx context.Context, during *run, site *inventory.S
 }
 
 // announceUndo writes to the journal that the undo of a hook or script begins. An undo may start a guest, so it normally runs even
-// if the journal's disk is full. The undo of a lua task must wait instead, because a resume would take the task's work for intact.
+// if the journal's disk is full. In a scheduled run, the undo of a lua task must wait, because a takeover would skip that task.
 func (e *Engine) announceUndo(ctx context.Context, site *inventory.Site, p event.Pending) error {
 	err := e.cfg.Bus.Emit(ctx, p.Step, p.Undo.Host, undo.Started{ID: p.ID, Of: e.undoneOf(site, p).Of})
 	origin := p.Undo.Origin
 	isOfLuaTask := origin.Task != originOfRunbookScript && origin.Hook == "" && origin.Kind != undo.AfterHook
-	if isOfLuaTask && !origin.Renewed {
+	if e.cfg.Unattended && isOfLuaTask && !origin.Renewed {
 		return err
 	}
 	return nil

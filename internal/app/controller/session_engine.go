@@ -62,6 +62,7 @@ func (s *session) setEngineOptions(cfg *engine.Config) {
 		cfg.Approve = refusePrompt // a CI job should fail, rather than wait for an answer that nobody gives
 	}
 	cfg.Unreviewed = s.req.approvesAnyPlan() // nobody reads the plan before it is applied
+	cfg.Unattended = s.req.unattended()
 }
 
 // trackConnections wraps cfg.Dial so that each connection is stored in s.dialed and, unless s.uncached is set, caches

@@ -21,9 +21,11 @@ type Command struct {
 	Arguments string `json:"arguments"`
 	// Unchanged says that its changed_when was false.
 	Unchanged bool `json:"unchanged,omitempty"`
+	// InRunbook says that the script has called an HCL runbook. Such a call is retried as a whole.
+	InRunbook bool `json:"in_runbook,omitempty"`
 	// FromFile says that another file defines the command, so that an edit does not show in the call's arguments.
 	FromFile bool `json:"from_file,omitempty"`
-	// MayBeNeeded says that the retry may need the command again, for example because a block has cleaned up after it.
+	// MayBeNeeded says that the retry may need the command again, because its own undo may have reverted it.
 	MayBeNeeded bool `json:"may_be_needed,omitempty"`
 }
 
@@ -45,6 +47,10 @@ func (p *past) trackCommand(position int, e Entry) {
 	case e.Kind == CommandDropped:
 		p.commands[call] = slices.DeleteFunc(p.commands[call], func(c *pastCommand) bool { return c.Key == e.Key })
 	case e.Command == nil: // a damaged entry
+	case e.Kind == TaskChanged && e.Command.Unchanged:
+		p.changedTasks[call] = slices.DeleteFunc(p.changedTasks[call], func(old Command) bool {
+			return old.Task == e.Command.Task && (e.Command.Host == "" || old.Host == e.Command.Host)
+		})
 	case e.Kind == TaskChanged:
 		p.changedTasks[call] = append(p.changedTasks[call], *e.Command)
 	default:
@@ -65,26 +71,19 @@ func (p *past) markCommandsUndone(from int, surely bool) {
 }
 
 // RecordCommand writes a successful command to the journal. outputs is "" if they are needed, but must not be stored.
-// Private outputs stay on the controller.
-func (c *Call) RecordCommand(ctx context.Context, command Command, outputs string, private bool) error {
+func (c *Call) RecordCommand(ctx context.Context, command Command, outputs string) error {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	// Write the reads that led to the call too (see holdBackConditions). If a resume repeated them, they could show this
 	// command's effect, and the script might then omit the call although other hosts still need it.
-	entries := slices.Concat(c.conditions, []pendingEntry{c.commandEntry(command, outputs, private)})
+	entries := slices.Concat(c.conditions, []pendingEntry{c.commandEntry(command, outputs)})
 	c.conditions = nil
 	return c.scope.write(ctx, entries)
 }
 
-func (c *Call) commandEntry(command Command, outputs string, private bool) pendingEntry {
+func (c *Call) commandEntry(command Command, outputs string) pendingEntry {
 	e := Entry{Kind: CommandDone, Scope: c.scope.name, Key: c.key + " " + rand.Text(), Value: outputs, Command: &command}
-	return pendingEntry{Entry: e, private: private}
-}
-
-// HasCommand reports whether an earlier attempt of the call has finished a task's command on a host.
-func (c *Call) HasCommand(task, host string) bool {
-	own := c.scope.past.commands[address{c.scope.name, c.key}]
-	return slices.ContainsFunc(own, func(old *pastCommand) bool { return old.Command.Task == task && old.Command.Host == host })
+	return pendingEntry{Entry: e}
 }
 
 // ClaimCommand returns a recorded command that matches, with its outputs, or nil. It reserves the record for claimant, a task
@@ -106,7 +105,7 @@ func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(o
 			s.claims[old] = claim
 			outputs = s.valueOf(old.Entry)
 			if !isClaimed && call != here {
-				moved := c.commandEntry(*old.Command, outputs, old.File != "")
+				moved := c.commandEntry(*old.Command, outputs)
 				_ = s.write(ctx, []pendingEntry{moved, {Entry: old.dropped()}}) // after an error, the old entry still counts
 			}
 			return old.Command, outputs
@@ -115,11 +114,12 @@ func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(o
 	return nil, ""
 }
 
-// RecordChangedTask writes to the journal that a task other than a command has made a change.
+// RecordChangedTask writes to the journal that a task has made a change whose follow-ups are due. With Unchanged, it cancels
+// the records of that task for the host, or for all hosts if Host is "".
 func (c *Call) RecordChangedTask(ctx context.Context, task Command) error {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
-	entry := c.commandEntry(task, "", false)
+	entry := c.commandEntry(task, "")
 	entry.Kind = TaskChanged
 	return c.scope.write(ctx, []pendingEntry{entry})
 }
@@ -129,23 +129,4 @@ func (c *Call) HasChangedTask(task Command) bool {
 	s := c.scope
 	hasTask := func(call address) bool { return slices.Contains(s.past.changedTasks[call], task) }
 	return hasTask(address{s.name, c.key}) || slices.ContainsFunc(s.cfg.Review.abandoned, hasTask)
-}
-
-// DropCommands cancels the records of the matching commands, so that later resumes run those commands again.
-func (c *Call) DropCommands(ctx context.Context, matches func(Command) bool) error {
-	s := c.scope
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var entries []pendingEntry
-	for _, call := range append([]address{{s.name, c.key}}, s.cfg.Review.abandoned...) {
-		for _, old := range s.past.commands[call] {
-			if matches(*old.Command) {
-				entries = append(entries, pendingEntry{Entry: old.dropped()})
-			}
-		}
-	}
-	if len(entries) == 0 {
-		return nil
-	}
-	return s.write(ctx, entries)
 }

@@ -61,6 +61,10 @@ func TestStoredChangedTasks(t *testing.T) {
 	}
 	assert.True(t, hasChanged(changed, "h"))
 	assert.False(t, hasChanged(changed, "other"))
+	for host, remains := range map[string]bool{"h": false, "": false, "other": true} {
+		settled := `,{"kind":"task_changed","key":"a Z","command":{"task":"conf","unchanged":true,"host":"` + host + `"}}`
+		assert.Equal(t, remains, hasChanged(changed+settled, "h"), host)
+	}
 	assert.False(t, hasChanged(changed+`,{"kind":"change","key":"a"}`, "h"), "the call has finished")
 }
 
@@ -94,6 +98,7 @@ func TestRepeatedEarlierWorkPutsACommandOnItsHostInDoubt(t *testing.T) {
 func TestACommandStaysInDoubtAfterACrash(t *testing.T) {
 	for command, reason := range map[string]resume.Reason{
 		`"value":"out","command":{"task":"mount","may_be_needed":true}`: resume.MayHavePrepared,
+		`"value":"out","command":{"task":"book/a","in_runbook":true}`:   resume.MayHavePrepared,
 		`"command":{"task":"secret"}`:                                   resume.OutputLost,
 	} {
 		cfg := Config{Redact: strings.Clone, Past: journalWithCommand(t, `{"kind":"command","key":"a Y",`+command+`}`)}

@@ -22,16 +22,16 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 		if isAbandoned {
 			abandoned = append(abandoned, call.address())
 		}
-		startsOverOn := map[string]bool{}
 		for _, c := range commands {
-			facts := r.commandFacts(call, c)
-			facts.FollowsChange = facts.FollowsChange || startsOverOn[c.Command.Host]
-			item := resume.Item{Decision: resume.Decide(facts, r.choice), Work: "task " + c.Command.Task, Host: c.Command.Host}
+			item := resume.Item{Decision: resume.Decide(r.commandFacts(call, c), r.choice), Work: "task " + c.Command.Task, Host: c.Command.Host}
+			if c.Command.InRunbook {
+				item.Decision = r.decideInRunbook()
+				item.Work += " (if still due)"
+			}
 			if item.Reason == resume.Finished && r.log.valueOf(c.Entry) == "" {
 				item.Decision = resume.Decision{Action: r.choice.Action(), Reason: resume.OutputLost}
 			}
 			if item.Action == resume.StartOver {
-				startsOverOn[c.Command.Host] = true
 				r.addDecisions(c.dropped())
 			} else if isAbandoned && item.Action == resume.Skip {
 				item.Decision = resume.Decision{Action: resume.StartOver, Reason: resume.Edited}
@@ -41,6 +41,15 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 		}
 	}
 	return abandoned
+}
+
+// decideInRunbook decides about a command of a called HCL runbook, which can only be retried as a whole. A person sees that in the
+// plan. An automatic takeover gets a question instead, and is therefore refused.
+func (r *reviewer) decideInRunbook() resume.Decision {
+	if cannotAskUser := !r.cfg.Attended && r.choice == resume.NoChoice; cannotAskUser {
+		return resume.Decision{Action: resume.Ask, Reason: resume.MayHavePrepared}
+	}
+	return resume.Decision{Action: resume.StartOver, Reason: resume.FollowsChange}
 }
 
 // commandFacts collects the input of resume.Decide for the successful command c of an unfinished call.
