@@ -242,7 +242,6 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.owe(n, c, true)
 		r.saveCommandOutput(ctx, act)
 		r.recordScriptCommand(ctx, act, c)
-		r.recordFollowedChange(ctx, act, c)
 		r.disconnectRestartedGuest(c)
 		if c.Action == module.Create && act.asked != nil {
 			r.b.ledger.NoteCreated(act.asked.args)

@@ -24,7 +24,7 @@ import (
 // readFollowUpNotes loads the notes of the host behind a link into b.followUps.
 func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 	_, reads := k.conns() // nil if the host was not reached
-	if len(b.followUps.followers) == 0 || reads == nil {
+	if len(b.followUpProbes()) == 0 || reads == nil {
 		return
 	}
 	result, err := reads.Run(ctx, followup.Read)
@@ -46,7 +46,7 @@ func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
 
 // followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.
 func (b *book) followUpProbes() []command {
-	if len(b.followUps.followers) == 0 {
+	if len(b.followUps.followers) == 0 || b.scripted { // A Lua script keeps its notes in its own log.
 		return nil
 	}
 	return []command{followup.Read}

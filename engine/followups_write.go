@@ -18,6 +18,9 @@ var errNoHostConnected = errors.New("no host is connected")
 
 // writeNotes writes notes of one task on a host, or else on the first other host that takes them.
 func (r *run) writeNotes(ctx context.Context, host string, notes ...followup.Note) (err error) {
+	if r.b.scripted { // See series_followups.go.
+		return r.b.scriptCall.RecordFollowUpNotes(ctx, notes)
+	}
 	for _, name := range slices.Compact(append([]string{host}, r.b.hosts...)) {
 		connected, failure := r.runIfConnected(ctx, name, followup.Write(notes...))
 		if !connected {

@@ -162,7 +162,6 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	if problems.HasErrors() {
 		return TaskResult{}, problems
 	}
-	clear(b.followUps.followers) // a script decides itself what follows a change
 	s.mu.Lock()
 	b.before, b.scripted = s.tasks, true
 	b.past = nil // a script is resumed by its steps
@@ -171,6 +170,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	s.done = append(s.done, steps...)
 	earlier := slices.Clone(s.planned)
 	s.mu.Unlock()
+	s.e.loadFollowUpsOfCall(b)
 
 	stop, release := s.until(ctx)
 	defer release()

@@ -78,13 +78,7 @@ func (r *run) outputsForScriptLog(act *target) string {
 // resumeInScript decides how to resume a task within a script's task() call. A finished command that the script has called
 // directly gets its recorded result instead of running again.
 func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) resumption {
-	if e.cfg.Past == nil || b.scriptCall == nil || !c.runs() {
-		return resumption{}
-	}
-	if b.scriptCall.HasChangedTask(n.keyInScriptLog(c)) { // Its follow-ups are still due; see series_followups.go.
-		return resumption{result: HostResult{Status: event.Changed, Changed: true}}
-	}
-	if n.isInCalledRunbook() || !b.resumesByScriptLog(n) {
+	if e.cfg.Past == nil || n.isInCalledRunbook() || !b.resumesByScriptLog(n) || !c.runs() {
 		return resumption{}
 	}
 	matches := func(old replay.Command, own bool) bool { return b.isSameCommand(n, c, old, own) }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
@@ -158,6 +159,7 @@ func rename(steps []engine.Step, from, to string) {
 		switch step := step.(type) {
 		case *engine.Task:
 			step.Path = to + strings.TrimPrefix(step.Path, from)
+			step.Follows = lists.Map(step.Follows, func(path string) string { return to + strings.TrimPrefix(path, from) })
 		case *engine.Parallel:
 			rename(step.Steps, from, to)
 		case *engine.Rolling:

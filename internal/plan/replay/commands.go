@@ -47,12 +47,6 @@ func (p *past) trackCommand(position int, e Entry) {
 	case e.Kind == CommandDropped:
 		p.commands[call] = slices.DeleteFunc(p.commands[call], func(c *pastCommand) bool { return c.Key == e.Key })
 	case e.Command == nil: // a damaged entry
-	case e.Kind == TaskChanged && e.Command.Unchanged:
-		p.changedTasks[call] = slices.DeleteFunc(p.changedTasks[call], func(old Command) bool {
-			return old.Task == e.Command.Task && (e.Command.Host == "" || old.Host == e.Command.Host)
-		})
-	case e.Kind == TaskChanged:
-		p.changedTasks[call] = append(p.changedTasks[call], *e.Command)
 	default:
 		p.commands[call] = append(p.commands[call], &pastCommand{Entry: e, position: position})
 	}
@@ -112,21 +106,4 @@ func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(o
 		}
 	}
 	return nil, ""
-}
-
-// RecordChangedTask writes to the journal that a task has made a change whose follow-ups are due. With Unchanged, it cancels
-// the records of that task for the host, or for all hosts if Host is "".
-func (c *Call) RecordChangedTask(ctx context.Context, task Command) error {
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	entry := c.commandEntry(task, "")
-	entry.Kind = TaskChanged
-	return c.scope.write(ctx, []pendingEntry{entry})
-}
-
-// HasChangedTask reports whether an earlier attempt has recorded a task's change. It searches the same calls as ClaimCommand.
-func (c *Call) HasChangedTask(task Command) bool {
-	s := c.scope
-	hasTask := func(call address) bool { return slices.Contains(s.past.changedTasks[call], task) }
-	return hasTask(address{s.name, c.key}) || slices.ContainsFunc(s.cfg.Review.abandoned, hasTask)
 }

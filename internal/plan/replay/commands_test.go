@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/followup"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -53,19 +54,15 @@ func TestAFinishedCommandStandsForOnlyOneCall(t *testing.T) {
 	assert.Equal(t, []string{"out", "", "out"}, []string{claim(first), claim(second), claim(first)})
 }
 
-func TestStoredChangedTasks(t *testing.T) {
-	const changed = `{"kind":"task_changed","key":"a Y","command":{"task":"conf","host":"h"}}`
-	hasChanged := func(later, host string) bool {
-		s := New(Config{Redact: strings.Clone, Past: journalWithCommand(t, later), Review: Review{abandoned: []address{{key: "a"}}}})
-		return s.NewCall(nil).HasChangedTask(Command{Task: "conf", Host: host})
+func TestStoredFollowUpNotes(t *testing.T) {
+	const noted = `{"kind":"follow_ups","key":"a notes","value":"[{\"token\":\"T\",\"step\":\"conf\"}]"}`
+	notesAfter := func(later string) []followup.Note {
+		call := Call{scope: New(Config{Past: journalWithCommand(t, later)}), key: "a"}
+		return call.FollowUpNotes()
 	}
-	assert.True(t, hasChanged(changed, "h"))
-	assert.False(t, hasChanged(changed, "other"))
-	for host, remains := range map[string]bool{"h": false, "": false, "other": true} {
-		settled := `,{"kind":"task_changed","key":"a Z","command":{"task":"conf","unchanged":true,"host":"` + host + `"}}`
-		assert.Equal(t, remains, hasChanged(changed+settled, "h"), host)
-	}
-	assert.False(t, hasChanged(changed+`,{"kind":"change","key":"a"}`, "h"), "the call has finished")
+	assert.Equal(t, []followup.Note{{Token: "T", Step: "conf"}}, notesAfter(noted))
+	assert.Empty(t, notesAfter(noted+`,{"kind":"follow_ups","key":"a notes"}`), "some notes are lost")
+	assert.Empty(t, notesAfter(noted+`,{"kind":"change","key":"a"}`), "the call has finished")
 }
 
 func TestACleanupAfterAFinishedCommand(t *testing.T) {

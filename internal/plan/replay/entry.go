@@ -28,8 +28,8 @@ const (
 	// CommandDone has the outputs of one command within a call. CommandDropped cancels the entry with the same Key.
 	CommandDone    Kind = "command"
 	CommandDropped Kind = "command_dropped"
-	// TaskChanged says that a task within a call has made a change to which a follow-up task reacts.
-	TaskChanged Kind = "task_changed"
+	// FollowUpsNoted has notes about the follow-up tasks within a call, as JSON.
+	FollowUpsNoted Kind = "follow_ups"
 	// StepBegun says that a step begins. Its Value is the scope around it.
 	StepBegun Kind = "step"
 	// StepResult has what the function of a step has returned.
@@ -113,7 +113,7 @@ type Entry struct {
 	Tasks []string `json:"tasks,omitempty"`
 	// On is what a Read has read, or what any other call may change.
 	On Subject `json:"on,omitempty"`
-	// Command is set in a CommandDone entry. In a TaskChanged entry, it has only the task, host and item.
+	// Command is set in a CommandDone entry.
 	Command *Command `json:"command,omitempty"`
 	Use
 }

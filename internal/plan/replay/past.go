@@ -20,8 +20,8 @@ type past struct {
 	lastChange map[Subject]int       // the position of the last change of each host, guest or other subject
 	// commands has the successful commands of each unfinished call.
 	commands map[address][]*pastCommand
-	// changedTasks has the tasks from the TaskChanged entries of each unfinished call.
-	changedTasks map[address][]Command
+	// followUpNotes has the values of the FollowUpsNoted entries of each unfinished call.
+	followUpNotes map[address][]string
 	// unfinishedUndos has the undos that have failed or were interrupted: by ID, the position at which each was registered.
 	unfinishedUndos map[string]int
 
@@ -56,7 +56,7 @@ func readPast(entries []Entry) *past {
 		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)), commands: map[address][]*pastCommand{},
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
-		changedTasks:    map[address][]Command{},
+		followUpNotes:   map[address][]string{},
 		unfinishedUndos: map[string]int{},
 	}
 	pendingUndos := map[string]int{} // by ID, the position at which each was registered
@@ -66,7 +66,9 @@ func readPast(entries []Entry) *past {
 			p.trackUndo(position, e, pendingUndos)
 		case Retry, Invalidated, AnswerReplaced, AnswerAtStop, SourcesAtStop, FileKept: // these amend an earlier call
 			p.applyAmendment(position, e)
-		case CommandDone, CommandDropped, TaskChanged:
+		case FollowUpsNoted:
+			p.followUpNotes[e.address()] = append(p.followUpNotes[e.address()], e.Value)
+		case CommandDone, CommandDropped:
 			p.trackCommand(position, e)
 		case StepBegun: // a step begins, perhaps not for the first time
 			p.steps[e.Scope] = e
@@ -116,7 +118,7 @@ func (p *past) addCall(position int, e Entry) {
 	}
 	if e.Kind == ChangeDone {
 		delete(p.commands, e.address()) // a finished call is skipped or repeated as a whole
-		delete(p.changedTasks, e.address())
+		delete(p.followUpNotes, address{e.Scope, e.Key + notesSuffix})
 	}
 	c := &pastCall{Entry: e, position: position}
 	c.facts.Finished = c.isFinished()

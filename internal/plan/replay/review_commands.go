@@ -10,12 +10,11 @@ import (
 // finds the exceptions, in which such a command starts over, or the user is asked.
 
 // reviewCommands decides about each such command, and drops the records of those that start over. It returns the calls that
-// have such commands or changed tasks, but that the script no longer makes.
+// have such commands, but that the script no longer makes.
 func (r *reviewer) reviewCommands() (abandoned []address) {
 	for _, call := range r.recordedCalls {
 		commands := r.past.commands[call.address()]
-		hasProgress := len(commands) > 0 || len(r.past.changedTasks[call.address()]) > 0
-		if !hasProgress || r.predictedResume.reusesResultOf(call) {
+		if len(commands) == 0 || r.predictedResume.reusesResultOf(call) {
 			continue
 		}
 		isAbandoned := !r.predictedResume.reaches(call)
