@@ -39,7 +39,7 @@ type Part struct {
 	Run   string
 	Err   error
 
-	saved *SavedPlan // Plan in the form that Apply follows
+	saved *SavedPlan // Plan as a saved plan, which binds the cluster's run after the approval
 }
 
 // NoCluster is what people read for the part whose Request.Cluster is "": the runbooks that belong to no cluster.
@@ -72,10 +72,10 @@ func (c *Controller) ReadSecretsOnce() {
 	}
 }
 
-// For gives a controller for one cluster, which may work beside those of others.
+// For returns a copy of c for a cluster that is worked on in parallel with others. Its output lines name the cluster.
 func (c *Controller) For(cluster string) *Controller { return c.withClusterView(ManyView.For, cluster) }
 
-// Alone gives a controller for one cluster, while no other is worked on.
+// Alone returns a copy of c for a cluster that has the terminal to itself.
 func (c *Controller) Alone(cluster string) *Controller {
 	return c.withClusterView(ManyView.Alone, cluster)
 }
@@ -129,7 +129,7 @@ func Worst(parts []*Part) int {
 	return engine.ExitDone
 }
 
-// ReadMany calls read in parallel for all parts that are not skipped, and stores each error in its part. It fails only
+// ReadMany calls read in parallel for all parts that are not Unplanned, and stores each error in its part. It fails only
 // if it is interrupted, or if all clusters report the same invalid input.
 func (c *Controller) ReadMany(ctx context.Context, parts []*Part, read func(one *Controller, p *Part) error) error {
 	c.ReadSecretsOnce()
@@ -160,7 +160,7 @@ func commonInputError(parts []*Part) error {
 	return parts[0].Err
 }
 
-// DriftMany compares the clusters at once, and leaves each report in its part.
+// DriftMany checks the clusters for drift in parallel, and leaves each report in its part.
 func (c *Controller) DriftMany(ctx context.Context, parts []*Part, undeclared bool) error {
 	return c.ReadMany(ctx, parts, func(one *Controller, p *Part) (err error) {
 		p.Drift, err = one.DriftOfOne(ctx, p.Request, undeclared, NewInterrupts())

@@ -42,7 +42,7 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	return all
 }
 
-// beganWithDrainedNode reports whether a rolling run has begun while another run has left one of the nodes drained.
+// beganWithDrainedNode reports whether this run has begun and has a rolling block, and another run has left one of the nodes drained.
 func (s *session) beganWithDrainedNode(nodes []string) bool {
 	if !s.run.History().Began || len(s.run.Meta().Blocks) == 0 {
 		return false
@@ -51,6 +51,7 @@ func (s *session) beganWithDrainedNode(nodes []string) bool {
 	return slices.ContainsFunc(nodes, func(node string) bool { return hasDrain(left, node) })
 }
 
+// refreshNodeStates reads the states from the nodes themselves. lastKnown are those from the journal.
 func (s *session) refreshNodeStates(ctx context.Context, lastKnown nodestate.Nodes) nodestate.Nodes {
 	bounded, cancel := context.WithTimeout(ctx, statesWithin)
 	defer cancel()
@@ -63,7 +64,8 @@ func (s *session) refreshNodeStates(ctx context.Context, lastKnown nodestate.Nod
 	return drainrecord.States(facts, lastKnown, s.run.ID())
 }
 
-// lastKnownStates asks the journals about the drained nodes that cannot be read. The newest drain comes first.
+// lastKnownStates serves `pxrun status`. For each drained node whose state is unknown in fromNodes, it takes the state from
+// the journal of the run that drained the node. The newest drain comes first.
 func (m *Monitor) lastKnownStates(fromNodes nodestate.Nodes, pendingUndos []event.Pending) (known nodestate.Nodes) {
 	for _, p := range slices.Backward(pendingUndos) {
 		node := p.Undo.Host

@@ -32,12 +32,11 @@ type nextRun struct {
 	onTimer bool
 }
 
-// scheduleNamed returns the named schedule, or the zero value.
 func scheduleNamed(doc *runbooks.Document, name string) schedule.Schedule {
 	return lists.First(doc.Schedules, func(s runbooks.Schedule) bool { return s.Name == name }).Schedule
 }
 
-// addObstacles adds those facts to the result of a readiness plan. It does not modify the answer's slices, which a
+// addObstacles adds the obstacles in n to the result of a readiness plan. It does not modify the answer's slices, which a
 // Monitor reuses.
 func (n nextRun) addObstacles(answer readiness.Readiness) readiness.Readiness {
 	answer = n.withHalfInstalled(answer)
@@ -124,7 +123,7 @@ func (n nextRun) unchecked(sch schedule.Schedule) (parts []string) {
 	return parts
 }
 
-// withHalfInstalled blocks the answer for an unfinished installation. The next run would try to complete the
+// withHalfInstalled adds an obstacle for each unfinished installation. The next run would try to complete the
 // installation, but no read shows whether the packages' scripts will succeed.
 func (n nextRun) withHalfInstalled(answer readiness.Readiness) readiness.Readiness {
 	for _, node := range n.report.States {

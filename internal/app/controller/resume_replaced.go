@@ -60,7 +60,7 @@ func mayReplace(later, old journal.Meta) bool {
 	return selectsAll(later.Tags, old.Tags) && selectsAll(later.Only, old.Only) && containsAll(old.SkipTags, later.SkipTags)
 }
 
-// sameProgram reports whether two runs used the same runbook or script of the same site.
+// sameProgram reports whether the later run a used the same runbook or script of the same site as the old run b.
 func sameProgram(a, b journal.Meta) bool {
 	if a.Command != b.Command || a.Runbook != b.Runbook || !sameMachines(a, b) {
 		return false

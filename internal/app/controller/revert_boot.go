@@ -12,9 +12,9 @@ import (
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// secureNextBoots is a step of `pxrun release`, before the chosen undos return drained nodes to service. It refuses a
-// node whose next boot would use a kernel that is known to be bad, unless the user accepts that problem. A node that
-// does not answer keeps its drain record, so the next release checks it.
+// secureNextBoots is a step of `pxrun release`, before the chosen undos return drained nodes to service. If a node's next
+// boot would use a kernel that is known to be bad, it tries to correct the boot loader's default. It refuses a node that stays at
+// risk, unless the user accepts that problem. A node that does not answer keeps its drain record, so the next release checks it.
 func (s *session) secureNextBoots(ctx context.Context, chosen []event.Pending) error {
 	var refusals module.Refusals
 	for _, h := range s.doc.Site.Hosts {

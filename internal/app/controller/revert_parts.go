@@ -70,8 +70,8 @@ func mayHaveLeftMore(run journal.Info, pending []event.Pending, runsByID map[str
 	return run.State == journal.Interrupted || slices.ContainsFunc(pending, drainsSameMachines)
 }
 
-// addSiteUndos makes sure that the site of a run has a part, and puts undos at the front of that part. The run's
-// recorded files are used only if they still exist and the command line names none.
+// addSiteUndos finds or adds the entry for a run's site. It prepends undos, because the caller goes from the newest change to
+// the oldest. The run's recorded files are used only if they still exist and the command line names none.
 func addSiteUndos(parts []siteUndos, req Request, run journal.Info, undos ...event.Pending) []siteUndos {
 	site := journal.Meta{Lab: run.Lab || req.Lab}
 	if len(req.Files) == 0 && !slices.ContainsFunc(slices.Concat(run.Files, run.VarFiles), isMissingFile) {

@@ -9,6 +9,7 @@ import (
 
 // `pxrun release` must not return a half-upgraded node to service. If the node does not answer, only the journals can
 // tell how far its upgrade has come. Both functions take the events of the runs concerned, in the order of time.
+// An installation is unfinished until apt succeeds (a major upgrade: until the reboot), and untested until the node returns to service.
 
 // findUntestedInstall returns the last run that has installed packages on a node, or "" if the node has passed its checks
 // and returned to service since.

@@ -22,7 +22,6 @@ import (
 // releaseRunbook returns nodes to service by their drain records, and needs no journal.
 const releaseRunbook = "release_nodes"
 
-// leftovers are what the nodes show after the undos of a release.
 type leftovers struct {
 	// left are the temporary changes that are still in effect.
 	left []module.Undo
@@ -42,7 +41,7 @@ func (l *leftovers) add(u module.Undo) {
 }
 
 // verifyRelease reads the drained nodes again. kept are the undos that are still pending, and unfit the nodes that were
-// refused. The error is about the other nodes.
+// refused. The caller already reports both as failures, so only the other nodes can become orphans or cause an error.
 func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []event.Pending, unfit unfitNodes) (found leftovers, failed error) {
 	for _, p := range kept {
 		found.add(p.Left())

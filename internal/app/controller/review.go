@@ -37,7 +37,7 @@ type review struct {
 	store *board.Store
 	// board is as it was before the review; nil if it could not be read.
 	board *schedule.Board
-	// previous are the conditions before the review, and reports the clusters that it has read.
+	// previous are the conditions as the last review stored them. reports is the cache of cachedHealth, by cluster.
 	previous schedule.Conditions
 	reports  map[string]health.Report
 }
@@ -53,8 +53,7 @@ func (c *Controller) Review(ctx context.Context, net Network, doc *runbooks.Docu
 	return c.reviewAfter(ctx, net, doc, r, runOutcome{})
 }
 
-// reviewAfter performs a review. run has the problems of the run that has just ended, and is zero for a periodic
-// review.
+// reviewAfter performs a review. run is the outcome of the run that has just ended, or zero for a periodic review.
 func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, run runOutcome) error {
 	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
 	defer cancel()
@@ -80,7 +79,7 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	return errors.Join(err, v.notifyOnce(ctx, conditions))
 }
 
-// notifyOnce stores the observations and the message about their changes in one write, and then sends the message.
+// notifyOnce stores the conditions and the message about their changes in one write to the board, and then sends the message.
 func (v review) notifyOnce(ctx context.Context, conditions []schedule.Condition) error {
 	if len(conditions) == 0 {
 		return nil
@@ -94,7 +93,7 @@ func (v review) notifyOnce(ctx context.Context, conditions []schedule.Condition)
 		return nil
 	})
 	if len(news) > 0 {
-		box.Watch()
+		box.Watch() // if Flush fails, the next tick of the timer looks for the message on the board
 		box.Flush(ctx)
 	}
 	return err
@@ -114,7 +113,7 @@ func (v review) message(news []string) notify.Message {
 	return notify.Message{ID: "conditions/" + rand.Text(), Event: event.MomentAttention, Subject: subject, Body: body}
 }
 
-// activeConditions returns the names of the true conditions that have a prefix, with the prefix removed.
+// activeConditions returns the conditions that held before this review and whose names start with prefix, with the prefix removed.
 func (v review) activeConditions(prefix string) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(v.previous)) {
 		if rest, found := strings.CutPrefix(name, prefix); found && v.previous[name].Holds {
@@ -124,7 +123,6 @@ func (v review) activeConditions(prefix string) (names []string) {
 	return names
 }
 
-// cachedHealth returns the health report of a cluster, which is cached during the review.
 func (v review) cachedHealth(ctx context.Context, cluster string) health.Report {
 	if _, read := v.reports[cluster]; !read {
 		ctx, cancel := context.WithTimeout(ctx, reportWithin)
@@ -136,7 +134,7 @@ func (v review) cachedHealth(ctx context.Context, cluster string) health.Report 
 	return v.reports[cluster]
 }
 
-// isGone reports whether a cluster is known to have no problem of a name.
+// isGone reports whether the cluster's health report proves that the named problem no longer exists.
 func (v review) isGone(ctx context.Context, name, cluster string) bool {
 	// A problem is gone if an acceptance of it would be stale.
 	a := checks.Acceptance{Name: name}

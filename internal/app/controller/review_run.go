@@ -22,7 +22,7 @@ import (
 // runOutcome is a sink that collects the status and the problems of a run.
 type runOutcome struct {
 	runbook string
-	// hidden are those that an old override argument has excused, by name.
+	// hidden are the problems that an override has excused, by name. refused names the problems for which the run was refused.
 	hidden  map[string]module.Reading
 	refused []string
 	// status is empty until the run has ended. ranWholeRunbook says that this process ran all of the runbook.

@@ -80,7 +80,8 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	return nil
 }
 
-// setEngineLease tells the engine how to connect and take the lease, and in whose name.
+// setEngineLease tells the engine how to connect and take the lease, and in whose name. Yield names the file that marks an
+// emergency shutdown: on a host with that file, the run is refused the lease or loses it.
 func (s *session) setEngineLease(cfg *engine.Config, run *journal.Run) {
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: emergencyStopFile(s.book)})}
 	cfg.Locker, cfg.Dial = keeper, keeper.dial
@@ -99,6 +100,7 @@ func (s *session) setEngineHistory(cfg *engine.Config, past *event.History) {
 	cfg.Past = past
 	cfg.Edited = s.edited
 	cfg.OnDoubt = s.req.OnDoubt
+	// Replay means that an unedited run continues without checking its earlier reads, and without asking.
 	cfg.Replay = s.followsCrash
 	if cfg.Redial != nil && past != nil {
 		for host, address := range past.Addresses {
@@ -128,7 +130,6 @@ func (s *session) openRunSinks(run *journal.Run, past *event.History) []event.Si
 	return sinks
 }
 
-// mirrorTo makes the mirror that keeps the run's record on nodes.
 func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
 	return records.NewMirror(records.Config{
 		Run: run, Site: s.doc.Site, Connect: s.net.Conn, Warn: s.warn,
