@@ -57,7 +57,6 @@ func (w *world) findCanaryGuests(ctx context.Context, t module.Target, canary st
 	return w.readCanaryGuests(ctx, t, canary)
 }
 
-// readCanaryGuests asks the canary for its guests and their uptimes.
 func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node string) ([]rolling.Witness, error) {
 	conn, err := t.Conn(ctx, node)
 	if err != nil {
@@ -89,7 +88,8 @@ func canaryGuestsOf(u guest.Uptimes, site *guest.Site, drainRecord *ledger) (all
 	return all
 }
 
-// canarySoaksOf converts the soaks of the simulation to the engine's type, module.Trial.
+// canarySoaksOf converts the soaks of the simulation to the engine's type, module.Trial. Loads means that the canary gets a
+// guest for its soak only when the second node is drained.
 func (w *world) canarySoaksOf(simulation rolling.Proof) (all []module.Trial) {
 	for _, test := range simulation.Trials {
 		soak := module.Trial{

@@ -65,7 +65,7 @@ func isControllerGuest(g guest.Guest, ids []string) bool {
 }
 
 // announceControllerRestart adds a note to the rolling block's plan if the block may restart the machine on which
-// pxrun runs.
+// pxrun runs. If that is a container, it also sets c.Restarts, which tells the engine to expect a restart without notice.
 func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll) {
 	h, inBlock := r.Find(own.Node)
 	canContinueAfterRestart := own.Obstacle == ""
@@ -75,7 +75,7 @@ func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll)
 	if own.Container { // HA, or any node's return to service, may migrate the container
 		c.Restarts = fmt.Sprintf("ct %d", own.Guest)
 	}
-	if h.CleanUp || !slices.Contains(c.Order, own.Node) { // the node does not go down in this run
+	if h.CleanUp || !slices.Contains(c.Order, own.Node) { // the node stays up: it has only a cleanup left, or no work
 		return
 	}
 	var note string

@@ -67,6 +67,7 @@ func restoreHACommand(sid, state string) transport.Command {
 func suspendHAChangeID(node, sid string) string { return node + "/ha/" + sid }
 
 // planSuspendHA suspends HA for a guest. The evacuation that follows waits until the HA manager has dropped the service.
+// The undo may run on any node with quorum (Anywhere), even after another undo has failed (Apart). Notifications omit it (Minor).
 func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 	sid, state := g.SID(), g.Managed.State
 	return module.Change{
@@ -137,7 +138,6 @@ func (f filling) awaitHA(ctx context.Context, t module.Target) error {
 	}})
 }
 
-// isInHAMaintenance reports whether a node was put into HA's maintenance mode.
 func (w *world) isInHAMaintenance(node string) bool {
 	return w.HA != nil && w.HA.Manager != nil && slices.Contains(w.HA.Manager.Maintenance, node)
 }

@@ -47,28 +47,30 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 }
 
 // reportIfDown warns about a guest that no longer runs, and records its downtime. g.Node is where the guest is now, which
-// differs from last.node after a migration. If stoppedOnPurpose cannot read who has stopped the guest, the guest is reported.
+// differs from last.node after a migration. A stop whose cause cannot be read counts as unintended.
+//
+// The order of the cases matters. A failed node cannot update the history, so last.running is still true for its guests.
 func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest, last *guestHistory) {
-	stillDown := module.Downtime{Guest: g.String(), How: "stopped", Least: true}
+	stillDown := module.Downtime{Guest: g.String(), How: "stopped", Least: true} // Least marks a downtime that has not ended.
 	unreachable := w.Nodes[last.node] == nil || w.Nodes[last.node].Err != nil
 	switch {
-	case last.running && !w.Online(last.node) && unreachable: // The node has failed, and cannot tell us about the guest.
+	case last.running && !w.Online(last.node) && unreachable: // Neither the cluster nor pxrun can reach the node.
 		t.Warn(last.node, fmt.Sprintf("%s last ran on %s, which is offline", g, last.node))
 		t.Record(last.node, stillDown)
-	case last.lostWithNode: // The guest is known to have gone down with the node, and has not run since.
+	case last.lostWithNode: // The node has rebooted, and the guest has not run since.
 		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since); !onPurpose {
 			t.Warn(last.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)",
 				g, last.node, g.Kind.Tool(), g.ID, g.Node))
 			t.Record(last.node, stillDown)
 		}
-	case last.running: // All is well.
-	case g.Lock == "": // Only the guest has stopped. Somebody may have stopped it on either of the two nodes.
+	case last.running: // There is no sign of a stop.
+	case g.Lock == "": // The guest has stopped while its node stayed up. The stop may be logged on g.Node or on last.node.
 		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since, last.node); !onPurpose {
 			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
 				g, g.Node, g.Kind.Tool(), g.ID))
 			t.Record(g.Node, stillDown)
 		}
-	default:
+	default: // The guest has stopped and is locked, for example by a backup or a failed migration.
 		t.Warn(g.Node, fmt.Sprintf("%s is not running on %s and is locked (%s)", g, g.Node, g.Lock))
 		if !backupWillRestartGuest(ctx, t, g, last) {
 			t.Record(g.Node, stillDown)

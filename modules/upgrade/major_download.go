@@ -27,7 +27,7 @@ import (
 // stay unchanged until major_install. This file plans that change, and major_staging.go performs it.
 //
 // A major.AptState therefore has two views: Live uses the node's own sources, and Staged uses the new ones.
-// Its field Stage is unrelated: it says how far the node's upgrade has come, and Switched means "only the sources".
+// Its field Stage is unrelated. It counts the node's progress: Old, Switched (only the sources), Torn (partly installed), Installed, New.
 
 //go:embed major_download.md
 var majorDownloadDoc string

@@ -20,8 +20,7 @@ import (
 // module.Untouched marks an error after which the node is unchanged, and so can return to service. It passes nil through.
 // In a major.AptState, Live is apt's present state, and Staging says that the folder of major_download still exists.
 
-// install starts or resumes the upgrade. Its error is Untouched only if the node still has all packages of Proxmox VE
-// 8.
+// install starts or resumes the upgrade. Its error is Untouched only if the node still has all packages of Proxmox VE 8.
 func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 	s, err := readAptState(ctx, t)
 	if err != nil {
@@ -42,6 +41,7 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
 	host := t.Host().Name
 	// apt's own simulation is worth checking only if neither this run nor a staging cluster dictates other versions.
+	// That is a cluster which has tested the versions first. It is unrelated to the staging folder.
 	fixedByThisRun := s.Terms.Pinned
 	if !fixedByThisRun && !s.EstimatedFromStaging() {
 		var defaultAptOptions []string

@@ -10,11 +10,11 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
-// maxPartialPolls is the number of consecutive polls that may read only what a wait is waiting for.
+// maxPartialPolls is the number of partial polls after which everything is read again.
 const maxPartialPolls = 14
 
-// healthPoll repeats a node's health checks. Most polls read only what the failing checks depend on: during Ceph's
-// recovery, only its status. Such a poll can prolong a wait, but only a full reading can let the checks pass.
+// healthPoll repeats a node's health checks. A partial poll reads only what the failing checks depend on (readAwaited), or only
+// Ceph's status while Ceph recovers (readCephStatus). It can prolong a wait, but only a full reading (readAll) can let the checks pass.
 type healthPoll struct {
 	readAll        func(context.Context) gates.Facts
 	readAwaited    func(ctx context.Context, failing []gates.Verdict) (_ gates.Facts, ok bool)
@@ -43,7 +43,6 @@ func newHealthPoll(t module.Target, host string, args nodeHealthyArgs, isAwaited
 	}
 }
 
-// refresh polls once, and updates the verdicts.
 func (p *healthPoll) refresh(ctx context.Context) {
 	if p.partialPolls < maxPartialPolls && p.pollFailing(ctx) {
 		p.partialPolls++
@@ -54,7 +53,8 @@ func (p *healthPoll) refresh(ctx context.Context) {
 	p.verdicts = p.judge(p.facts)
 }
 
-// pollFailing makes a partial poll and updates the verdicts. It reports whether some checks had failed, and all of them still do.
+// pollFailing makes a partial poll and updates the verdicts. It returns false if a full reading is due: no check was failing,
+// a partial read is not possible, or a failure has ended or has become permanent.
 func (p *healthPoll) pollFailing(ctx context.Context) (stillFailing bool) {
 	failing := p.failing()
 	if len(failing) == 0 {
@@ -70,7 +70,6 @@ func (p *healthPoll) pollFailing(ctx context.Context) (stillFailing bool) {
 	return stillFailing
 }
 
-// pollRecovery reads Ceph's status, and reports whether Ceph is still recovering.
 func (p *healthPoll) pollRecovery(ctx context.Context) bool {
 	status, err := p.readCephStatus(ctx)
 	if err != nil { // the full reading explains the failure

@@ -26,7 +26,7 @@ var oldCodeDoc string
 
 type oldCodeArgs struct{}
 
-// Traits implements traits.Declarer.
+// Traits implements traits.Declarer. Finds lists the module's warnings as findings.
 func (oldCodeArgs) Traits() traits.Traits { return traits.Traits{Topic: traits.Steps, Finds: true} }
 
 func oldCode() module.Module {
@@ -39,7 +39,7 @@ func oldCode() module.Module {
 			if t.Cluster() == nil {
 				return nil, errNoCluster
 			}
-			// Findings would be outdated if earlier changes are still to come.
+			// Findings would be outdated if earlier changes are still to come. A plan that only shows drift (Comparing) omits them too.
 			if !forecast.Of(t).Any() && !module.SituationOf(t).Comparing {
 				reportOldCode(ctx, t)
 			}
@@ -48,7 +48,6 @@ func oldCode() module.Module {
 	})
 }
 
-// nodeCode holds a node's boot state and its outdated processes.
 type nodeCode struct {
 	boot packages.Boot
 	old  oldcode.Processes

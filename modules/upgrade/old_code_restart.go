@@ -38,7 +38,7 @@ func (oldCodeRestartArgs) Traits() traits.Traits {
 func oldCodeRestart() module.Module {
 	return module.Define(module.Spec{
 		Name: "old_code_restart", Summary: "Restart the services or VMs that have outdated processes", Doc: oldCodeRestartDoc,
-		Risk: module.RiskDisruptive, InTurn: true,
+		Risk: module.RiskDisruptive, InTurn: true, // one host at a time, and no further host after a failure
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[oldCodeRestartArgs, struct{}]{

@@ -79,7 +79,6 @@ func powerOff(ownBootID, ownMachine func() string) module.Module {
 
 const stopGate = "stop the cluster"
 
-// clusterStop holds the state of one shutdown of a whole cluster.
 type clusterStop struct {
 	args          powerOffArgs
 	declaredNodes []string
@@ -98,7 +97,7 @@ func (s *clusterStop) readAndDecideOrder(ctx context.Context, t module.Target, r
 	// The run itself needs some guests, such as a router. These may in turn need "servers", such as a storage VM.
 	neededByRun, servers := s.lastGuests()
 	stopsLast := func(g guest.Guest) bool { return slices.Contains(neededByRun, g.ID) || slices.Contains(servers, g.ID) }
-	haActive := s.site.HA.Armed() != ""
+	haActive := s.site.HA.Armed() != "" // Armed says why HA's watchdog could reset a node that loses quorum.
 	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: haActive}
 	s.Last = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && stopsLast(g) })
 	s.LastServers = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })

@@ -33,7 +33,6 @@ func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, polic
 	return gates.Decide("", policy, found...)
 }
 
-// stopProblems collects the failed checks before a cluster's stop.
 type stopProblems []gates.Verdict
 
 func (all *stopProblems) add(group string, p checks.Problem, saw, want, checkCommand string) {
@@ -101,7 +100,6 @@ func (s *clusterStop) addCephProblems(found *stopProblems, cephState *ceph.Clust
 	}
 }
 
-// undeclaredNodes returns the cluster members that the site does not declare.
 func (s *clusterStop) undeclaredNodes() []string { return without(s.site.Names(), s.declaredNodes) }
 
 func without(names, others []string) []string {

@@ -26,6 +26,7 @@ func planNextBoot(ctx context.Context, t module.Target, host string, acceptedWar
 	}
 	ahead := plannedBootChanges(earlier)
 	ahead.Repin = repin
+	// NoVersionTest means that the versions to be installed have run before, as in a rollback.
 	if rollsPackagesBack := ahead.Packages && rollbacks.Tolerates(t).NoVersionTest; rollsPackagesBack {
 		ahead.Drivers = true // The old kernel has already run with its drivers, so skip the check for missing DKMS modules.
 		ahead.Unsure = false // No unknown kernel can arrive.

@@ -34,6 +34,7 @@ func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expect
 		condition = unlessRepaired
 	}
 	options := gateOptionsOf(ctx, t, host, args)
+	// Clients finds the guests on other nodes that use a storage which this node exports.
 	facts := gates.Read(ctx, t, host, gates.ReadOptions{Away: options.Away, NoGuests: true, Clients: true})
 	for _, verdict := range gates.PreviewUndrained(facts, options) {
 		refusals = append(refusals, reportPreview(t, verdict, host, options.Gate, condition)...)

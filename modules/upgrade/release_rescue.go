@@ -16,7 +16,7 @@ import (
 )
 
 // When a node (f.node) returns to service, its guests migrate back. If the update has broken the node, a guest can end
-// up stopped and locked there. A "rescue" takes it back to the node on which it last ran, always called last below:
+// up stopped and locked there. A "rescue" moves it to the node on which it last ran, always called last below:
 //
 //  1. Confirm that neither node runs the guest, and that no task is working on it.
 //  2. Remove the lock of the failed migration (release_unlock.go).
@@ -144,6 +144,7 @@ func (f filling) migrateThroughAPI(ctx context.Context, t module.Target, g guest
 }
 
 // moveWhileStopped computes whether and how a stopped guest could migrate once it is unlocked. It changes nothing.
+// The guest has just run on the target, so options that bind it to a node (Returning) and low memory (Overcommit) are no obstacles.
 func moveWhileStopped(site *guest.Site, g guest.Guest, to string) guest.Move {
 	g.Lock = ""
 	return guest.CanMove(site, g, to, guest.Options{LocalDisks: true, Returning: true, Overcommit: true})
