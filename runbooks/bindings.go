@@ -17,8 +17,8 @@ import (
 //
 //	locals { release = trimspace(task.uname.stdout) }
 //
-// Such a value is kept as a binding. This file records what each binding depends on, and checks that the binding is
-// used only where those dependencies are available. bindings_evaluate.go computes the values.
+// Such a value is kept as a binding. collectUses records that it needs the task uname, and checkBindings refuses
+// local.release wherever uname has not ended yet. bindings_evaluate.go computes the values.
 
 // binding is a named expression that is evaluated only when it is used, in the environment where it was written.
 // It is a local value of a runbook, or an argument that depends on the host or on a result.
@@ -26,14 +26,14 @@ type binding struct {
 	ref  // the kind and the name, such as local.release
 	expr hcl.Expression
 	env  *environment // the variables and tasks of the runbook that contains expr
-	// uses lists the expression's dependencies (host, facts, task results), including those of the bindings it refers to.
+	// uses is what evaluating expr needs (host, facts, task results), directly or through other bindings.
 	uses uses
-	// taskResults is what an expression inherits by using the binding: whoever reads local.release indirectly reads
-	// task.uname.stdout. It has the entries of uses.tasks, without duplicates.
+	// taskResults is uses.tasks as seen by a reader of the binding: without duplicates, and with each entry marked as
+	// indirect. Whoever reads local.release indirectly reads task.uname.stdout.
 	taskResults []taskUse
 	// convert, if set, fits an argument to its declaration, or marks a sensitive output as secret.
 	convert func(cty.Value) (cty.Value, diag.List)
-	// compute, if set, gives the value in place of expr.
+	// compute replaces expr for the item of a loop over results, whose kind is itemKind (see bindSlot). Otherwise it is nil.
 	compute func(engine.Scope) bindingResult
 	// invalid says that an error in the expression has been reported. The value is then unknown.
 	invalid bool
@@ -74,7 +74,6 @@ func (all bindings) find(r ref) []*binding {
 	return nil
 }
 
-// String is the binding as the site refers to it.
 func (b *binding) String() string {
 	if b.kind == itemKind {
 		return "The loop item"
@@ -90,7 +89,8 @@ func (b *binding) collectUses() {
 	if !ok || len(b.uses.tasks) == 0 {
 		return
 	}
-	// A task that uses the binding inherits its tests of task.NAME.changed and task.NAME.failed (see follow_ups.go).
+	// With `dirty = task.conf.changed`, a task that reads local.dirty is a follow-up of conf. Its own syntax does not show
+	// that, so each entry notes whether expr tests for a change or a failure (see follow_ups.go).
 	asksChange := changeAttributes.isReadBy(syntax)
 	asksFailure := failureAttributes.isReadBy(syntax)
 	seen := map[taskUse]bool{}
@@ -99,7 +99,7 @@ func (b *binding) collectUses() {
 		use.asksChange = use.asksChange || asksChange
 		use.asksFailure = use.asksFailure || asksFailure
 		withoutPosition := use
-		withoutPosition.reference = nil
+		withoutPosition.reference = nil // references that differ only in their place in the file are duplicates
 		if !seen[withoutPosition] {
 			seen[withoutPosition] = true
 			b.taskResults = append(b.taskResults, use)
@@ -107,7 +107,6 @@ func (b *binding) collectUses() {
 	}
 }
 
-// withSelf returns a scope in which expressions may also use the current host.
 func (sc scope) withSelf() scope {
 	sc.self = true
 	return sc
@@ -122,9 +121,9 @@ func (l *loader) checkBindings(t hcl.Traversal, sc scope) diag.List {
 		case b.uses.self && !sc.self:
 			return diag.Error("Reference to self not allowed here", fmt.Sprintf("%s depends on self (%s), but this value must be the same for all hosts.",
 				b, place(b.expr.Range())), at)
-		case len(b.taskResults) > 0 && sc.tasks == nil:
+		case len(b.taskResults) > 0 && sc.tasks == nil: // no task has run when the reference is evaluated
 			return b.taskResults[0].unavailableResultError(b.String(), at)
-		case b.kind == "local":
+		case b.kind == "local": // an argument's tasks were checked at the call
 			if diags := l.checkResultsOf(b, sc, at); diags != nil {
 				return diags
 			}
@@ -145,7 +144,8 @@ func (l *loader) checkResultsOf(b *binding, sc scope, at hcl.Range) diag.List {
 		if use.env != b.env {
 			continue // The result is passed in as an argument, which was checked in the calling runbook.
 		}
-		// Check the reference as if it were written here. A task that does not exist at all is left to checkTaskNames.
+		// Check the reference as if it were written here. Despite its name, `later` is true for every task of the runbook,
+		// so it excludes only unknown names, which checkTaskNames reports.
 		diags := l.checkTask(*use.reference, sc)
 		if existsButUnavailable := diags != nil && sc.tasks.later(use.name); existsButUnavailable {
 			return diag.Error(diags[0].Summary, fmt.Sprintf("%s depends on %s (%s). %s",

@@ -59,11 +59,11 @@ func (bu *builder) block(b *hcl.Block, pos position) ([]engine.Step, map[string]
 		return body, tasks
 	}
 	bu.checkSections(b, pos, body, rescue, always)
+	// The engine gets all three sections as one list, and splits that list by these counts.
 	block := &engine.Block{Name: bu.prefix + name, Rescue: len(rescue), Always: len(always)}
 	return []engine.Step{&engine.Parallel{Steps: slices.Concat(body, rescue, always), Range: b.DefRange, Block: block}}, tasks
 }
 
-// splitSections gives the steps of the body, of rescue and of always.
 func (bu *builder) splitSections(blocks hcl.Blocks) (sections [sectionCount]hcl.Blocks) {
 	reached := bodySection
 	for _, b := range blocks {
@@ -84,8 +84,7 @@ func (bu *builder) splitSections(blocks hcl.Blocks) (sections [sectionCount]hcl.
 	return sections
 }
 
-// flattenBlocks flattens a list of steps: each `block` is replaced by the steps of its body, rescue and always
-// sections.
+// flattenBlocks replaces each `block` with the steps of its body, rescue and always sections.
 func flattenBlocks(steps hcl.Blocks) (all hcl.Blocks) {
 	for _, b := range steps {
 		if b.Type != "block" && !slices.Contains(sectionNames, b.Type) {

@@ -26,28 +26,28 @@ func (bu *builder) checkSections(b *hcl.Block, pos position, body, rescue, alway
 	all := slices.Concat(body, rescue, always)
 	isCheckpoint := func(s engine.Step) bool { _, is := s.(*engine.Checkpoint); return is }
 	switch {
-	case slices.ContainsFunc(all, isCheckpoint):
+	case slices.ContainsFunc(all, isCheckpoint): // rule 1
 		bu.l.report(diag.Error(summary, "apply_runbook needs a separate approval, so it cannot be in a block "+
 			"with \"rescue\" or \"always\".", b.DefRange))
-	case len(rescue) > 0 && bu.hasRollingOrBuiltIn(body):
+	case len(rescue) > 0 && bu.hasRollingOrBuiltIn(body): // rule 2
 		bu.l.report(diag.Error(summary, "The failure of a rolling block or a built-in runbook cannot be rescued, because the failure may leave a "+
 			"host out of service. Use an \"always\" block to clean up after the failure. "+
 			"Alternatively, use \"rescue\" inside the rolling block or inside a hook.", b.DefRange))
-	case bu.hasRollingOrBuiltIn(slices.Concat(rescue, always)):
+	case bu.hasRollingOrBuiltIn(slices.Concat(rescue, always)): // rule 3
 		bu.l.report(diag.Error(summary, "A rolling block or a built-in runbook must not start after a failure, so it cannot be in "+
 			"\"rescue\" or \"always\" blocks. Put this step after the block.", b.DefRange))
-	case pos.rolling != nil && slices.ContainsFunc(tasksIn(all...), isRunByRollingBlock):
+	case pos.rolling != nil && slices.ContainsFunc(tasksIn(all...), isRunByRollingBlock): // rule 4
 		bu.l.report(diag.Error(summary, "The rolling block decides when the \"drain\", \"node_healthy\" and \"release\" tasks run. "+
 			"Move these tasks out of this block.", b.DefRange))
-	case len(rescue) > 0:
+	case len(rescue) > 0: // rule 5
 		for _, t := range tasksIn(body...) {
 			bu.checkMayFail(t, pos.rolling)
 		}
 	}
 }
 
-// hasRollingOrBuiltIn reports whether the steps contain a rolling block, or call a built-in runbook.
 func (bu *builder) hasRollingOrBuiltIn(steps []engine.Step) bool {
+	// Both fields hold the path of the enclosing built-in runbook, or "". They differ if the steps call such a runbook.
 	fromCalledBuiltIn := func(t *engine.Task) bool { return t.Procedure != bu.procedure }
 	return len(engine.RollingBlocks(steps)) > 0 || slices.ContainsFunc(tasksIn(steps...), fromCalledBuiltIn)
 }

@@ -18,12 +18,12 @@ import (
 //	any of the three           a built-in runbook that changes anything
 //	a parallel block or loop   a drain, since two nodes could be drained at once, or unchecked by the plan
 //	a rolling block            a task that affects other nodes than the current one
-//	a numbered loop            an object that is named after its task
+//	a numbered loop            an object that is named after its task, since that name has the item's position
 //
-// The builder tracks the enclosing calls in position.calledIn.
+// checkBuiltInCall applies the first row, and checkCalledTask the others. position.calledIn says where the call is.
 
 // enclosingCalls records the constructs from which the current runbook is called. Each string is a sentence for error
-// messages that describes the outermost such call, or is empty if there is none.
+// messages that describes such a call. It also serves as a flag: "" means that there is no such call.
 type enclosingCalls struct {
 	rollingSentence, parallelSentence, loopSentence string
 	// numberedLoop says that the names of the tasks contain an item's position, which may differ between runs.
@@ -56,7 +56,7 @@ func (c enclosingCalls) describe() string {
 	return cmp.Or(c.loopSentence, c.rollingSentence, c.parallelSentence)
 }
 
-// checkBuiltInCall refuses a built-in runbook that changes a cluster, unless it runs alone and the plan knows its arguments.
+// checkBuiltInCall refuses a built-in runbook in any of the three constructs, unless all its tasks are checks.
 func (bu *builder) checkBuiltInCall(called, call *hcl.Block, pos position) diag.List {
 	where := pos.insideCall(call).calledIn.describe()
 	if where == "" || !bu.l.isBuiltIn(called.DefRange.Filename) {
@@ -118,7 +118,7 @@ func (bu *builder) checkCalledTask(t *engine.Task, pos position) {
 		refuse(enclosing.rollingSentence, fmt.Sprintf("The module %q affects other nodes than the current one. Run this task outside the rolling block.", spec.Name))
 	case enclosing.numberedLoop && bu.l.argumentsOf[t].namedAfterTask():
 		refuse(enclosing.loopSentence, fmt.Sprintf("The object would be named after the item's position, which can change. Set %q.", nameArgument(t.Module)))
-	case inRolling:
+	case inRolling: // last, because it matches every task in a rolling block
 		bu.warnOfHostsOutsideBlock(t, pos)
 		bu.restrictToCurrentHost(t, pos)
 	}

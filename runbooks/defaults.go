@@ -17,7 +17,6 @@ import (
 // siteDefaults are the values of the defaults blocks, by runbook and argument.
 type siteDefaults map[string]map[string]given
 
-// loadDefaults evaluates the defaults blocks.
 func (l *loader) loadDefaults() {
 	l.defaults = l.evaluateDefaults(&l.decls.defaults)
 	l.clusterDefaults = map[string]siteDefaults{}

@@ -18,7 +18,8 @@ import (
 // delegateProblems has the diagnostics of delegate_to, by host.
 type delegateProblems map[string]diag.List
 
-// unknownDelegate is the summary by which requireDelegates recognizes a problem that another load may not have.
+// unknownDelegate is the summary of the error for a delegate whose value is not known. requireDelegates does not report
+// it during the load, because the load for a run may have the missing argument or secret.
 const unknownDelegate = "Delegate not known"
 
 // setDelegates evaluates delegate_to. If it uses self, it is evaluated for every host of the site, because a result may
@@ -29,7 +30,7 @@ func (bu *builder) setDelegates(t *engine.Task, content *hcl.BodyContent, pos po
 		return nil
 	}
 	deps := bu.env.usesOf(attr.Expr.Variables())
-	if !deps.self {
+	if !deps.self { // one delegate for all hosts
 		if v, _, ok := bu.attributes(content).value(attr.Name); ok {
 			name, diags := bu.selectDelegate(v, attr)
 			t.DelegateTo = name
@@ -60,7 +61,7 @@ func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps 
 		case v.IsNull(): // this host does not delegate
 		case namesKnown(v) || v.IsWhollyKnown(): // a host's name suffices, even if its address is an unread secret
 			t.Delegates[host.Name], diags = bu.selectDelegate(v, attr)
-		case deps.facts:
+		case deps.facts: // no load has facts, so this is always an error
 			bu.l.report(unknownErr)
 			return nil
 		default: // this load lacks an argument or a secret, which the load for a run will have

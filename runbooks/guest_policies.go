@@ -25,7 +25,7 @@ const policiesArgument = "guests"
 func (d *Document) GuestPolicies(cluster string) []guestrule.Entry {
 	configured := d.policyEntries(cluster, d.policiesInDefaultsAndSchedules(cluster))
 	configuredIDs := lists.Map(configured, func(e guestrule.Entry) int { return e.ID })
-	// A task may have got its policies from the defaults or a schedule.
+	// A task may have got its policies from the defaults or a schedule, so do not list those guests again.
 	isNew := func(e guestrule.Entry) bool { return !slices.Contains(configuredIDs, e.ID) }
 	return slices.Concat(configured, lists.Filter(d.policyEntries(cluster, d.policiesInTasks(cluster)), isNew))
 }
@@ -79,6 +79,7 @@ func (d *Document) policiesInTasks(cluster string) (sources []policySource) {
 	return sources
 }
 
+// policies returns the schedule's argument `guests`, or an unknown value if the schedule does not set it.
 func (s Schedule) policies() cty.Value {
 	for _, argument := range s.Arguments {
 		if text, found := strings.CutPrefix(argument, policiesArgument+"="); found {

@@ -26,7 +26,7 @@ func (c condition) and(inner condition) condition {
 		switch {
 		case holds:
 			return inner.evaluate(s)
-		case unknown != nil && inner.isFalse(s):
+		case unknown != nil && inner.isFalse(s): // false, whatever c turns out to be
 			return false, nil, nil
 		}
 		return false, unknown, diags

@@ -39,16 +39,16 @@ func (c conditionCheck) validateArguments(a *arguments, s engine.Scope) diag.Lis
 	switch {
 	case !diags.HasErrors():
 		return diags
-	case !c.mayRun(s, a.uses):
+	case !c.mayRun(s, a.uses): // case 1
 		return a.withUnknownValues().preview(engine.Scope{})
-	case c.awaitsFacts(s): // this host may skip the task, so check only what does not depend on the host
+	case c.awaitsFacts(s): // case 2: this host may skip the task, so check only what does not depend on the host
 		return a.preview(engine.Scope{Item: s.Item})
 	}
 	return diags
 }
 
-// mayRun reports whether the condition may be true for any host and item that get the same arguments as s. u says
-// whether the arguments depend on the item.
+// mayRun reports whether any host and item that s stands for may run the task. u is what the arguments use: without
+// `each`, they are equally invalid for all items, so the condition is tried with every item.
 func (c conditionCheck) mayRun(s engine.Scope, u uses) bool {
 	if unconditional := c.when.evaluate == nil; unconditional {
 		return true

@@ -69,7 +69,7 @@ func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyCon
 
 // orderByWave assigns the schedules to their waves, and returns them in that order. schedules[i] is for clusters[i].
 func (l scheduleLoader) orderByWave(schedules []Schedule, clusters []string) (ordered []Schedule) {
-	firstWave := ""
+	firstWave := "" // the first wave with a cluster of this schedule, which need not be the site's first
 	for i, wave := range l.waves {
 		for _, cluster := range wave.Clusters {
 			index := slices.Index(clusters, cluster)
@@ -80,8 +80,8 @@ func (l scheduleLoader) orderByWave(schedules []Schedule, clusters []string) (or
 			s.Wave = &l.waves[i]
 			firstWave = cmp.Or(firstWave, wave.Name)
 			if wave.Name != firstWave {
-				s.Cron = s.laterCron
-				s.Approval = nil // the approval of the first wave covers all waves
+				s.Cron = s.laterCron // the argument later_waves, or else the same times
+				s.Approval = nil     // the approval of the first wave covers all waves
 			}
 			ordered = append(ordered, s)
 		}
@@ -119,7 +119,7 @@ func (s updateSearch) inRunbook(name string) bool {
 
 func (s updateSearch) inModuleOrRunbook(name string) bool {
 	m, isModule := s.l.tasks.Get(name)
-	return (isModule && m.Spec().PinsPackages) || s.inRunbook(name)
+	return (isModule && m.Spec().PinsPackages) || s.inRunbook(name) // PinsPackages marks the modules that upgrade packages
 }
 
 func (s updateSearch) inBody(body hcl.Body) bool {

@@ -32,6 +32,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, hea
 	if upgradeMayRestartCorosync(state) {
 		selected = append(selected, gates.Quorum)
 	}
+	// NoCeph: the gates neither read nor judge Ceph, because the installation leaves its daemons running.
 	o := gateOptions{Gate: heading, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
 	if t.Block() != nil { // in a rolling block
 		// Read this node's drain record. Meanwhile, inBlock adds to o the other nodes that this run has taken out of service.

@@ -96,7 +96,7 @@ func (a upgradeArgs) refreshBeforeDownload(
 // not fetched for the other hosts, before any host is changed. An unreadable host is skipped until its own upgrade.
 func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target) error {
 	b := t.Block()
-	isFirstHost := b != nil && len(b.Done)+len(b.Away) == 0
+	isFirstHost := b != nil && len(b.Done)+len(b.Away) == 0 // no other host has finished (Done) or is in progress (Away)
 	if !isFirstHost {
 		return nil
 	}

@@ -15,15 +15,14 @@ import (
 // After an upgrade, a host's packages no longer show what was installed. So the module upgrade stores a summary in a file
 // on the host. Each later read of the packages includes that file, as packages.State.Summary.
 
-// upgradeSummary is what an upgrade has done, kept on the node.
 type upgradeSummary struct {
 	Run      string            `json:"run"`
 	Packages []packages.Change `json:"packages"`
-	Kept     []string          `json:"kept,omitempty"`
+	Kept     []string          `json:"kept,omitempty"` // modified configuration files that dpkg did not replace
 }
 
-// writeUpgradeSummary stores on the node what this run has installed, including before a resume. The task's outputs
-// are read from this summary.
+// writeUpgradeSummary stores done, the latest installation, merged with earlier, which is what the same run had installed
+// before, for example before a resume. The task's outputs are read from this summary.
 func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done upgradeSummary) error {
 	for _, c := range earlier.Packages {
 		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
