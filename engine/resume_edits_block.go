@@ -13,11 +13,10 @@ import (
 //  1. In the block's rescue or always section. It is then known to be a cleanup, so "stop" runs again too.
 //  2. In the body of a block that has a rescue section. It may or may not be a cleanup, so the user is asked about "convert".
 //
-// A pastCall is a call together with its entry in the journal. Only the tasks of general modules, such as commands and files,
-// record their arguments there.
+// Only commands, files and the like (usesGeneralModule) record their arguments, so only their edits can be detected.
 
-// isLaterTaskOfBlockEdited reports whether a preparation, such as "stop", is needed by a later task of its block that was
-// edited. For case 1, the caller also checks that the block has cleaned up.
+// isLaterTaskOfBlockEdited detects case 1, if the caller has seen the cleanup run. preparation is "stop", and the search is for an
+// edited "convert". An edited check, drain (neither affectsLaterTasks) or read counts only if it has failed.
 func (w *pastWork) isLaterTaskOfBlockEdited(preparation pastCall) bool {
 	for _, later := range w.tasksOfBlock[preparation.node.handlingBlocks.Outermost()] {
 		isLaterWork := later.index > preparation.node.index && later.usesGeneralModule() && !later.cleansUpAfter(preparation.node)
@@ -35,8 +34,7 @@ func (w *pastWork) isLaterTaskOfBlockEdited(preparation pastCall) bool {
 	return false
 }
 
-// isInMiddleOfFinishedBlock detects case 2: the edited command stands between a preparation that the resume would skip, and a
-// change that may have reverted that preparation. fresh has the tasks that make changes in this process.
+// isInMiddleOfFinishedBlock detects case 2. edited is "convert", and the next two functions search for "stop" and "start".
 func (w *pastWork) isInMiddleOfFinishedBlock(edited pastCall, fresh *freshChanges) bool {
 	hasRescue := edited.node.handlingBlocks.Rescuer() != nil // A rescue shows that the tasks belong together.
 	if !hasRescue || !w.mayAsk(edited.node) || !edited.isFinishedCommand() {
@@ -50,8 +48,8 @@ func (w *pastWork) isInMiddleOfFinishedBlock(edited pastCall, fresh *freshChange
 	return w.skipsEarlierCommandOfBlock(edited, fresh) && w.hasLaterChangeInBlock(edited.node, edited.host)
 }
 
-// skipsEarlierCommandOfBlock looks for a command such as "stop", which ran before the edited one and is not repeated.
-// It ignores a command whose guard (creates or unless) has shown that its work is still in effect.
+// skipsEarlierCommandOfBlock searches for "stop": a command that ran before the edited one (LastChange is a position in the journal).
+// It does not count if this resume runs it again (fresh), or if its creates or unless has shown that it is still in effect.
 func (w *pastWork) skipsEarlierCommandOfBlock(edited pastCall, fresh *freshChanges) bool {
 	for _, earlier := range w.tasksOfBlock[edited.node.handlingBlocks.Outermost()] {
 		if earlier.index >= edited.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, edited.host) {
@@ -67,8 +65,7 @@ func (w *pastWork) skipsEarlierCommandOfBlock(edited pastCall, fresh *freshChang
 	return false
 }
 
-// hasLaterChangeInBlock looks for a change such as "start", which follows the edited task and may have reverted its preparation.
-// Writing a file does not count.
+// hasLaterChangeInBlock searches for "start": a later task of the block that has changed the host, other than by writing a file.
 func (w *pastWork) hasLaterChangeInBlock(edited *node, host string) bool {
 	return slices.ContainsFunc(w.tasksOfBlock[edited.handlingBlocks.Outermost()], func(later *node) bool {
 		return later.index > edited.index && !later.writesFiles() && w.hasChanged(later, host)

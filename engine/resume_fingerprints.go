@@ -14,7 +14,7 @@ import (
 // the run records a fingerprint: digests of the path, of the file's state, and of the task's arguments. The comparison needs
 // only the path, so it works even if the content came from a command whose output is no longer available.
 
-// fingerprintFile describes the file of a finished call when the run stops.
+// fingerprintFile is called when the run stops. If the digest of the arguments needs the secret key, so does that of the file's state.
 func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call) progress.Fingerprint {
 	f := progress.Fingerprint{Arguments: b.identities.Of(c.args, n.task.Sensitive), Path: e.checksumOfPath(c.args)}
 	if state, ok := e.readFileState(ctx, b, n, c); ok {
@@ -23,7 +23,6 @@ func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call)
 	return f
 }
 
-// compareFingerprint compares the file of a call with the fingerprint from the time when the run stopped.
 func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
 	atStop := w.Checks[pc.work()].File
 	wasKilled := !w.engine.cfg.Past.Ended // The fingerprint is then from an earlier stop.

@@ -79,12 +79,10 @@ func retriesStartedWork(reason resume.Reason, recorded progress.Task, hp *HostPl
 // simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
 const simplyPlannedAgain resume.Reason = ""
 
-// decisionForFinishedWork is the decision that the plan shows for ordinary finished work.
 func decisionForFinishedWork() resume.Decision {
 	return decisionWithoutChoice(resume.History{Finished: true})
 }
 
-// decisionToRetry is the decision about unfinished work.
 func decisionToRetry() resume.Decision {
 	return decisionWithoutChoice(resume.History{Finished: false})
 }
@@ -102,7 +100,6 @@ func (w *pastWork) listAsFinished(n *node, hp HostPlan) {
 	}
 }
 
-// listDecisions returns Plan.Resume.
 func (w *pastWork) listDecisions() (items []resume.Item) {
 	if w == nil {
 		return nil

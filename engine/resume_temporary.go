@@ -17,8 +17,10 @@ func (w *pastWork) resumeTemporaryChange(pc pastCall) (_ resumption, applies boo
 	return resumption{}, false
 }
 
-// alwaysRedoesTemporaryChange reports whether a task is planned again even if its undo has not run. A module such as the drain
-// reads from the host what is left to do. A script must run if the journal cannot show that its change is still in effect.
+// alwaysRedoesTemporaryChange reports whether a task with an undo (w.Temporary) is planned again even if the undo has not run:
+//   - Its change can end without a trace in the journal, for example by expiring (w.MayHaveEnded).
+//   - A person resumes the run, and may have reverted the change by hand.
+//   - Its module reads from the host what is left to do. The drain does, but a general module such as lua cannot.
 func (w *pastWork) alwaysRedoesTemporaryChange(n *node) bool {
 	mayBeUndoneByHand := !w.engine.cfg.Unattended // pxrun prints the commands of pending undos for the admin.
 	return w.MayHaveEnded[n.task.Path] || (w.Temporary[n.task.Path] && (mayBeUndoneByHand || !n.usesGeneralModule()))

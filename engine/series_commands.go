@@ -55,7 +55,7 @@ func (r *run) recordScriptCommand(ctx context.Context, act *target, change modul
 		Unchanged:   act.output != nil && act.output.unchanged,
 		InRunbook:   n.isInCalledRunbook(),
 		FromFile:    identity.HasSource(c.args),
-		MayBeNeeded: !footprint.IsCommand, // A lua task may have had undos.
+		MayBeNeeded: !footprint.IsCommand, // A lua task's undo may revert its work, so the retry may need the task again.
 	}
 	if err := r.b.scriptCall.RecordCommand(ctx, command, r.outputsForScriptLog(act)); err != nil {
 		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "cannot record that the task succeeded, so a resume may repeat it: " + err.Error()})
@@ -96,6 +96,7 @@ func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) 
 }
 
 // isSameCommand compares a call with a recorded command. own says that the same call of the script has recorded the command.
+// Otherwise the record is from a call that the script no longer makes, and counts only if the arguments are equal.
 func (b *book) isSameCommand(n *node, c *call, old replay.Command, own bool) bool {
 	if old.Task != n.nameInScriptLog() || (old.Host != c.host && !n.once()) {
 		return false

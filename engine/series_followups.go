@@ -10,7 +10,8 @@ import (
 // The retry of that call finds the file correct, but must still run the restart. An HCL run keeps notes on the hosts for this
 // purpose (see followups_notes.go). A script's call keeps the same notes in the script's log, where only its own retry finds them.
 
-// loadFollowUpsOfCall selects the follow-ups that get such notes, and loads the notes of the call's earlier attempts.
+// loadFollowUpsOfCall prunes b.followUps to the follow-ups of the user's own tasks, and loads the notes of the call's earlier attempts.
+// A task that is listed as its own follower stands for its after hook.
 func (e *Engine) loadFollowUpsOfCall(b *book) {
 	followers := b.followUps.followers // by the path of the task that they follow
 	if isRecorded := b.scriptCall != nil; !isRecorded {

@@ -18,22 +18,21 @@ import (
 // there is a line 3 that has not run (afterHookPending). Once line 3 has run, there is no undo left to ask about.
 
 // factsOf collects the facts about the undo p. n is the task that registered p, or nil for a Lua runbook's own script.
-// The three cases differ in what line 2 is: one task, the work of a rolling block on one host, or the rest of the run.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	origin := p.Undo.Origin
 	f := undoFacts{kind: origin.Kind, always: origin.Always}
 	switch {
-	case n != nil && origin.Hook != "": // for one task
+	case n != nil && origin.Hook != "": // p is from a hook inside task n, so line 2 is that task.
 		lastChange := u.lastChangeOfTask[taskOnHost{Step: n.task.Path, Host: n.actingHost(origin.Host)}]
 		f.afterHookPending = origin.Hook == string(module.Before) && n.task.After != nil
 		f.hasLaterChanges = u.hasLaterChangesOnHost(p, lastChange)
-	case n != nil && n.isInRollingBlock(): // for the work on one host
+	case n != nil && n.isInRollingBlock(): // Line 2 is the block's work on the host. This case must follow the narrower one above.
 		f.afterHookPending = n.matchingAfterHook() != nil
 		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected) // by an option such as --tags
 		f.hasLaterChanges = u.hasLaterChangesOnHost(p, u.lastBlockWork[origin.Host])
-	default: // for the whole run
+	default: // Line 2 is the rest of the run.
 		f.hasLaterChanges = u.waitsForUndoInRun(p)
 	}
 	return f

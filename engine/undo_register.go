@@ -18,7 +18,6 @@ import (
 //   - A hook or script of the site registers a command, a Lua function or an after hook (registerScriptUndo). The journal
 //     cannot hold the last two, so an undo.Origin names the task, host, item and hook in which the code can be found again.
 
-// registerChangeUndo writes the undo of a change to the journal.
 func (u *undos) registerChangeUndo(ctx context.Context, n *node, c module.Change) error {
 	u.mu.Lock()
 	known := u.isRegistered(n, c)
@@ -45,7 +44,7 @@ func (u *undos) registerScriptUndo(ctx context.Context, n *node, own module.Undo
 	}
 	entry := event.Pending{Run: run, Step: n.task.Path, ID: id, Since: u.r.e.cfg.Clock.Now(), Undo: own}
 	u.mu.Lock()
-	u.changeCounter++                          // It numbers the changes, so that begun tells which of them came after this undo.
+	u.changeCounter++                          // A change with a higher number came after this undo.
 	if !slices.ContainsFunc(u.pending, same) { // A parallel function of the script may have registered it meanwhile.
 		u.pending = append(u.pending, pendingUndo{Pending: entry, changeNumber: u.changeCounter, changedHost: own.Origin.Host})
 	}

@@ -8,8 +8,8 @@ import "github.com/pxrun/pxrun/internal/plan/undo"
 //   - After a success, the undo is dropped, unless the after hook that should have put the host back has not run.
 //   - After a failure, the undo runs, unless later changes are still in place: a half-upgraded host must stay out of the
 //     load balancer. The undo then stays pending.
-//   - An undo that is marked "always" runs in both cases. The mark takes effect only after pxrun has tried to revert its own
-//     temporary changes, such as a drain.
+//   - An undo that is marked "always" runs in both cases. But a failed host is judged twice: before pxrun reverts its drain
+//     (workFailedBeforeRevert), and afterwards (workFailed). The mark counts only the second time.
 
 // workEnding says how the work that registered an undo has ended. That work is a task, a host's pass through a rolling
 // block, or the run.
@@ -29,7 +29,6 @@ func endingOf(succeeded bool) workEnding {
 	return workFailed
 }
 
-// undoAction says whether a pending undo is kept, run or discarded.
 type undoAction int
 
 const (

@@ -83,6 +83,8 @@ func (s *session) reviewSiteExceptions(ctx context.Context) error {
 	return s.c.reviewAfter(ctx, s.net, s.doc, r, s.outcome)
 }
 
+// needsReview reports whether there may be a problem to notify of, a guest to record, or a policy or acceptance to check.
+// s.outcome.hidden has the problems that an override has excused.
 func (s *session) needsReview() bool {
 	mayHaveProblems := s.runbookHasChecks() || len(s.outcome.hidden) > 0
 	if mayHaveProblems && len(s.doc.Notifies) > 0 {
