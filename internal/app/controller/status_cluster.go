@@ -32,7 +32,6 @@ type ClusterStatus struct {
 	LastSuccess map[string]time.Time
 }
 
-// readCluster produces the status of one cluster.
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
 	// The lookout adds the reads of pxrun's records to the first command on each node, and keeps the answers. That saves round trips.
 	var lookout records.Lookout
@@ -70,7 +69,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 }
 
 // readNodesWithLookout is readHealth with three further reads: the schedule board (see peekedBoard), the problems of guest
-// policies, and the incidents that have passed since the last update.
+// policies, and the last update's incidents that are now resolved.
 func (m *Monitor) readNodesWithLookout(
 	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect, lookout *records.Lookout,
 ) (health.Snapshot, *health.Maintenance) {
@@ -110,7 +109,7 @@ func (m *Monitor) withTimeout(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("no response within %s", humanize.Span(m.Timeout)))
 }
 
-// Code returns the exit code. Accepted problems and maintenance, such as pending updates, do not affect it.
+// Code returns the exit code of the first case that applies. Accepted problems and pending updates do not affect it.
 func (s ClusterStatus) Code() int {
 	findings := lists.Filter(s.Report.Findings, func(f pve.Finding) bool { return f.Accepted == "" })
 	reachable := slices.ContainsFunc(s.Report.Nodes, func(n pve.NodeReport) bool { return n.Error == "" })

@@ -21,10 +21,9 @@ import (
 // wait for approval, and undelivered notifications. The records.Lookout has already fetched the list of open runs and
 // the board, together with the health reads.
 
-// recordsWithin bounds reading what pxrun keeps on the nodes, once they have answered.
+// recordsWithin is the timeout for reading run records or a board, after the health of the nodes has been read.
 const recordsWithin = 15 * time.Second
 
-// addUnfinishedWork adds the three kinds of unfinished business to status.
 func (m *Monitor) addUnfinishedWork(
 	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
 ) {

@@ -114,7 +114,7 @@ func (m *Monitor) addSchedule(ctx context.Context, s *monitoredSite, sch schedul
 	}
 }
 
-// amendResumedRun updates the entry in memory if a person has finished its last run. The stored board learns of that later.
+// amendResumedRun corrects entry if its unfinished run has since succeeded, and was not rolled back. It stores nothing.
 func (m *Monitor) amendResumedRun(ctx context.Context, s *monitoredSite, sch schedule.Schedule, entry *schedule.Entry) {
 	id := entry.OpenRun(m.c.Now())
 	if id == "" {

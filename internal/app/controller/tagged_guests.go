@@ -136,7 +136,7 @@ func (s *session) runningGuestsWithTag(all []guest.Guest, cluster, tag string) m
 	return names
 }
 
-// readClusterGuests asks one node after another, until one is a member of a quorate cluster. Otherwise it takes the
+// readClusterGuests asks one node after another, until one has quorum and lists guests. Otherwise it takes the
 // answer with the most guests: a node that has yet to join has none.
 func readClusterGuests(ctx context.Context, net Network, cluster *inventory.Cluster) ([]guest.Guest, error) {
 	var best *guest.Site

@@ -9,7 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine"
 )
 
-// showPlanWithAdvice shows a plan, followed by advice about unreachable hosts.
+// showPlanWithAdvice shows a plan, followed by advice about unreachable hosts. In a command for several clusters, the
+// user sees one combined plan. A cluster's run then shows its own plan only if that plan is new or blocked.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 	if s.req.inCombinedPlan { // PlanMany shows the plans of several clusters together
 		onlyPlanning := !s.hasJournal
@@ -25,8 +26,7 @@ func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
 	return err
 }
 
-// unreachableHostsAdvice explains how to apply a plan without its unreachable hosts. It returns "" if there is no
-// advice.
+// unreachableHostsAdvice explains how to apply a plan without its unreachable hosts. It returns "" if there is no advice.
 func (s *session) unreachableHostsAdvice(plan *engine.Plan) string {
 	unreachable, dependentTasks, hasOtherProblems := plan.Unreached()
 	isReachable := func(host string) bool { return !slices.Contains(unreachable, host) }

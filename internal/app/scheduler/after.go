@@ -86,9 +86,11 @@ func problemWithLastRun(state schedule.Member) string {
 	return ""
 }
 
-// holdOnIncidents sets w.afterHold if the predecessor's cluster has had incidents with an update that the worker's
-// cluster still lacks: since its last upgrade, or in a newer upgrade that has stopped halfway. It stores these incidents on the
-// predecessor's cluster for later checks, and returns the record of the predecessor's last upgrade.
+// holdOnIncidents is check 2. It sets w.afterHold if the predecessor has unaccepted incidents of either kind:
+//   - those since its last upgrade, unless the worker's cluster already has that update;
+//   - those that have stopped a newer upgrade halfway.
+//
+// It returns the record of that last upgrade. With true, BlockingIncidents also stores incidents on the predecessor's cluster.
 func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state schedule.Member) (soak.Record, error) {
 	if !waitsForSoakOf(w.sch, predecessor.sch) { // Both use the same cluster, or one only checks for drift.
 		return soak.Record{}, nil

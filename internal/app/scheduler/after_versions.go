@@ -37,7 +37,7 @@ func (w *worker) testedVersions(
 	return testedBy([]firstWaveCluster{{predecessor.sch.Cluster, states}}), nil
 }
 
-// installsExactly reports whether the schedule's runbook upgrades with a module that keeps to the tested versions.
+// installsExactly reports whether the runbook can pin versions. It returns false if the runbook cannot be loaded.
 func (w *worker) installsExactly(ctx context.Context) bool {
 	doc, problems, err := w.controller.Read(ctx, w.Request(w.sch), controller.WithoutSecrets)
 	if err != nil || problems.HasErrors() {
@@ -84,7 +84,8 @@ func (w *worker) requireTestedVersions(ctx context.Context, predecessor schedule
 	return nil
 }
 
-// refreshLists fetches the package lists and dates them, so that the run installs from the lists that were compared.
+// refreshLists fetches the package lists and marks them as fresh, so that the run installs from the lists that were
+// compared. The mark is the modification time of their folder. A failed fetch sets it to 1970.
 var refreshLists = transport.Command{
 	Script:  `if apt-get -q -o APT::Update::Error-Mode=any update; then touch -c /var/lib/apt/lists; else touch -c -d @0 /var/lib/apt/lists; exit 1; fi`,
 	Mutates: true, Timeout: 10 * time.Minute,

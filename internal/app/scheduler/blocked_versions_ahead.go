@@ -35,7 +35,6 @@ func (w *worker) inheritBlockedVersionsFromWaves(ctx context.Context) error {
 	return w.inheritBlockedVersions(ctx, clustersAhead(r, r[w.memberIndex()])...)
 }
 
-// inheritBlockedVersions copies the blocked versions of the given clusters to the worker's cluster.
 func (w *worker) inheritBlockedVersions(ctx context.Context, clusters ...string) error {
 	return w.copyBlockedVersions(ctx, w.readBlockedVersions(ctx, clusters), w.sch.Cluster, clusters)
 }

@@ -57,8 +57,7 @@ func (s *Scheduler) createStateFolder() (string, error) {
 	return dir, os.MkdirAll(dir, 0o700)
 }
 
-// loadOrCreateCursor reads a schedule's cursor. If it is missing or no longer valid, loadOrCreateCursor saves a new one that starts
-// now.
+// loadOrCreateCursor reads a schedule's cursor. If it is missing or no longer valid, it saves a new one that starts now.
 func loadOrCreateCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error) {
 	timing := fmt.Sprintf("%s %s %s %t", sch.Cron, sch.Location, sch.Cluster, sch.Enabled)
 	var c cursor

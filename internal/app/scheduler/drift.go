@@ -19,7 +19,8 @@ import (
 // A schedule with action = "drift" changes nothing. It compares the cluster with the site's files, and notifies the
 // differences (drift). The last result is stored on the board, so that only new and resolved differences are notified.
 
-// checkDrift runs the drift check of a claimed scheduled run. The outcome has no status if the check was interrupted.
+// checkDrift runs a claimed drift check, and keeps the result in w.driftReport for storeDrift. The status is OK even with
+// drift, Failed if something could not be compared, and empty if the check was interrupted or must wait for another run.
 func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule.Outcome, error) {
 	outcome := schedule.Outcome{Firing: claim.Firing}
 	report, err := w.controller.Drift(ctx, w.requestForClaim(claim), w.sch.Undeclared, w.signals)
@@ -30,7 +31,7 @@ func (w *worker) checkDrift(ctx context.Context, claim schedule.Claim) (schedule
 		report = &drift.Report{}
 		report.AddUnknown(drift.Place{}, err, w.controller.Secrets.Redact)
 	}
-	if other := w.findOtherLease(ctx, claim); other != nil && startedByTimer(claim) { // a run began meanwhile, and is half done
+	if other := w.findOtherLease(ctx, claim); other != nil && startedByTimer(claim) { // another run's unfinished work would look like drift
 		return outcome, &leaseHeldError{other}
 	}
 	w.driftReport = report

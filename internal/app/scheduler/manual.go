@@ -14,7 +14,6 @@ import (
 // This file implements `pxrun schedule pause` and `resume`. Each edits the schedule's entry on the board,
 // so it takes effect on all controllers.
 
-// editEntry changes the entry of a schedule.
 func (s *Scheduler) editEntry(ctx context.Context, name string,
 	change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
 	sch, err := s.findSchedule(name)
@@ -72,7 +71,7 @@ func (s *Scheduler) Pause(ctx context.Context, name, until, reason string) (Stat
 }
 
 func parseUntil(text string, now time.Time) (until time.Time, _ error) {
-	until, _ = input.Time(text, now.Location()) // zero if it is none
+	until, _ = input.Time(text, now.Location()) // zero if text is not a date or time
 	if d, err := input.Duration(text); err == nil {
 		until = now.Add(d)
 	}

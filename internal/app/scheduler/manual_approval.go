@@ -18,7 +18,7 @@ func (s *Scheduler) Approve(ctx context.Context, name string, yes bool) (Status,
 	return s.ApproveOnly(ctx, name, time.Time{}, yes)
 }
 
-// ApproveOnly is Approve for the scheduled run that is due at a time; the zero time stands for any.
+// ApproveOnly is like Approve, but refuses unless the open request is for the run at due. A zero due matches any request.
 func (s *Scheduler) ApproveOnly(ctx context.Context, name string, due time.Time, yes bool) (Status, error) {
 	status, err := s.editEntry(ctx, name, func(sch schedule.Schedule, b *schedule.Board, now time.Time) error {
 		return s.answerApprovalRequest(sch, b.Entry(name), name, due, now, yes)

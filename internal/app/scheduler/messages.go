@@ -38,7 +38,7 @@ func (w *worker) messageIDPrefix(due time.Time) string {
 	return fmt.Sprintf("%s/%d", w.sch.Name, due.Unix())
 }
 
-// requestApproval posts the request for an approval.
+// requestApproval notifies the approvers of e.Question. changed describes the edits since an earlier request, or is "".
 func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFunc) {
 	q := e.Question
 	name, what := cmp.Or(w.sch.Family, w.sch.Name), w.sch.Terms()
@@ -55,7 +55,7 @@ func (w *worker) requestApproval(e *schedule.Entry, changed string, post postFun
 		body += "\nThe previous run: " + Status{Schedule: w.sch}.Describe(e.History[n-1])
 	}
 	m := notify.Message{
-		ID:    fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.controller.Now().Unix()), // it may be asked anew
+		ID:    fmt.Sprintf("%s%s/%d", schedule.QuestionPrefix, w.messageIDPrefix(q.Due), w.controller.Now().Unix()), // a repeated request needs a new ID
 		Event: event.MomentPaused, Subject: w.subject("needs an approval"), Body: body, Expires: q.Until,
 	}
 	if post(m, w.sch.Approval.Ask...) {
@@ -110,7 +110,8 @@ func (w *worker) adviceToStart(outcome schedule.Outcome, notifyEvent string) str
 	return ""
 }
 
-// reportUnknown reports, once, a scheduled run that is due while this controller cannot read the board.
+// reportUnknown notifies, once, that a due run may have been missed because this controller cannot read the board.
+// It is silent during a blackout, which would skip the run anyway.
 func (w *worker) reportUnknown(due time.Time, cause error) {
 	if _, inBlackout := w.sch.Blackout.Covers(due); inBlackout {
 		return

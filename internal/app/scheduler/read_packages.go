@@ -66,8 +66,8 @@ func (s *Scheduler) packagesOf(ctx context.Context, h inventory.Host, before []t
 }
 
 // readPackageFingerprint returns a hash of the cluster's package versions after a run. Later waves and schedules with
-// same_versions use it to detect changes since. It returns "" if none of them needs it, or if reading or one of the
-// checks fails.
+// same_versions use it to detect changes since. checks are commands that must first succeed on each node, such as
+// unchangedSince. The result is "" if no schedule needs the hash, or after an error.
 func (w *worker) readPackageFingerprint(ctx context.Context, checks ...transport.Command) string {
 	inFirstWave := len(w.members) > 0 && w.members[0].Wave == w.sch.Wave
 	hasFollower := slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {

@@ -52,7 +52,6 @@ func (s *Scheduler) readRollout(ctx context.Context, members []schedule.Schedule
 	return r
 }
 
-// readBoards calls readMember for all clusters in parallel.
 func (s *Scheduler) readBoards(ctx context.Context, members []schedule.Schedule) schedule.Rollout {
 	return wait.All(members, maxConnections, func(sch schedule.Schedule) schedule.Member {
 		w := s.newWorker(sch, nil)

@@ -25,9 +25,9 @@ const recordOutcomeTimeout = 5 * time.Minute
 // runClaim starts or resumes the run that this process has claimed, and renews the claim meanwhile. What then becomes
 // of the claim depends on the run:
 //
-//  1. It could not start, because another run has the cluster's lease: it is postponed.
-//  2. It has ended: its outcome replaces the claim.
-//  3. A shutdown of this machine has cut it short: the claim is handed over to the next controller.
+//  1. It could not start, because another run has the cluster's lease: it is postponed (postponeForLease).
+//  2. It has ended: its outcome replaces the claim (recordOutcome).
+//  3. A shutdown of this machine has cut it short: the claim is handed over to the next controller (handOverClaim).
 //  4. It is unfinished for another reason: the claim expires, at once if there is an error, and a takeover follows.
 func (w *worker) runClaim(ctx context.Context, claim schedule.Claim) error {
 	renewCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
@@ -97,5 +97,4 @@ func (w *worker) renewClaim(ctx context.Context) {
 	}
 }
 
-// startedByTimer reports whether no person has started the claimed run.
 func startedByTimer(claim schedule.Claim) bool { return claim.StartedBy == "" }

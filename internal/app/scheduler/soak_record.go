@@ -12,14 +12,13 @@ import (
 // This file reads a cluster's soak.Record, which has the state right after its last upgrade (the baseline) and the
 // incidents since, such as a crashed guest. The parameter m is the schedule's state on the cluster's board.
 
-// soakStore gives access to the schedule's soak record on its cluster.
 func (w *worker) soakStore() soak.Cluster {
 	return soak.Of(w.doc.Site, w.sch.Cluster, w.sch.Name, w.board, w.net.Open)
 }
 
 // readSoakRecord reads the soak record of the cluster's last successful run. The record is missing if that run used an
 // older release, was resumed manually, or lost its controller at the end. It is then rebuilt from the nodes' logs, and
-// stored if mode is readWrite.
+// stored if mode is readWrite and all nodes have answered. Otherwise the next call rebuilds it again.
 func (w *worker) readSoakRecord(ctx context.Context, m schedule.Member, mode accessMode) (soak.Record, error) {
 	store, lastSuccess := w.soakStore(), m.LastGood()
 	record, err := store.Read(ctx)

@@ -97,7 +97,7 @@ func (u *Upgrade) reportOutcome(ctx context.Context, interrupted bool) error {
 	return controller.Exit(engine.ExitRefused)
 }
 
-// updateReasons says what the clusters that are left wait for, now that others have run.
+// updateReasons refreshes WhyNotRun of the waiting clusters, because this command's runs may have begun a soak or a hold.
 func (u *Upgrade) updateReasons(ctx context.Context, waiting []*controller.Part) {
 	rollout := u.scheduler.readRollout(ctx, u.members)
 	u.scheduler.examineClusters(ctx, rollout, readWrite)

@@ -32,7 +32,7 @@ func (u *Upgrade) plan(ctx context.Context, signals *controller.Interrupts, mode
 	selectsFirstWave := slices.ContainsFunc(rollout, func(m schedule.Member) bool {
 		return rollout.InFirstWave(m) && !u.isUnselected(m.Cluster)
 	})
-	if selectsFirstWave && rollout.Over(u.selectedClusters) { // the last round has ended, so this command starts a new one
+	if selectsFirstWave && rollout.Over(u.selectedClusters) { // step 3: only the first wave can start a new round
 		for _, m := range rollout {
 			if m.Stale != "" { // the reason why its versions no longer count as tested
 				u.scheduler.controller.View.Warn("starting a new round, with a new soak: " + m.Stale)

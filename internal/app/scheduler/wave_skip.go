@@ -8,7 +8,7 @@ import (
 )
 
 // In an upgrade in waves, a cluster's run is skipped if it cannot start in time. That is normal during a long soak, and
-// the next scheduled run tries again. A skip only needs a person's attention if it has a hold, which is so if:
+// the next scheduled run tries again. In three cases, newWaveSkip gives the skip a hold, which asks a person to act:
 //
 //  1. a problem, such as an incident or a missing approval, has already put the cluster on hold;
 //  2. the schedule has no time window, and the upgrades of other clusters have outlasted the longest wait; or

@@ -15,7 +15,8 @@ const (
 	// pollInterval and pollLimit are the interval and the limit for polling an expiring claim and its run's lease.
 	pollInterval = 5 * time.Second
 	pollLimit    = 3 * time.Minute
-	// shutdownGrace is how long a machine may still tick after a run has ordered its restart. It must not take that run over.
+	// shutdownGrace delays a schedule's next check after its run has ordered a reboot of this machine. The timer may still
+	// tick during the shutdown, and this machine must not take the run over then.
 	shutdownGrace = 45 * time.Second
 )
 
