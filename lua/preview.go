@@ -23,11 +23,11 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	if inParallel := s.wide; inParallel {
 		s.preview.NoteBranch() // the real run may make the calls in another order
 	}
-	argsShowExactChange := f.Name == "run" || f.Name == "write" // they hold the command or the file's content
+	argsShowExactChange := f.Name == "run" || f.Name == "write" // They hold the command or content, so the plan can show it as certain.
 	call := &preview.Call{Literal: argsShowExactChange}
 	call.Subject, _ = subjectOf(args)
 	if skipsSleep := name == "time.sleep" && !s.preview.Waits(); skipsSleep {
-		// SkipSleep fails after many sleeps without a change: the script is polling, perhaps forever.
+		// Case 1. SkipSleep fails after many sleeps without a change: the script is polling, perhaps forever.
 		if err := s.preview.SkipSleep(); err != nil {
 			s.noteGap(l, "waits")
 			return nil, s.meter.end(err)
@@ -36,11 +36,11 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	// outside lets the other Lua threads run meanwhile, so lastCall, which noteGap uses, must be set afterwards.
 	values, err := s.outside(func(ctx context.Context) ([]Value, error) { return perform(call.In(ctx)) })
 	s.lastCall = fmt.Sprint(name, args)
-	if mayBePlannedDifferently := call.Doubt != ""; mayBePlannedDifferently {
+	if mayBePlannedDifferently := call.Doubt != ""; mayBePlannedDifferently { // Case 2. Doubt is the reason as text, and not a resume's doubt.
 		s.noteGap(l, call.Doubt)
 	}
 	if call.Skipped && err == nil {
-		// The results of a skipped change are guesses. Placeholders record a gap only if the script uses them.
+		// Case 3. The results of a skipped change are guesses. Placeholders record a gap only if the script uses them.
 		return s.placeholders(l, name, call, values), nil
 	}
 	if name == "task" {
@@ -54,7 +54,7 @@ func (s *session) callInPreview(l *lua.LState, f *Func, name string, args []Valu
 	return values, err
 }
 
-// noteGapIfReadMayDiffer records a gap if a call has read something that an earlier, skipped call may affect.
+// noteGapIfReadMayDiffer handles case 4: the call has read something that an earlier, skipped call may affect.
 func (s *session) noteGapIfReadMayDiffer(l *lua.LState, f *Func, name string, args []Value, subject preview.Subject) {
 	source := sourceOf(name)
 	if source == readsNothing {

@@ -20,7 +20,8 @@ import (
 func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) int {
 	scope := s.scopeOf(l) // the part of the record to which the call belongs, such as that of the current step
 
-	// A resumed script may hold guests from recorded results. Nobody must have replaced those guests since.
+	// A resumed script may hold guests from recorded results, and ends here if somebody has replaced one. If the cluster cannot
+	// be read, only a guest's method ends the script, because another call may be about to start the cluster.
 	actsOnGuest := strings.HasPrefix(name, "guest:")
 	s.verifyGuests(l, actsOnGuest)
 	call.Changes = changedSubject(name, args) // what the call may change, such as a host or a guest
@@ -59,7 +60,6 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 	return len(luaResults)
 }
 
-// markChanged makes the results of a call say that it has changed something.
 func markChanged(f *Func, values []Value) {
 	if len(values) != 1 || len(f.Returns) != 1 {
 		return

@@ -17,7 +17,7 @@ import (
 //  3. A read, such as host:read, answers with the result that it returns now.
 //  4. Any other call, such as a command that has changed something, has no answer.
 //
-// Cases 2 and 3 make the call as a probe: it reads from the host, but any change is intercepted.
+// Cases 2 and 3 use call.Probe, which is unrelated to a module's probes: the call reads from the host, but any change is intercepted.
 
 // declarativeCalls make a change only if the state that they declare is not in effect.
 var declarativeCalls = []string{"task", "host:write", "guest:set", "guest:start", "guest:shutdown", "guest:snapshot"}

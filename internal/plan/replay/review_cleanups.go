@@ -6,21 +6,21 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// A Lua script can catch a failure and clean up: it mounts a disk, fails to copy a file, and unmounts the disk. A resume
-// that retried only the copy would be wrong. This file finds such cleanups, and notes facts for resume.Decide:
-//  1. If the failed step has cleaned up itself, it starts over as a whole. The user is asked about the commands before
-//     the step, which may have prepared it.
-//  2. Otherwise nothing shows which work belongs together. The user is asked about the cleanups, and about the earlier
-//     changes on their machines.
+// A Lua script mounts a disk, fails to copy a file, catches that failure, and unmounts the disk. The unmount is a "cleanup": it has
+// reverted the mount, so a resume must not retry only the copy. findCleanups guesses the cleanups, and reviewCleanups applies one rule:
+//  1. A cleanup is inside the Lua step(name, fn) that has failed. All calls of that step start over. The user is asked about earlier
+//     commands in the code around the step, because the mount may be there.
+//  2. Otherwise nothing shows which calls belong together. The user is asked about both the mount and the unmount.
 
-// reviewCleanups applies these rules to one failed call. withoutFailures shows the calls that the script would make without
-// the failure.
+// reviewCleanups notes the facts for resume.Decide that follow from one failed call. withoutFailures is a dry run, an execution of
+// the script that changes nothing, in which that call succeeds.
 func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 	earlier := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.position < failure.position && r.isSuccessfulChange(c) })
 	cleanups := r.findCleanups(failure, earlier, withoutFailures)
 	if len(cleanups) == 0 {
 		return
 	}
+	// A cleanup does not say what it reverts, so any earlier change on its machine may be the mount.
 	perhapsReverted := lists.Filter(earlier, func(c *pastCall) bool { return r.sharesMachineWithAny(c, cleanups) })
 	step := r.past.stepAround(failure.Scope) // "" outside steps
 	inStep := func(c *pastCall) bool { return r.past.isInside(c.Scope, step) }
@@ -38,15 +38,15 @@ func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 		return
 	}
 	// Rule 2: ChangesAfterFailure leads to a question.
-	failure.facts.ChangesAfterFailure = true // for the commands that have succeeded within it
+	failure.facts.ChangesAfterFailure = true // A failed task() call may contain successful commands, which inherit this fact.
 	for _, c := range slices.Concat(perhapsReverted, cleanups) {
 		c.facts.ChangesAfterFailure = true
 	}
 }
 
-// findCleanups returns the changes after a failure that may have reverted the earlier changes. There are two kinds:
-//   - a change in or around the failed step, on a machine of the failed work (in the example, the mount and the copy);
-//   - a change in an error handler, on the machine of any earlier change.
+// findCleanups returns the successful changes after a failure that show either of two signs:
+//   - continuesFailedWork: it is near the failure, on the machine of the failed call or of an earlier change that is near too;
+//   - isInErrorHandler: the script makes it only because of the failure. It may then be on the machine of any earlier change.
 func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, withoutFailures *dryRun) (cleanups []*pastCall) {
 	failedWork := append(lists.Filter(earlier, func(c *pastCall) bool { return r.isNearFailure(c, failure) }), failure)
 	for _, c := range lists.Filter(r.callsAfter(failure), r.isSuccessfulChange) {
@@ -61,8 +61,8 @@ func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, withoutF
 	return cleanups
 }
 
-// isNearFailure reports whether a call is in the failed step, or in the code around that step. Any other step has
-// declared its work as separate.
+// isNearFailure is false only if the two calls are in separate Lua steps, neither of which contains the other. With such
+// steps, the script has declared their work as independent.
 func (r *reviewer) isNearFailure(c, failure *pastCall) bool {
 	return r.past.isInStepOf(c.Scope, failure.Scope) || r.past.isInStepOf(failure.Scope, c.Scope)
 }

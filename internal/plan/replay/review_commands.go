@@ -6,11 +6,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A resume normally skips the commands that have succeeded within an unfinished task() call (see commands.go). This file
-// finds the exceptions, in which such a command starts over, or the user is asked.
+// A Lua script's task() call runs a command on pve1 and pve2, and fails on pve2. A resume retries the call, but normally skips
+// the command on pve1 (see commands.go). This file finds the exceptions, in which that command starts over, or the user is asked.
 
-// reviewCommands decides about each such command, and drops the records of those that start over. It returns the calls that
-// have such commands, but that the script no longer makes.
+// reviewCommands decides about each successful command, and drops the records of those that start over. It returns the "abandoned"
+// calls, which the script no longer makes. An edited call looks new, so ClaimCommand searches those calls for its commands.
 func (r *reviewer) reviewCommands() (abandoned []address) {
 	for _, call := range r.recordedCalls {
 		commands := r.past.commands[call.address()]
@@ -27,14 +27,14 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 				item.Decision = r.decideInRunbook()
 				item.Work += " (if still due)"
 			}
-			if item.Reason == resume.Finished && r.log.valueOf(c.Entry) == "" {
+			if item.Reason == resume.Finished && r.log.valueOf(c.Entry) == "" { // To skip it, the resume needs its recorded outputs.
 				item.Decision = resume.Decision{Action: r.choice.Action(), Reason: resume.OutputLost}
 			}
 			if item.Action == resume.StartOver {
 				r.addDecisions(c.dropped())
 			} else if isAbandoned && item.Action == resume.Skip {
 				item.Decision = resume.Decision{Action: resume.StartOver, Reason: resume.Edited}
-				item.Work += " (only if the command itself has changed)" // ClaimCommand finds that out
+				item.Work += " (only if the command itself has changed)" // The record stays, so the run still skips an equal command.
 			}
 			call.commandItems = append(call.commandItems, item)
 		}
@@ -51,15 +51,14 @@ func (r *reviewer) decideInRunbook() resume.Decision {
 	return resume.Decision{Action: resume.StartOver, Reason: resume.FollowsChange}
 }
 
-// commandFacts collects the input of resume.Decide for the successful command c of an unfinished call.
 func (r *reviewer) commandFacts(call *pastCall, c *pastCommand) resume.History {
 	facts := resume.History{
 		Finished:            true,
 		CleanedUp:           call.facts.CleanedUp,
 		ChangesAfterFailure: call.facts.ChangesAfterFailure,
 		Undone:              c.surelyUndone,
-		MayHavePrepared:     c.undone || c.Command.MayBeNeeded,
-		EditUnknown:         c.Command.FromFile && r.cfg.SiteEdited,
+		MayHavePrepared:     c.undone || c.Command.MayBeNeeded,      // the script's undo, or the command's own, may have reverted it
+		EditUnknown:         c.Command.FromFile && r.cfg.SiteEdited, // an edit of its file would not show in the call's arguments
 	}
 	// If an earlier call runs again and stops a service, this command may be needed to start the service again.
 	for _, earlier := range r.recordedCalls {

@@ -17,7 +17,6 @@ func (r *reviewer) updatePrediction() { r.predictedResume = r.dryRunWith() }
 // dryRunWith performs a dry run with the decisions so far and the additional entries.
 func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
 
-// dryRunWithAnswer performs a dry run in which one call returns the given answer.
 func (r *reviewer) dryRunWithAnswer(c *pastCall, answer string) *dryRun {
 	return r.dryRunWith(c.withAnswer(answer))
 }
@@ -37,7 +36,7 @@ func (r *reviewer) dryRunWithSubstitutes(results []Entry) *dryRun {
 	return r.dryRunWith(append(steps, results...)...)
 }
 
-// executeDryRun runs the script with the settings in dry, and fills dry with the outcome.
+// executeDryRun runs the script on a copy of the journal that ends with r.decisions and more. dry has the settings, and gets the outcome.
 func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
 	dry.findings = r.findings
 	dry.reached = map[address]*dryRunCall{}

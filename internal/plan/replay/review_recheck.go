@@ -6,8 +6,9 @@ import "slices"
 // pxrun checks the recorded calls again, both when the run stops and before it is resumed: it repeats each read, and plans
 // each change without making it. This file selects the calls to check.
 
-// selectCallsToRecheck adds the calls to r.needsPresentAnswer. Normally these are all finished calls, except for the early rounds
-// of polling loops. If the run has crashed and nobody has intervened, only the work that runs again needs a check.
+// selectCallsToRecheck adds all finished calls to r.needsPresentAnswer, with two exceptions:
+//   - an early round of a polling loop, because only the last round's result is expected to be still true;
+//   - if nobody has intervened since a crash, any call that does not concern work that runs again.
 func (r *reviewer) selectCallsToRecheck() {
 	ahead := lookAheadOfReads(r.recordedCalls)
 	changeWasLost := false

@@ -11,8 +11,8 @@ import (
 //   - A read gives its first result ("answer") again, although it gave another one when the run stopped. For example,
 //     the script found a directory missing and created it, and now the directory is missing again.
 //
-// r.predictedResume is a dry run of the script, which shows the calls that the resume would make. If
-// r.untouchedSinceCrash is set, nothing can have been reverted.
+// r.predictedResume is a dry run of the script, which shows the calls that the resume would make. r.untouchedSinceCrash
+// means that the run has crashed and nobody has intervened since, so nothing can have been reverted.
 
 // reviewDeclaredState looks for the first sign. The state must be gone now, and the run itself must not be the cause.
 func (r *reviewer) reviewDeclaredState(c *pastCall) {
@@ -100,5 +100,5 @@ func (r *reviewer) noteReverted(c *pastCall) {
 		r.decideRetry(c)
 		return
 	}
-	r.acceptAsOwnChange(c)
+	r.acceptAsOwnChange(c) // The revert is not the run's work, but recording it as such keeps later resumes from asking again.
 }

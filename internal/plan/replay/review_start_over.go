@@ -10,8 +10,8 @@ import (
 // example, if a configuration file is written again, the restart after it runs again too. This file finds those
 // followers among the recorded calls (r.recordedCalls), and records that they start over.
 
-// arrangeStartOvers adds an Invalidated entry for each call that resume.Decide starts over. Followers come later in the list,
-// so the same loop reaches them after they were marked.
+// arrangeStartOvers invalidates the record of each call that resume.Decide starts over, so that the resume makes the call again.
+// markFollowers sets FollowsChange on later calls, from which resume.Decide derives their action when this loop reaches them.
 func (r *reviewer) arrangeStartOvers() {
 	before := len(r.decisions)
 	for _, c := range r.recordedCalls {
@@ -29,7 +29,6 @@ func (r *reviewer) arrangeStartOvers() {
 	}
 }
 
-// markFollowers marks the later work on the same machine as c, so that it starts over too.
 func (r *reviewer) markFollowers(c *pastCall) {
 	if c.Kind != ChangeDone && !c.facts.AnswerChanged && !c.facts.WorkReverted {
 		return // a read that is merely repeated does not affect later work

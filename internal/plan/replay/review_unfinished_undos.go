@@ -9,7 +9,7 @@ func (r *reviewer) reviewUnfinishedUndos() {
 		return
 	}
 	for _, registeredAt := range r.past.unfinishedUndos {
-		r.past.markCommandsUndone(registeredAt, false) // the finished commands within a failed task() call
+		r.past.markCommandsUndone(registeredAt, false) // for commands within a failed task() call; false means "perhaps undone"
 		for _, c := range r.recordedCalls {
 			wouldBeSkipped := r.isFinishedChange(c) && !c.invalidated
 			if wouldBeSkipped && c.position > registeredAt {

@@ -42,7 +42,8 @@ type Origin struct {
 	Always bool `json:"always,omitempty"`
 	// Renewed means that the change expires unless its script is repeated; see Request.Renew.
 	Renewed bool `json:"renewed,omitempty"`
-	// RecordsStart means that the version that has registered the undo writes Started and Renewed, so their absence is a fact.
+	// RecordsStart is false if an older pxrun has registered the undo, which wrote neither the event Started nor the field Renewed.
+	// A resume must then assume that the temporary change may have ended.
 	RecordsStart bool `json:"records_start,omitempty"`
 
 	// Function identifies the Lua function, and Values are the values that the script has explicitly registered for it.
