@@ -120,7 +120,7 @@ func (c Change) affectsFileReader(r Reader) bool {
 }
 
 // IsDirect reports whether the change may create or remove exactly what an affected task needs. That is true of the
-// site's own code, and of a change that names the task's path.
+// site's own commands and scripts (Anything), and of a change that names the task's path (Listed).
 func (c Change) IsDirect() bool { return c.Reach == traits.Anything || c.Reach == traits.Listed }
 
 // bypassesForecasts reports whether the change may alter Proxmox VE's objects unnoticed. The modules for those objects

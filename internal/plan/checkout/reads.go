@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 )
 
-// Kind says how a value is compared.
+// Kind says how an input is compared. The exported kinds are for values, and the others for files.
 type Kind int
 
 const (
@@ -26,7 +26,7 @@ const (
 	// Secret values are Private, and are compared only if both checkouts have read them. Loading a site fails anyway if a
 	// required secret is missing.
 	Secret
-	// loadedFile was read by the load.
+	// loadedFile is a file that was passed to File with its text. Both checkouts must read it.
 	loadedFile
 	// namedFile is a file that a task's arguments name. Such files are discovered at varying times, so they are compared only
 	// if both checkouts know them.
@@ -107,8 +107,8 @@ func (r *Reads) Named(path string) bool {
 	return r.add(path, namedFile, func() string { return contentOf(path) })
 }
 
-// Arguments notes the files that the arguments of a task name, and what its script can require. A field with the tag
-// local:"written" names a file that the task writes.
+// Arguments notes the files that the arguments of a task name, and the Lua files that its script can require. It omits
+// fields with the tag local:"written": the task writes those files, so they are not inputs.
 func (r *Reads) Arguments(args any) {
 	if r == nil {
 		return

@@ -52,7 +52,6 @@ func (p Policy) With(o Overrides) Policy {
 	return p
 }
 
-// withLegacyList adds one rule for each word in an argument's list.
 func (p Policy) withLegacyList(argument string, words []string, matches func(word string, problem Problem) bool) Policy {
 	for _, word := range words {
 		excuse := Excuse{Text: fmt.Sprintf("%s = [%q]", argument, word), Legacy: true}

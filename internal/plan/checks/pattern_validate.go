@@ -40,7 +40,6 @@ func Validate(name string) error {
 	return e.validate(name)
 }
 
-// validate checks a name against the rules of its check.
 func (e Entry) validate(name string) error {
 	given := parsePattern(name)
 	level, knownLevel := e.levelOf(given.level)

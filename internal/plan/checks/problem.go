@@ -73,8 +73,8 @@ func (p Problem) Acceptable() bool {
 	return e.Accept != Never && (e.FatalLevel == 0 || p.Level < e.FatalLevel)
 }
 
-// Advisable reports whether advice may offer to accept the problem. It may not if that risks an outage, or if the plan
-// would pass, and the node's drain or reboot would then fail.
+// Advisable reports whether pxrun may suggest accepting the problem. It must not if that risks an outage, or only postpones
+// the failure from the plan to the node's drain or reboot (FailsRunAnyway).
 func (p Problem) Advisable() bool {
 	return p.Acceptable() && !p.RisksOutage() && !p.matchesAny(entryOf(p.Check).FailsRunAnyway)
 }
@@ -101,7 +101,7 @@ func (p Problem) matchesAny(patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return glob(pattern, p.series()) || glob(pattern, p.Name()) })
 }
 
-// ClusterWide is the name that a node's dead storage has if it is dead on all nodes; "" for any other name.
+// ClusterWide turns "storage:pve1:nfs" into "storage:nfs", the name for that fault on all nodes. It returns "" for other names.
 func ClusterWide(name string) string {
 	p := Parse(name, NodeOf(name))
 	if p.Check != "storage" || p.Node == "" {
@@ -130,7 +130,8 @@ func (e Entry) levelOf(word string) (level int, ok bool) {
 	return level, err == nil && level > 0
 }
 
-// Parse gives the problem of a stored name, without its causes. node is the node that the name may have.
+// Parse gives the problem of a stored name, without its causes. The name's second part becomes Node only if it equals node,
+// because it may also be a subject: "ha:x" can name a node or a guest.
 func Parse(name, node string) Problem {
 	given := parsePattern(name)
 	p := Problem{At: given.at}

@@ -60,8 +60,8 @@ func (p Place) RescueOf() *Block {
 	return nil
 }
 
-// After gives the section of p in the innermost block that also contains the earlier place. It reports whether that
-// section follows the one of the earlier place.
+// After gives the section of p in the innermost block that also contains the earlier place. It reports whether that is a later
+// section: for p in the rescue section and earlier in the body, it returns (Rescue, true).
 func (p Place) After(earlier Place) (Section, bool) {
 	depth := p.sharedDepth(earlier)
 	if depth < 0 {
@@ -82,11 +82,12 @@ func (p Place) sharedDepth(other Place) int {
 // Failure is a task that has failed on a host.
 type Failure struct {
 	Place Place
-	// Rescuer is the block at which the failure ends. If it is nil, the failure leaves all blocks.
+	// Rescuer is the block whose rescue section handles the failure, which thus ends there. It is nil if no block does so.
 	Rescuer *Block
 }
 
-// Bypasses reports whether the host skips a later task at p because of the failure.
+// Bypasses reports whether the host skips a later task at p because of the failure. The innermost block around both tasks decides.
+// The result is false if there is no such block, or if a block nested in it has already rescued the failure.
 func (f Failure) Bypasses(p Place) bool {
 	depth := p.sharedDepth(f.Place)
 	rescuedByInnerBlock := slices.ContainsFunc(f.Place[depth+1:], func(inner Frame) bool { return inner.Block == f.Rescuer })

@@ -43,7 +43,6 @@ func (d *Digester) anyLooksSecret(digest string, texts []namedText) bool {
 	return found
 }
 
-// encoder collects the values of arguments.
 type encoder struct {
 	sum       hash.Hash
 	texts     []namedText

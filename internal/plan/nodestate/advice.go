@@ -21,7 +21,8 @@ const (
 	Rollback
 )
 
-// Fits reports whether a message may advise a command for the node.
+// Fits reports whether a message may advise a command for the node. The order of the cases matters: nothing fits while the run is
+// running, and only Resume during manual work. The last case is Rollback, which needs an installation that can be rolled back.
 func (n Node) Fits(c Command) bool {
 	switch {
 	case n.Running: // the run is still running
@@ -47,7 +48,8 @@ func (all Nodes) Releasable(run string) bool {
 	})
 }
 
-// NextStep says how to finish the work on the node; "" if no work is unfinished.
+// NextStep says how to finish the work on the node; "" if no work is unfinished. The first case that applies decides, so the
+// node's State matters only if neither a person nor a run is working on the node.
 func (n Node) NextStep() string {
 	resume := "pxrun resume " + n.Run
 	switch {

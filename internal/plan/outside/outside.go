@@ -83,7 +83,7 @@ type LeftOutError struct{ Door Door }
 
 func (*LeftOutError) Error() string { return "a rehearsal does not contact external services" }
 
-// NeverLeft reports whether an error proves that the action had no effect. A timeout does not prove that.
+// NeverLeft reports whether an error proves that nothing was sent or saved. A failure to connect does; a missing reply does not.
 func (a Action) NeverLeft(err error) bool {
 	if a.Kind == File {
 		return err != nil

@@ -39,7 +39,7 @@ type Setting struct {
 	Word string
 	// From and To are its place in the text.
 	From, To int
-	// Instead says that it begins an alternative to the settings before it.
+	// Instead says that the setting begins an alternative to those before it, like b in "a = 1 or b = 2".
 	Instead bool
 }
 
@@ -92,7 +92,6 @@ func Assignment(attribute, value, word string) Permission {
 	return Permission{text, link{setting: Setting{Attribute: attribute, Value: value, Word: word, To: len(text)}}}
 }
 
-// hclLiteral formats a value as HCL.
 func hclLiteral[V scalar](value V) string {
 	text := fmt.Sprintf("%#v", value)
 	return strings.ReplaceAll(strings.ReplaceAll(text, "${", "$${"), "%{", "%%{")

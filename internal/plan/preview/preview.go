@@ -26,7 +26,7 @@ func (g Gap) Place() string { return fmt.Sprintf("%s:%d", g.File, g.Line) }
 var ErrEndless = errors.New("the preview ends here, in a loop that waits for something to change")
 
 const (
-	// maxRepeats is how often a line may meet the same gap after the same call.
+	// maxRepeats is how often Note may get the same gap and call before the script counts as an endless loop.
 	maxRepeats = 100
 	// maxDifferentCalls ends a loop whose calls differ each time.
 	maxDifferentCalls = 20_000

@@ -14,7 +14,8 @@ import (
 // Source is where a read gets its answer.
 type Source int
 
-// The sources. A GuestConfig has the planned changes of the guest's own methods applied to it; a Guest has not.
+// The sources: Host for host:read, Guest for guest:query, GuestConfig for guest:config, Cluster for the cluster's API, Server for HTTP.
+// The preview simulates a guest's own methods on its GuestConfig, so skipping them cannot make such a read wrong.
 const (
 	Host Source = iota + 1
 	Guest

@@ -11,14 +11,14 @@ type Key struct{ Step, Host string }
 // Index is the progress of a run.
 type Index struct {
 	Tasks map[Key]Task
-	// Temporary has the steps that have registered an undo.
+	// Temporary has the steps that have registered an undo. The next two sets are subsets of it.
 	Temporary map[string]bool
-	// MayHaveEnded has those with a change that can end without an entry in the journal. Either the change expires unless a
-	// running process renews it, or an older version has registered its undo.
+	// MayHaveEnded has those that a resume always plans again, because the journal cannot show that their change is still in effect:
+	// the change expires unless a running process renews it, or an older version has registered its undo.
 	MayHaveEnded map[string]bool
-	// Renewed has those whose temporary changes are all renewed. Any other undo may also revert the work of later tasks.
+	// Renewed has those that renew all their temporary changes, such as a silence of alerts. Repeating them repeats no later task.
 	Renewed map[string]bool
-	// A run that stops checks its finished work. Checks has the newest result for each item, and CheckCount their number.
+	// A run that stops checks its finished work. Checks has the newest result for each item, and CheckCount how often it was checked.
 	Checks     map[Work]Check
 	CheckCount map[Work]int
 	// Choices are the answers to the doubts of earlier resumes, oldest first. WasEdited says that a resume followed an edit.
@@ -108,7 +108,7 @@ func (x *Index) StopsBefore(position int) int {
 	return count
 }
 
-// FailedBeforeKill reports whether a task has failed, and the run has not come to its end since.
+// FailedBeforeKill reports whether a task has failed, and no RunEnded follows: the process was killed after the failure.
 func (x *Index) FailedBeforeKill(k Key) bool {
 	t := x.Tasks[k]
 	stillFailed := t.Ending == Failed && t.End > t.LastChange

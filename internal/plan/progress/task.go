@@ -27,11 +27,12 @@ type Task struct {
 	Made map[string]int
 	// BegunItems has the keys of the items that have begun a change.
 	BegunItems map[string]bool
-	// ChangedItems has those that later tasks see as changed. NewIndex adds the items that a crash has left without an outcome.
+	// ChangedItems has the begun items that later tasks see as changed. NewIndex adds those that a crash has left without an outcome.
 	ChangedItems map[string]bool
-	// UnchangedItems has those whose command has run, but whose changed_when was false.
+	// UnchangedItems has the begun items whose command has succeeded, but whose changed_when was false.
 	UnchangedItems map[string]bool
-	// UndoneItems has those whose own undo has begun since they last succeeded. The value is Undone or UndoneAlways.
+	// UndoneItems has those whose own undo has begun since they last succeeded. The value is UndoneAlways only if all these undos
+	// also run after a success, and so are probably not meant to revert the work of later tasks. Otherwise it is Undone.
 	UndoneItems map[string]Kind
 	// Identities holds the digest of the arguments with which each item last ran.
 	Identities Identities
@@ -49,7 +50,6 @@ func newTask() Task {
 	}
 }
 
-// addTaskEntry updates a task with its next entry in the journal.
 func addTaskEntry(task *Task, e Entry, position int) {
 	if e.Identities != nil {
 		maps.Copy(task.Identities, *e.Identities)

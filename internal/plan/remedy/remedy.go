@@ -19,7 +19,7 @@ import (
 type Remedy struct {
 	// Obstacles must be fixed in any case, because no option overrides them.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
-	// Fixes remove the causes of the other problems.
+	// Fixes are the other problems, which the user can either fix or get past with an option.
 	Fixes []Obstacle `json:"fixes,omitempty"`
 	// Options get past those problems without a fix, the least harmful first. The fields below combine all options.
 	Options []Option `json:"options,omitempty"`

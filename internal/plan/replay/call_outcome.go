@@ -21,9 +21,9 @@ type Outcome struct {
 	// Read is what the call has read, if it made no change.
 	Read Subject
 
-	// These flags are the exceptions to the default.
+	// These flags are the exceptions to the rule that reads are private and changes are not.
 
-	// Harmless marks a read that is not private because it is a fixed query, such as cluster:votes.
+	// Harmless marks a read that is not private because it is a fixed query, such as cluster:votes. It never counts as a condition.
 	Harmless bool
 	// Textless marks a read that is not private because its result is only a status.
 	Textless bool

@@ -50,7 +50,6 @@ func (p *past) hasUnreviewedFailure() bool { return p.failedAt > p.reviewedUpTo 
 // isSinceLastReview reports whether a call was made after a resume last reviewed the run's failures.
 func (p *past) isSinceLastReview(c *pastCall) bool { return c.position > p.reviewedUpTo }
 
-// readPast goes through the entries in the order of the journal.
 func readPast(entries []Entry) *past {
 	p := &past{
 		entries: entries, calls: map[address]*pastCall{}, callAt: make([]*pastCall, len(entries)), commands: map[address][]*pastCommand{},
