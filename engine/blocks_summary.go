@@ -36,7 +36,7 @@ func (r *run) isFullyHandled(n *node, o *outcome, host string) bool {
 	return o.handled != event.Rescued || r.hasRescued(n, host)
 }
 
-// hasRescued reports whether a host has completed the rescue section for a failure of n.
+// hasRescued reports whether each rescue task for a failure of n has ended on the host, without an unhandled failure of its own.
 func (r *run) hasRescued(n *node, host string) bool {
 	section := flow.Frame{Block: n.handlingBlocks.Rescuer(), Section: flow.Rescue}
 	for _, later := range r.records[n.index+1:] { // Each task has one record.

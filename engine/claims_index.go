@@ -85,7 +85,7 @@ func (index *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
 }
 
 // competesWith reports whether the claims of o are compared with those of another owner. Each host of a rolling block may
-// set its own value, because the block works on one host after the other.
+// set its own value, because the block works on one host after the other. Nor is an owner compared with itself or a later task.
 func (o claimOwner) competesWith(other claimOwner) bool {
 	otherHostOfBlock := o.node.block != nil && other.node.block == o.node.block && other.host != o.host
 	return other != o && other.node.index <= o.node.index && !otherHostOfBlock

@@ -22,7 +22,8 @@ func (p *planner) mayBeFixed(n *node, hp *HostPlan, cause *certainty.Change, err
 	if n.spec.Purpose == module.Check { // an assertion about facts, or a wait
 		return statusOf(err) != event.Unreachable
 	}
-	// A direct change runs the site's own code, or names a path. A refusal is the module's own decision, and stands.
+	// A direct change, such as a command or a write to the task's path, may create exactly what the task lacks. Affects excludes
+	// a cause that alters only the facts in the task's expressions. A refusal is the module's own decision, and stands.
 	isPlainFailure := statusOf(err) == event.Failed
 	return cause.IsDirect() && cause.Affects(hp.whatItReads) && isPlainFailure
 }

@@ -35,7 +35,8 @@ func (f *failedStarts) update(r gueststart.Report) bool {
 	return previous != r
 }
 
-// forgetIfOutageEnded sees every record that a module emits. A Downtime with a final duration means that the guest runs again.
+// forgetIfOutageEnded sees every record that a module emits. A Downtime means that the guest runs again, unless Least
+// is set: the guest is then down for "at least" that time.
 func (f *failedStarts) forgetIfOutageEnded(r module.Record) {
 	d, isDowntime := r.(module.Downtime)
 	if isStillDown := d.Least; isDowntime && !isStillDown {

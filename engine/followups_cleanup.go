@@ -62,7 +62,6 @@ func (r *run) completedTokens() []string {
 	return append(r.tokensFollowedUp(), r.orphanedTokens()...)
 }
 
-// allChanges lists the noted changes of earlier processes and of this one.
 func (f *followUpState) allChanges() []followup.Note {
 	return slices.Concat(f.earlierChanges, f.ownChanges)
 }
@@ -111,7 +110,7 @@ func (r *run) orphanedTokens() (tokens []string) {
 	return tokens
 }
 
-// hasSucceededEverywhere reports whether a task has succeeded on all of its hosts, with none of its items excluded.
+// hasSucceededEverywhere is false if the command line excludes one of the task's items, or all of its hosts.
 func (r *run) hasSucceededEverywhere(n *node) bool {
 	n.mu.Lock()
 	hosts := n.hosts

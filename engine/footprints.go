@@ -18,7 +18,8 @@ func (n *node) usesGeneralModule() bool {
 	return n.general.is
 }
 
-// footprint returns what the task reads and writes with the given arguments, which may be nil.
+// footprint returns what the task reads and writes with the given arguments, which may be nil. The first source that
+// applies decides: the module's own declaration, that of its arguments, or a default for the module's purpose.
 func (n *node) footprint(args any) traits.Footprint {
 	if f, declared := n.task.Module.(traits.Footprinter); declared {
 		return f.Footprint()
@@ -36,7 +37,6 @@ func (n *node) footprint(args any) traits.Footprint {
 	return traits.Footprint{Reads: traits.Objects, Writes: traits.System}
 }
 
-// footprintOf is the footprint that arguments declare; the zero value if they declare none.
 func footprintOf(args any) traits.Footprint {
 	if f, declared := args.(traits.Footprinter); declared {
 		return f.Footprint()
@@ -44,7 +44,6 @@ func footprintOf(args any) traits.Footprint {
 	return traits.Footprint{}
 }
 
-// readerOf describes what a task with footprint f reads on a host.
 func (n *node) readerOf(host string, f traits.Footprint) certainty.Reader {
 	return certainty.Reader{Host: host, Reach: f.Reads, Paths: f.ReadPaths, ClusterWide: n.spec.Scope == module.PerCluster}
 }

@@ -11,7 +11,7 @@ import (
 // gate is itself a task, which is only planned: it passes if its plan has no error.
 
 // Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
-// item.
+// item. A gate whose on_failure is Continue only warns. One with invalid hosts or items always fails.
 func (t *target) Gates() (all []module.Gate) {
 	for _, task := range t.n.task.Gates {
 		n := &node{task: task, spec: task.Module.Spec(), calls: map[callKey]*call{}}
@@ -39,15 +39,15 @@ func (t *target) Gates() (all []module.Gate) {
 	return all
 }
 
-// needsGateCheck reports whether the task drains its host and has gates, which must pass before the drain.
 func (n *node) needsGateCheck() bool { return n.drains() && len(n.task.Gates) > 0 }
 
+// drains recognizes a drain task by its module: a Roller orders the hosts of a rolling block and takes them out of service.
 func (n *node) drains() bool {
 	_, rolls := n.task.Module.(module.Roller)
 	return rolls
 }
 
-// checkGates checks the gates for the host that the task is about to drain, and returns the first failure.
+// checkGates returns the first failure among the gates of the host that is about to be drained. Only a drain task checks them here.
 func (t *target) checkGates(ctx context.Context) error {
 	if !t.n.needsGateCheck() {
 		return nil

@@ -35,7 +35,6 @@ func (g *rolling) endWatch(ctx context.Context) {
 	blockState.refuse(err.Error())
 }
 
-// endingForWatch says how the block has ended.
 func (g *rolling) endingForWatch() watch.Ending {
 	blockState := g.w
 	hasStoppedEarly := blockState.reason != ""
@@ -69,6 +68,7 @@ func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 		if w == nil {
 			continue
 		}
+		// With true, hold waits for a lease that is about to expire.
 		release, err := r.hold(ctx, work, true) // The check writes its record, so it needs the lease.
 		if err != nil {
 			return err

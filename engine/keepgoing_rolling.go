@@ -7,14 +7,15 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
-// In a rolling block, keep_going alone does not let a failed host continue. It has an effect in two cases only:
+// In a rolling block, a failed task (node) normally ends the work on its host. keep_going has two separate uses there:
 //
-//  1. A later task of the block handles the failure. The failed task then counts as repaired, and the host continues.
-//  2. All tasks of the block use keep_going. A failure then ends the block but not the run, which reports it at its end as a
-//     setback. This does not apply to a block that uses keep_going for case 1: if its repair fails too, the run stops.
+//  1. The host continues if the task has a repair: a later task of the block with, for example, "when = task.NAME.failed".
+//     A block that drains its hosts allows no repairs (markRepairedTasks).
+//  2. The block ends but the run continues, if all of the block's tasks use keep_going and none has a repair (keepsGoingPast).
+//     The failure becomes a setback, which the run reports at its end (rollAndKeepGoing).
 
-// markRepairedTasks marks the tasks of rolling blocks whose failure a later task of the block handles. Any other failure there
-// ends the work on its host, and so does every failure in a block that takes nodes out of service.
+// markRepairedTasks sets node.repaired before anything runs. That field means "has a repair", and not that a repair has happened.
+// Task.Handles has the paths of the tasks whose failure a task asks about.
 func (b *book) markRepairedTasks() {
 	for _, repair := range b.nodes {
 		if repair.block == nil || len(repair.task.Handles) == 0 {
@@ -38,8 +39,7 @@ func (b *book) keepsGoingPast(block *Rolling) bool {
 	return b.usesKeepGoing() && !slices.ContainsFunc(b.tasksForEachHost(block), stops)
 }
 
-// rollAndKeepGoing runs a rolling block whose tasks all use keep_going. A failure ends the block, but not the run. It
-// reports whether the run continues.
+// rollAndKeepGoing runs a rolling block of case 2, and reports whether the run continues.
 func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, onlyHosts []string) bool {
 	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
 	if r.b.setbacks().Find(ofBlock) != nil { // Skip a block that has already failed in the plan.

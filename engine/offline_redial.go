@@ -8,7 +8,6 @@ import (
 // A run can skip a Proxmox VE node that is switched off. Somebody may switch it on during the run, so its connection (link) is
 // retried in the background.
 
-// redialPause lies between two attempts to connect to a node that is off.
 const redialPause = 2 * time.Second
 
 // redialOffline connects to a skipped node as soon as it is switched on, so that the gates can read it. Until then,
@@ -21,6 +20,7 @@ func (e *Engine) redialOffline(ctx context.Context, b *book, name string) {
 	k.offline.Store(true)
 	defer k.offline.Store(false)
 	for e.cfg.Clock.Sleep(ctx, redialPause) == nil {
+		// Without true, connect would return the error of the last attempt instead of dialing again.
 		if k.connect(ctx, true) == nil {
 			return
 		}

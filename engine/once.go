@@ -40,7 +40,8 @@ func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
 	if n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost) {
 		return true
 	}
-	// A false condition passes the task on only in a rolling block, and not in a check for drift or an old saved plan.
+	// Outside a rolling block, all hosts share the first host's outcome, even a skip, so a false condition passes nothing on.
+	// A check for drift and an old saved plan stop at the first host too.
 	if !n.isInRollingBlock() || !p.considersEarlierTasks() {
 		return false
 	}

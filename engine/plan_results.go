@@ -68,7 +68,8 @@ func cutPlansOfHost(plans []HostPlan, host string) (leading, rest []HostPlan) {
 	return plans, nil
 }
 
-// lacksResult reports whether a task's result on one host counts as unknown. A partial result needs only the keys of the items.
+// lacksResult reports whether a task's result on one host counts as unknown. Where partial results are allowed, a for_each
+// task needs only the keys of its items. Otherwise every item needs a result.
 func (p *planner) lacksResult(n *node, plans []HostPlan) bool {
 	if n.task.Items != nil && p.considersEarlierTasks() {
 		return plans[0].itemsUnknown
@@ -135,7 +136,6 @@ func (n *node) joinPredictions(plans []HostPlan) (known, likely HostResult) {
 	return known, likely
 }
 
-// withFailure is the result of a task of which one item has failed.
 func withFailure(all, item HostResult) HostResult {
 	all.Status = item.Status
 	all.Error = item.Error
@@ -158,7 +158,6 @@ func (h HostPlan) likelyResult(known HostResult) HostResult {
 	return HostResult{Status: event.OK, Outputs: known.Outputs}
 }
 
-// unknownResult is the result of a task of which the plan knows nothing.
 func (n *node) unknownResult() HostResult {
 	outputs := map[string]cty.Value{}
 	for _, f := range n.task.Module.Outputs().Fields() {

@@ -43,7 +43,6 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label str
 	return chosen
 }
 
-// wasChosenBefore reports whether an equal choice was made at any time.
 func (w *pastWork) wasChosenBefore(choice progress.Choice) bool {
 	for _, earlier := range w.listChoices() {
 		earlier.Position = choice.Position
@@ -76,8 +75,8 @@ func (w *pastWork) listChoices() []progress.Choice {
 	return w.Choices
 }
 
-// recordChoices writes to the journal what later resumes must respect. An edit counts even if the plan is blocked,
-// because the controller has already accepted the new files.
+// recordChoices writes to the journal what later resumes must respect. If the plan is blocked, the choices are omitted.
+// An edit of the runbook is still recorded, because the controller has already accepted the new files.
 func (r *run) recordChoices(ctx context.Context, blocked bool) error {
 	w := r.b.past
 	if w == nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // addProgress converts a journal event into an entry of History.Progress, from which a resume learns how far each task
-// got on each host.
+// got on each host. Events with the field Of may concern the undo of another run, which says nothing about this run's progress.
 func (f *Folding) addProgress(e Event) {
 	entry := progress.Entry{Step: e.Step, Host: e.Host}
 	switch b := e.Body.(type) {
@@ -28,6 +28,7 @@ func (f *Folding) addProgress(e Event) {
 		}
 		entry.Kind = progress.Temporary
 		if origin := b.Undo.Origin; origin != nil {
+			// The journal may miss the end of a change that expires (Renewed), or of one from an older version (no RecordsStart).
 			entry.Renewed = origin.Renewed
 			entry.MayHaveEnded = origin.Renewed || !origin.RecordsStart
 		}
@@ -36,7 +37,7 @@ func (f *Folding) addProgress(e Event) {
 			f.h.revertProgress(f.pending[undoKey{e.Host, b.ID}])
 		}
 		return
-	case UndoDone: // Older journals have only this event.
+	case UndoDone: // Older journals lack undo.Started. ByChange means that a later change has made the undo unnecessary.
 		if hasRun := !b.ByChange && cmp.Or(b.Of, e.Run) == e.Run; hasRun {
 			f.h.revertProgress(f.pending[undoKey{e.Host, b.ID}])
 		}
