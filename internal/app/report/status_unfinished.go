@@ -63,7 +63,7 @@ func shortFindings(r health.Report, stopped nodestate.Nodes) (short []pve.Findin
 			if showsRollback {
 				f.Remedy = "find the cause; see: pxrun explain " + f.Name
 			}
-			showsRollback = true // all incidents have the same way back
+			showsRollback = true // all incidents have the same rollback
 			f.Look = ""
 			f.Name = ""
 		}
