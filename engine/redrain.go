@@ -13,8 +13,8 @@ import (
 // Suppose that a rolling block has drained pve1, and that somebody starts a guest there before the upgrade begins. The upgrade
 // task then refuses with a NeedsDrainError. Instead of failing, the run repeats the block's drain task, and retries the upgrade.
 //
-// The type node is a task. It runs for host, and its module acts on machines. The outcome o belongs to the upgrade task, and
-// also receives the changes of the repeated drain.
+// In the parameters below, n is a task (type node), host is the host for which the task is evaluated, and machines are the
+// hosts that its module acts on. The outcome o belongs to the upgrade task, and also receives the changes of the repeated drain.
 
 // maxRedrains limits how often a host is drained again, in case somebody keeps starting guests on it.
 const maxRedrains = 3
@@ -35,7 +35,7 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, host string, mach
 		if drainErr != nil {
 			return errors.Join(err, drainTask.rewriteAdvice(drainErr))
 		}
-		if guestsLeftOnTheirOwn := refusal.EmptyAgain; !changed && !guestsLeftOnTheirOwn { // A retry would meet the same guests.
+		if guestsLeftOnTheirOwn := refusal.EmptyAgain; !changed && !guestsLeftOnTheirOwn { // The guests are still there.
 			return err
 		}
 		o.notDone = nil // The next attempt plans these changes again.

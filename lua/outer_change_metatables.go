@@ -52,15 +52,17 @@ func (c *changeSearch) isHarmlessIndex(index any) bool {
 	return true
 }
 
-// isStringFunction reports whether a value is a function of the string library, which is harmless as a metamethod. The search
-// assumes that any x may be a string, so after class[k] = x[k] these functions seem to be in the metatable class.
+// isStringFunction reports whether a value is a function of the string library, which is harmless as a metamethod.
+// Allowing these avoids a false alarm when a script copies fields into a metatable, as in mt[k] = base[k]. The search cannot
+// rule out that base is a string, whose fields are the string functions, so each of them seems to be a metamethod of mt.
 func (c *changeSearch) isStringFunction(value any) bool {
 	f, _ := value.(*lua.LFunction)
 	return strings.HasPrefix(c.session.builtinNames[f], "string.")
 }
 
-// checkGuestMetatable reports a change if the script has edited the metatable that all guests share. The search assumes that
-// a guest which the step looks up leads to no outer table.
+// checkGuestMetatable reports a change if the script has edited the metatable shared by all tables that represent guests
+// (VMs and containers). The search treats a guest that the step looks up as a new table, whose fields refer to nothing outside
+// the step. An edited metatable could break that assumption.
 func (c *changeSearch) checkGuestMetatable() {
 	metatable := c.session.guestMeta
 	if metatable == nil {

@@ -72,7 +72,8 @@ func obligationsOfPredecessor(
 	return event.Inherited{}, nil
 }
 
-// fulfillsNoObligation reports whether a run did nothing, or found nothing to change in a part of its runbook.
+// fulfillsNoObligation reports whether a run fails condition 3. Either it ended before its first task, or it was restricted
+// to some hosts or tasks and succeeded without a change.
 func fulfillsNoObligation(m journal.Meta) bool {
 	if m.Ended == nil { // only its journal can tell
 		return false

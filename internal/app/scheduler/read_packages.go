@@ -18,6 +18,10 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
+// A cluster can be set to wait until another cluster has run an update for some time. This applies to the later waves of
+// an upgrade, and to a schedule whose after block sets same_versions (a follower). This file reads a cluster's package
+// versions, so that the waiting clusters can tell which versions were tested, and whether they have changed since.
+
 // readPackages returns the installed packages of a cluster by node. It first runs the commands in before on each node.
 // It omits unreachable nodes that the user has accepted as offline.
 func (s *Scheduler) readPackages(ctx context.Context, cluster string, before ...transport.Command) (map[string]packages.State, error) {
@@ -69,6 +73,7 @@ func (s *Scheduler) packagesOf(ctx context.Context, h inventory.Host, before []t
 // same_versions use it to detect changes since. checks are commands that must first succeed on each node, such as
 // unchangedSince. The result is "" if no schedule needs the hash, or after an error.
 func (w *worker) readPackageFingerprint(ctx context.Context, checks ...transport.Command) string {
+	// w.sch is this worker's schedule. w.members has the schedules of all waves in order, and is nil without waves.
 	inFirstWave := len(w.members) > 0 && w.members[0].Wave == w.sch.Wave
 	hasFollower := slices.ContainsFunc(w.doc.Schedules, func(other runbooks.Schedule) bool {
 		return other.After != nil && other.After.Schedule == w.sch.Name && other.After.SameVersions
@@ -84,8 +89,8 @@ func (w *worker) readPackageFingerprint(ctx context.Context, checks ...transport
 	return versionsOf(states).Fingerprint()
 }
 
-// versionsOf returns the package versions by node. A running kernel that is not the newest is listed like a package,
-// because a kernel's waiting period starts when it boots.
+// versionsOf returns the package versions by node. If a node does not run its newest kernel, the running kernel gets an
+// extra entry. A reboot into the newest kernel then counts as a change of versions: that kernel was not being tested before.
 func versionsOf(states map[string]packages.State) schedule.Versions {
 	versions := schedule.Versions{}
 	for host, s := range states {

@@ -40,7 +40,8 @@ type startProgress struct {
 	otherLease *engine.LockedError // another run took the lease during planning; set by a callback that startNewRun adds
 }
 
-// trackStart sets the callbacks that tie a run to its claim. They use the result while the controller works.
+// trackStart sets the request's callbacks that tie a run to its claim. The controller calls them later, during the run,
+// and they share the returned startProgress with the caller.
 func (w *worker) trackStart(request *controller.Request, claim schedule.Claim) *startProgress {
 	start := &startProgress{}
 	// The controller calls Starting once the plan is approved. The claim then gets the ID that a takeover would resume.
@@ -96,7 +97,8 @@ func (w *worker) resumeClaimedRun(ctx context.Context, claim schedule.Claim, req
 		return result, err
 	}
 	if startedByTimer(claim) {
-		// Only a person may change the arguments that the run began with, so the schedule's become a mere fallback.
+		// Only a person may change the arguments that the run began with. As SpareArguments, the schedule's arguments only
+		// supply values that the run's record cannot, such as sensitive ones.
 		request.SpareArguments = request.Arguments
 		request.Arguments = nil
 	}

@@ -95,7 +95,8 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 		return ""
 	}
 	record, err := s.controller.FetchRecordVia(ctx, s.net, s.doc, s.Request(m.Schedule), id)
-	// A new run is safe in that case: a run without a record has changed nothing, and one that is alive still has the lease.
+	// If the record cannot be fetched, a new run may start. That is safe: a run without a record has changed nothing, and
+	// a run that is alive still has the lease.
 	if err != nil {
 		return ""
 	}

@@ -23,8 +23,8 @@ type Call struct {
 	Digest string
 	// Changes is what the call may change, such as a host or a guest.
 	Changes  Subject
-	isProbe  bool        // it only fetches the host's present result, before a resume
-	inDryRun *dryRunCall // its item in the list of calls that predicts a resume; otherwise nil
+	isProbe  bool        // made by Probe, to find out before a resume what the call would return now
+	inDryRun *dryRunCall // the call's entry in a dry run, which predicts a resume; nil in a real run
 	key      string      // "DIGEST#N" for the scope's Nth call with this Digest
 	isFirst  bool        // no earlier call of the scope has the same Digest
 	// fileWrite is the zero value unless the call writes a file.

@@ -10,7 +10,8 @@ import (
 // answer" may be the run's own work. This file decides whether the resume can use it without asking the user.
 //
 // Usually a checksum of the first answer decides. Where that is not enough, an experiment shows how the script uses the answer:
-// a dry run, which changes nothing, gets an altered answer. If it then misses a recorded call, that call depends on the answer.
+// the script gets an altered answer in a dry run, which changes nothing. That dry run "misses" a call in the journal if the
+// script makes the call with the present answer (r.predictedResume), but not with the altered one. Such a call depends on the answer.
 
 // isConfirmed reports whether the present answer to a read can stand in for its first answer.
 func (r *reviewer) isConfirmed(read *pastCall) bool {
@@ -29,7 +30,8 @@ func (r *reviewer) isConfirmed(read *pastCall) bool {
 	return r.isInputOfRecordedWork(read)
 }
 
-// isInputOfRecordedWork distinguishes two uses of an answer:
+// isInputOfRecordedWork reports whether the script has used an answer for the calls in the journal, as opposed to keeping
+// it for a change that it has yet to make. For example:
 //
 //	read a version, install that version      true: a recorded call depends on the answer
 //	read a setting, overwrite it, restore it  false: the text is saved for work that is still to come
