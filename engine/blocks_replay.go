@@ -51,8 +51,8 @@ func (n *node) mustReconsiderSkip() bool {
 // file. Planning the task again would create the file again.
 func (n *node) keepResultAfterCleanup(result HostResult) (_ resumption, decided bool) {
 	if outputsLost := n.outputsUsed() && result.Outputs == cty.NilVal; outputsLost {
-		// Other tasks need the outputs, so the caller must decide whether the task runs again. It still gets the old result,
-		// through which resumeProxmoxTask lets later tasks see the earlier change.
+		// Other tasks need the lost outputs, so the caller must decide whether the task runs again. The recorded result is still
+		// returned, so that later tasks can see that this task has made a change before the resume.
 		return resumption{result: result}, false
 	}
 	return resumption{skipped: true, result: result}, true
@@ -86,7 +86,8 @@ func (w *pastWork) checkOfResultEndedRun(n *node, host string) bool {
 	for _, user := range w.book.usersOf(n) {
 		key := user.keyOn(host)
 		hasFailed := w.Tasks[key].Ending == progress.Failed && !w.Tasks[key].Handled
-		// If the process was killed after the failure, the run has not come to its end.
+		// FailedBeforeKill means that pxrun was killed after the check had failed. Then the kill has ended the run, not the
+		// check.
 		if user.spec.Purpose == module.Check && hasFailed && !w.FailedBeforeKill(key) {
 			return true
 		}

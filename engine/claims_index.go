@@ -84,8 +84,9 @@ func (index *claimIndex) addClaim(now ownedClaim) (contradicted []ownedClaim) {
 	return contradicted
 }
 
-// competesWith reports whether the claims of o are compared with those of another owner. Each host of a rolling block may
-// set its own value, because the block works on one host after the other. Nor is an owner compared with itself or a later task.
+// competesWith reports whether the claims of o are compared with those of other. That requires a different owner, from
+// the same task or an earlier one. Two hosts of one rolling block never compete: the block works on one host after the
+// other, so each may set its own value.
 func (o claimOwner) competesWith(other claimOwner) bool {
 	otherHostOfBlock := o.node.block != nil && other.node.block == o.node.block && other.host != o.host
 	return other != o && other.node.index <= o.node.index && !otherHostOfBlock

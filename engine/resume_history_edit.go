@@ -27,7 +27,8 @@ func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 	}
 	h.BlockFinished = h.Edited && w.isInMiddleOfFinishedBlock(pc, fresh)
 
-	// The user's choice is stored under a label. With the arguments as the label, the choice holds until the next edit.
+	// h.labels has a text for each of the three questions. An answered question is asked again only if that text changes, so
+	// with the digest of the arguments, the user's answer holds until the next edit.
 	digest := w.argumentsDigest(pc)
 	h.labels[resume.EditUnknown] = digest
 	h.labels[resume.EditOfFinishedHost] = digest
@@ -60,11 +61,12 @@ func (w *pastWork) addEditOfArguments(h *callFacts, pc pastCall) {
 func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (differ, known bool) {
 	match := w.compareArguments(pc)
 	if match == identity.Different && w.usesRegeneratedOutput(pc.node) {
-		// This is "upload". The difference may be an edit, or just the new token.
+		// pc is "upload". Its arguments may differ because of an edit, or only because of the new token.
 		return false, false
 	}
 	if match == identity.Same && hasRunCommand && w.hasLostOutputOfFinishedWork(pc) {
-		// This is "login", which is unedited. But if it is skipped, an edit of the finished "upload" stays unnoticed.
+		// pc is "login", and "upload" has finished too. "login" is unedited, but unless it runs again there is no token, and the
+		// arguments of "upload" cannot be checked for an edit.
 		return false, false
 	}
 	return match == identity.Different, match != identity.Unknown

@@ -10,6 +10,8 @@ import "math"
 // precision of a float64.
 type doubleDouble struct{ high, low float64 }
 
+// Each hexadecimal number is the constant rounded to a float64. Go subtracts constants with more precision, which
+// leaves the rounding error.
 var (
 	ln2      = doubleDouble{math.Ln2, math.Ln2 - 0x1.62e42fefa39efp-1}
 	log10OfE = doubleDouble{math.Log10E, math.Log10E - 0x1.bcb7b1526e50ep-2}
@@ -69,7 +71,9 @@ func (a doubleDouble) plus(b doubleDouble) doubleDouble {
 }
 
 func (a doubleDouble) times(b doubleDouble) doubleDouble {
-	product := float64(a.high * b.high) // the conversion forbids fusing
+	// The conversion makes the compiler round the product, instead of fusing it with a later addition. math.FMA then gives
+	// the exact error of that rounding.
+	product := float64(a.high * b.high)
 	return exactSum(product, math.FMA(a.high, b.high, -product)+a.high*b.low+a.low*b.high)
 }
 

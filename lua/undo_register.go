@@ -20,9 +20,10 @@ import (
 //	local id = undo.run(host, "command")           -- registers a command
 //	undo.drop(id)                                  -- cancels a registration
 //
-// A registration is written to the journal. A function may run later in another process, so its variables are written
-// too, and later assignments such as stopped[id] = true update them there. That process finds the function by running the
-// script's preamble: the code before the first access to a host or a server.
+// A registration is written to the journal, because the undo may run later in another process. That process finds an
+// undo function by running the script's preamble: the code before the first access to a host or a server. The function
+// may also use variables of the script, such as a table of stopped guests. The journal therefore gets a snapshot of
+// these variables, which is updated when the script later assigns to them, as in stopped[id] = true.
 //
 // The types of args are already checked. s.raise does not return, and s.outside lets other Lua threads run during a wait.
 
@@ -125,8 +126,8 @@ func (s *session) addUndo(l *lua.LState, u Undo, name string, args []Value) (id 
 	return u.ID, nil
 }
 
-// undoID hashes an identity, so that a repeated registration replaces the earlier one. An undo that assignments have updated
-// must not be replaced, so its ID is skipped by hashing again.
+// undoID derives an ID from the text that describes an undo, so that an equal registration replaces the earlier one. If
+// the earlier undo's snapshot has been updated since, that undo must be kept, and hashing again gives another ID.
 func (s *session) undoID(identity string) string {
 	for {
 		identity = fmt.Sprintf("%.8x", sha256.Sum256([]byte(identity)))
@@ -151,7 +152,9 @@ func (s *session) registerUndo(l *lua.LState, u Undo, name string, args []Value)
 			if err := scope.NoteUndo(ctx, u.ID); err != nil {
 				return nil, err
 			}
-			ctx = scope.NewUnrecordedCall(texts).In(ctx) // a registration is never replayed, but the approval needs its digest
+			// The approval identifies a call by the digest of its name and arguments (texts). Pass that digest in ctx, without
+			// recording a result that a resume would replay.
+			ctx = scope.NewUnrecordedCall(texts).In(ctx)
 		}
 		return nil, s.environment().Undos.Register(within(ctx, step), u)
 	})

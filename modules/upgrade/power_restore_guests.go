@@ -123,7 +123,8 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 
 // clearHAError takes a resource out of the state error, where HA puts it if its storage was late at the boot.
 func (r clusterRestore) clearHAError(ctx context.Context, t module.Target, g guest.Guest) error {
-	// Only "disabled" clears the error. Record that first, so that a later run starts the guest after an interruption.
+	// Only the state "disabled" clears the error, but an interruption would leave the guest disabled. So first add an entry
+	// that is not yet done to the shutdown record, which makes a later run set the state back to "started".
 	entry := power.Entry{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}
 	const done = false
 	note := power.Append(power.Record{entry: done})

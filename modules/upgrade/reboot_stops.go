@@ -52,8 +52,8 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 
 // deferredStopChanges plans three steps: check that the node may reboot, shut the guests down, and ensure that they are down.
 //
-// If the run fails before the reboot, the guests must start again. The engine reverts the shutdowns only until the real work
-// begins, so every step sets Prepares, which says that it is not yet that work.
+// If the run fails before the reboot, the guests must start again. The engine reverts the shutdowns only if every change
+// that has begun since is marked as a preparation, so all three steps set Change.Prepares.
 func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs) []module.Change {
 	drain := emptying{
 		node: node, w: w, old: record, workers: record.Deferred.Workers,
@@ -121,8 +121,8 @@ func checkGuestTools(ctx context.Context, t module.Target, node string, stopping
 	for _, tool := range tools {
 		list := transport.Command{Argv: []string{tool, "list"}, Timeout: askTimeout}
 		if runOn(ctx, t, node, "list guests", list) != nil {
-			// The full test of the node's tools decides. It tolerates a failure that is accepted or older than the update.
-			// It needs no time at which guests have left the node, and no callback before it waits.
+			// One failed command is not enough to refuse. CheckNode confirms the failure, and tolerates it if it is accepted or
+			// older than the update. The zero time says that no guests are waiting to return to the node.
 			_, err := incidents.CheckNode(ctx, t, node, time.Time{}, func() {})
 			return err
 		}

@@ -30,8 +30,8 @@ func isIncidentIn(names []string, p Problem) bool {
 	if isIncident := len(p.Former) > 0; !isIncident {
 		return false
 	}
-	// Look for the present name, which covers matches as --accept does. covers would also translate a former name, so it is
-	// not given any: the name of one lost disk must not accept both.
+	// Look for the present name. The function covers matches a pattern as --accept does, which includes translating former
+	// names. Skip it for a former name, or the name of one lost disk would accept the loss of both.
 	for _, name := range names {
 		isFormerName := strings.HasPrefix(name, formerRedundancy)
 		if name == p.Name() || (!isFormerName && covers(name, p)) {

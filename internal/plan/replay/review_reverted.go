@@ -11,8 +11,10 @@ import (
 //   - A read gives its first result ("answer") again, although it gave another one when the run stopped. For example,
 //     the script found a directory missing and created it, and now the directory is missing again.
 //
-// r.predictedResume is a dry run of the script, which shows the calls that the resume would make. r.untouchedSinceCrash
-// means that the run has crashed and nobody has intervened since, so nothing can have been reverted.
+// When a run stops, it checks its reads and declared states once more, and records each "answer at the stop". In the
+// sequence of journal entries, c.position is the call c, and c.stopPosition is that answer. r.predictedResume is a dry
+// run of the script, which shows the calls that the resume would make. r.untouchedSinceCrash means that the run has
+// crashed and nobody has intervened since, so nothing can have been reverted.
 
 // reviewDeclaredState looks for the first sign. The state must be gone now, and the run itself must not be the cause.
 func (r *reviewer) reviewDeclaredState(c *pastCall) {
@@ -42,7 +44,9 @@ func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
 // reviewUnchangedAnswer looks for the second sign, in a read whose present answer equals its first answer.
 func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
 	if c.isMarkedForRepeat() && !r.isInCompletedStep(c) {
-		r.decideRetry(c) // its work starts over anyway, and reading the same answer again loses no original value
+		// The read is already due to run again. decideRetry discards the recorded answer, which is safe because the host still
+		// gives the same answer.
+		r.decideRetry(c)
 		return
 	}
 	if r.runHadChangedAnswer(c) && !r.runMayHaveRestoredAnswer(c) && r.wouldSkipRevertedChange(c) {

@@ -83,7 +83,8 @@ type Survey struct {
 	Conn      transport.Conn
 	Inventory *inventory.Site
 	Declared  Site
-	// Everything also asks for the kinds of access of which the site declares none.
+	// By default, a survey may skip a kind of access, such as Proxmox VE users, if no task of the site manages that kind.
+	// Everything turns this exemption off.
 	Everything bool
 }
 
@@ -98,7 +99,7 @@ func (s Survey) Peers() []string {
 // Surveyor is implemented by the arguments of a module that revokes undeclared access. Its methods are called on the
 // zero value: on each host for a PerHost module, and otherwise on one node.
 type Surveyor interface {
-	// Granting names the modules whose tasks declare this kind of access, and the module itself.
+	// Granting names the modules whose tasks declare this kind of access. The list also includes the revoking module.
 	Granting() []string
 	// Survey lists the undeclared rights, except those that a task of the current command revokes or reports.
 	Survey(ctx context.Context, s Survey) ([]Right, error)
