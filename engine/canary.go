@@ -78,8 +78,8 @@ func (t *activeCanaryTest) await(ctx context.Context, readOnly *target) error {
 		t.rolling.endSoak(ctx, t.First) // This waits for the rest of the ordinary soak.
 	}
 	t.stopChecks()
-	// An incident takes precedence over the error of the wait that it has interrupted. A new check gives the current refusal, and
-	// the known incident fails the test even if that check passes.
+	// An incident takes precedence over the error of the wait that it has interrupted. Check the hosts once more, to report
+	// their current state. If that check finds nothing, the test still fails, with the original incident.
 	if incident := t.rolling.monitor.incident(); incident != nil {
 		return cmp.Or(r.checkWatchBeforeChange(ctx, t.rolling.monitor.watch, t.Second), incident)
 	}

@@ -11,7 +11,8 @@ import (
 
 // Some modules let the for_each items of a task (node) run concurrently, for example to create many guests. The items compete
 // for shared resources, called slots. Each change names its slots, and how many changes may use each at once (Change.Slots).
-// An item starts when none of its slots is full, so later items may overtake one that waits.
+// run.occupy enforces that capacity, by making a change wait. This file only decides when an item starts: when each of its
+// slots has fewer running items than slotLimits allows. Later items may overtake one that waits.
 
 const (
 	// maxParallelItems limits how many items of a task run at once. Config.Parallelism also applies.

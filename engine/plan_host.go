@@ -13,6 +13,9 @@ import (
 // planHost plans one task (node) for one host. It expands the task's for_each, and returns a HostPlan for each item, which
 // plan_item.go produces. A task without for_each has one nil item. When all hosts of the task are planned, the planner calls
 // dropFailedHosts and warnOfDelegate with their plans.
+//
+// A for_each may use the result of an earlier task, which only the run will know. The plan then guesses the "likely items":
+// those that the for_each yields if every planned change is made.
 
 // subject is a host for which a task is planned.
 type subject struct {
@@ -22,7 +25,7 @@ type subject struct {
 	earlierChanges []module.Planned
 	// assumption is the condition that the plan shows if the task's hosts or items are only guessed. Otherwise it is "".
 	assumption string
-	// likelyItems are the items by their keys, if all planned changes are made. It is nil until one is needed.
+	// likelyItems holds the likely items by key. It is nil until one is needed.
 	likelyItems map[string]*Item
 }
 
@@ -86,7 +89,7 @@ func (p *planner) planEachItem(ctx context.Context, n *node, s *subject, items [
 		}
 		p.adjustPlanForBlock(n, &hp) // An ignored or rescued error must not block the plan.
 		p.recordPossibleChanges(n, s, &hp, item)
-		p.markUnreviewed(n, &hp) // A plan that nobody reads does not bind the run to its values.
+		p.markUnreviewed(n, &hp) // If the plan is approved in advance, the run may use newer results of earlier tasks.
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
 			s.earlierChanges = p.appendItemChanges(s.earlierChanges, n, hp)
@@ -96,12 +99,13 @@ func (p *planner) planEachItem(ctx context.Context, n *node, s *subject, items [
 }
 
 // appendItemChanges appends those changes of one item that the plans of later items must consider.
+// A module.Planned is a change together with the effects that its module declares.
 func (p *planner) appendItemChanges(planned []module.Planned, n *node, h HostPlan) []module.Planned {
 	for _, c := range h.Changes {
 		if p.concernsLaterItems(n, c) {
-			planned = append(planned, plannedBy(n, h, c)) // with the effects of the task's module
+			planned = append(planned, plannedBy(n, h, c))
 		} else if isFromHook(c) && !n.spec.ItemsAtOnce { // The hook's script runs before the next item.
-			planned = append(planned, asPlanned(n.task.hookModule(), c)) // with the effects of a script
+			planned = append(planned, asPlanned(n.task.hookModule(), c))
 		}
 	}
 	return planned

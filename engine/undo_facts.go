@@ -9,13 +9,14 @@ import (
 
 // This file finds out whether it is safe to run an undo that a hook or script has registered. For example:
 //
-//	1  a before hook takes pve1 out of a load balancer, and registers the undo "add pve1 again"
-//	2  pxrun drains and upgrades pve1
-//	3  an after hook adds pve1 again, and the undo is discarded
+//  1. A before hook takes pve1 out of a load balancer, and registers the undo "add pve1 again".
+//  2. pxrun does the main work: it drains and upgrades pve1.
+//  3. An after hook adds pve1 again, and the undo is discarded.
 //
-// If line 1 fails, the undo can run at once. If line 2 fails, the undo must wait, or a half-upgraded host would get traffic.
-// So undo_rules.go, which decides, needs two facts: whether line 2 has left changes in place (hasLaterChanges), and whether
-// there is a line 3 that has not run (afterHookPending). Once line 3 has run, there is no undo left to ask about.
+// If the before hook fails, the undo can run at once. If the main work fails, the undo must wait, or a half-upgraded host would
+// get traffic. So undo_rules.go, which decides, needs two facts: whether the main work has left changes in place
+// (hasLaterChanges), and whether an after hook has yet to run (afterHookPending). The second only requires that such a hook
+// exists, because the undo would be gone if the hook had run.
 
 // factsOf collects the facts about the undo p. n is the task that registered p, or nil for a Lua runbook's own script.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
@@ -24,15 +25,15 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	origin := p.Undo.Origin
 	f := undoFacts{kind: origin.Kind, always: origin.Always}
 	switch {
-	case n != nil && origin.Hook != "": // p is from a hook inside task n, so line 2 is that task.
+	case n != nil && origin.Hook != "": // p is from a hook inside task n, so the main work is that task.
 		lastChange := u.lastChangeOfTask[taskOnHost{Step: n.task.Path, Host: n.actingHost(origin.Host)}]
 		f.afterHookPending = origin.Hook == string(module.Before) && n.task.After != nil
 		f.hasLaterChanges = u.hasLaterChangesOnHost(p, lastChange)
-	case n != nil && n.isInRollingBlock(): // Line 2 is the block's work on the host. This case must follow the narrower one above.
+	case n != nil && n.isInRollingBlock(): // p is from task n itself. The main work is the block's work on the host.
 		f.afterHookPending = n.matchingAfterHook() != nil
 		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected) // by an option such as --tags
 		f.hasLaterChanges = u.hasLaterChangesOnHost(p, u.lastBlockWork[origin.Host])
-	default: // Line 2 is the rest of the run.
+	default: // The main work is the rest of the run.
 		f.hasLaterChanges = u.waitsForUndoInRun(p)
 	}
 	return f

@@ -13,11 +13,12 @@ import (
 // A resume runs a script again from its first line. This file handles a step(name, fn) that is already completed.
 // The step is replayed: fn runs with its calls answered from the record (a replay.Scope). That changes no host, but
 // restores what fn assigns to outer variables. The replay fails ("diverges") if fn now makes other calls, or needs a
-// result that is lost. The first matching rule applies:
+// call's result that is lost: it contained a secret, or is stored on another machine. The step's own results, the return
+// values of fn, are recorded separately. The first matching rule applies:
 //
 //  1. The replay succeeds. The step returns its recorded results, or its new ones if it follows a retry.
 //  2. fn assigns an outer variable. The resume fails, because the rest of the script would see a wrong value.
-//  3. A result is lost. The step is skipped: it only returns its recorded results.
+//  3. A call's result is lost. The step is skipped: it only returns its own recorded results.
 //  4. The step follows no retry. It is skipped with a warning.
 //  5. The step runs anew, with real calls. If that would do any of its work twice, the resume fails instead.
 //
@@ -51,6 +52,7 @@ func (s *session) handleFailedReplay(
 	l *lua.LState, name string, step *replayedStep, scope *replay.Scope, recorded stepResults,
 ) []lua.LValue {
 	// Rule 2. change.line is the line in which the step may assign an outer variable, or 0 if there is none.
+	// change.guests holds the outer guest objects that the step may update through their methods, each with a line number.
 	change := step.changeAfterFailedReplay()
 	if change.line > 0 {
 		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
@@ -59,7 +61,7 @@ func (s *session) handleFailedReplay(
 	if scope.Divergence() == replay.Lost {
 		s.restoreGuestFields(l, scope, change.guests)
 		for guest, line := range change.guests {
-			if s.hasEditedField(l, guest) { // A method whose result is lost may have reset the field.
+			if s.hasEditedField(l, guest) { // It is unknown whether the lost call overwrote the script's edit.
 				s.endScript(l, fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope)))
 			}
 		}

@@ -68,7 +68,8 @@ func (w *world) reservedBy(node string) string {
 	return lists.First(w.states, func(s pve.NodeState) bool { return s.Host == node }).HandedOverBy
 }
 
-// refuseReserved refuses a node that another run has reserved, unless the planned changes ask a person about it again.
+// refuseReserved refuses a node that another run has reserved. It accepts the node if this run's planned changes
+// (earlier) include a handover of it, because a person must then confirm in this run that the work is done.
 func (w *world) refuseReserved(node, run string, earlier forecast.Earlier) module.Refusals {
 	holder := w.reservedBy(node)
 	if holder == "" || holder == run || earlier.On(node).Will(forecast.HandsOver) {

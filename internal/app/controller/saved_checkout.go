@@ -36,9 +36,8 @@ func (s *session) manifest(file string) (*checkout.Manifest, error) {
 	return m, err
 }
 
-// hasManifest reports whether the plan has what another checkout needs: the manifest (Checkout), and the digests of its
-// arguments (Inputs). Older plans lack one or both. The digests alone are not enough, because they are made with a secret
-// key that only the original state folder has. p may be nil.
+// hasManifest reports whether the plan's inputs can be verified in another checkout. That requires the manifest (Checkout)
+// and the digests of the arguments (Inputs). Plans from older versions of pxrun lack one or both. p may be nil.
 func (p *SavedPlan) hasManifest() bool { return p != nil && p.Checkout != nil && p.Inputs != nil }
 
 // checkCheckout refuses a saved plan whose inputs differ here. It is called before anything is dialled, and again for

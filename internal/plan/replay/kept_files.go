@@ -17,8 +17,8 @@ func (c *Call) SetFile(hostsAndPath []string) {
 	c.fileWrite.key, _ = s.nextKey(s.name, digest)
 }
 
-// keepFile is called before the resume, when the user chooses to keep a file. It marks all finished writes of that file, both in
-// memory and for the journal.
+// keepFile is called before the resume, when the user chooses to keep a file. It marks all finished writes of that file, and
+// queues an amendment for each: a journal entry that adds the decision to the recorded call.
 func (r *reviewer) keepFile(fileID string) {
 	for _, write := range r.recordedCalls {
 		if d := r.describe(write); d.fileID() == fileID && write.facts.Finished {
@@ -36,8 +36,8 @@ func (c *Call) replayKeptFile(original *pastCall) (string, error) {
 		return "", ErrLost // This controller lacks the result, and must not write the file to get one.
 	}
 	c.tellDryRunOfReplay(original)
-	c.scope.forbidStepRestart() // Restarting a completed step from here would repeat finished work.
-	c.scope.skipTasks(original) // Later tasks keep their numbers, as in "file-2".
+	c.scope.forbidStepRestart() // This write is finished work, so the enclosing Lua step must not start over.
+	c.scope.skipTasks(original) // Count the write's task, so that later tasks keep their names, such as "file-2".
 	entry := original.amendment(FileKept, c.fileWrite.key)
 	entry.SkippedKey = c.key // The next resume can then tell whether the write's arguments have changed since.
 	c.scope.addPending(pendingEntry{Entry: entry})

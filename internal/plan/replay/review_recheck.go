@@ -6,9 +6,11 @@ import "slices"
 // pxrun checks the recorded calls again, both when the run stops and before it is resumed: it repeats each read, and plans
 // each change without making it. This file selects the calls to check.
 
-// selectCallsToRecheck adds all finished calls to r.needsPresentAnswer, with two exceptions:
-//   - an early round of a polling loop, because only the last round's result is expected to be still true;
-//   - if nobody has intervened since a crash, any call that does not concern work that runs again.
+// selectCallsToRecheck adds the calls to check to r.needsPresentAnswer. These are normally all finished calls. Of a polling
+// loop, only the last round is checked, because only its result is expected to be still true.
+//
+// If the run has crashed and nobody has intervened since, every difference is the run's own work. It is then enough to check
+// the work that the resume repeats, and the reads on which that work may depend.
 func (r *reviewer) selectCallsToRecheck() {
 	ahead := lookAheadOfReads(r.recordedCalls)
 	changeWasLost := false
@@ -31,7 +33,8 @@ func (r *reviewer) selectCallsToRecheck() {
 // concernsRepeatedWork reports whether a call is work that runs again, or a read on which such work may depend. isLost is
 // about the call's own result, and changeWasLost about the result of any change up to this call.
 func concernsRepeatedWork(c *pastCall, ahead readLookahead, isLost, changeWasLost bool) bool {
-	// Work runs again if it was invalidated, as by an undo. So does a change whose result is lost, and all work after it.
+	// A call is invalidated if its record no longer counts, for example because an undo has reverted it. Such work runs again.
+	// So does a change whose result is lost, and all work after that change.
 	isWork := c.Kind == ChangeDone || c.isSleep()
 	if isWork && (c.invalidated || changeWasLost) {
 		return true

@@ -1,7 +1,7 @@
 package undo
 
-// Started is the event that is on disk before the undo of a hook or script runs. From then on, a resume cannot rely on the
-// temporary change, whether or not the journal has the undo's result.
+// Started is the event that is written to the journal before the undo of a hook or script runs. It tells a resume that the
+// temporary change may have been reverted, even if the process crashed before it could record the undo's result.
 type Started struct {
 	ID string `json:"id"`
 	// Of is the run that has registered the undo, if that is another run.
