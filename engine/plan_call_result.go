@@ -20,7 +20,8 @@ import (
 //  3. If the plan is conditional, the host may look different when the run gets there. The result of rule 1 or 2 is then kept
 //     only as the likely one (hp.resultInCurrentState), and later tasks get a forecast.
 
-// predictResult sets hp.result. evidence.Cause is an earlier change of the run that may affect the call, or nil.
+// predictResult sets the result in hp, the plan of call c. t.n is the call's task. evidence.Cause is an earlier change of
+// the run that may affect the call, or nil.
 func (p *planner) predictResult(ctx context.Context, t *target, c *call, evidence certainty.Evidence, hp *HostPlan) {
 	n := t.n
 	switch {
@@ -88,7 +89,7 @@ func (p *planner) handleOutputsError(ctx context.Context, t *target, hp *HostPla
 		hp.Deferred = sitecode.ErrSkipped.Error()
 	case depends.NeedsEarlierTask(err): // The module says that the read may succeed later in the run.
 		hp.Deferred = "an earlier task may resolve this error: " + transport.Explain(err)
-	case runWillRetry && p.considersEarlierTasks(): // Drift checks and the saved plans of older versions report the failure.
+	case runWillRetry && p.considersEarlierTasks(): // The latter is false only for a drift check or an older version's saved plan.
 		hp.Deferred = "the task currently fails, and the run will retry it: " + transport.Explain(err)
 	default:
 		setFailure(hp, cause(ctx, err))

@@ -50,8 +50,11 @@ func (w *pastWork) hasLostOutputOfFinishedWork(pc pastCall) bool {
 	return isLost && !w.needsOutput(pc.node, pc.host)
 }
 
-// skipConsumerOfLostOutput handles the finished consumers of w.unneededOutputs. Their expressions fail for lack of the output, which is
-// harmless: they get their recorded result, and join that set themselves. applies is false for any other call.
+// skipConsumerOfLostOutput returns the recorded result of a finished call that cannot be evaluated because it uses a lost
+// output. applies is false for any other call.
+//
+// w.unneededOutputs has the tasks whose lost output no remaining work needs. Only their consumers are skipped. Task n is
+// then added to that set, so that its own finished consumers are skipped in the same way.
 func (w *pastWork) skipConsumerOfLostOutput(n *node, c *call) (_ HostResult, applies bool) {
 	if !c.problems.HasErrors() {
 		return HostResult{}, false

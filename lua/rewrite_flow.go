@@ -76,8 +76,8 @@ func hoistIterator(s *ast.GenericForStmt) ast.Stmt {
 // endScopeBeforeLabels turns `BODY ::continue::` into `do BODY end ::continue::`.
 //
 // Lua lets `goto continue` jump over a local declaration only if nothing follows the label in its block. But the rewriter adds
-// a statement after each label, which closes the locals that closures have captured (the compiler closes too many on a goto,
-// and too few on a break). The jump stays legal if the locals of BODY end before the label.
+// a statement after each label, to work around the compiler's handling of locals that closures have captured. With BODY in
+// a block of its own, its locals end before the label, so the jump stays legal.
 func endScopeBeforeLabels(stmts []ast.Stmt) []ast.Stmt {
 	end := len(stmts)
 	for end > 0 && is[*ast.LabelStmt](stmts[end-1]) {

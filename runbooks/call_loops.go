@@ -23,7 +23,8 @@ import (
 // numbered, and are filled in order. call_slots.go makes each call use its item, or skip an empty slot.
 
 const (
-	// itemKind is the kind of the bindings that hold the items of slots. No expression can write this name.
+	// A slot's item is a named value, like local.NAME or arg.NAME, with itemKind in place of "local" or "arg". The # keeps
+	// users' expressions from referring to it.
 	itemKind = "#item"
 	// defaultMaxItems is the number of slots if the files do not show how many items there can be.
 	defaultMaxItems = 25
@@ -88,8 +89,8 @@ func (r *resultLoop) assignItems(current engine.Scope) (map[string]engine.Item, 
 	return bySlot, nil
 }
 
-// hoistCondition moves a `when` that does not use `each` from body to pos, so that for_each need not be valid on hosts
-// where the condition is false.
+// hoistCondition treats a `when` that does not use `each` like the condition of an enclosing block: it removes the `when`
+// from the task's body, and adds it to pos.inherited. for_each then need not be valid on hosts where the condition is false.
 func (bu *builder) hoistCondition(body *hclsyntax.Body, pos position) position {
 	if when := body.Attributes["when"]; when != nil && !slices.ContainsFunc(when.Expr.Variables(), isEach) {
 		pos.inherited = bu.inherit(hcl.Attributes{"when": when.AsHCLAttribute()}, pos, "")
@@ -98,13 +99,13 @@ func (bu *builder) hoistCondition(body *hclsyntax.Body, pos position) position {
 	return pos
 }
 
-// slotItems stand for the slots while the runbook is built.
+// slotItems returns a placeholder item of unknown value for each slot, with which its call is built.
 func (r *resultLoop) slotItems() []engine.Item {
 	return lists.Map(r.slots, func(slot string) engine.Item { return engine.Item{Key: slot, Value: cty.DynamicVal} })
 }
 
-// callsByKey returns the runbook calls of the task that s describes, by the keys of their items, or nil while those are
-// not known. s.byItem already has that form in an ordinary loop, but is indexed by slot in a loop over results.
+// callsByKey returns the shape (the structure of the result) of each runbook call of a looping task, by item key. It
+// returns nil while the items are unknown. s.byItem is indexed by key in an ordinary loop, but by slot in a loop over results.
 func (s *taskShape) callsByKey(current engine.Scope) map[string]*taskShape {
 	if s.loop == nil {
 		return s.byItem

@@ -13,13 +13,15 @@ import (
 
 // With delegate_to, a task is evaluated for each of its hosts, but acts on another host: the delegate. The delegate is
 // either fixed (Task.DelegateTo), or differs by host, as with `delegate_to = self.vars.proxy` (Task.Delegates). Both
-// forms are resolved while the site is loaded.
+// forms are resolved while the site is loaded, before any host is contacted.
+//
+// A site is also loaded merely to validate it. Arguments and secrets may then be unknown, and so may a delegate that
+// depends on them. That is an error only if the delegate is still unknown when the task is planned or run.
 
 // delegateProblems has the diagnostics of delegate_to, by host.
 type delegateProblems map[string]diag.List
 
-// unknownDelegate is the summary of the error for a delegate whose value is not known. requireDelegates does not report
-// it during the load, because the load for a run may have the missing argument or secret.
+// unknownDelegate is the summary by which requireDelegates recognizes the error for an unknown delegate.
 const unknownDelegate = "Delegate not known"
 
 // setDelegates evaluates delegate_to. If it uses self, it is evaluated for every host of the site, because a result may
@@ -61,10 +63,10 @@ func (bu *builder) setDelegatesByHost(t *engine.Task, attr *hcl.Attribute, deps 
 		case v.IsNull(): // this host does not delegate
 		case namesKnown(v) || v.IsWhollyKnown(): // a host's name suffices, even if its address is an unread secret
 			t.Delegates[host.Name], diags = bu.selectDelegate(v, attr)
-		case deps.facts: // no load has facts, so this is always an error
+		case deps.facts: // facts are read from the host, so they are never known in time
 			bu.l.report(unknownErr)
 			return nil
-		default: // this load lacks an argument or a secret, which the load for a run will have
+		default: // an argument or a secret is not known yet
 			diags = diag.List{new(*unknownErr[0])} // a copy, which annotateErrors may edit
 		}
 		problems[host.Name] = annotateErrors(diags, host.Name)

@@ -33,7 +33,7 @@ func (a MajorArgs) stageUpgrade(ctx context.Context, t module.Target, live packa
 	if err != nil {
 		return err
 	}
-	if !hasPrescribedVersions(state.Staged) { // then apt's own proposal counts, and can be checked already
+	if !hasPrescribedVersions(state.Staged) { // apt chooses the versions, so its simulation can be checked now
 		if _, err := a.checkOrExpireLists(ctx, t, state.Staged, major.StagedOptions); err != nil {
 			return err
 		}
@@ -72,7 +72,8 @@ func writeStagedSources(ctx context.Context, t module.Target, sources major.Sour
 	return nil
 }
 
-// updateStagedLists runs apt-get update, after that of an earlier run has ended. A failure of apt becomes a refusal.
+// updateStagedLists runs apt-get update for the staged sources. If an earlier run's update is still running, it waits for
+// that update first. A failure of apt becomes a refusal.
 func updateStagedLists(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
 	update := apt.Get(slices.Concat(major.StagedOptions, []string{"-q", "--error-on=any", "update"})...)

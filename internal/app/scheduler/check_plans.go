@@ -31,8 +31,8 @@ type checker struct {
 	explained map[string][]string
 }
 
-// appendClusterChecks appends to all the findings of each enabled schedule, and then those about the clusters'
-// readiness for an upgrade.
+// appendClusterChecks checks each enabled schedule, and whether the clusters are ready for an upgrade. It appends the
+// findings, in that order, to the given ones.
 func (s *Scheduler) appendClusterChecks(ctx context.Context, all []Finding, enabled []schedule.Schedule) []Finding {
 	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
 	for _, h := range s.doc.Site.Hosts {
@@ -80,7 +80,7 @@ func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Fin
 	all = append(all, k.checkGates(ctx, &quiet, sch)...)
 	next := sch.Next(k.controller.Now())
 	switch blocked := plan.Blocked(); {
-	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // gates may be open by then
+	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // only a warning: the safety checks may pass when the run is due
 		return append(all, Finding{CheckWarning, subject,
 			"a run would be refused now: " + describeRefusals(plan, k.explained[sch.Cluster]), see})
 	case blocked != nil:

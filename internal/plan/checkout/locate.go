@@ -42,8 +42,8 @@ func (m *Manifest) Find(dir, file string) string {
 	return m.Root
 }
 
-// RootIn finds the site in or below dir, or returns "". At the planned path below dir, any site counts. Elsewhere, a site
-// must have a file that the plan knows.
+// RootIn finds the site in or below dir, or returns "". It first tries the same relative path as at the time of the plan
+// (/job2/site in the example), where any .hcl file is enough. Another folder must have an .hcl file that the plan lists.
 func (m *Manifest) RootIn(dir string) string {
 	if below := filepath.Join(dir, pathFrom(m.Dir, m.Root)); folderContains(m.Dir, m.Root) && hasSite(below) {
 		return below

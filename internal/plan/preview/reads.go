@@ -15,7 +15,9 @@ import (
 type Source int
 
 // The sources: Host for host:read, Guest for guest:query, GuestConfig for guest:config, Cluster for the cluster's API, Server for HTTP.
-// The preview simulates a guest's own methods on its GuestConfig, so skipping them cannot make such a read wrong.
+//
+// When the preview skips a method that changes a guest, it simulates the effect on that guest's configuration. A later
+// GuestConfig read is therefore still right.
 const (
 	Host Source = iota + 1
 	Guest

@@ -111,7 +111,8 @@ func (p *past) addCall(position int, e Entry) {
 		p.lastChange[e.On] = position
 		p.changeCounts[e.Scope]++
 	case ChangeDone, TaskFailed:
-		// The reads that led to a command are only written when it ends. The change must still count as later than those.
+		// Reads that preceded a command may be written to the journal between its two entries. Use the position of the second
+		// entry, so that the change counts as later than those reads.
 		p.lastChange[e.On] = position
 	default:
 	}

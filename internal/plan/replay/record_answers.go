@@ -11,8 +11,10 @@ import (
 // and fails. pxrun then repeats the read, and stores the result ("answer") "v2". If the resume reads "v3", somebody else has acted.
 // The reads are repeated in a dry run, which executes the script with its recorded results and changes nothing.
 
-// RecordAnswers repeats the reads of a run that has stopped, and keeps the answers on the controller. It borrows the
-// reviewer of a resume, so the answers are collected and written like that reviewer's decisions.
+// RecordAnswers repeats the reads of a run that has stopped, and stores the answers on the controller.
+//
+// It uses a reviewer, the type with which a resume checks recorded calls against the hosts. Nothing is decided here:
+// r.decisions is only the list of journal entries that RecordReview writes.
 func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 	r := newReviewer(cfg, run)
 	r.selectCallsToRecheck() // fills needsPresentAnswer

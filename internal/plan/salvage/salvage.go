@@ -83,7 +83,7 @@ func (l *SetbackLog) All() []Setback {
 	return slices.Clip(l.setbacks)
 }
 
-// Find returns the first setback that is wanted, or nil.
+// Find returns the first setback for which wanted returns true, or nil.
 func (l *SetbackLog) Find(wanted func(Setback) bool) *Setback {
 	all := l.All()
 	if i := slices.IndexFunc(all, wanted); i >= 0 {
@@ -129,7 +129,7 @@ type NeedsManualStep interface {
 	Chore() Chore
 }
 
-// NoteCreated notes that a task has created its object.
+// NoteCreated records the arguments of a task that has created an object, if they implement NeedsManualStep.
 func (l *SetbackLog) NoteCreated(args any) {
 	if object, ok := args.(NeedsManualStep); ok && l != nil {
 		l.mu.Lock()
@@ -138,7 +138,7 @@ func (l *SetbackLog) NoteCreated(args any) {
 	}
 }
 
-// Created are the incomplete objects that this run has created.
+// Created returns what NoteCreated has recorded: the new objects that may need a manual step.
 func (l *SetbackLog) Created() []NeedsManualStep {
 	l.mu.Lock()
 	defer l.mu.Unlock()
