@@ -57,7 +57,8 @@ func (p *planner) withRescueCondition(n *node, c *call) *call {
 	if !isRescueTask || isSkippedAnyway {
 		return c
 	}
-	// A plan without conditional changes treats a rescue task as an ordinary one if its block is certain to fail.
+	// Some plans, such as a drift check, do not guess the changes of a task whose condition is unknown. They treat a rescue task
+	// as an ordinary task if its block is certain to fail.
 	if !p.showsLikelyChanges() && p.failures.certain.decide(n, c.host) == flow.Runs {
 		return c
 	}

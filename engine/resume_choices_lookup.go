@@ -75,9 +75,11 @@ func (w *pastWork) choiceAboutUsedRead(n *node, host string, sincePosition int) 
 	return progress.Choice{}, false
 }
 
-// actsOnNewAnswer reports whether task n is a command that uses a changed output with which the user has chosen to continue.
-// Running such a command must not repeat all finished tasks after it. This matters after the command has run, so even a choice
-// that is used up counts.
+// actsOnNewAnswer reports whether task n is a command, like the download, that uses a read whose output has changed, and the
+// user has chosen to continue.
+//
+// A change normally makes the finished tasks after it run again. For such a command, the caller limits that to the tasks that
+// use its result or write the same file. The limit still applies after the command has run, so a used-up choice counts too.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
 	const startOfRun = 0
 	choice, found := w.choiceAboutUsedRead(n, host, startOfRun)

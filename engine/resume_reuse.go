@@ -53,7 +53,9 @@ func (w *pastWork) reuseOutputs(pc pastCall) resumption {
 		return w.resumeWithLostOutputs(pc, r, laterWork)
 	}
 	r.skipped = laterWork.supersedes
-	r.assumedCause = laterWork.assumedCause // A warning names this later change if the skipped call's state differs.
+	// If a skipped call's work is no longer in place on the host, the plan warns of that. The warning names assumedCause,
+	// a later change of this run, as the possible cause.
+	r.assumedCause = laterWork.assumedCause
 
 	// A command may be planned again although it has run. r.isAlreadyMade keeps it from running twice.
 	r.isAlreadyMade = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }

@@ -13,8 +13,8 @@ import (
 // The site's hooks and scripts register undos for their temporary changes. When the surrounding work ends, each undo is
 // resolved: it is dropped, run, or kept pending. decideUndoAction chooses which, and this file carries that out.
 
-// endingOfUndoWork says how the work that registered an undo has ended, or returns notEnded to leave the undo alone. task is
-// the task that the origin names, or nil if the current runbook has no such task.
+// endingOfUndoWork says how the work that registered an undo has ended, or returns notEnded to leave the undo alone. origin
+// records where the undo was registered. task is the task that registered it, or nil if the current runbook has no such task.
 type endingOfUndoWork func(origin undo.Origin, task *node) workEnding
 
 // resolveUndos first drops the undos that are no longer needed, and then runs those that are due, newest first.
@@ -27,8 +27,9 @@ func (u *undos) resolveUndos(ctx context.Context, ended endingOfUndoWork) {
 			continue
 		}
 		action := u.factsOf(p, n).decideUndoAction(end)
-		// pxrun keeps renewing a change that would expire, such as a silenced alert, until the last decision about its undo.
-		// A failed host gets two decisions: one before pxrun reverts its drain, and one afterwards (see revertHost).
+		// Some temporary changes, such as a silenced alert, expire unless pxrun renews them. The renewal normally ends here.
+		// But for a failed host, revertHost resolves the undos twice: before and after it reverts the drain. If the undo is
+		// kept the first time, the renewal continues until the second.
 		awaitsSecondDecision := action == keepUndo && end == workFailedBeforeRevert
 		if !awaitsSecondDecision {
 			u.endRenewal(p.ID)

@@ -20,8 +20,9 @@ import (
 func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, call *replay.Call) int {
 	scope := s.scopeOf(l) // the part of the record to which the call belongs, such as that of the current step
 
-	// A resumed script may hold guests from recorded results, and ends here if somebody has replaced one. If the cluster cannot
-	// be read, only a guest's method ends the script, because another call may be about to start the cluster.
+	// A resumed script gets its guest objects from recorded results, but somebody may have replaced a guest since. verifyGuests
+	// then ends the script. If the cluster cannot be read, the check is postponed, because this call may be the one that starts
+	// the cluster. A call that acts on a guest cannot do without the check, so it ends the script in that case too.
 	actsOnGuest := strings.HasPrefix(name, "guest:")
 	s.verifyGuests(l, actsOnGuest)
 	call.Changes = changedSubject(name, args) // what the call may change, such as a host or a guest

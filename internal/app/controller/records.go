@@ -171,8 +171,10 @@ func (s *session) pullRecords(ctx context.Context, from records.Nodes, wanted fu
 	})
 }
 
-// inheritPendingUndos tells the engine of a new run which temporary changes other runs have left. It first pulls the
-// records if the nodes have listed such a run during planning, and the store lacks its newest journal.
+// inheritPendingUndos tells the engine of a new run which temporary changes other runs have left.
+//
+// Each node's first response to this run lists the runs that may concern temporary changes. If the store lacks the newest journal
+// of any of them, s.mirror.Unsettled returns the nodes to pull from. pullRecords always copies such runs, so the filter is empty.
 func (s *session) inheritPendingUndos(ctx context.Context, run *journal.Run) {
 	store, err := s.c.Store()
 	if err != nil || len(run.Meta().Resumed) > 0 { // resuming has read the nodes

@@ -90,7 +90,7 @@ func problemWithLastRun(state schedule.Member) string {
 //   - those since its last upgrade, unless the worker's cluster already has that update;
 //   - those that have stopped a newer upgrade halfway.
 //
-// It returns the record of that last upgrade. With true, BlockingIncidents also stores incidents on the predecessor's cluster.
+// It also stores the incidents on the predecessor's cluster, and returns the record of that cluster's last upgrade.
 func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state schedule.Member) (soak.Record, error) {
 	if !waitsForSoakOf(w.sch, predecessor.sch) { // Both use the same cluster, or one only checks for drift.
 		return soak.Record{}, nil

@@ -31,8 +31,8 @@ type Task struct {
 	ChangedItems map[string]bool
 	// UnchangedItems has the begun items whose command has succeeded, but whose changed_when was false.
 	UnchangedItems map[string]bool
-	// UndoneItems has those whose own undo has begun since they last succeeded. The value is UndoneAlways only if all these undos
-	// also run after a success, and so are probably not meant to revert the work of later tasks. Otherwise it is Undone.
+	// UndoneItems has the items for which an undo, registered by the task's own script, has begun since they last succeeded.
+	// The value is UndoneAlways if these were all `always` undos, which run even after a success. Otherwise it is Undone.
 	UndoneItems map[string]Kind
 	// Identities holds the digest of the arguments with which each item last ran.
 	Identities Identities
@@ -71,7 +71,10 @@ func addTaskEntry(task *Task, e Entry, position int) {
 		task.addSuccess(e.Change, position)
 		addItems(task.UnchangedItems, e.Change)
 	case Reverted:
-		if !task.IsDone() { // Another run's undo is listed last, even if a resume has completed the task since.
+		// An undo of the task's hook, such as the rollback of a snapshot, may have reverted the item's changes. If another run
+		// has executed that undo, its entry may follow all entries of this run, even if a resume has completed the task since.
+		// A task that is done therefore keeps its changes.
+		if !task.IsDone() {
 			maps.DeleteFunc(task.Made, func(id string, _ int) bool { return belongsToItem(id, e.Item) })
 		}
 	case Undone, UndoneAlways:

@@ -26,8 +26,9 @@ func (r *reviewer) dryRunWithPresentAnswers(calls ...*pastCall) *dryRun {
 	return r.dryRunWith(lists.Map(calls, func(c *pastCall) Entry { return c.withAnswer(r.presentAnswer(c).Value) })...)
 }
 
-// dryRunWithSubstitutes is like dryRunWith, but also reopens the completed steps of the substituted results, so that those
-// steps may react with new calls.
+// dryRunWithSubstitutes performs a dry run in which some calls return made-up results, such as the exit status 0 for a failed
+// command. A completed Lua step normally makes no new calls. The step around each of these calls (Entry.Scope) is therefore
+// reopened, so that it can react to the made-up result.
 func (r *reviewer) dryRunWithSubstitutes(results []Entry) *dryRun {
 	if len(results) == 0 {
 		return r.predictedResume

@@ -10,19 +10,20 @@ import (
 // A Lua script has read "1.0" from a file, and has failed later. When it is resumed, the file says "1.1". These are the
 // read's first answer and its present answer. This file finds out whether the difference matters.
 //
-// It compares two dry runs, which execute the script without making changes: r.predictedResume with the first answer, and
-// dry with the present one. The first row that applies decides:
-//
-//	with the present answer, the script                          so the read
-//	1. passes the check that blocked it, thanks to a repair      is harmless, and gets the present answer
-//	2. has other unfinished work, or fails and may hide some     is a doubt, and the user must choose
-//	3. plans identical changes, and did not alter the value      is harmless
-//	4. differs otherwise, say only in a finished "install 1.0"   keeps its first answer
-//
-// The script may have altered the value itself, as in "read a limit, lower it, do some work, restore the limit". The last
+// The script may have changed the value itself, as in "read a limit, lower it, do some work, restore the limit". The last
 // of these calls needs the first answer.
+//
+// Two dry runs, which execute the script without making changes, are compared: r.predictedResume has the first answer, and
+// dry has the present one. The first row that applies decides:
+//
+//  1. Only dry gets past the check that blocks the resume, for example after a repair. The read is harmless, which means
+//     that it gets the present answer.
+//  2. The dry runs differ in their unfinished work. Or the script may have changed the value, and dry fails halfway, so
+//     it cannot show whether a later call restores the value. The read is a doubt, and the user must choose.
+//  3. Both plan identical changes, and the script cannot have changed the value. The read is harmless.
+//  4. Otherwise the read keeps its first answer, for example if only a finished "install 1.0" would differ.
 
-// classifyNewAnswers applies the table to the reads whose answers have changed.
+// classifyNewAnswers applies the rows above to the reads whose answers have changed.
 func (r *reviewer) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*pastCall) {
 	for _, c := range changed {
 		dry := r.dryRunWithPresentAnswers(c)
