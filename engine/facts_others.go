@@ -16,7 +16,8 @@ import (
 // hosts that it asks for (factsFor). gatherOtherFacts reads their facts and evaluates again, until no new host is requested.
 // No other host is contacted. subject is the host for which the task is evaluated.
 
-// factsFor is Scope.FactsOf for one host of a task.
+// factsFor returns the function (Scope.FactsOf) through which the expressions of task n get the cached facts of any host.
+// The function records each requested host in n.factHosts.
 func (e *Engine) factsFor(n *node, subject string) func(string) (cty.Value, error) {
 	if !n.task.NeedsFacts {
 		return nil
@@ -55,7 +56,8 @@ func (n *node) factHostsOf(subject string) []string {
 	return slices.Clip(n.factHosts[subject])
 }
 
-// gatherOtherFacts reads the facts that a call asks for. Without an item, it does so for the task's for_each.
+// gatherOtherFacts reads the facts that the condition and arguments of task n need in scope s. If the task has a for_each
+// and s has no item yet, it reads the facts that the for_each expression needs instead.
 func (e *Engine) gatherOtherFacts(ctx context.Context, b *book, n *node, s Scope) {
 	if !n.task.NeedsFacts {
 		return

@@ -112,7 +112,7 @@ func (u *undos) recordHookTask(ctx context.Context, n *node, host string) {
 	u.mu.Lock()
 	u.hooked[taskOnHost{Step: n.task.Path, Host: host}] = true // the hook tasks that have run
 	u.mu.Unlock()
-	// After an error, the journal only lists too many pending undos.
+	// An error can be ignored: at worst, the journal still lists an undo as pending that is no longer needed.
 	_ = u.dropWhere(ctx, func(p pendingUndo) bool { return u.isSettledByHook(p, n.task.Point, host) })
 }
 

@@ -67,15 +67,17 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 	if r, applies := w.resumeTemporaryChange(pc); applies {
 		return r
 	}
+	// The general modules are those that are not specific to Proxmox VE, such as command and file.
 	if n.usesGeneralModule() {
 		return w.resumeCommandOrFile(pc, fresh)
 	}
 	return w.resumeProxmoxTask(pc, fresh)
 }
 
-// resumeProxmoxTask handles the modules for Proxmox VE and those written in Lua. It normally lets the task be planned again.
-// But if the runbook has already handled the task's outcome, as when a rescue section has run after its failure, that outcome
-// is replayed, unless the user has edited the runbook or starts over.
+// resumeProxmoxTask handles the modules for Proxmox VE, and the site modules, which are written in Lua. It normally lets
+// the task be planned again. The exception is a task whose outcome the runbook has already handled, as when a rescue
+// section has run after its failure. resumeInBlock replays that outcome, unless the user has edited the runbook or starts
+// over.
 func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
@@ -84,8 +86,9 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	if isHandled || !pc.node.usesSiteModule() {
 		return r
 	}
-	// A module written in Lua lists an imperative change, such as sending a message, in every plan. Only the journal shows
-	// that the change was already made.
+	// A site module lists an imperative change, such as sending a message, in every plan. Only the journal shows that the
+	// change was already made. Such a change is skipped, unless it is due again, or a later block or task has failed and the
+	// cleanup after that failure may have reverted the change.
 	isDueAgain := w.runbookEdited || w.followsNewChange(pc, fresh) || w.hasFailedAssertionOn(pc.node, pc.host)
 	mayBeCleanedUp := w.failedBlockAfter(pc) != "" || w.failedTaskAfter(pc) != ""
 	if !isDueAgain && !mayBeCleanedUp {

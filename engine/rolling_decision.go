@@ -70,7 +70,7 @@ type rollingDecision struct {
 	until  time.Time    // of awaitWindow
 	reason string       // of postponeRest and refuseRest
 	ask    event.Paused // of askApproval
-	// first means that the other hosts need an approval after this host.
+	// first is set if the block pauses for an approval after its first host, and the candidate is that host.
 	first bool
 	// canaryLimit shortens the canary test that the host waits for; 0 means no limit.
 	canaryLimit time.Duration
@@ -124,6 +124,8 @@ func (p rollingSnapshot) mustFinishFirst(h event.HostTerms) bool {
 	return p.isTakeover && wasInterrupted && slices.Contains(p.notStarted, h.Host)
 }
 
+// hasUncountedFailure reports whether a host failed in an earlier process, and this process has not dealt with it yet.
+// That happens only in a takeover, because blockProgress clears the failures for a manual resume.
 func (p rollingSnapshot) hasUncountedFailure(h event.HostTerms) bool {
 	return h.Attempt.Failed && (slices.Contains(p.notStarted, h.Host) || slices.Contains(p.idle, h.Host))
 }

@@ -19,7 +19,8 @@ import (
 //   - a block inside one task, which calls one module (runAfterHook);
 //   - a hook of a rolling block, which is a list of tasks (runMatchingAfterHook).
 
-// runAfterHook plans the after block of task n for the origin's host and item, and makes its changes until one fails.
+// runAfterHook plans the after block of task n, and makes its changes until one fails. o names the host and the for_each
+// item for which the before hook ran.
 func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) error {
 	after := n.task.After
 	if after == nil {
@@ -106,7 +107,8 @@ func (s siteUndo) performTask(ctx context.Context, n *node, host string) error {
 	return o.err
 }
 
-// resolveOwnUndos resolves the undos that an after hook has registered itself.
+// resolveOwnUndos is called when an after hook has ended with err, which is nil after a success. The hook may have
+// registered undos of its own: those that are no longer needed are dropped, and those that are due are run.
 func (s siteUndo) resolveOwnUndos(ctx context.Context, err error) error {
 	s.r.undos.resolveUndos(ctx, func(undo.Origin, *node) workEnding { return endingOf(err == nil) })
 	return errors.Join(err, s.r.failureOrStop())

@@ -79,7 +79,8 @@ var synonyms = map[string]string{
 	"environment": "env", "no_log": "sensitive", "serial": "max_unavailable", "retries": "attempts", "hosts": "over",
 }
 
-// equivalent is the hint for an unknown argument or block that another tool has, or "".
+// equivalent returns the hint for an unknown argument or block that another tool has, or "". p is the HCL body that
+// contains the name. p.known(true) lists the blocks that are allowed there, and p.known(false) the arguments.
 func (p bodyPlace) equivalent(name string) string {
 	switch {
 	case slices.Contains(p.known(true), "ssh") && slices.Contains(bodyPlace{schema: sshSchema}.known(false), name):

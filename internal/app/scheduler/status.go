@@ -23,12 +23,12 @@ type Status struct {
 	Resuming string
 	// Asks is the open question of the schedule's run, or "".
 	Asks string
-	// Held explains why the waves block the schedule, and how to continue. Only AddHolds sets it.
+	// Held explains why the cluster must wait in an upgrade in waves, and how to continue. Only AddHolds sets it.
 	Held string
 	// Found is what a drift schedule has found; nil before its first scheduled run.
 	Found *drift.State
-	// Success counts the runs since the last success, and Problem is set if there are too many. Only List sets them. If
-	// Err is set, they come from the local state folder.
+	// Success says how many scheduled runs have not succeeded since the last one that did. Problem is set if there are too
+	// many. Only List sets these two fields. If the board cannot be read (Err), they come from the local state folder.
 	Success schedule.Success
 	Problem *pve.Finding
 	// Err is why the state is not known.

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// pollInterval and pollLimit are the interval and the limit for polling an expiring claim and its run's lease.
+	// A worker may have to wait until another controller's claim and lease expire. It checks them every pollInterval. After
+	// pollLimit, it leaves the wait to the next tick, which is the timer's periodic check for due schedules.
 	pollInterval = 5 * time.Second
 	pollLimit    = 3 * time.Minute
 	// shutdownGrace delays a schedule's next check after its run has ordered a reboot of this machine. The timer may still

@@ -6,8 +6,10 @@ import "context"
 // making the call again. The result of a change is written to the journal at once. Any other result is buffered as a
 // "pending" entry, and is written with the next change.
 //
-// In "if the server does not list the host, register it", the read is a condition of the command. Such reads wait in
-// Call.conditions while the command runs, and are recorded only here. A resume thus repeats them after an interrupted command.
+// Some reads are written later still. Suppose that a script asks a server whether it lists a host, and runs a command to
+// register the host if not. That read is a "condition" of the command. It is moved from the buffer to Call.conditions, and
+// is not written until the command has ended. If the command is interrupted, the resume therefore asks the server again,
+// and learns whether the command is still needed.
 
 // Outcome is how a call has ended. The journal is copied to the nodes, so a value that may be confidential goes to a private
 // file on the controller instead. By default, the result of a read is private, and the result of a change is not.
@@ -87,15 +89,16 @@ func (c *Call) readEntry(kind Kind, o Outcome) Entry {
 	return e
 }
 
-// Expect prepares a call for Report. outcomeOf converts the raw output of the command or request.
+// Expect sets the function with which Report converts the raw result of a command or HTTP request to an Outcome.
 func (c *Call) Expect(outcomeOf func(result any) Outcome) {
 	if c != nil {
 		c.outcomeOf = outcomeOf
 	}
 }
 
-// Report ends a successful command or HTTP request early, before the engine marks its change as done in the journal. If the
-// result were written after that mark, a kill between the two writes would make a resume repeat the call.
+// Report records the result of a successful command or HTTP request without waiting for the Lua function to return. The
+// result must be in the journal before the engine marks the change as done there. In the opposite order, a kill between
+// the two writes would make a resume repeat the call.
 func (c *Call) Report(ctx context.Context, result any) {
 	if c == nil || c.outcomeOf == nil || !c.scope.IsRecording() {
 		return

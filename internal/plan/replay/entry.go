@@ -40,7 +40,7 @@ const (
 	// retries. For an UnexplainedError, the resume must search for the cause.
 	UnexplainedError Kind = "restart"
 	ExplainedError   Kind = "recheck"
-	// AnswerAtStop has the answer that a call gave when the run had stopped.
+	// AnswerAtStop has the answer that a read gave at the time when the run stopped, which may differ from its first answer.
 	AnswerAtStop Kind = "at_stop"
 	// SourcesAtStop holds a digest of a task's arguments and source files, taken when the run stopped.
 	SourcesAtStop Kind = "sources"
@@ -54,8 +54,9 @@ const (
 
 // The kinds that record the decisions of a resume.
 const (
-	// Retry makes a call run again in any case. Invalidated does so too, except for a read whose data the run has overwritten:
-	// in "read a setting, change it, restore it", the read keeps returning the original setting.
+	// Retry and Invalidated both make a recorded call run again. They differ for a read whose data the run itself has
+	// overwritten, as in "read a setting, change it, restore it". Retry repeats that read. After Invalidated, the read is
+	// still replayed, so the script restores the original setting.
 	Retry       Kind = "retry"
 	Invalidated Kind = "redo"
 	// AnswerReplaced replaces the answer to a read.
@@ -107,7 +108,8 @@ type Entry struct {
 	Checksum string `json:"checksum,omitempty"`
 	// Altered says that the answer in an AnswerAtStop differs from the first one. A secret answer has no Checksum to show that.
 	Altered bool `json:"altered,omitempty"`
-	// SkippedKey, in a FileKept entry, is the Key that the write had when a resume skipped it.
+	// SkippedKey is set in a FileKept entry when a resume skips the call that would overwrite the file. It is the Key of the
+	// skipped call, from which the next resume can tell whether the arguments have changed since.
 	SkippedKey string `json:"skipped_key,omitempty"`
 	// Tasks are the paths of the call's tasks, without the final number that tells repeated tasks apart.
 	Tasks []string `json:"tasks,omitempty"`
