@@ -18,10 +18,10 @@ import (
 //  2. After the approval, approvePackages pins them, and writes them to the journal for a resume.
 //  3. The task that installs them asks for PinnedPackages.
 //
+// A set is the list of versions that one task installs on one host.
 // The exported methods implement module.PackageKeeper. Their parameter installer is the name of the installing module.
 
-// packagePins holds the exact package versions that the run may install, and the nodes that it upgrades without a
-// drain.
+// packagePins holds the sets that the run may install. inPlace lists the nodes that the run upgrades without a drain.
 type packagePins struct {
 	mu sync.Mutex
 	event.Packages
@@ -50,7 +50,7 @@ func (e *Engine) initPackagePins(ctx context.Context) {
 	}
 }
 
-// approvePackages pins the sets that the plan of a book has shown.
+// approvePackages pins the sets that the plan of runbook b has shown.
 func (e *Engine) approvePackages(ctx context.Context, b *book) {
 	e.packages.mu.Lock()
 	defer e.packages.mu.Unlock()

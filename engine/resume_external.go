@@ -9,8 +9,8 @@ import (
 )
 
 // Before a resume skips a finished call (a task evaluated for one host and item), it checks whether somebody else has changed
-// the host since the run stopped. If the result has AnswerChanged or WorkReverted, the user sees its oldValue and newValue,
-// and must choose between continuing and starting over.
+// the host since the run stopped. An externalChange holds the finding. If its AnswerChanged or WorkReverted is set, the user
+// sees its oldValue and newValue, and must choose between continuing and starting over.
 //
 // The evidence is the state of the call at two times: when the run stopped, and now. The state is progress.Intact if the
 // call's work is in effect or its check passes, progress.Altered if not, and otherwise stateUndetermined.
@@ -51,6 +51,7 @@ func judgeFailingCheck(stateAtStop string) externalChange {
 }
 
 // judgeMissingWork handles a finished change that is no longer in effect, or cannot be checked.
+// r.assumedCause, if set, is a later change of the same run, such as a shell command, that may have reverted the work.
 func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stateNow string) (found externalChange) {
 	if stateAtStop == progress.Intact { // The run left the work in effect, so somebody else has reverted it.
 		found.WorkReverted = true

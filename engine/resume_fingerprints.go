@@ -14,7 +14,9 @@ import (
 // the run records a fingerprint: digests of the path, of the file's state, and of the task's arguments. The comparison needs
 // only the path, so it works even if the content came from a command whose output is no longer available.
 
-// fingerprintFile is called when the run stops. If the digest of the arguments needs the secret key, so does that of the file's state.
+// fingerprintFile returns the fingerprint of the file that task n has written. c is that task, evaluated for one host and item.
+// Arguments that may contain a secret get a keyed digest, against which guesses cannot be tested without the key. The file may
+// contain the same secret, so the digest of its state is then keyed too.
 func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call) progress.Fingerprint {
 	f := progress.Fingerprint{Arguments: b.identities.Of(c.args, n.task.Sensitive), Path: e.checksumOfPath(c.args)}
 	if state, ok := e.readFileState(ctx, b, n, c); ok {
@@ -23,6 +25,7 @@ func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call)
 	return f
 }
 
+// compareFingerprint finds out whether the file of the finished call pc has changed since the run stopped.
 func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
 	atStop := w.Checks[pc.work()].File
 	wasKilled := !w.engine.cfg.Past.Ended // The fingerprint is then from an earlier stop.

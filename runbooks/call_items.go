@@ -14,7 +14,7 @@ import (
 //
 //	var.disks        is known now, and gives one call for each item
 //	self.vars.disks  differs by host, and gives one call for each key of any host (call_host_items.go)
-//	task.list.items  is known only in the run, and gives reserved calls, named slots (call_loops.go)
+//	task.list.items  is known only in the run, so one call (a slot) is built in advance for each possible item (call_loops.go)
 
 // buildRunbookCalls returns the steps that replace the task `call`, and the task names that later steps can refer to.
 // If the called runbook declares an argument named for_each, when or max_items, that attribute is an ordinary argument.
@@ -85,8 +85,10 @@ func (bu *builder) buildCallPerItem(c repeatedCall, pos position) (steps []engin
 	return steps
 }
 
-// buildItemCall returns the steps for one item, and the description of their result. A fixed item is passed in each.
-// Other items are looked up later, so their steps get a condition that skips them where the item does not exist.
+// buildItemCall returns the steps for one item, and the description of their result.
+//
+// With the first kind of for_each, the parameter `each` is the value of the HCL variable of that name. With the other two kinds,
+// the value is looked up later, and the steps get a condition that skips them if the host lacks the key or the slot is empty.
 func (bu *builder) buildItemCall(c repeatedCall, key string, each cty.Value, pos position) ([]engine.Step, *taskShape) {
 	supplyEach, itemPos := bindEach(each), pos
 	if c.byHost != nil {

@@ -71,7 +71,9 @@ func chooseGuestHostName(candidates []string, nameCounts map[string]int) string 
 	return candidates[last]
 }
 
-// shareLogin gives a guest the ssh block of a further group, if only tags have selected it and it has none yet.
+// shareLogin handles a guest of group g that an earlier group has already made a host. If that first group also selects by tag,
+// and the guest has no ssh block yet, the guest gets the ssh block of g.
+// A guest has no host block of its own, so h.block is the block of its first group.
 func (s *skeleton) shareLogin(g *groupDecl, name string) {
 	h := s.hostBy[name]
 	if h == nil || len(h.content.Blocks) > 0 { // ssh is a guest's only block

@@ -12,9 +12,12 @@ import (
 )
 
 // A resume repeats the recorded command line of its run, but the user must supply two kinds of options again.
-// journal.Meta.Withheld lists sensitive options whose values were never stored, such as "--var password".
-// Meta.Unconfirmed lists options that came from a node and could read files or run programs on this machine.
-// An entry is a flag and its value. The constants such as flagVar include the space between the two.
+// The run's journal.Meta lists them:
+//
+//   - Withheld has the sensitive options, without their values. "--var password=abc" gives the entry "--var password".
+//   - Unconfirmed has the options in a record fetched from a node that could read files or run programs on this machine.
+//
+// An entry is a flag, a space and the flag's operand. The constants such as flagVar end with that space.
 
 // askForWithheldValues completes r with the options that the record of a run cannot supply, or fails if one stays missing.
 func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (_ Request, err error) {

@@ -22,8 +22,8 @@ import (
 //
 // Each schedule or internal job has a cursor, a local file NAME.json with its progress. A sweep is due while its cursor exists:
 //
-//  1. A tick finds nightly.json without a schedule, and replaces it by the sweep's cursor. A worker that sees the claim on the
-//     board creates that cursor too.
+//  1. A tick (the periodic check for due work) finds nightly.json without a schedule, and replaces it by the sweep's cursor.
+//     A worker that sees the claim on the board creates that cursor too.
 //  2. The sweep records and reports the dead run.
 //  3. When a sweep finds no such claim any more, it deletes its cursor.
 
@@ -121,7 +121,7 @@ func (w *worker) reportRunOfRemoved(ctx context.Context, name string, claim sche
 }
 
 // collectMessages moves the board's messages to this machine's local outbox. Hosts without a cluster need that: once their last
-// schedule is removed, a flush no longer reads their board.
+// schedule is removed, outbox.Flush, which sends the waiting messages, no longer reads their board.
 func (w *worker) collectMessages(ctx context.Context) error {
 	var items []outbox.Item
 	err := w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {

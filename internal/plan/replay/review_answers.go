@@ -35,7 +35,7 @@ func (r *reviewer) reviewAnswers() {
 			r.reviewUnchangedAnswer(c)
 
 		// From here on the answers differ, and each case is a harmless explanation.
-		case r.isInCompletedStep(c) && r.stepMadeChanges(c): // The answer has served the changes of its own step.
+		case r.isInCompletedStep(c) && r.stepMadeChanges(c): // The read was for its step's changes, which are finished.
 		case r.isConditionOfRepeatedWork(c): // A resume that repeats "if the user is missing, add it" must repeat the test too.
 			r.decideRetry(c)
 			r.updatePrediction()
@@ -59,7 +59,7 @@ func (r *reviewer) isWorthComparing(c *pastCall) bool {
 	return hasPresentAnswer && c.facts.Finished && !userAcceptedDifference && !isNoLongerMade
 }
 
-// stepMadeChanges reports whether the step around a read has changed anything. If not, the read serves later work.
+// stepMadeChanges reports whether the step around a read has changed anything. If not, the read was made for later work.
 func (r *reviewer) stepMadeChanges(read *pastCall) bool {
 	step := r.past.stepAround(read.Scope)
 	return slices.ContainsFunc(r.recordedCalls, func(other *pastCall) bool {

@@ -10,8 +10,10 @@ import (
 // example, if a configuration file is written again, the restart after it runs again too. This file finds those
 // followers among the recorded calls (r.recordedCalls), and records that they start over.
 
-// arrangeStartOvers invalidates the record of each call that resume.Decide starts over, so that the resume makes the call again.
-// markFollowers sets FollowsChange on later calls, from which resume.Decide derives their action when this loop reaches them.
+// arrangeStartOvers invalidates the record of each call that must start over, so that the resume makes the call again.
+//
+// actionFor decides from c.facts, which hold what is known about the call. In the example, the loop first invalidates the write,
+// and sets the fact FollowsChange on the restart. When the loop reaches the restart, that fact makes it start over too.
 func (r *reviewer) arrangeStartOvers() {
 	before := len(r.decisions)
 	for _, c := range r.recordedCalls {
@@ -20,7 +22,7 @@ func (r *reviewer) arrangeStartOvers() {
 		}
 		c.startOverArranged = true
 		r.addDecisions(c.amendment(Invalidated, ""))
-		if !c.facts.FollowsChange { // a follower has no followers of its own
+		if !c.facts.FollowsChange { // only the original cause, such as the write, marks followers
 			r.markFollowers(c)
 		}
 	}
@@ -29,6 +31,7 @@ func (r *reviewer) arrangeStartOvers() {
 	}
 }
 
+// markFollowers sets FollowsChange on the reads and finished changes that come after c on the same machine.
 func (r *reviewer) markFollowers(c *pastCall) {
 	if c.Kind != ChangeDone && !c.facts.AnswerChanged && !c.facts.WorkReverted {
 		return // a read that is merely repeated does not affect later work

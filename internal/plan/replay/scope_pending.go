@@ -2,7 +2,7 @@ package replay
 
 // This file buffers the results of a Lua script's reads, so that 100 calls of host:read do not cause 100 writes to the journal.
 // A resume needs a result only once a change has followed it, or its step has completed. Until then, the entry is "pending" in
-// its Scope, such as its step. The unexported methods must be called with mu held.
+// the Scope of the read. A Scope is a part of the script, such as a step. The unexported methods must be called with mu held.
 
 // Limits of what one scope keeps between two changes.
 const (
@@ -52,6 +52,9 @@ func (s *Scope) BeginPoll() Poll {
 }
 
 // Discard forgets the reads of an attempt that has failed, so that a resume replays only the last attempt.
+//
+// The journal identifies a call by its digest and a number, which callCounts provides by counting equal calls. Discard also
+// subtracts the reads from those counts, so that the reads of the next attempt get the same numbers.
 func (p Poll) Discard() {
 	s := p.scope
 	s.mu.Lock()
@@ -61,9 +64,9 @@ func (p Poll) Discard() {
 	}
 	for _, e := range s.pending[p.pendingBefore:] {
 		if e.Kind == FileKept {
-			continue // a replayed write keeps its number
+			continue // not a read, but a write that was skipped to keep the user's file; it stays counted
 		}
-		s.callCounts[address{e.Scope, e.address().digest()}]-- // Equal calls are numbered, and the next attempt must get the same number.
+		s.callCounts[address{e.Scope, e.address().digest()}]--
 		s.pendingSize -= len(e.Value)
 	}
 	s.pending = s.pending[:p.pendingBefore]
