@@ -31,13 +31,14 @@ type failedHostPlan struct {
 	task depends.Task
 }
 
-// collapseDependentErrors edits the plans of the task n, so that one mistake produces one message.
+// collapseDependentErrors edits the plans of the task n, so that one mistake produces one message. Continue and KeepGoing are
+// values of on_failure with which the run continues. KeepGoing also tries the task's other items, and keeps the host in the run.
 func (p *planner) collapseDependentErrors(n *node, plans []HostPlan) {
 	failures := p.explainModuleErrors(n, plans)
 	onFailure := n.task.OnFailure
 	if onFailure != KeepGoing {
 		// Independent tasks may meet the same problem, as a preflight check and a cluster join do. p.told has the problems that
-		// were reported so far, and follow sets Follows in each plan that only repeats them.
+		// were reported so far. If a plan has only such problems, its error becomes a reference to the task that reported them.
 		p.told.follow(n.task.Path, plans)
 	}
 	// If the run continues after the task's failure, later tasks must report their own errors.

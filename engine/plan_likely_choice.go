@@ -48,7 +48,8 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Sco
 	}
 
 	// 4. A guess about the task's arguments is shown only if it predicts changes that will probably be made. Otherwise the task
-	// is deferred. This rule does not apply if only the task's condition is guessed.
+	// is deferred, and a plausible guess is stored for detecting a stale plan (see keepGuessForComparison). This rule does not
+	// apply if only the task's condition is guessed.
 	expectsChanges := trustsGuess && len(guess.Changes) > 0 && !isLikelySkipped
 	if guess.argumentsGuessed && !expectsChanges {
 		canRevealStalePlan := !isLikelySkipped && !p.usesSeriouslyDoubtfulResult(n)
@@ -74,8 +75,8 @@ func (p *planner) usesDoubtfulResult(n *node) bool {
 	})
 }
 
-// usesSeriouslyDoubtfulResult is like usesDoubtfulResult, with one exception. It ignores the result of a read-only task that is
-// doubtful only because earlier tasks write files.
+// usesSeriouslyDoubtfulResult is like usesDoubtfulResult, but ignores slight doubts. The doubt about a read-only task is slight
+// if the tasks before it only write files. p.afterFiles has the paths of those read-only tasks.
 func (p *planner) usesSeriouslyDoubtfulResult(n *node) bool {
 	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
 		_, doubtful := p.doubtful.Load(r.Path)

@@ -20,7 +20,8 @@ import (
 // In the last two cases, the user sees the old and the new value, and chooses between continuing and starting over.
 // Throughout, pc is the read, evaluated for one host and item. An answer that was not stored is cty.NilVal.
 
-// compareAnswers tells the three cases apart, for a read that succeeds now.
+// compareAnswers tells the three cases apart, for a read that succeeds now. The result has the facts and the values for the
+// question to the user. It is the zero value in case 1.
 func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) externalChange {
 	// The read may have failed at the stop, as `grep v1 FILE` would. Such a failure counts as an answer.
 	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered
@@ -80,7 +81,7 @@ func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original
 	matters := w.altersWork(ctx, pc)
 	hasOriginal := original != cty.NilVal
 	mayBeOwnWork := hasOriginal && !isKnownAtStop && w.mayHaveOverwritten(pc)
-	isSavedValue := mayBeOwnWork && !w.answerFailsAssertion(ctx, pc) // Keeping the original would hide such a failure.
+	isSavedValue := mayBeOwnWork && !w.answerFailsAssertion(ctx, pc) // The original must not hide a failing assertion.
 	startsOver := matters && w.userStartsOverAtRead(pc)
 
 	found := externalChange{keepsOld: isSavedValue, repeatsRead: !isSavedValue || startsOver, oldLost: !hasOriginal}
@@ -106,6 +107,7 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
 }
 
+// answerFailsAssertion reports whether an assertion that uses the read fails with the answers that rememberAnswer has stored.
 func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall) bool {
 	results := w.resultsWithAnswers(pc.host, w.rememberedAnswers())
 	for _, dependent := range w.book.usersOf(pc.node) {

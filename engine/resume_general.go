@@ -14,7 +14,7 @@ import (
 // Each call (pc), which is a task evaluated for one host and item, goes through three stages:
 //
 //  1. Facts: what the journal says about the call, such as "finished" or "edited".
-//  2. Decision: the action and reason that the plan shows, from the table in package resume. In doubt, the user makes a choice.
+//  2. Decision: the action and reason that the plan shows, from resume.Decide ("the table"). In doubt, the user makes a choice.
 //  3. Resumption: what the engine does. skipCall leaves the call out, and gives later tasks its recorded result. repeatCall
 //     plans the call as in a new run, which changes nothing if, for example, a file is already correct.
 
@@ -78,8 +78,8 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
 func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
-	// A label identifies the question to the user, for example by the digest of the edited arguments. If the user has already
-	// chosen to continue for that label, the question is not asked again.
+	// An earlier resume may have asked the same question. Its choice to continue still applies if it was stored with the same
+	// label. For an edit, the label is the digest of the new arguments, so a second edit raises the question again.
 	reason := decisionWithoutChoice(facts.History).Reason
 	decision := w.decideWithChoice(pc, facts.History, facts.labels[reason])
 	if decision.Action == resume.StartOver {
@@ -94,8 +94,8 @@ func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChang
 	return r
 }
 
-// resumeFromRecord keeps the progress that the journal has for a call, unless that record is out of date. The decision does not
-// tell which: it is "retry" both for an unfinished call that can continue, and for an edited one that must begin anew.
+// resumeFromRecord keeps the progress that the journal has for a call, unless that record is out of date. An unfinished call
+// can continue from its record, but an edited call must begin anew. The table says "retry" for both, so the facts decide here.
 func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision resume.Decision, fresh *freshChanges) resumption {
 	// An edit, or a choice to start over, makes every record out of date.
 	followsEdit := w.runbookEdited && facts.FollowsChange

@@ -176,7 +176,8 @@ type undoRecord struct {
 	Modules []any `json:"modules,omitempty"`
 	// A string that may be secret is encoded as {"private": INDEX}. Private names its file on the controller, by INDEX.
 	Private map[int]string `json:"private,omitempty"`
-	// Lookups are the results of var and hosts by their arguments, and the fields of hosts.
+	// Lookups has what the script reads from the site: the result of each call of the Lua functions var() and hosts(), and
+	// the fields of host objects that its code mentions.
 	Lookups map[string]any `json:"lookups,omitempty"`
 	Seed    string         `json:"seed"` // of the script's random numbers
 	// Readings are the times that the preamble has read, and Now the script's time at the registration.
@@ -197,12 +198,15 @@ const maxUndoRecord = 256 << 10
 
 // variablesText returns the text that is hashed into the undo's ID, so that the same function with other variables is another
 // undo. It is "" if the function uses no variables.
+//
+// The text has only the index of a private string, and not its value. Two runs with different private strings would get the
+// same ID, so the run's seed is added in that case.
 func (c *undoCapture) variablesText() string {
 	if len(c.usedSlots) == 0 {
 		return ""
 	}
 	parts := append([]any{c.record.Function, c.record.Globals}, c.record.Modules...)
-	if len(c.record.Private) > 0 { // The parts have only the indexes of such strings. The seed tells different runs apart.
+	if len(c.record.Private) > 0 {
 		parts = append(parts, c.record.Seed)
 	}
 	data, _ := json.Marshal(parts) //nolint:errchkjson // the encoder has checked the values

@@ -8,8 +8,12 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 
-// addProgress converts a journal event into an entry of History.Progress, from which a resume learns how far each task
-// got on each host. Events with the field Of may concern the undo of another run, which says nothing about this run's progress.
+// A Folding reads the events of a journal in order, and builds the History f.h. This file fills History.Progress, from which a
+// resume learns how far each task got on each host. f.open has the changes that have begun and not ended, and f.pending has
+// the undos that have yet to run. A task's hooks are the scripts that run before and after it.
+
+// addProgress adds the entry for one event, if the event says something about this run's progress. A run can also execute an
+// undo that another run has left. The event's field Of then names that run, and the event is ignored.
 func (f *Folding) addProgress(e Event) {
 	entry := progress.Entry{Step: e.Step, Host: e.Host}
 	switch b := e.Body.(type) {
@@ -28,7 +32,8 @@ func (f *Folding) addProgress(e Event) {
 		}
 		entry.Kind = progress.Temporary
 		if origin := b.Undo.Origin; origin != nil {
-			// The journal may miss the end of a change that expires (Renewed), or of one from an older version (no RecordsStart).
+			// A temporary change can end without an event in two cases. A Renewed change expires when no process renews it.
+			// Without RecordsStart, the undo comes from an older version of pxrun, which did not write undo.Started.
 			entry.Renewed = origin.Renewed
 			entry.MayHaveEnded = origin.Renewed || !origin.RecordsStart
 		}
@@ -81,8 +86,12 @@ func (f *Folding) addProgress(e Event) {
 // belongsToTaskHook reports whether an undo comes from the before or after script of a task.
 func belongsToTaskHook(u module.Undo) bool { return u.Origin != nil && u.Origin.Hook != "" }
 
-// revertProgress notes that the undo p has begun. The undo of a task's hook may also revert the task's work, as the rollback of a
-// snapshot does. The after script and an `always` undo cannot be meant to do that, because they also run after a success.
+// revertProgress notes that the undo p has begun. The kind of the entry depends on who has registered p:
+//   - The task's own script: Undone, or UndoneAlways for an `always` undo, which also runs after a success.
+//   - A hook: Reverted, because p may revert the task's work too, as the rollback of a snapshot does.
+//
+// There is no entry if p is a hook's `always` undo, or is the after hook itself. Both also run after a success, so they cannot
+// be meant to revert the task's work.
 func (h *History) revertProgress(p Pending) {
 	origin := p.Undo.Origin
 	if origin == nil || origin.Kind == undo.AfterHook {

@@ -11,12 +11,13 @@ type Key struct{ Step, Host string }
 // Index is the progress of a run.
 type Index struct {
 	Tasks map[Key]Task
-	// Temporary has the steps that have registered an undo. The next two sets are subsets of it.
+	// Temporary has the paths of the tasks that have registered an undo. MayHaveEnded and Renewed are subsets of it.
 	Temporary map[string]bool
-	// MayHaveEnded has those that a resume always plans again, because the journal cannot show that their change is still in effect:
+	// MayHaveEnded has the tasks that a resume always plans again, because the journal cannot show that their change is in effect:
 	// the change expires unless a running process renews it, or an older version has registered its undo.
 	MayHaveEnded map[string]bool
-	// Renewed has those that renew all their temporary changes, such as a silence of alerts. Repeating them repeats no later task.
+	// Renewed has the tasks whose temporary changes all need regular renewal, as a silence of alerts does. Such a task may run
+	// again at any time, so a resume that repeats it need not repeat the tasks after it.
 	Renewed map[string]bool
 	// A run that stops checks its finished work. Checks has the newest result for each item, and CheckCount how often it was checked.
 	Checks     map[Work]Check

@@ -9,7 +9,8 @@ import "errors"
 //  1. Visit lists the call, and says whether the review needs its present answer ("v2").
 //  2. If so, the interpreter asks the host through Probe, and gives the answer to the review with SetAnswer.
 //  3. The script gets the recorded result ("v1") from Replay.
-//  4. A call that is new or must run again is not replayed. It passes CountUnreplayed, and gets the KnownAnswer if there is one.
+//  4. A call that is new or must run again is not replayed. CountUnreplayed decides whether the dry run continues, and
+//     KnownAnswer supplies the host's answer if step 2 has fetched one.
 //
 // Calls with the same function and arguments have the same Digest, and share the host's answer. An address stands for one call.
 
@@ -45,8 +46,8 @@ func (c *Call) Recorded() (value string, changed bool) {
 	return c.scope.valueOf(was.Entry), was.Kind == ChangeDone
 }
 
-// Probe returns a second call with the same Digest, which fetches the present answer. Its tasks are planned against the host,
-// whereas a dry run merely assumes that other tasks make a change.
+// Probe returns a second call with the same Digest, with which the interpreter fetches the present answer. A dry run normally
+// just assumes that a task makes a change. The task of a probe is really planned, which shows whether its work is still in place.
 func (c *Call) Probe() *Call {
 	return &Call{scope: c.scope.inner(c.scope.name), Digest: c.Digest, isProbe: true}
 }

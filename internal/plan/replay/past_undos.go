@@ -55,7 +55,8 @@ func (p *past) applyUndo(registeredAt, ranAt int) {
 }
 
 // markCallsUndone marks the calls between the positions from and ranAt to run again. The resume may first ask the user about a
-// change that is not surelyUndone, such as the backup in rule 2.
+// change that is not surelyUndone, such as the backup in rule 2. The journal also has an entry for each successful command
+// within a call, and markCommandsUndone marks those.
 func (p *past) markCallsUndone(from, ranAt int) {
 	isAlwaysUndo := p.entries[from].Kind == ScriptUndoAdded && p.entries[ranAt].Value == AlwaysUndo
 	p.markCommandsUndone(from, p.entries[from].Kind == ScriptUndoAdded && !isAlwaysUndo)
@@ -80,7 +81,7 @@ func (p *past) markCallsUndone(from, ranAt int) {
 // enclose the registration do not count. For an `always` undo, the place of the first change decides:
 //
 //	register unmount, step(mount), step(back up)   reopens both steps
-//	register unmount, mount, step(back up)         reopens none, because the undo belongs to the mount
+//	register unmount, mount, step(back up)         reopens none, because only the mount is surely reverted (rule 2)
 func (p *past) reopenLaterSteps(registeredAt, ranAt int) {
 	scope := p.entries[registeredAt].Scope
 	enclosingSteps := p.stepsAround(scope)

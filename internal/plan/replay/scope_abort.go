@@ -32,7 +32,8 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	if s.InCompletedStep() {
 		return nil // The step is only being replayed.
 	}
-	// A read can raise an error too. Outside steps that needs no entry: the read is never written, so a resume repeats it anyway.
+	// The error gets an entry if the scope's own code has raised it, or if it may come from a failed read in this step.
+	// A failed read outside all steps needs no entry. That read never reaches the journal, so a resume repeats it anyway.
 	mayComeFromRead := isStep && followsRead && !followsFailure
 	if !raisedHere && !mayComeFromRead {
 		return nil
@@ -47,7 +48,8 @@ func (s *Scope) Abort(ctx context.Context, raisedHere, onPurpose bool) error {
 	return s.write(ctx, []pendingEntry{{Entry: entry}})
 }
 
-// mayExplainError reports whether the entry is a read whose result may have made the script give up. A sleep, for example, is not.
+// mayExplainError reports whether the entry is a read whose result may have made the script give up: a read that may
+// decide whether a command runs (mayBeCondition), that looks at a host or guest, or that has timed out. A sleep does not count.
 func (e pendingEntry) mayExplainError() bool {
 	concernsHostOrGuest := e.On != ""
 	return e.Kind == Read && (e.mayBeCondition || concernsHostOrGuest || e.Value == TimedOut)
