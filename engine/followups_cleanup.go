@@ -11,19 +11,19 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// Before a task, the source, makes a change that needs a follow-up task (a handler), the run writes a note on the host, so that
-// a later run can catch up on the follow-up. Each follow-up then adds a completion note. The notes of one source and process
-// share a random token. At the end of a run, this file removes the notes of a token in two cases:
+// Suppose that one task (the source) edits nginx.conf, and a follow-up task reloads nginx. Before the edit, the run writes a change
+// note on the host, so that a later run can catch up on the reload. The reload then adds a completion note. The notes of one
+// source and process share a random token. At the end of a run, this file removes the notes of a token in two cases:
 //
 //  1. The source and all of its follow-ups have succeeded in this run.
-//  2. Only completions are left, because an earlier run was interrupted while it removed the notes.
+//  2. Only completion notes are left, because an earlier run was interrupted while it removed the notes.
 
 // clearFollowUpNotes removes the notes that have served their purpose, and records the progress on the others.
 func (r *run) clearFollowUpNotes(ctx context.Context) {
 	tokens := r.completedTokens()
 	r.recordFinishedFollowUps(ctx, tokens)
 	hosts := r.b.followUps.hostsWithNotes(tokens)
-	// Remove the changes from all hosts before any completion, or the follow-ups would become pending again.
+	// Remove the change notes from all hosts first. Without its completion note, a change note makes the follow-up pending again.
 	for _, suffix := range []string{followup.ChangesSuffix, followup.CompletionsSuffix} {
 		if err := r.removeNoteFiles(ctx, hosts, tokens, suffix); err != nil {
 			text := "cannot remove the records of completed follow-up tasks (the next apply tries again): " + err.Error()
@@ -98,7 +98,7 @@ func (r *run) hasSucceededWithFollowUps(source *node) bool {
 // orphanedTokens returns the tokens of case 2. The caller holds followUps.mu.
 func (r *run) orphanedTokens() (tokens []string) {
 	if len(r.e.cfg.Limit) > 0 || slices.ContainsFunc(r.b.hosts, r.e.links.failed) {
-		return nil // a host that was not read may have a change
+		return nil // a host that was not read may have a change note
 	}
 	changes := r.b.followUps.allChanges()
 	for _, note := range r.b.followUps.completions {

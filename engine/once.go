@@ -12,7 +12,7 @@ import (
 // A run_once task acts on the first host that is still in the run. In a rolling block it acts once for the whole block, on
 // the first host for which its condition holds. The plan cannot always know which host that will be, so:
 //
-//  1. planOnce plans one host after another, until it finds one that is certain not to leave the task to the next.
+//  1. planOnce plans the first host. If that host may skip the task or is unreachable, it may plan the next one too, and so on.
 //  2. performOnce runs the task on one host, and gives its result to the others.
 //  3. approval transfers the approved plan if that host is not one of the planned ones.
 
@@ -136,7 +136,7 @@ func (r *run) approval(n *node, host, item string) *HostPlan {
 		if planned := r.approved.of(n.task.Path, other, item); planned != nil && !planned.hasError() && !planned.skippedByBlock {
 			moved := *planned
 			moved.Condition = "in place of " + other
-			if moved.Code == reasons.SharedPath { // The code for a file that hosts share would allow only the listed changes.
+			if moved.Code == reasons.SharedPath { // With this reason code, even a conditional plan covers only its listed changes.
 				moved.Code = ""
 			}
 			return &moved

@@ -14,16 +14,16 @@ import (
 // over. The choice arrives as Config.OnDoubt. This file applies it, and writes it to the journal so that later resumes do
 // not ask again.
 //
-// A choice concerns one call: a task evaluated for one host and item. Its position in the journal says when it was made.
-// An answer is not a choice, but the output of a read-only command.
+// A choice concerns one call: a task evaluated for one host and item. Choice.Position is its place among the journal's events.
 
-// decideWithChoice turns the facts about a call into a decision. If the facts leave a doubt, the first of these settles it:
+// decideWithChoice decides what the resume does with a call. If the facts about the call leave a doubt, the first
+// matching rule applies:
 //
-//  1. Nobody may be asked, or the user has already chosen to continue in this very case. The resume continues.
-//  2. This resume was given a choice. It is applied and recorded.
-//  3. Otherwise the action stays resume.Ask.
+//  1. mayAsk forbids a question, or the user has already chosen to continue for the same call, reason and label. The resume continues.
+//  2. Config.OnDoubt has a choice. That choice is applied and recorded.
+//  3. The decision is resume.Ask, so that the controller asks the user.
 //
-// The label, stored as Choice.Occasion, tells this case from a later one with the same reason. For an edit, it is the digest of the
+// label distinguishes two doubts with the same call and reason. If a task was edited, for example, label is the digest of its
 // new arguments, so that a second edit raises the question again.
 func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label string) resume.Decision {
 	byFacts := decisionWithoutChoice(facts)
@@ -31,7 +31,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label str
 		return byFacts
 	}
 	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: label}
-	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // A changed answer needs a choice even after a crash.
+	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // If the output of a read-only command has changed, ask even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
 		return toContinue.Decision
 	}

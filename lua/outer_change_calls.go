@@ -45,7 +45,8 @@ func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) ref
 	return nil // Only __call makes any other value callable, and checkMetatable reports that.
 }
 
-// noteGuests records the guests from outside the step among the possible receivers of a method.
+// noteGuests records the guests from outside the step on which a method may be called. A method such as g:migrate updates the
+// fields of g, so a resume that skips the step must restore those fields.
 func (c *changeSearch) noteGuests(receivers referents) {
 	for receiver := range receivers {
 		if t, isOuter := receiver.(*lua.LTable); isOuter && c.session.guests[t].Guest != nil {
@@ -69,8 +70,8 @@ func (c *changeSearch) searchClosure(f *lua.LFunction, args referentList) (resul
 	return results
 }
 
-// searchFunction adds the arguments to the parameters, searches the body once in each pass, and returns the results that
-// are known so far. captured has the step's locals that the function can see.
+// searchFunction adds the arguments to the parameters' slots, and returns the results that are known so far. It visits the body
+// only once in each repetition of the whole search. captured has the step's locals that the function can see.
 func (c *changeSearch) searchFunction(f sourceFunction, captured map[string]valueSlot, args referentList) referents {
 	parameters := f.definition.ParList.Names
 	in := c.declare(visibleNames{f, captured}, f, parameters, args)

@@ -64,14 +64,15 @@ func (w *world) hasRunStartedNode(run string) bool {
 	return false
 }
 
-// describeAutoSavings advertises the mode to a run that does not use it. It simulates the run again without the
-// avoidable drains, and compares that with the usual simulation. It returns one line, or nil if no drain is avoidable.
+// describeAutoSavings tells a user who has not set drain = "auto" what that mode would save. It returns one line, or nil if no
+// drain is avoidable. s is the input of the run's simulation, usual is its result, and r has the planned changes of each node.
+// The savings are the difference from a second simulation without the avoidable drains.
 func (w *world) describeAutoSavings(s rolling.Situation, r module.Roll, usual rolling.Proof) []string {
 	s.Nodes = slices.Clone(s.Nodes)
 	avoidedDrains, verb := 0, "would avoid"
 	for i, n := range s.Nodes {
 		h, _ := r.Find(n.Name)
-		const keptInPlace = false
+		const keptInPlace = false // The run has not committed to leaving the node's guests in place.
 		work := workInAutoMode(h, w.ledgers[n.Name], keptInPlace)
 		if work.MayStay {
 			verb = "may avoid"

@@ -54,9 +54,9 @@ func (w *worker) beginSoak(ctx context.Context, run string) string {
 	return record.Fingerprint
 }
 
-// closeSoak must be called before a run, which will replace the baseline. If another cluster still lacks the last
-// update, it stores the incidents since the old baseline to protect that cluster. Otherwise it forgets them. r has the
-// clusters of all waves, and is nil without waves.
+// closeSoak must be called before a run, because the run replaces the baseline against which incidents are detected. If another
+// cluster still lacks the last update, closeSoak stores the incidents, so that they keep blocking that cluster's upgrade.
+// Otherwise it forgets the incidents. r has the clusters of all waves, and is nil without waves.
 func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 	if !w.needsSoak() {
 		return nil
@@ -70,8 +70,8 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return w.soakStore().Update(ctx, (*soak.Record).ForgetIncidents)
 	}
 	unaccepted := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
-	// Faults that may be temporary, such as a silent guest agent, are normally not stored, because each check finds them
-	// again. After the next baseline they would look older than the update, so they are stored now.
+	// The argument true also stores incidents that may be temporary, such as a silent guest agent. Normally each check detects those
+	// again, but the next baseline will include them, so that they no longer count as incidents.
 	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(unaccepted, true) })
 }
 

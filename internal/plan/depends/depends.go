@@ -22,15 +22,15 @@ type Task struct {
 	// Makes are the names of the objects that the task would create. Uses has one line for each value in its arguments.
 	Makes []string
 	Uses  string
-	// Unreached means that the task failed only because a host is unreachable that it can do without. Nothing is wrong with
-	// the task itself, so it is not blamed merely because later tasks need its module.
+	// Unreached means that the task failed only because a host is unreachable, and that the task does not need all of its hosts.
+	// Nothing is wrong with the task itself, so Explains does not count it as a failed prerequisite.
 	Unreached bool
 
 	moduleTraits traits.Traits // their Makes is the kind of object, and not its name
 }
 
-// Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. The tasks must
-// not be for different hosts, and the later one must either need t's whole module or miss an object that t creates.
+// Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. Either t is a prerequisite
+// of the later task, or the problem is about an object that t creates. Tasks for different hosts never explain each other.
 func (t Task) Explains(later Task, saw string) bool {
 	if t.isOnOtherHostThan(later) {
 		return false

@@ -39,8 +39,9 @@ type Tracker struct {
 	// RealSleeps makes the script's sleeps real until the first change is planned. Up to then, everything that the script
 	// reads is accurate.
 	RealSleeps bool
-	// PlanIsBinding means that a complete plan was approved, so that the run refuses any other change. A read is then assumed to
-	// depend only on its own machine. Earlier releases assumed that, and their saved plans must not gain new gaps.
+	// PlanIsBinding means that the user is applying a saved plan that has no gaps. This preview must not find gaps that the release
+	// which saved the plan did not look for. So Doubt assumes, as earlier releases did, that a change on one machine cannot affect
+	// a read on another.
 	PlanIsBinding bool
 
 	mu               sync.Mutex
@@ -81,8 +82,8 @@ func (t *Tracker) Gaps() []Gap {
 	return slices.Clone(t.gaps)
 }
 
-// Note adds a gap that follows a call. The text call only serves to recognise repetitions of that call. Note returns
-// ErrEndless if the script keeps coming back to the gap.
+// Note adds a gap, unless its line already has one. call identifies the script's call that has caused the gap, such as a read.
+// Note counts how often each gap and call recur, and returns ErrEndless if the script seems to be in an endless loop.
 func (t *Tracker) Note(g Gap, call string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

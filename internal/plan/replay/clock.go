@@ -40,8 +40,11 @@ func (s *Scope) identifyReading(placeID string) (key string, index int) {
 	return key, index
 }
 
-// findEarlierReading returns the time that an earlier pass has read, or "". It tries the journal by key, the journal by
-// index, and then the approved plan. needsRecording says that the journal should get the reading under this key.
+// findEarlierReading returns the time that an earlier pass has read, or "". It tries these sources in order:
+//
+//  1. The journal, by key. The reading needs no recording.
+//  2. The journal, by index. The reading needs recording under its new key, unless its step is already completed.
+//  3. The approved plan. The journal lacks the reading, so it needs recording. In a completed step, ReadClock fails instead.
 func (s *Scope) findEarlierReading(key string, index int) (seconds string, needsRecording bool) {
 	at := address{s.name, key}
 	if recorded := s.past.calls[at]; recorded != nil {

@@ -80,13 +80,14 @@ func (r *Report) suggestRollback(run, flags string) Way {
 	}
 }
 
-// IncidentFix is the fix of an incident that a rollback can end. The general command follows it, after a colon.
+// IncidentFix is the advice for an incident that an update may have caused. The incident's message appends a colon and a rollback
+// command that names no run.
 const IncidentFix = "find out whether the update is the cause. If so, roll it back"
 
 var incidentCommand = lazy.Compile(IncidentFix + ": " + Command + `(?: --cluster [\w-]+)?`)
 
-// WithoutCommand removes the general rollback command after IncidentFix from a text. It is for reports that end with
-// the exact command for their run.
+// WithoutCommand removes the rollback command that follows IncidentFix in a text. It is for reports that end with the more exact
+// command from Ways, which names the run.
 func WithoutCommand(text string) string { return incidentCommand.ReplaceAllString(text, IncidentFix) }
 
 // PolicyNote is the sentence by which a plan says where inherited guest policies come from.
