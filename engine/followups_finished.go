@@ -10,14 +10,15 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// Suppose that a task, the source, changes a configuration file, and has two follow-ups: "reload" and "verify". The run skips
-// "reload" because its condition is false, and "verify" fails. A note on the host keeps the change pending, so that the next run
-// follows it up. That run must know that "reload" was dealt with, but a skipped task leaves no note of its own.
+// A follow-up is a task whose condition tests the result of another task, its source. Suppose that the source "config" changes a
+// file, and has the follow-ups "reload" and "verify". The run skips "reload" because its condition is false, and "verify" fails.
 //
-// So at its end, a run writes a "finished" note for each follow-up that has nothing left to do.
+// A note on the host keeps the change pending. The next run adds that noted change to the result of "config" as the follow-ups
+// see it, so "verify" runs again. But "reload" would be pending too, because only a follow-up that runs records its completion.
+// So at its end, a run writes a "finished" note for each follow-up that has nothing left to do, such as "reload".
 
-// recordFinishedFollowUps writes those notes. All changes that one source has made in one process share a token. The changes with
-// completedTokens need no notes, because all of their follow-ups have succeeded.
+// recordFinishedFollowUps writes the "finished" notes for the noted changes of this run and earlier runs. A token is the ID that
+// all changes of one source in one process share. It omits completedTokens, whose follow-ups have all succeeded.
 func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
 	changesByToken := map[string][]followup.Note{}
 	for _, change := range r.b.followUps.allChanges() {
@@ -79,7 +80,8 @@ func (r *run) followUpSawChanges(followUp, source *node, changes []followup.Note
 	return true
 }
 
-// resultShowsChange is false if a failure of the source, or --limit, may have kept a change out of the source's result.
+// resultShowsChange reports whether the follow-ups have certainly seen a noted change in the source's result. The result may lack
+// the change if the source has not succeeded in this run, or if --limit excludes the change.
 func (r *run) resultShowsChange(source *node, change followup.Note) bool {
 	// change.Host is empty for a cluster-wide task, and may be a host that the source no longer has. So success on all of the
 	// source's present hosts counts too.
@@ -96,9 +98,9 @@ func (r *run) followUpEndedWell(n *node, host string) bool {
 	return succeeded || r.blockIgnoredFailure(n, host)
 }
 
-// blockIgnoredFailure reports whether n's failure was ignored, and another task of its block or called runbook has made a
-// change. Suppose that a block stops a service, converts its data and starts it, and ignores a failure of the stop. Once the
-// data is converted, later runs must not repeat the block only because the stop has failed.
+// blockIgnoredFailure reports whether the failure of follow-up n was ignored, and another task of its block or called runbook has
+// made a change. Suppose that a block has three follow-ups: "stop" (n), "convert" and "start". The failure of "stop" is ignored,
+// and "convert" changes a service's data. Later runs must not repeat the block only because "stop" has failed.
 func (r *run) blockIgnoredFailure(n *node, host string) bool {
 	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
 		return false

@@ -50,11 +50,11 @@ type pastWork struct {
 	reopened   syncSet[blockHost]     // the hosts that a rolling block had finished, but must work on again
 	causes     sync.Map               // the causeOfWork of each progress.Key with a planned change
 
-	// The output of a finished task may be lost, for example because it was secret. That has one of three consequences.
+	// The output of a finished task may be lost, for example because it was secret. These sets record how the resume handles that.
 
-	unneededOutputs    syncSet[string]        // by task path: none, because no unfinished task needs the output
-	regeneratedOutputs syncSet[string]        // by task path: the task runs again
-	overwrittenReads   syncSet[progress.Work] // a refusal, as when the run has read a password and then replaced it
+	unneededOutputs    syncSet[string]        // the paths of the tasks whose lost output no unfinished task needs
+	regeneratedOutputs syncSet[string]        // the paths of the tasks that run again to replace their output
+	overwrittenReads   syncSet[progress.Work] // the reads that cannot be repeated, as of a password that the run has since replaced
 
 	// mu guards the next two maps, and Index.Choices.
 	mu         sync.Mutex

@@ -47,7 +47,7 @@ func (f *freshChanges) copyFrom(other *freshChanges) {
 
 const anyHost = ""
 
-// has reports whether a task changes a host, or anyHost, in this process.
+// has reports whether task n has a fresh change on host. With anyHost, a change on any host counts.
 func (f *freshChanges) has(n *node, host string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -59,7 +59,7 @@ func (f *freshChanges) has(n *node, host string) bool {
 	return false
 }
 
-// requiresRerun reports whether the finished task n must run again on a host. It holds mu for the three methods below.
+// requiresRerun reports whether the finished task n must run again on a host. The methods that it calls rely on it to lock mu.
 func (f *freshChanges) requiresRerun(b *book, n *node, host string, s Scope) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,7 +79,7 @@ func (f *freshChanges) changesHostBefore(b *book, n *node, host string) bool {
 	return false
 }
 
-// renewsOutputFor reports whether n uses an output that a fresh change on another host produces.
+// renewsOutputFor reports whether n uses the output of a task (source) that has a fresh change on another host.
 func (f *freshChanges) renewsOutputFor(b *book, n *node, host string) bool {
 	for _, tasks := range f.tasks {
 		for source := range tasks {

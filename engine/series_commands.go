@@ -12,14 +12,14 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// A Lua script calls task("command", …) for three hosts, and the command fails on one. A resume retries that call, but must
-// skip the other two hosts. This file records each successful command in the script's log, and looks it up for the retry.
-// Package replay has by then dropped the commands that must start over.
+// A Lua script calls task("command", …) for three hosts, and the command fails on one. A resume retries that task() call, but must
+// skip the other two hosts. This file records each successful command in the script's log (package replay), and looks it up for
+// the retry. If the resume has decided to repeat a successful command, its record is already gone, so the lookup finds nothing.
 //
-// If the script calls an HCL runbook, the retry skips nothing: a task that runs again may stop a guest, which a finished command
-// must then start again. The commands of such a call are recorded only to announce that they start over.
+// task() can also name an HCL runbook. Its retry skips no command: if one task stops a guest again, the command that starts the
+// guest must run again too. Such commands are recorded only so that the resume's plan can tell the user that they may be repeated.
 //
-// b.scriptCall is the script's call of task(). The type call is smaller: one task (node), evaluated for one host and item.
+// b.scriptCall is the whole task() call. The type call is a part of it: one task (type node), evaluated for one host and item.
 
 // outputsNotNeeded is recorded in place of outputs that nothing uses.
 const outputsNotNeeded = "unused"
@@ -95,8 +95,8 @@ func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) 
 	return resumption{result: result, ranUnchanged: old.Unchanged, isAlreadyMade: func(string) bool { return true }}
 }
 
-// isSameCommand compares a call with a recorded command. own says that the same call of the script has recorded the command.
-// Otherwise the record is from a call that the script no longer makes, and counts only if the arguments are equal.
+// isSameCommand reports whether old is the record of command c. own is true if old belongs to the task() call that is being retried.
+// Otherwise old belongs to a task() call that the script no longer makes, as after an edit, and the arguments must be equal too.
 func (b *book) isSameCommand(n *node, c *call, old replay.Command, own bool) bool {
 	if old.Task != n.nameInScriptLog() || (old.Host != c.host && !n.once()) {
 		return false

@@ -45,8 +45,9 @@ func (f filling) testFunctionsOnce(ctx context.Context, t module.Target) error {
 	test := f.functions
 	if isFirst := !test.begun.Swap(true); isFirst {
 		defer close(test.done)
-		// Stopped guests must not wait for a failing test. CheckNode calls startGuests before it spends minutes on
-		// confirming a failure. It also searches the node's log for incidents since the drain moved the guests away.
+		// CheckNode tests the functions, and searches the node's log for incidents since the drain moved the guests away.
+		// Confirming a failure takes up to five minutes. The guests that went down with the node must not stay off that long,
+		// so CheckNode calls startGuests before that wait.
 		startGuests := sync.OnceFunc(func() { f.startStoppedGuests(ctx, t) })
 		drainRecord := f.l
 		test.tolerated, test.err = incidents.CheckNode(ctx, t, f.node, drainRecord.GuestsAwaySince(), startGuests)

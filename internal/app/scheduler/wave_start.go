@@ -41,7 +41,8 @@ func (w *worker) awaitWaveStart(ctx context.Context, claim schedule.Claim) error
 		pause := waitPolicy.Pause(admission, w.controller.Now())
 		if pause == 0 { // waiting would not let the run start in time
 			w.skippedByWave = w.newWaveSkip(rollout, admission, claim.Deadline)
-			w.skippedByWave.heldDuringSoakWait = waitedForSoak && admission.Held() // notified even for a manual command
+			// Nobody watches a manual command that waits for a soak, so this flag makes it send a notification about the hold.
+			w.skippedByWave.heldDuringSoakWait = waitedForSoak && admission.Held()
 			return nil
 		}
 		waitedForSoak = waitedForSoak || !admission.SoakEnd.IsZero()
@@ -63,7 +64,7 @@ func (w *worker) tryWaveStart(
 ) (schedule.Admission, error) {
 	own := rollout[w.memberIndex()]
 	admission := rollout.Admission(own, w.selectedClusters)
-	// Examining the clusters costs far more than reading their boards, so it is omitted in two cases of a refused admission.
+	// examineClusters costs far more than reading the boards. The next two returns avoid it when the boards already forbid the start.
 	if !rollout.InFirstWave(own) && rollout.Stage(own).Done() { // already upgraded; only the first wave can begin a new round
 		return admission, nil
 	}

@@ -28,7 +28,7 @@ type Library struct {
 	Root string
 	// Digest identifies the contents, wherever they lie.
 	Digest []byte
-	// Files are its HCL files, and Tasks its runbooks and modules without the prefix. The loader sets both.
+	// Files are its HCL files, and Tasks the unqualified names of its runbooks and modules. The loader sets both.
 	Files []string
 	Tasks map[string]bool
 
@@ -36,7 +36,8 @@ type Library struct {
 	granted  sync.Map // its keys are the paths given to Grant
 }
 
-// Qualify returns the site's name for a runbook or module that the library names.
+// Qualify turns "backup" into "ops.backup" if l is the library "ops" and defines a runbook or module "backup". The site uses
+// that qualified name. Other names, such as those of built-in modules, stay unchanged.
 func (l *Library) Qualify(name string) string {
 	if l != nil && l.Tasks[name] {
 		return l.Name + "." + name

@@ -20,7 +20,8 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		return
 	}
 	harmless, doubts := r.classifyNewAnswers(changed)
-	// This only marks the doubts; the user is asked later. That choice replaces any earlier decision to start over.
+	// Mark the doubts, about which the user is asked later. The user's choice decides whether such a read runs again, so clear
+	// the flag which says that the review has already arranged that.
 	for _, c := range doubts {
 		c.askAboutNewAnswer()
 		c.startOverArranged = false
@@ -47,8 +48,8 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 	}
 }
 
-// acceptAsOwnChange records the present answer as if the run had left it behind when it stopped. The script keeps its
-// first answer, and a later resume does not ask again.
+// acceptAsOwnChange keeps a later resume from asking about the read again. A resume detects changes by others by comparing with
+// AnswerAtStop, the read's answer when the run stopped, so the present answer is stored there. The script keeps its first answer.
 func (r *reviewer) acceptAsOwnChange(c *pastCall) {
 	if now := r.presentAnswer(c); !now.Secret {
 		r.addDecisions(c.amendment(AnswerAtStop, now.Value))

@@ -2,8 +2,8 @@ package replay
 
 import "math"
 
-// Turn lets a resume run the items of a Lua parallel() in their original order. If each item runs a command and then appends
-// to a shared list, that order decides the list. A Turn is one point at which an item continues after such a wait.
+// Turn is one point at which an item of a Lua parallel() continues after waiting for an operation, such as a command. If each item
+// then appends to a shared list, the order of the turns decides the list. The journal records that order, and a resume repeats it.
 type Turn struct {
 	log *Log
 	id  string
@@ -14,8 +14,8 @@ type Turn struct {
 // Unordered is the position of a turn that no earlier process has recorded.
 const Unordered = math.MaxInt
 
-// NextTurn returns the scope's next turn. label names the operation that yields. The ID depends only on the scope, the
-// label and how often the scope has used that label, so a resume computes the same ID.
+// NextTurn returns the next turn of the item that runs in s. label names the operation for which the item waits. The ID depends
+// only on the scope, the label and how often the scope has used that label, so a resume computes the same ID.
 func (s *Scope) NextTurn(label string) Turn {
 	s.mu.Lock()
 	key, _ := s.nextKey(s.name, "turn "+label)
