@@ -6,7 +6,8 @@ import (
 )
 
 // resume.Decide chooses whether a call is skipped, runs again, or needs a question to the user. This file collects its input from
-// the journal and the runbook. Take the tasks "write the config, mount a disk, copy to it, unmount". The facts about the mount are:
+// the journal and the runbook. Take the tasks "write the config, mount a disk, copy to it, unmount". For the mount, each
+// fact on the left is true in the situation on the right:
 //
 //	Finished         it has succeeded
 //	FollowsChange    a resume writes the config again
@@ -34,7 +35,8 @@ func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
 		w.addUserEdit(&facts, pc, fresh)
 	}
-	// The resume drops the records of a block that has failed and cleaned up. So a call that has a record has run again since.
+	// w.cleanedUp has the tasks whose changes a cleanup has reverted. The resume drops their old records, so Finished must be set
+	// here. If such a call does have a record, it has run again after the cleanup, and no longer counts as cleaned up.
 	if w.cleanedUp[pc.node.keyOn(pc.host)] && pc.hasNoRecord() {
 		facts.Finished = true
 		facts.CleanedUp = true

@@ -30,7 +30,7 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 			return err
 		}
 	}
-	return w.refuseIfOverwritten(n, c) // Either review may have listed the call in w.overwrittenReads.
+	return w.refuseIfOverwritten(n, c) // The plan or reviewCallLate may have added the call to w.overwrittenReads.
 }
 
 // reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.
@@ -49,7 +49,8 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 
 	// The call reads another value than it did at first, and this controller does not have the first value.
 	case w.recheckLostAnswer(ctx, pc, resumed).AnswerChanged:
-		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix) // With this label, either choice repeats the read.
+		// repeatedReadPrefix makes the next resume repeat the read, whether the user chooses to continue or to start over.
+		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix)
 		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, "+
 			"and this controller does not have that value")
 	}

@@ -8,7 +8,7 @@ import (
 
 const radiansPerDegree = math.Pi / 180
 
-// mathFunctions is the library math without its random numbers.
+// mathFunctions returns the functions of Lua's math library, except those for random numbers.
 func mathFunctions() map[string]lua.LGFunction {
 	return map[string]lua.LGFunction{
 		"abs":   ofOneNumber(math.Abs),
@@ -41,7 +41,8 @@ func mathFunctions() map[string]lua.LGFunction {
 	}
 }
 
-// otherLeg is the root of 1 - x², without the digits that math.Asin and math.Acos lose near 1.
+// otherLeg returns sqrt(1 - x²), the second leg of a right triangle with the leg x and the hypotenuse 1. Lua's asin and acos
+// are computed from both legs, because Go's math.Asin and math.Acos lose precision when x is near 1.
 func otherLeg(x float64) float64 { return math.Sqrt((1 - x) * (1 + x)) }
 
 func ofOneNumber(f func(float64) float64) lua.LGFunction {

@@ -20,11 +20,14 @@ import (
 // The steps must be built before the items are known. So the builder reserves a fixed number of calls, the slots (see
 // call_loops.go), and the run assigns the items to them. With 25 slots and 3 items, 22 slots stay empty.
 //
-// In effect, buildItemCall uses this file to rewrite the call for each slot as follows:
+// Every slot has a hidden variable for its item, which these comments call ITEM. It replaces HCL's `each`, and has the same
+// fields, key and value. In effect, buildItemCall uses this file to rewrite the call above, once per slot:
 //
 //	ITEM = the slot's item, or null   (bindSlot)
 //	disk = ITEM.value                 (bindEachToSlot)
 //	when = ITEM != null               (onlyIfFilled)
+//
+// In the Go code, a parameter named slot is the declaration of ITEM, and one named each or item is ITEM's value.
 
 // bindSlot declares ITEM as a binding: a named value that, like a local value, is computed when an expression uses it.
 func (bu *builder) bindSlot(loop *resultLoop, call *hcl.Block, slotKey string) *binding {
@@ -74,6 +77,7 @@ func (bu *builder) inheritSlotCondition(loop *resultLoop, slot *binding, pos pos
 	inherited := bu.inherit(hcl.Attributes{"when": when}, pos, "")
 	inherited.hasItem = inherited.when // for hostsWithItem
 
+	// The prototype is an engine.Task that never runs. Its fields are merged into every task of the slot.
 	inherited.prototype.Condition += " has this item"                               // the plan shows this after the text of for_each
 	inherited.prototype.LoopItem = identifyItem(slot, inherited.prototype.LoopItem) // tells the engine which item the slot has got
 	return inherited
@@ -106,7 +110,8 @@ func dependingOnSlot(slot *binding, expr hclsyntax.Expression, compute slotFunc)
 	return wrapped
 }
 
-// hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty.
+// hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty. hasItem is the
+// condition ITEM != null, and over selects the block's hosts.
 func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelector {
 	inSlot := hasItem.evaluate != nil
 	if !inSlot || hasItem.facts { // facts are read only after the hosts are selected

@@ -40,8 +40,8 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 // installation.
 func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, s packages.State, limits packages.Limits) error {
 	host := t.Host().Name
-	// apt's own simulation is worth checking only if neither this run nor a staging cluster dictates other versions.
-	// That is a cluster which has tested the versions first. It is unrelated to the staging folder.
+	// Check the upgrade that apt would choose by itself, unless the versions are already fixed: by this run, or by a cluster
+	// that has tested them first. EstimatedFromStaging refers to such a cluster, and not to the staging folder.
 	fixedByThisRun := s.Terms.Pinned
 	if !fixedByThisRun && !s.EstimatedFromStaging() {
 		var defaultAptOptions []string
@@ -95,7 +95,7 @@ func (a majorInstallArgs) resume(ctx context.Context, t module.Target, s major.A
 	if err := disableStrayEnterprise(ctx, t, s); err != nil {
 		return err
 	}
-	// Before anything is fetched, the lists must be refreshed: the mirror may no longer have their versions.
+	// If packages remain to be downloaded, refresh apt's package lists: the mirror may no longer have the listed versions.
 	allInAptCache := len(s.Live.Missing) == 0 && s.Staging
 	if !s.Live.IsDownloaded() && !allInAptCache {
 		if err := refreshLists(ctx, t, host, majorGate); err != nil {

@@ -14,8 +14,11 @@ import (
 //  3. An earlier call has a new result, which may explain the new arguments. The user is asked again.
 //  4. Only the edit explains the new arguments. The file is overwritten.
 //
-// A call's address depends on its arguments, so an edit gives the write a new address. r.descriptions has an entry for each
-// address that the present script calls. A recorded call without such an entry counts as removed from the script.
+// An address identifies a call by its scope and a key that depends on its arguments. The recorded write c has two keys: the
+// original one in c.address(), and c.skippedKey from the last resume that skipped the write.
+//
+// r.descriptions has an entry for each address that the present script calls. A recorded call without an entry counts as
+// removed from the script. To prevent that, this file copies the entry of the write's present address to its original address.
 
 // stopKeepingEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
 func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
@@ -27,7 +30,7 @@ func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
 		case r.hasEditedSources(c): // Rule 1.
 			r.stopKeepingFile(c)
 		case !r.cfg.Edited || r.isStillMade(c): // Rule 2, with the original arguments.
-		case isAsInLastResume: // Rule 2. The write must not count as removed.
+		case isAsInLastResume: // Rule 2, with the arguments of the last resume.
 			r.descriptions[c.address()] = description
 		default:
 			r.reviewKeptWrite(c, dry)

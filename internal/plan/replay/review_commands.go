@@ -8,9 +8,12 @@ import (
 
 // A Lua script's task() call runs a command on pve1 and pve2, and fails on pve2. A resume retries the call, but normally skips
 // the command on pve1 (see commands.go). This file finds the exceptions, in which that command starts over, or the user is asked.
+//
+// r.predictedResume is a dry run of the present script. It shows which recorded calls the resume will reach or repeat.
 
 // reviewCommands decides about each successful command, and drops the records of those that start over. It returns the "abandoned"
-// calls, which the script no longer makes. An edited call looks new, so ClaimCommand searches those calls for its commands.
+// calls, which the script no longer makes. If the user removes pve2 from the call above, the recorded call is abandoned and the
+// edited one looks new. The run therefore searches the abandoned calls too (Call.ClaimCommand), and still skips pve1.
 func (r *reviewer) reviewCommands() (abandoned []address) {
 	for _, call := range r.recordedCalls {
 		commands := r.past.commands[call.address()]
@@ -42,8 +45,8 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 	return abandoned
 }
 
-// decideInRunbook decides about a command of a called HCL runbook, which can only be retried as a whole. A person sees that in the
-// plan. An automatic takeover gets a question instead, and is therefore refused.
+// decideInRunbook decides about a command of a called HCL runbook, which can only be retried as a whole. The command starts over
+// if a user attends the resume or has already made a choice. Otherwise the decision is Ask, which stops an automatic resume.
 func (r *reviewer) decideInRunbook() resume.Decision {
 	if cannotAskUser := !r.cfg.Attended && r.choice == resume.NoChoice; cannotAskUser {
 		return resume.Decision{Action: resume.Ask, Reason: resume.MayHavePrepared}
@@ -51,6 +54,7 @@ func (r *reviewer) decideInRunbook() resume.Decision {
 	return resume.Decision{Action: resume.StartOver, Reason: resume.FollowsChange}
 }
 
+// commandFacts returns the input of resume.Decide for c, a command that has succeeded within the task() call.
 func (r *reviewer) commandFacts(call *pastCall, c *pastCommand) resume.History {
 	facts := resume.History{
 		Finished:            true,

@@ -15,21 +15,21 @@ type Scope struct {
 	*Log  // the record of the whole script, which all scopes share
 	name  string
 	outer *Scope // nil for the outermost scope
-	// caller is the call of the Lua function task() that runs the scope's script.
+	// caller is set only in the scope of a called runbook. It is the task() call that has started that runbook.
 	caller *Call
 
 	// The other fields are guarded by the log's mutex.
 
 	pending     []pendingEntry
 	pendingSize int // of the values in pending
-	// clockLag is how far the scope's clock is behind, in seconds, after a reading was replayed.
-	// Later readings continue from the replayed one, so that a timeout keeps its length. A step returns to the real time.
+	// clockLag is the number of seconds by which the script's clock is behind the real time. If a resume at 12:00 replays a
+	// recorded 10:00, the clock continues from 10:00, so that the pause does not use up a timeout. BeginStep resets the lag.
 	clockLag float64
 	// failed says that a task has failed in the scope or in one inside it.
 	failed bool
 	// clockReads counts the readings of the clock.
 	clockReads int
-	// resultsOutdated says that a change was made again, so that the later results of the scope no longer hold.
+	// resultsOutdated says that a change was made again, so that the recorded results of later calls are out of date.
 	resultsOutdated bool
 	// stepReplay is set inside a completed step whose function a resume calls only to set the script's variables.
 	stepReplay *stepReplay
@@ -37,7 +37,7 @@ type Scope struct {
 
 type scopeKey struct{}
 
-// In returns a context for the script that the scope belongs to.
+// In returns a context that carries the scope. Of retrieves it.
 func (s *Scope) In(ctx context.Context) context.Context { return context.WithValue(ctx, scopeKey{}, s) }
 
 // Of returns the scope in a script's context, or nil if the script is not a runbook.
@@ -58,7 +58,8 @@ func (s *Scope) Item(n int) *Scope {
 	item := s.inner(s.name + "/#" + strconv.Itoa(n))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forbidStepRestart() // restarting a completed step from here would repeat the items' work
+	// If the parallel is in a completed step (see stepReplay), its items are finished work, which a restart would repeat.
+	s.forbidStepRestart()
 	item.clockLag = s.clockLag
 	item.resultsOutdated = s.resultsOutdated
 	return item
