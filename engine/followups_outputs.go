@@ -51,7 +51,7 @@ func (b *book) loadEarlierOutput(change followup.Note, s Scope) cty.Value {
 	if hasForEach || !source.outputsUsed() {
 		return cty.NilVal
 	}
-	if !source.footprint(nil).IsCommand { // Unlike a command, the task has outputs even without a change.
+	if !source.footprint(nil).IsCommand { // Other modules give outputs even in a run in which they change nothing.
 		return cty.NilVal
 	}
 	stored, found := b.followUps.loadStoredOutputs(source, change)
@@ -77,8 +77,8 @@ func (f *followUpState) loadStoredOutputs(source *node, change followup.Note) (s
 	return stored, err == nil
 }
 
-// argumentsMatchDigest reports whether the arguments of the task source still have a digest. s is the scope of the
-// follow-up, whose host is used if host is "".
+// argumentsMatchDigest evaluates the arguments of source, the command's task, and compares them with the digest that the
+// earlier run has stored. s is the scope of the follow-up, whose host is used if host is "".
 func (b *book) argumentsMatchDigest(source *node, host string, s Scope, digest string) bool {
 	if host != "" {
 		s.Host = b.host(host)

@@ -13,10 +13,12 @@ import (
 //  1. In the block's rescue or always section. It is then known to be a cleanup, so "stop" runs again too.
 //  2. In the body of a block that has a rescue section. It may or may not be a cleanup, so the user is asked about "convert".
 //
-// Only commands, files and the like (usesGeneralModule) record their arguments, so only their edits can be detected.
+// Only commands, files and the like (usesGeneralModule) record their arguments, so only their edits can be detected. A
+// pastCall is a task (node) on one host and item, with its entry in the journal (recorded).
 
-// isLaterTaskOfBlockEdited detects case 1, if the caller has seen the cleanup run. preparation is "stop", and the search is for an
-// edited "convert". An edited check, drain (neither affectsLaterTasks) or read counts only if it has failed.
+// isLaterTaskOfBlockEdited reports whether the user has edited a task ("convert") that follows preparation ("stop") in its
+// block. The edited task must either change the host or have failed. Case 1 applies if the cleanup has also run, which the
+// caller checks.
 func (w *pastWork) isLaterTaskOfBlockEdited(preparation pastCall) bool {
 	for _, later := range w.tasksOfBlock[preparation.node.handlingBlocks.Outermost()] {
 		isLaterWork := later.index > preparation.node.index && later.usesGeneralModule() && !later.cleansUpAfter(preparation.node)
@@ -48,8 +50,10 @@ func (w *pastWork) isInMiddleOfFinishedBlock(edited pastCall, fresh *freshChange
 	return w.skipsEarlierCommandOfBlock(edited, fresh) && w.hasLaterChangeInBlock(edited.node, edited.host)
 }
 
-// skipsEarlierCommandOfBlock searches for "stop": a command that ran before the edited one (LastChange is a position in the journal).
-// It does not count if this resume runs it again (fresh), or if its creates or unless has shown that it is still in effect.
+// skipsEarlierCommandOfBlock searches for "stop": a command that ran before the edited one, and that the resume would
+// skip. It ignores a command whose `creates` or `unless` argument has shown that its work is still in effect.
+//
+// fresh has the tasks that this resume runs again. LastChange is a position in the journal.
 func (w *pastWork) skipsEarlierCommandOfBlock(edited pastCall, fresh *freshChanges) bool {
 	for _, earlier := range w.tasksOfBlock[edited.node.handlingBlocks.Outermost()] {
 		if earlier.index >= edited.node.index || !earlier.usesGeneralModule() || fresh.has(earlier, edited.host) {

@@ -55,14 +55,18 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 // acceptNewAnswer records that the run continues with a new answer that raised no question of its own. Suppose that a task runs if
 // "installed && enabled", and that both reads have become true. The user was asked only about "enabled", but the run needs both.
 func (w *pastWork) acceptNewAnswer(read pastCall, label string) resume.Decision {
-	// The choice to continue is stored as Skip. The label still makes the read itself run again.
+	// Skip is how the choice to continue is stored. The read is not skipped: resumeByJournal repeats a call if the label of
+	// its choice begins with repeatedReadPrefix.
 	toContinue := resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}
 	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: label})
 	return toContinue
 }
 
-// labelOfExternalChange returns the label that is stored as Choice.Occasion. The user is asked again only when the label differs:
-// after the read has run again or, for other calls, after the run has stopped again.
+// labelOfExternalChange returns a label that tells this change from later changes of the same call. It is stored with the
+// choice, as Choice.Occasion, and the user is not asked twice about one label.
+//
+// A read gets a new label each time it runs. Any other call gets one each time the run stops and checks that finished
+// call.
 func (w *pastWork) labelOfExternalChange(pc pastCall, change externalChange) string {
 	if change.repeatsRead {
 		positionInJournal := pc.recorded.End

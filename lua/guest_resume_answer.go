@@ -17,7 +17,8 @@ import (
 //
 //	{"pairs": ["id", 100, "name", "web"], "guest": {"id": 100, "name": "web"}}
 //
-// The script sees "pairs", so only they are updated. "guest" stays as it was selected, for verifyGuests.
+// "pairs" has the keys and values of the Lua table that the script sees, and is updated. "guest" keeps the fields from the
+// original read, because verifyGuests compares them with the cluster.
 
 // selectingFields are the fields by which scripts typically filter guests. The status is omitted, because a guest's
 // methods check it themselves.
@@ -38,7 +39,8 @@ func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer 
 	}
 	var noArguments []Value
 	answer := s.answerFromStored(l, noArguments, stored.text())
-	// Answers are also collected for the journal when a run stops. recordGuestsAtFailure already saves this one's state.
+	// Package replay also asks for answers when a run stops, to store them in the journal. That is not needed for guests,
+	// because recordGuestsAtFailure saves their state.
 	answer.DoNotRecord = true
 	return answer
 }
@@ -57,7 +59,8 @@ func unwrapStoredList(results []any) []any {
 	return items
 }
 
-// updateFields writes the selectingFields that have changed since the failure into table, a stored guest.
+// updateFields writes the selectingFields that have changed since the failure into table, a guest in the recorded JSON.
+// selected has the guest's fields from the original read, and root has the record of the run's changes.
 func (c *guestChecks) updateFields(table map[string]any, selected map[string]Value, root *replay.Scope) {
 	id := selected["id"].(int)
 	before, now := c.atFailure[id], c.now[id]

@@ -33,7 +33,7 @@ func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, planTask func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
-	state, err := readUnbound(ctx, t, host) // not yet limited to the versions that the run has fixed
+	state, err := readUnbound(ctx, t, host) // LimitToRunVersions later applies the run's pinned and tested versions
 	if err != nil {
 		return nil, err
 	}
@@ -124,8 +124,9 @@ func afterHousekeeping(t module.Target, host string, s packages.State) packages.
 	return s
 }
 
-// downloadPlanned reports whether an earlier task fetches something for the task's host. Every change of the module
-// packages_download has the effect Downloads, so its housekeeping must be excluded.
+// downloadPlanned reports whether an earlier task downloads packages for the task's host. All changes of the module
+// packages_download are marked as Downloads, even pin updates and kernel removals. Those two download nothing, and do not
+// count.
 func downloadPlanned(t module.Target) bool {
 	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
 		_, updatesAptPins := forecast.Value[rejected.PinUpdate](c)

@@ -13,8 +13,11 @@ import (
 // maxPartialPolls is the number of partial polls after which everything is read again.
 const maxPartialPolls = 14
 
-// healthPoll repeats a node's health checks. A partial poll reads only what the failing checks depend on (readAwaited), or only
-// Ceph's status while Ceph recovers (readCephStatus). It can prolong a wait, but only a full reading (readAll) can let the checks pass.
+// healthPoll repeats a node's health checks while a caller waits for some of them (isAwaited) to pass. Each refresh reads
+// facts from the cluster, and judge turns them into verdicts, the results of the checks.
+//
+// A partial poll reads only what the failing checks depend on (readAwaited), or only Ceph's status while Ceph recovers
+// (readCephStatus). It can prolong a wait, but only a full reading (readAll) can let the checks pass.
 type healthPoll struct {
 	readAll        func(context.Context) gates.Facts
 	readAwaited    func(ctx context.Context, failing []gates.Verdict) (_ gates.Facts, ok bool)
@@ -64,7 +67,7 @@ func (p *healthPoll) pollFailing(ctx context.Context) (stillFailing bool) {
 		return p.pollRecovery(ctx)
 	}
 	if facts, read := p.readAwaited(ctx, failing); read {
-		p.facts.Ceph = cmp.Or(facts.Ceph, p.facts.Ceph) // the wait follows Ceph's progress
+		p.facts.Ceph = cmp.Or(facts.Ceph, p.facts.Ceph) // the caller reads this to see whether Ceph is making progress
 		p.verdicts, stillFailing = gates.UpdateAwaited(p.verdicts, failing, p.judge(facts))
 	}
 	return stillFailing
@@ -93,6 +96,6 @@ func (p *healthPoll) awaitsOnlyRecovery() bool {
 			return false
 		}
 	}
-	cephAnswers := lacksOf(p.facts.Ceph) != nil
+	cephAnswers := lacksOf(p.facts.Ceph) != nil // lacksOf is nil only if Ceph's status is missing
 	return len(failing) > 0 && cephAnswers
 }

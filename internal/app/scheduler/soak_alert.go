@@ -46,7 +46,8 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 	}
 	hold.Blocker = w.sch
 	hold.Blocked = waiting.sch
-	// updateAndNotify also counts the waiting schedule's skipped runs. With waves, it takes their reason from skippedByWave.
+	// updateAndNotify also checks whether the waiting schedule has stalled, that is, whether too many runs in a row have not
+	// succeeded. With waves, that check learns of the hold from skippedByWave.
 	if waiting.sch.Wave != nil {
 		waiting.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: schedule.Rollout{soaking}}
 	}
