@@ -18,9 +18,10 @@ import (
 //  4. Otherwise the whole block is retried. If a rescue or always task has made a change, it may have reverted completed
 //     work, so that work is done again too.
 //
-// A block can contain a procedure: a rolling block or a built-in runbook, as in "mute alerts, upgrade, always unmute". The
-// upgrade's tasks are not listed under the block, so their failure is not visible here. If the run has ended in such a block,
-// the block therefore counts as failed from its first task on, and rule 3 does not apply. The resume mutes the alerts again.
+// A block can contain a procedure, which is a rolling block or a built-in runbook. For example, a block mutes alerts, calls the
+// upgrade runbook, and always unmutes them. The upgrade's tasks have that block in node.enclosingBlocks, but not in
+// node.handlingBlocks. This file groups tasks by handlingBlocks, so it does not see a failure of the upgrade. If the run has
+// ended in such a block, the block counts as failed anyway, and rule 3 does not apply. The resume thus mutes the alerts again.
 
 // tasksByBlock groups the selected tasks by their outermost block. pastWork.tasksOfBlock holds the result.
 func (b *book) tasksByBlock() map[*flow.Block][]*node {
@@ -53,8 +54,9 @@ func (w *pastWork) rewindAtEachStop(entries []progress.Entry) (kept []progress.E
 	return kept
 }
 
-// rewindFailedBlocks returns the entries up to a stop of the run, without the work to retry. For each task whose work may have
-// been reverted, it notes the stop, and whether the task had made any change (cleanedUp).
+// rewindFailedBlocks takes the entries up to a stop of the run, and returns them without the work to retry. stopNumber is 1 for
+// the first stop. Each task whose work may have been reverted (rule 4) gets that number in w.blockFailedAtStop, so that the user
+// is asked only once about each failure. If the task had made a change, it is also marked in w.cleanedUp.
 func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stopNumber int) []progress.Entry {
 	index := progress.NewIndex(entries)
 	retries := w.findRetries(index)

@@ -13,8 +13,10 @@ import (
 //   - The known result, in planner.results, has only what is certain. If it has gaps, it is marked as a Forecast.
 //   - The likely result, in planner.likely, assumes that every planned change is made.
 //
-// The run uses neither of them. Later tasks may use a partial result, which is known for only some hosts or items, unless the
-// plan is a check for drift or must match the saved plan of an older version (see considersEarlierTasks).
+// Both serve only to plan later tasks. The run uses the real results.
+//
+// A result is partial if it is known for only some hosts or items. Partial results are allowed if considersEarlierTasks is true,
+// which is the normal case. It is false only in a check for drift, and for the saved plan of an older version of pxrun.
 
 // putResults stores both predictions. A task has one plan for each host and for_each item; plans must be grouped by host.
 func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {
@@ -90,8 +92,9 @@ func (p *planner) isKnownOnEnoughHosts(n *node, unknown, total int) bool {
 	return p.considersEarlierTasks() || n.isInRollingBlock()
 }
 
-// spreadResult gives all hosts the one result of a cluster-wide or run_once task. A run_once task is planned for one host after
-// another until one is sure to run it, so the last result normally counts.
+// spreadResult gives all hosts the one result of a cluster-wide or run_once task. A run_once task may have several entries in
+// results: if pve1 skips it, it is planned for pve2, and so on until a host is sure to run it. All hosts get the result of that
+// last host, unless an earlier host's result is a forecast.
 func spreadResult(results map[string]HostResult, hosts []string) {
 	var shared HostResult
 	for _, host := range hosts {

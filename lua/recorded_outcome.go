@@ -11,15 +11,18 @@ import (
 )
 
 // A resume does not repeat a finished call such as host:run("hostname"), but returns the call's recorded result. This file
-// encodes that result as JSON, in a replay.Outcome. How much may be stored depends on what the result contains:
+// encodes that result as JSON, in a replay.Outcome. Package replay stores it either in the journal, which is copied to the
+// nodes, or in a private file on the controller. The result's content decides which fields of the Outcome get the JSON:
 //
-//	a known secret of the run      SecretText: only a checksum is stored, on the controller
-//	text that looks like a secret  Value: the result is stored, but the journal gets no checksum to test guesses against
-//	anything else                  Value and ChecksumText
+//   - Normally Value, which is stored, and ChecksumText. Its checksum in the journal lets another controller recognise the
+//     result without the private file.
+//   - For text that looks like a secret, only Value, because a checksum in the journal could be used to test guesses.
+//   - For a known secret of the run, only SecretText. Nothing but its checksum is stored, in the private file.
 
 // outcomeOf encodes the results or the error of a call of the named Lua function.
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
-	// By default, the journal gets the results of changes but not of reads. Confidential and Harmless override that.
+	// The result of a change goes to the journal, unless it is Confidential. The result of a read goes to the private file,
+	// unless it is Harmless.
 	outcome := replay.Outcome{Failed: failure != nil, Confidential: strings.HasPrefix(name, "http.")}
 	outcome.Harmless = failure == nil && slices.Contains(harmlessCalls, name)
 	stored := storedResults{Guest: receiverGuestFields(args)}

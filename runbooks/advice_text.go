@@ -18,10 +18,13 @@ import (
 //	""         No argument sets the attribute. A note tells the user to copy the runbook.
 //	no entry   The task has no such attribute. The setting stays as it is.
 //
-// A refusal can have two pieces of advice: a fix, which removes the cause, and an override, which accepts the risk.
+// The type advice (advice.go) holds that map for one task. A refusal can have two pieces of advice: a fix, which removes the
+// cause, and an override, which accepts the risk. Both are text. permit.FixOf and permit.OverrideOf say where the module has
+// put settings in that text.
 
+// rewriteFix is used only for built-in tasks, so it does not need the parsing that fixSettings does for third-party modules.
 func (a advice) rewriteFix(r *module.Refusal) string {
-	return a.translate(r.Fix, permit.FixOf(r).Settings()) // The fix of a built-in task always comes with its settings.
+	return a.translate(r.Fix, permit.FixOf(r).Settings())
 }
 
 func (a advice) rewriteOverride(r *module.Refusal) string {

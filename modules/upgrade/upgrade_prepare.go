@@ -17,11 +17,12 @@ import (
 //  3. If the host was not drained, check that the downloaded packages need no drain.
 //  4. Check the gates of the cluster (upgrade_install_gates.go).
 //
-// A run fixes the versions that it installs on each host, so that a later release cannot slip in. minorUpgrade.Pin stores them
-// in the run's saved settings, which have nothing to do with apt's pins. A staging cluster fixes versions by testing them.
+// A run pins the versions that it installs on each host, so that it does not install a package that is published later.
+// minorUpgrade.Pin stores them in the run's saved settings; they have nothing to do with apt's pins. A host can also be limited
+// to the versions that were tested on a staging cluster, which is upgraded first.
 //
-// In a packages.State, Upgrade is apt's simulation, and objections are reasons not to upgrade, such as a full disk.
-// heading is the title of any refusal.
+// In these functions, s is the state of the host's packages: s.Terms has those two limits, s.Upgrade is apt's simulation of the
+// upgrade, and s.Objections lists reasons not to upgrade, such as a full disk. heading is the title of any refusal.
 
 // prepare downloads the host's planned package versions, and checks the gates right before the upgrade.
 func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading string, s packages.State) (packages.State, error) {
@@ -49,7 +50,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 }
 
 // downloadPackages fetches the host's planned package versions. It first refreshes old package lists, unless this
-// run has already fixed the versions, in which case s.ListAge is zero.
+// run has already pinned the versions, in which case s.ListAge is zero.
 func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	heading := "upgrade " + host
 	objections := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
@@ -61,7 +62,7 @@ func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host
 	}
 	fixedByThisRun, fixedByStagingCluster := s.Terms.Pinned, s.Terms.Tested != nil
 	if !fixedByThisRun && !fixedByStagingCluster {
-		// Install nothing newer than what the run has fixed for the other nodes.
+		// Install nothing newer than what the run has pinned for the other nodes.
 		s = minorUpgrade.LimitToClusterVersions(t, host, s)
 	}
 	simulated := s.Unknown == ""

@@ -23,6 +23,9 @@ import (
 //   - blocked, if anything is refused;
 //   - ready, if nothing is refused and everything could be planned;
 //   - otherwise unknown, which is the state that the answer starts with.
+//
+// An upgradeRewriter edits the runbook's tasks so that they pretend to install that kernel. During planning, it also collects
+// the held packages and the refusals about packages, which it keeps out of the plan.
 
 // planAssumedUpdate plans a hypothetical kernel update and fills in answer. Unlike the session's inventory, site
 // includes its secrets.

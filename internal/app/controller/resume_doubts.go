@@ -20,7 +20,8 @@ import (
 // has changed since. Planning then fails with a *resume.DoubtError. The controller discards that attempt, asks the user
 // to continue or to start over, and tries again with the answer. Without a terminal, --on-doubt gives the answer.
 
-// resumeOrAsk continues a run, with a copy of the session for each attempt. typed is the request without the recorded values.
+// resumeOrAsk continues a run, with a copy of the session for each attempt. typed is the request as the user gave it, whereas
+// s.req also has the settings that the journal recorded for the run.
 func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run journal.Info, typed Request, signals *Interrupts) error {
 	err := s.c.resolveDoubts(ctx, s.req, func(choice resume.Choice) error {
 		attempt := *s
@@ -37,6 +38,8 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 // resolveDoubts calls try, which attempts the resume, until no doubt is unanswered. The hosts may change while a question
 // is open, so an answer is used only after a further attempt without it has found no other doubts. The usual sequence is:
 // try without an answer, ask, try without an answer again, try with the answer.
+//
+// The request may already have an answer, r.OnDoubt. If r.Question is set, that answer is only for the doubts with this QuestionID.
 func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error) error {
 	if answersAnyDoubt := r.OnDoubt != noDoubtChoice && r.Question == ""; answersAnyDoubt {
 		return try(r.OnDoubt)

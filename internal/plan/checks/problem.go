@@ -1,5 +1,5 @@
 // Package checks is the catalogue of checks. It names the problems that they find, and decides whether a problem is
-// accepted (ADR 126).
+// accepted, which means that the user lets a run continue in spite of it (ADR 126). The catalogue has one Entry for each check.
 package checks
 
 import (
@@ -19,7 +19,7 @@ type Problem struct {
 	Subject string
 	// Level says how bad the problem is. 0 and 1 are its mildest form; see Entry.Levels.
 	Level int
-	// At is the time of an event that can repeat, as its name shows it.
+	// At is the time of an event that can repeat. It is the TIME part of Name.
 	At string
 	// Causes are problems that explain this one. Accepting a cause accepts this problem too, as accepting
 	// "offline:pve3" accepts what follows from that outage.
@@ -31,7 +31,8 @@ type Problem struct {
 	BeforeDrain bool
 	// Parts are like Causes, but explain this problem only together, so all of them must be accepted.
 	Parts []Problem
-	// Former is set for a failure after an update. It has the names that earlier releases used, such as one for each lost disk.
+	// Former is set only for an incident, which is a failure after an update. It has the names that older versions of pxrun
+	// gave the incident. There may be several: two lost disks are one incident today, but used to be two.
 	Former []string
 	// LegacyNode is the node that the old argument tolerate must list to excuse the problem, if it differs from Node.
 	LegacyNode string

@@ -20,13 +20,14 @@ type pastCall struct {
 	Entry
 	position int
 
-	// invalidated means that the call runs again, unless its step is complete. A read of data that the run has overwritten is
-	// an exception: in "read a setting, change it, restore it", it keeps its answer. mustReadAgain removes that exception.
+	// invalidated means that the call runs again, unless the Lua step around it is complete. But suppose that a script reads a
+	// setting, changes it, and later restores it. A second read would return the script's own change, so such a read keeps its
+	// recorded answer even if it is invalidated. mustReadAgain, which a Retry entry sets, makes it read the host anyway.
 	invalidated, mustReadAgain bool
 	// undone means that an undo may have reverted the call's work, and surelyUndone that this is certain.
 	undone, surelyUndone bool
 
-	// What was seen later?
+	// These fields come from the amendments AnswerReplaced, AnswerAtStop and SourcesAtStop.
 	answerReplaced bool  // a resume has replaced the answer in Entry
 	atStop         Entry // the answer when the run stopped
 	stopPosition   int   // the position of atStop
@@ -116,7 +117,7 @@ func (p *past) applyAmendment(position int, e Entry) {
 
 // reopenSteps lets the completed steps around a scope make calls again.
 func (p *past) reopenSteps(scope string) {
-	p.reopened[scope] = true // a step without calls has no entry
+	p.reopened[scope] = true // scope may be a step without calls, which is not in the journal, so stepsAround omits it
 	for _, step := range p.stepsAround(scope) {
 		p.reopened[step] = true
 	}
