@@ -8,8 +8,9 @@ import (
 // again on that host: a corrected config file needs the restart that follows it. This file has that rule and its limits.
 // A node is a task of the runbook, and a position is the number of an event in the journal.
 
-// makesDueAgain reports whether the finished task n must run again when the task changed makes another change on the host.
-// That is true of all tasks after it, except for four kinds of change, which reach fewer tasks.
+// makesDueAgain reports whether a new change on the host requires the finished task n (the restart) to run again. The parameter
+// changed is the task that makes the change (the config file). A change normally reaches all later tasks, which means that it
+// makes them due again. The four numbered kinds of change reach fewer tasks.
 func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	if changed.index >= n.index || !changed.affectsLaterTasks() || runInParallel(b.rb.Steps, changed.task, n.task) {
 		return false
@@ -24,13 +25,17 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	if isRunOnceFollowUp && !n.once() {
 		return b.refersToResult(n, changed)
 	}
-	// 3. The run had continued without this change: the task had failed with keep_going, or it acts on a changed value with
-	// which the user has chosen to continue. It reaches only the tasks that use its result or write the same file.
+	// 3. The later tasks have already run without this change, in one of two ways:
+	//   - A task failed with keep_going, and is only retried now. The change is from that task, or from one that builds on it.
+	//   - A read now gives another answer, and the user has chosen to continue. The change is from a command that uses the answer.
+	// The change reaches only the tasks that write the same file or use its result. In the first case, using the result is not
+	// enough if n has already written a file (keepsFileDespiteRetry).
 	if b.past.inLateRetry[changed.task.Path] || b.past.actsOnNewAnswer(changed, host) {
 		usesIt := b.refersToResult(n, changed) && !b.past.keepsFileDespiteRetry(changed, n, host)
 		return usesIt || b.past.writeSameFile(changed, n, host)
 	}
-	// 4. A script that renews its change, such as a silence, is written to be repeated at any time. It reaches no task.
+	// 4. A change that expires unless it is renewed, such as a silence of monitoring alerts, may be repeated at any time. It
+	// reaches no task.
 	return !b.past.Renewed[changed.task.Path]
 }
 

@@ -20,7 +20,7 @@ type undoState struct {
 	recreatable map[string]map[string]lua.LValue
 	// slotsAtDefinition has each function's variables as they were at undo.define.
 	slotsAtDefinition map[string]map[slotKey]*slot
-	// tracked has the registered undos whose records still follow the script's assignments.
+	// tracked has the registered undos whose records are still updated when the script assigns to a variable that they use.
 	tracked []*undoCapture
 	// updatedIDs has the IDs of the undos whose records such an assignment has changed.
 	updatedIDs map[string]bool

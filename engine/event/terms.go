@@ -15,8 +15,8 @@ import (
 //  3. Waiting and Waited enclose the soak, the time for which the host is watched before the next one starts.
 //  4. NodeDone closes the work, unless a part is unfinished.
 //
-// The state has three lifetimes. An Attempt lasts until the run ends (RunDone). HostTerms also survive a resume of that run.
-// An Obligation even passes to the next run, in an Inherited event.
+// The state has three lifetimes. An Attempt lasts until RunDone, which a run also emits when it fails. The rest of HostTerms
+// survives that event, for a resume of the run. An Obligation even passes to the next run, in an Inherited event.
 
 // Terms is the saved progress of a run's rolling blocks: the approvals, rejections, soaks and unfinished work of each
 // host. It is computed from the run's events, so a resumed process gets the same state. The zero value is a run that
@@ -38,7 +38,8 @@ type Obligation struct {
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// SoakSince is the start time of an unfinished soak.
 	SoakSince time.Time `json:"soak_since,omitzero"`
-	// Unclosed and Served describe the earlier run: it has left the host Open, and it has finished that open host's soak.
+	// Unclosed and Served carry HostTerms.Open and HostTerms.Soaked to the next run. Unclosed means that the work on the host is
+	// unfinished, and Served that its soak is nevertheless complete.
 	Unclosed bool `json:"unclosed,omitempty"`
 	Served   bool `json:"served,omitempty"`
 }

@@ -13,8 +13,12 @@ import "errors"
 // For example, a script reads a setting, lowers it and fails. An undo reverts the change, so this work starts over. The change is
 // executed again, but the read is replayed, because only the record is sure to have the original setting.
 //
-// A completed step repeats no work. Its function is only executed on replayed calls, to set the script's variables.
-// A dry run executes the script before the resume, without changes, to see which calls it would make.
+// The code uses three more terms:
+//   - A scope is the part of the script that makes a call, such as a step or a parallel item. Results are recorded by scope.
+//   - A completed step is a Lua step that an earlier process has finished. Its body runs again to set the script's variables,
+//     but every call in the body is replayed.
+//   - A dry run executes the script before the resume, without changes, to see which calls it would make. With replaysAll, it
+//     ignores rule 3, in order to retrace what the earlier processes did.
 
 // mustExecute is what Replay returns in place of a recorded result.
 const mustExecute = ""

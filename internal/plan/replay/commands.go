@@ -64,7 +64,8 @@ func (p *past) markCommandsUndone(from int, surely bool) {
 	}
 }
 
-// RecordCommand writes a successful command to the journal. outputs is "" if they are needed, but must not be stored.
+// RecordCommand writes a successful command and its outputs to the journal. The caller passes "" for outputs that a resume
+// would need, but that must not be stored.
 func (c *Call) RecordCommand(ctx context.Context, command Command, outputs string) error {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
@@ -83,8 +84,9 @@ func (c *Call) commandEntry(command Command, outputs string) pendingEntry {
 // ClaimCommand returns a recorded command that matches, with its outputs, or nil. It reserves the record for claimant, a task
 // and item within the call, so that one record cannot make a resume skip two equal commands.
 //
-// An edit, such as the removal of the failed host, makes a call look new. So the search includes the calls that the script no
-// longer makes, for which own is false. A record from such a call is moved to this call.
+// An edit of the script, such as the removal of the failed host, makes a call look new. So the search also covers the recorded
+// calls that the script no longer makes, and moves a matching record from there to c. The argument own tells matches whether
+// the record already belongs to c.
 func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(old Command, own bool) bool) (_ *Command, outputs string) {
 	s := c.scope
 	s.mu.Lock()

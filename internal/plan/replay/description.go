@@ -11,7 +11,7 @@ type Answer struct {
 	Value        string // JSON, which is stored and compared; "" if the answer is unknown
 	Text         string // abc, as the user sees it
 	SingleString string // abc; "" if the result is not exactly one string
-	ChecksumText string // the JSON to make a checksum of; "" unless the answer was just read from the host
+	ChecksumText string // JSON whose checksum is compared with those of earlier answers; "" unless just read from the host
 
 	// A dry run that gets one of these instead of Value shows which later calls depend on the text.
 	WithOtherText  string // Value with "0" in place of "abc"

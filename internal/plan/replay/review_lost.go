@@ -14,6 +14,8 @@ import (
 
 // reviewLostAnswer decides about the read c, before the script is resumed. A refusal or a question is only noted here, and
 // reaches the user when all calls have been reviewed.
+//
+// r.untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts or the script since.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	if !r.needsOriginalData(c) {
 		return
@@ -28,7 +30,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 		r.refuseIfOverwritten(c) // the case of the temporary password
 		c.askAboutNewAnswer()
 	}
-	// If the resume goes ahead at all, it uses the present answer, whatever the user chooses.
+	// This takes effect only if the resume goes ahead. No choice of the user can bring the first answer back.
 	r.replaceLostAnswer(c, present, confirmed)
 }
 
@@ -39,8 +41,8 @@ func (r *reviewer) needsOriginalData(c *pastCall) bool {
 	if !scriptReachesRead || !r.past.runMayHaveOverwritten(c) {
 		return false
 	}
-	// An invalidated read runs again, and would not use its first answer even if that were known. If the run has merely crashed,
-	// and nobody has changed the hosts or the script since, such a read is not worth a question.
+	// A read is invalidated if a failure, an undo or a resume has marked it for repetition. It then normally reads the host
+	// again, so the loss of its first answer is not worth a question after a mere crash.
 	runsAgainAnyway := c.invalidated && c.Kind == Read && !r.past.mustPreserveAnswer(c)
 	return !(r.untouchedSinceCrash && runsAgainAnyway)
 }
