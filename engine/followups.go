@@ -30,7 +30,8 @@ type followUpState struct {
 	mu sync.Mutex
 	// earlierChanges were recorded by other processes, and ownChanges by this one.
 	earlierChanges, ownChanges []followup.Note
-	// completions has the completion notes that were read from the hosts, and those with which this process has withdrawn a change.
+	// completions has the completion notes that were read from the hosts, and this process's withdrawals. A withdrawal is a
+	// completion that cancels the note of a change, because the source has failed without changing anything.
 	completions []followup.Note
 	// completed says whether any process has completed a follow-up, and completedByThisProcess whether this one has.
 	completed, completedByThisProcess map[completionKey]bool
@@ -104,7 +105,8 @@ func (b *book) pendingChanges(n *node, host, item string) (pending []followup.No
 			continue
 		}
 		isCompleted := followUps.completed[completionKey{change.Token, n.task.Path, n.hostKey(subject), item}]
-		if !isCompleted || n.isInBuiltInFollowUpOf(source) { // A built-in runbook runs whole, including its completed tasks.
+		// If the follow-up is a whole built-in runbook, all of its tasks stay pending until all have succeeded.
+		if !isCompleted || n.isInBuiltInFollowUpOf(source) {
 			pending = append(pending, change)
 		}
 	}

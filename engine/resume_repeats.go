@@ -29,7 +29,7 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 	if !n.affectsLaterTasks() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
 		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
-	if w.Renewed[n.task.Path] { // A renewal makes no later task due again.
+	if w.Renewed[n.task.Path] { // The task only renews a change that expires, such as a silence of alerts.
 		return
 	}
 	isAdded := w.wasAddedByEdit(n, decision, hp.Host)
@@ -64,7 +64,9 @@ func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPl
 		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
 	case simplyPlannedAgain: // This is the reason for Proxmox objects. They are not checked at a stop, so assume that they were intact.
 		return recorded.IsDone() && n.isUserTask() && (n.usesSiteModule() || n.footprintOfModule().Reads == traits.Objects)
-	case resume.Undone: // An `always` undo also runs after a success, so it is probably not meant to revert the later work.
+	case resume.Undone:
+		// The task's own undo has reverted its work. An `always` undo would have run after a success too, so it probably leaves
+		// the work of later tasks valid. Treat the call as one that restores its work, so that the user is asked about those tasks.
 		return recorded.UndoneItems[hp.Item] == progress.UndoneAlways
 	default:
 		return false

@@ -10,20 +10,23 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
+// This file warns when a resume repeats or skips work unexpectedly. r.b.past is the work done before the resume. If a Lua script
+// has started this run by calling task(), r.b.scriptCall is that call, which is retried if it has failed or was interrupted.
+
 // warnOfRepeatedCommand warns before a resume repeats a command that has already succeeded. The plan normally lists such
 // commands under "Start over", so the warning is given only where the user may not learn it from that list:
 //   - after a crash, when the run may continue unattended;
-//   - in a script's retried task() call, whose commands an older release did not record;
+//   - in a retried task() call, because the journal of an older pxrun does not record the commands inside such a call;
 //   - for a module written in Lua.
 func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
 	replaysCrash := r.b.past != nil && r.e.cfg.Replay
-	isUnlisted := r.b.past != nil && n.usesSiteModule() // That list omits the modules written in Lua.
+	isUnlisted := r.b.past != nil && n.usesSiteModule() // "Start over" omits the modules written in Lua.
 	if !replaysCrash && !r.b.scriptCall.IsRetried() && !isUnlisted {
 		return
 	}
 	isCommand := (c.Impact.Opaque && n.usesGeneralModule()) || (c.Imperative && n.usesSiteModule())
 	isRepeatableHook := c.Hook != "" || r.b.repeatsOnResume(n)
-	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path)
+	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path) // noteRegeneratedOutput warns of a lost output.
 	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(r.e.cfg.Past.Progress, n.keyOn(host), c.ID) {
 		text := "task " + cmp.Or(n.task.Name, n.spec.Name) + " runs again, although it has succeeded on this host before the resume"
 		r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
@@ -37,8 +40,9 @@ func hasSucceeded(entries []progress.Entry, task progress.Key, changeID string) 
 	})
 }
 
-// warnOfOmittedTask warns if the retry of a runbook that a script has called skips a task because of a new read. In "start the
-// service if it was running", that read now sees the service that the first attempt has stopped.
+// warnOfOmittedTask warns if a retried task() call skips a task whose condition may use an earlier task's output. Take "read
+// the service's state, stop it, and start it if it was running". If the first attempt failed after the stop, the retry reads
+// "stopped", and skips the start.
 func (r *run) warnOfOmittedTask(ctx context.Context, n *node, c *call) {
 	isSkippedByCondition := c != nil && c.skip != "" && n.task.Condition != ""
 	if !isSkippedByCondition || !n.isUserTask() || !r.b.scriptCall.IsRetried() {

@@ -13,19 +13,21 @@ import (
 // After a rolling block has upgraded pve1, it can wait for some time before it upgrades pve2. This wait is the soak of pve1.
 // Meanwhile a soakMonitor checks the cluster for incidents, such as a crashed guest. The first incident ends all soaks of the block.
 
-// soakHost lets a host soak, and then runs the tasks that the block has between hosts. ok is false only if one of these tasks
-// fails. unfinished means that the soak or a task was cut short, so that a resume has to do the rest.
+// soakHost runs the soak of an upgraded host, and then block.Between, the tasks that separate one host's upgrade from the next.
+// If the host is the canary, canaryTest describes the check that guests run on it.
+//
+// ok is false only if one of the tasks fails. unfinished means that the soak or a task was cut short, and is left to a resume.
 func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.Trial) (ok, unfinished bool) {
 	r, block := g.r, g.b
-	// Keep checking during the tasks between hosts too: one of them may wait for a guest that has just crashed.
+	// Keep checking during block.Between too: one of its tasks may wait for a guest that has just crashed.
 	stopChecks := g.monitor.start(ctx)
 	defer stopChecks()
 
 	if block.Soak > 0 {
 		g.beginSoak(ctx, host)
 	}
-	// Normally endSoak waits here until the time is up. But if the canary test needs the guests of pve2 on pve1, the drain of
-	// pve2 may overlap the soak. The test then waits for the rest of it.
+	// Normally endSoak waits here until the soak is over. But the canary pve1 may get guests to test only when pve2 is drained.
+	// To avoid waiting twice, the block may then drain pve2 at once, and wait for the soak and the test together.
 	if !block.overlapsSoak(canaryTest) {
 		g.endSoak(ctx, host)
 	}
@@ -34,8 +36,8 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 	}
 	ok = r.steps(ctx, block.Between, []string{host})
 
-	// The block itself checks for incidents only when it starts a host and when it ends. If all hosts have started and some are
-	// still in progress, neither happens soon, so check once more now.
+	// Once the monitor stops, the next check comes when the block starts another host or ends. In a parallel upgrade, all other
+	// hosts may have started while some are still in progress. Neither check then comes soon, so check once more now.
 	hosts := r.blockOf(block, host)
 	if inProgress, notStarted := hosts.Away, hosts.Later; len(inProgress) > 0 && len(notStarted) == 0 {
 		g.monitor.poll(ctx)

@@ -20,13 +20,14 @@ import (
 // siteUndo runs one undo whose code is in the site, in a run that serves only this undo.
 type siteUndo struct{ r *run }
 
-// runSiteUndo runs the pending undo p. during is the current run, or nil. A record that comes from the nodes may be forged or
-// outdated, so it is first checked against the site.
+// runSiteUndo runs the pending undo p. during is the current run, or nil. p may come from the journal's copy on the cluster's
+// nodes, which can be forged or outdated, so its task and host are first checked against the site.
 func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
 	if o.Host != p.Undo.Host { // only p.Undo.Host was checked against the source of the record
 		return fmt.Errorf("the undo's record refers to both %s and %s", p.Undo.Host, o.Host)
 	}
+	// A journal that only this machine has written cannot have been forged by a node.
 	o.Trusted = o.Trusted || (e.cfg.RecordedHere != nil && e.cfg.RecordedHere(p.Run))
 	r, err := e.newUndoRun(ctx, during, p)
 	if err != nil {
@@ -58,7 +59,7 @@ func (s siteUndo) runCode(ctx context.Context, n *node, o undo.Origin, runID str
 		if isInsideTask := o.Hook != ""; isInsideTask {
 			return s.runAfterHook(ctx, n, o)
 		}
-		return s.runMatchingAfterHook(ctx, n, o.Host) // n is itself part of a rolling block's before hook.
+		return s.runMatchingAfterHook(ctx, n, o.Host) // n is one of the tasks that make up a rolling block's before hook.
 	default:
 		return fmt.Errorf("only a newer pxrun can run an undo of the kind %q", o.Kind)
 	}

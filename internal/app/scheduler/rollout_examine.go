@@ -19,7 +19,8 @@ import (
 //
 //  1. Has it had an incident, such as a crashed guest? That blocks its own wave and all later waves.
 //  2. Is it healthy? If not, the later waves wait.
-//  3. Are its packages unchanged? This concerns only the first wave, whose versions the other waves install.
+//  3. Does it still have the packages that its upgrade installed, the "tested packages"? This concerns only the first wave,
+//     whose versions the other waves install.
 //
 // A schedule.Rollout lists the clusters (members) in the order of their waves. The answers are stored in those members, from
 // which package schedule decides who may start.
@@ -57,7 +58,7 @@ func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mod
 	return firstWave
 }
 
-// examineCluster asks the three questions about m, the worker's cluster. It stops when no cluster waits for the next answer.
+// examineCluster asks the three questions about m, the worker's cluster. It omits those whose answer could block no cluster.
 // It returns the packages by node if the third answer is yes, and otherwise nil.
 func (w *worker) examineCluster(ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode) map[string]packages.State {
 	waiting := clustersStillToFollow(r, *m)

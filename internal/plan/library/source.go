@@ -12,10 +12,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
-// Source is what a library block says.
+// Source says where a library of runbooks and modules comes from. It holds the settings of a site's HCL block `library`.
 type Source struct {
 	Name string
-	// Location is a folder or a git repository. Commit is set for a repository, and Folder may name a part of either.
+	// Location is a folder or a git repository. Commit is set for a repository, and Folder may name a subfolder of either.
 	Location, Commit, Folder string
 	// Base is the folder of the file that has the block.
 	Base string
@@ -31,7 +31,7 @@ var (
 
 var (
 	commitID = lazy.Compile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
-	// As for git, a colon before the first slash makes a URL, or the form of scp.
+	// Like git, treat a location with a colon before the first slash as remote: https://host/repo or user@host:repo.
 	remoteForm    = lazy.Compile(`^[^/]+:`)
 	terraformForm = lazy.Compile(`^[\w+.-]+::|[?&]ref=|\.git//`)
 )
@@ -67,7 +67,8 @@ func (s Source) Dir() string {
 	return filepath.Join(s.Base, ".pxrun", "libraries", name)
 }
 
-// gitObjectsFile has the git objects that lead from the commit to the IDs of the files.
+// gitObjectsFile returns the path of the file that stores git's commit and tree objects. They contain the hashes against which
+// the fetched files are verified.
 func (s Source) gitObjectsFile() string { return s.Dir() + ".objects" }
 
 func (s Source) localPath() string {

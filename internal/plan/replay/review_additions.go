@@ -19,8 +19,8 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 		return
 	}
 	editedCalls := slices.Collect(maps.Values(r.findEdits(dry)))
-	// Once a call runs again, its new result may lead to new calls, which are not insertions. Each item of a parallel
-	// reaches that point on its own. The code outside parallels counts as the item "".
+	// After a call that runs again, a new call may be due to the new result instead of the edit, so it does not count as inserted.
+	// hasNewResults tracks this separately for each item of parallel(). The code outside parallel() has the key "".
 	hasNewResults := map[string]bool{}
 	for i, v := range dry.calls {
 		item := r.past.itemAround(v.scope)

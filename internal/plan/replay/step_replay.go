@@ -8,6 +8,9 @@ import "maps"
 //
 // For example, a script reads a version, a step downloads that version, and a later call fails. The resume retries the read,
 // and gets a newer version. The step's download now has other arguments, so its replay diverges, and the step is restarted.
+//
+// A Scope is a part of the script whose calls run in sequence, such as a step or an item of parallel(). Its field stepReplay is
+// set only inside a completed step, and its field past holds what the journal recorded before this resume.
 
 // Divergence is why the function of a completed step cannot be replayed.
 type Divergence int
@@ -21,17 +24,18 @@ const (
 	OtherCalls
 )
 
-// stepReplay is a pass through the function of a completed step, in which every call must be replayed.
+// stepReplay is the state of the replay of one completed step.
 type stepReplay struct {
 	diverged Divergence
 	// passedWork means that a change, an inner step or a parallel has already been replayed. A restart would repeat it.
 	passedWork bool
-	// gotNewAnswer means that one of the step's reads has returned a newer result than when the step first ran.
+	// gotNewAnswer means that the replay has returned a replaced result: since the step first ran, a resume has stored a newer
+	// result (answer) for one of the step's reads.
 	gotNewAnswer bool
-	step         string
+	step         string // the name of the step
 }
 
-// ReplayStep makes the scope of a completed step. If s is itself being replayed, s can no longer be restarted.
+// ReplayStep returns the scope for a completed step inside s. If s is itself being replayed, s can no longer be restarted.
 func (s *Scope) ReplayStep(name string) *Scope {
 	step := s.inner(name)
 	step.stepReplay = &stepReplay{step: name}
@@ -41,7 +45,8 @@ func (s *Scope) ReplayStep(name string) *Scope {
 	return step
 }
 
-// forbidStepRestart notes that the replay of the enclosing step, if any, has passed finished work. Call it with mu held.
+// forbidStepRestart notes that the enclosing completed step, if any, has replayed work that a restart would repeat.
+// Call it with mu held.
 func (s *Scope) forbidStepRestart() {
 	if s.stepReplay != nil {
 		s.stepReplay.passedWork = true
@@ -73,7 +78,7 @@ func (s *Scope) Divergence() Divergence {
 	return s.stepReplay.diverged
 }
 
-// HasNewAnswer reports whether the function of a completed step has got another answer than in its first attempt.
+// HasNewAnswer reports whether a read in the replayed step has returned a result that a resume has replaced.
 func (s *Scope) HasNewAnswer() bool { return s.stepReplay.gotNewAnswer }
 
 // HasDiverged reports whether there is a Divergence.
@@ -88,8 +93,8 @@ func (s *Scope) FollowsRetry() bool {
 }
 
 // TryRestartStep allows a completed step that has diverged with OtherCalls to restart. It returns false if that would
-// repeat work. So the step may have made at most one change, and the replay must have diverged before passing it. In the
-// example, the new download then takes the place of the old one.
+// repeat work. A restart is safe if the step originally made at most one change, and that change has not been replayed. In the
+// example at the top, the replay diverges at the step's only change, so the new download takes the place of the old one.
 func (s *Scope) TryRestartStep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
