@@ -10,8 +10,8 @@ import (
 // rescue section creates it. To predict whether the rescue runs, the planner must know whether the read will fail. After planning
 // each task (node) of a block, it therefore notes one of these cases for each host:
 //
-//  1. The task is certain to fail, but deferToleratedFailure has removed the error from its plan, and left it to the block.
-//     In the example, the file is missing.
+//  1. The task is certain to fail, as the read is if the file is missing. That must not keep the run from starting, so
+//     deferToleratedFailure has removed the error from the task's plan. The block deals with the failure during the run.
 //  2. The task's plan still has an error, but its on_failure setting lets the run continue. That failure is certain too.
 //  3. The task has shown no error, but has work to do, which may fail. That matters only if the run would then continue.
 
@@ -53,7 +53,7 @@ func (p *planner) noteBlockFailureOn(n *node, host string, plan HostPlan) {
 	rescueCatchesError := plan.handled
 
 	switch {
-	// Case 1: the failure is left to the block.
+	// Case 1: the error was removed from the plan, and will occur in the run.
 	case plan.failsForCertain():
 		p.failures.addCertain(blockFailure{node: n, host: host, rescued: rescueCatchesError})
 		if !rescueCatchesError {
@@ -62,7 +62,7 @@ func (p *planner) noteBlockFailureOn(n *node, host string, plan HostPlan) {
 	// Case 2: the error stays in the plan. Whether the host leaves the run is decided as for a task outside blocks.
 	case plan.hasError() && runContinues:
 		p.failures.addCertain(blockFailure{node: n, host: host, rescued: rescueCatchesError})
-	// Case 3: there is no error yet. Assume one that a rescue section can catch.
+	// Case 3: there is no error yet. Assume one that the rescue section catches, if there is such a section.
 	case p.hasWorkThatMayFail(plan) && (hasRescue || runContinues):
 		p.failures.possible.add(blockFailure{node: n, host: host, rescued: true})
 	}

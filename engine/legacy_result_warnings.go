@@ -12,7 +12,8 @@ import (
 )
 
 // warnOfLegacyResultScope warns if a task would have acted differently in older versions of pxrun. There, a result's
-// changed, failed and status meant "on any host". Now they refer to the current host.
+// changed, failed and status meant "on any host". Now they refer to the current host. The old meaning is called the legacy
+// scope, and Scope.AllHosts selects it when an expression is evaluated.
 func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []HostPlan) {
 	if p.onlyLooksForWork() || p.isDriftCheck() || n.hasOneResultForAllHosts() {
 		return
@@ -33,7 +34,7 @@ func (p *planner) warnOfLegacyResultScope(ctx context.Context, n *node, plans []
 func (p *planner) warnOfLegacyFailureScope(ctx context.Context, n *node, plans []HostPlan, results map[string]TaskResult) {
 	sources := lists.Filter(p.sourcesOutside(n, n.task.Handles), func(source *node) bool {
 		certain, known := p.results.view()[source.task.Name]
-		mayStillFail := !known || certain.Forecast
+		mayStillFail := !known || certain.Forecast // A forecast has some outputs of a task, but not whether it succeeds.
 		hasOtherHosts := len(results[source.task.Name].Hosts) > 1
 		return source.task.OnFailure != Stop && hasOtherHosts && mayStillFail
 	})

@@ -44,8 +44,11 @@ func (w *pastWork) hasUnfinishedRepair(failed *node, host string) bool {
 	return false
 }
 
-// revertsForRetry reports whether a change may have reverted work of task n that a retry needs. For example, n installs a
-// version, a later test fails, and the change rolls the version back. If the resume retries the test, n must run again first.
+// revertsForRetry reports whether change is part of the repair for a failed task that comes after n and will be retried.
+// Take three tasks: n installs a version, a test of that version fails, and a repair rolls the version back. Before the resume
+// retries the test, n must run again.
+//
+// In that example, change.Task is the index of the repair, change.Subject is its host, and Handles has the path of the test.
 func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
 	return slices.ContainsFunc(w.book.nodes[change.Task].task.Handles, func(path string) bool {
 		failed := w.book.byPath(path)

@@ -13,13 +13,15 @@ import (
 //
 //  1. Somebody has changed or removed the file that the call has written.
 //  2. The call is a read whose original output is lost, and reading again gives another output.
-//  3. The call is a finished command that would run again only because an earlier task was added, or has to restore its work.
+//  3. The call is a finished command that would run again only because a task before it makes a new change. That other task
+//     was added to the runbook, or restores a state that it had already set. The command may have nothing to do with it.
 //  4. The call's finished work is no longer in effect, or its output has changed.
 //
 // The user is then normally asked whether to continue or to start over.
 //
 // A call is a task (node) evaluated for one host and item, and a pastCall adds its entry in the journal. A resumption is the
-// decision about a call. In names, "answer" means the output of a read.
+// decision about a call, and fromJournal is that decision before the review. p.fresh has the tasks that make new changes in this
+// resume. In names, "answer" means the output of a read.
 
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
@@ -31,7 +33,7 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 		return resumption{}
 	}
 	fromJournal := w.decideResumption(n, c, s, &p.fresh)
-	isSkipped := c.skip != ""
+	isSkipped := c.skip != "" // The runbook itself excludes the call, for example with a false "when".
 	if p.onlyLooksForWork() || !n.isUserTask() || isSkipped {
 		return fromJournal
 	}
@@ -84,6 +86,7 @@ func (w *pastWork) refuseOverwrittenRead(pc pastCall, r resumption) resumption {
 	return r
 }
 
+// repeatOnlyIfChosen returns repeat if the user has chosen to start over. Otherwise the command does not run again.
 func (w *pastWork) repeatOnlyIfChosen(pc pastCall, repeat resumption) resumption {
 	decision := w.askWhetherToRepeat(pc)
 	if decision.Action != resume.StartOver {
@@ -102,8 +105,10 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, fromJourn
 	if fromJournal.decision.Reason == resume.OutputLost { // At most a digest of the old output is left to compare with.
 		return p.askAboutExternalChange(pc, fromJournal, w.findExternalChangeByDigest(ctx, pc))
 	}
+	// The status is from before the resume. A call whose "when" was false then is finished too, but has no effect to check.
 	hasRun := fromJournal.decision.Reason == resume.Finished && fromJournal.result.Status != event.Skipped
-	getsNewPlan := !fromJournal.skipped // That plan shows any difference by itself.
+	// The field skipped is the decision of this resume. If it is false, the call is planned again, which shows any difference.
+	getsNewPlan := !fromJournal.skipped
 	if !hasRun || getsNewPlan {
 		return fromJournal
 	}

@@ -21,7 +21,7 @@ import (
 //
 // The state of the rollback is the latest rollbacks.Report in the journal.
 
-// rollback is the part of a run that deals with this. Both the upgrade's run and the second run have one.
+// rollback holds a run's state for these three steps. Both the upgrade's run and the second run have one.
 type rollback struct {
 	run *run // the run that this value belongs to
 	// secondRun is set in the upgrade's run. It is the second run, once that has begun.
@@ -92,7 +92,7 @@ func (k *rollback) failureOn(host string) string {
 			continue
 		}
 		text := transport.Explain(o.err)
-		if refused := refusals(o.err); len(refused) > 0 { // what a wait saw at its end, not at its start
+		if refused := refusals(o.err); len(refused) > 0 { // after a wait for a gate, these describe the last check
 			text = refused.Error()
 		}
 		return fmt.Sprintf("%s on %s: %s", rec.n.task.Path, host, strings.TrimPrefix(text, host+": "))

@@ -36,13 +36,16 @@ type undoInvocation struct {
 	// record is that JSON, decoded.
 	record undoRecord
 
-	// The values and the record may come from a node, which could have forged them. checkAccess therefore limits the function.
+	// The values and the record may come from a node, which could have forged them. checkAccess therefore limits what the
+	// function may contact. The limits depend on the untrusted strings that it gets. A plain word, such as "pve1", means nothing
+	// to a shell, but could name a server. Any other string could also contain a shell command.
 
 	// trustedTexts are the script's files and the strings of the site. A server is known if it appears in one of them.
 	trustedTexts []string
-	// onlyKnownServers limits HTTP requests to known servers. It is set if a plain word, such as "pve1", may be forged.
+	// onlyKnownServers limits HTTP requests to known servers. It is set if there are values, or an untrusted plain word.
 	onlyKnownServers bool
-	// onlyHostsWithRecord forbids HTTP, and all hosts but those that store the record. It is set if any other string may be forged.
+	// onlyHostsWithRecord forbids HTTP, and all hosts but those that store the record. It is set if the record has an
+	// untrusted string that is not a plain word.
 	onlyHostsWithRecord bool
 
 	// The other fields change while the script runs.
@@ -98,7 +101,7 @@ func (s *Script) runUndoSession(ctx context.Context, call Call, invocation *undo
 	}
 	_, err := run.run(afterLastLine)
 	if invocation.called {
-		// The function has not failed if it only lacked the response to an HTTP request that was skipped on purpose.
+		// pxrun may have skipped an HTTP request instead of sending it. An error due to the missing response is not a failure.
 		_, err = run.tolerateSkippedRequests(Result{}, invocation.err)
 	}
 	return err

@@ -15,12 +15,17 @@ import (
 // that the script may name. This file builds the Place for a script runbook, and for the script of a single task.
 //
 // A nil calls.Names means that the names are unknown, so any is accepted. An empty one accepts none.
+//
+// A script belongs either to the site or to a library, which is a shared folder of runbooks and modules. Inside the library
+// "ops", a script calls that library's module "backup". The site knows the same module by its qualified name, "ops.backup".
 
 // namesInSite returns the variables and hosts that every Lua script of the runbook can use.
 func (bu *builder) namesInSite() calls.Place {
 	return calls.Place{NoCluster: bu.cluster == nil, Variables: calls.KeysOf(bu.l.variableBy), Hosts: bu.env.hostNames.hosts}
 }
 
+// namesForRunbook returns the Place of a script runbook. Its task() can call any module, and the runbooks of the site, of the
+// libraries, and of pxrun itself (stockNames).
 func (bu *builder) namesForRunbook(s *Script) calls.Place {
 	l := bu.l
 	place := bu.namesInSite()
@@ -79,7 +84,7 @@ func keysIn(v cty.Value) calls.Names {
 	return nil
 }
 
-// calledTasks are the modules and runbooks that a script names, by the site's names for them.
+// calledTasks returns the qualified names of the modules and runbooks that a script calls.
 func (l *loader) calledTasks(script scriptFile) []string {
 	if script.code == nil {
 		return nil

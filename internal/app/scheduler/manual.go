@@ -11,9 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 )
 
-// This file implements `pxrun schedule pause` and `resume`. Each edits the schedule's entry on the board,
-// so it takes effect on all controllers.
+// This file implements `pxrun schedule pause` and `resume`. Both commands edit the schedule's entry on the board,
+// so they take effect on all controllers. The commands that approve a scheduled run also use the method Each.
 
+// editEntry applies change to the board of the named schedule's cluster, and returns the schedule's new status.
 func (s *Scheduler) editEntry(ctx context.Context, name string,
 	change func(sch schedule.Schedule, b *schedule.Board, now time.Time) error) (status Status, err error) {
 	sch, err := s.findSchedule(name)
@@ -30,10 +31,12 @@ func (s *Scheduler) editEntry(ctx context.Context, name string,
 	return status, err
 }
 
+// errNotAsked means that the user has tried to approve or reject a run of a schedule that has not requested an approval.
 var errNotAsked = errors.New("is not waiting for an approval")
 
 // Each calls edit for the named schedule, or for every schedule of a block with several clusters. A failure on one
-// cluster does not stop the others. For an approval, schedules without a request are skipped.
+// cluster does not stop the others. Only some clusters of a block may be waiting for an approval, so errNotAsked is
+// reported only if edit returns it for all of them.
 func (s *Scheduler) Each(name string, edit func(name string) (Status, error)) (edited []Status, err error) {
 	all, err := s.Schedules(name)
 	for _, sch := range all {

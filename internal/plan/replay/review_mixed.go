@@ -55,7 +55,8 @@ func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) 
 }
 
 // actsLikeFirstAnswer reports whether the script behaves with the present answer as it did with the first answer, and
-// differently with the answer at the stop. In the example, that would be so if somebody had started the guest again.
+// differently with the answer at the stop. In the example, that would be so if somebody had started the guest again, and
+// the script ignored the number of cores. The caller then treats the present answer as equal to the first.
 func (r *reviewer) actsLikeFirstAnswer(c *pastCall) bool {
 	if !r.hasChangedDuringRun(c) {
 		return false

@@ -76,8 +76,8 @@ func OfOwnRun(t module.Target) bool {
 	return ok && informed.RollsItselfBack()
 }
 
-// MayBlockVersionsOn reports whether the run may write blocked versions to a host. An automatic rollback selects only
-// the failed hosts, but may write to all hosts of the original run.
+// MayBlockVersionsOn reports whether the run may block the rolled-back package versions on a host, so that later
+// upgrades skip them. An automatic rollback selects only the failed hosts, but may block them on all hosts of the upgrade.
 func MayBlockVersionsOn(t module.Target, host string) bool {
 	if informed, ok := t.(Informed); ok {
 		return informed.InRun(host)
