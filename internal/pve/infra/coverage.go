@@ -96,7 +96,7 @@ func Unlocated(node, clients string) Harm {
 		Saw:  fmt.Sprintf("pxrun cannot locate the storage servers of %s, so %s may depend on a server that would go down", node, clients),
 		Want: "the storage servers of every node that runs guests",
 		Look: "on " + node + ": ip -o addr; ip neigh; cat /etc/pve/storage.cfg /proc/mounts",
-		Fix:  "repair the node, or shut these guests down. If the node is off, or their storage does not depend on what goes down, accept the problem",
+		Fix:  "repair the node, or shut these guests down",
 	}}
 }
 
