@@ -60,11 +60,17 @@ func readSubject(name string, args, results []Value) replay.Subject {
 	return ""
 }
 
+// clusterFileAliases are Proxmox VE's symbolic links into /etc/pve, and the copy of corosync.conf that it keeps up to date.
+var clusterFileAliases = []string{
+	"/etc/ceph/ceph.conf", "/etc/cron.d/vzdump", "/etc/ssh/ssh_known_hosts", "/root/.ssh/authorized_keys", "/etc/corosync/corosync.conf",
+}
+
 // mayReadOtherMachines reports whether a method of a host or guest can see changes that were made elsewhere. Any command
 // can, and so can the read of a file that hosts share, as in /etc/pve.
 func mayReadOtherMachines(name string, args []Value) bool {
 	if name == "host:read" {
-		return certainty.IsShared(path.Clean(fmt.Sprint(args[1])))
+		file := path.Clean(fmt.Sprint(args[1]))
+		return certainty.IsShared(file) || slices.Contains(clusterFileAliases, file)
 	}
 	return isCommand(name)
 }

@@ -172,6 +172,7 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
 	machines[1].run = machines[0].run // both hosts see the same flags
 	machines[0].write = r.writeConf
+	machines[1].files = map[string]string{"/etc/ceph/ceph.conf": fmt.Sprint(r.flags["x"])}
 	cfg := replay.Config{
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Attended: r.attended, Write: r.write, Files: r,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },

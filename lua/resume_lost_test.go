@@ -32,6 +32,7 @@ func TestATakeoverRefusesAnAnswerThatTheRunHasAltered(t *testing.T) {
 	const twoConditions = `assert(was:find("x=")) h:run("clear x") h:run("die") if was:find("x=true") then h:run("set x") end`
 	for _, src := range []string{
 		readThroughOtherHost,
+		`local was = host("pve2"):read("/etc/ceph/ceph.conf") h:run("clear x") h:run("die") h:run("log " .. was)`,
 		`local was = h:query("status") ` + twoConditions,
 		`local was = h:query("login") ` + twoConditions,
 	} {
