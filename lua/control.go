@@ -107,6 +107,7 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 	s.alloc(l, int64(n)*slotCost+tableCost+firstSlotCost+int64(min(limit, n))*threadCost)
 	s.wide = true
 	results := make([]lua.LValue, n)
+	needsAliasCheck := min(limit, n) > 1
 	failed := s.each(l, n, limit, func(thread *lua.LState, i int) error {
 		if s.root != nil {
 			s.scopes[thread] = s.scopeOf(l).Item(i + 1)
@@ -114,6 +115,12 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 			defer delete(s.scopes, thread)
 		}
 		s.keepOrder(thread, "item")()
+		if needsAliasCheck && s.order.isReplaying(thread) {
+			needsAliasCheck = false
+			if err := s.checkWaitAliases(f, items); err != nil {
+				return s.meter.end(err)
+			}
+		}
 		thread.Push(f)
 		thread.Push(itemAt(items, i+1))
 		thread.Push(lua.LNumber(i + 1))

@@ -27,6 +27,8 @@ type outerChange struct {
 	line int
 	// unloadedLine is a line that requires a file which is not loaded yet, or 0. That file has not been searched.
 	unloadedLine int
+	// waitAliasLine is a line that may modify or call a setByWait value, or 0.
+	waitAliasLine int
 	// guests has the guests whose methods the step may call, with the line of a call. A method updates the fields of its guest.
 	guests map[*lua.LTable]int
 }
@@ -55,8 +57,8 @@ func (c *changeSearch) findOuterChange() {
 		c.searchedFunctions = referents{}
 		c.checkedMetatables = referents{}
 		c.checkGuestMetatable()
-		c.call(c.callOfStep, referents{c.function: true}, referentList{}) // leads to searchBlock
-		if c.found.line != 0 || !c.grown {
+		c.call(c.callOfStep, referents{c.function: true}, c.arguments) // leads to searchBlock
+		if c.hasEnded() || !c.grown {
 			return
 		}
 	}
@@ -67,6 +69,8 @@ type changeSearch struct {
 	session    *session
 	function   *lua.LFunction // the step's function
 	callOfStep ast.Expr       // as if the source called that function
+	arguments  referentList   // of that call
+	exhaustive bool           // the search continues after the first modification
 
 	evaluated map[closureExpr]referents       // what each expression has referred to so far
 	slots     map[valueSlot]referents         // what each local variable and field of the step may hold
@@ -76,11 +80,14 @@ type changeSearch struct {
 	searchedFunctions referents // in this pass
 	checkedMetatables referents // in this pass
 	builtinDepth      int       // the number of calls of Go functions around the current place
+	waitDepth         int       // how many of those are calls of wait
 
 	file  string // the step's file
 	line  int    // the current line in that file; inside a required file, the line of the call
 	found outerChange
 }
+
+func (c *changeSearch) hasEnded() bool { return c.found.line != 0 && !c.exhaustive }
 
 func (c *changeSearch) reportChange() { c.found.line = cmp.Or(c.found.line, c.line) }
 
@@ -179,5 +186,6 @@ func (c *changeSearch) assign(in visibleNames, target ast.Expr, value referents)
 		c.addToSlot(local, value)
 	} else {
 		c.reportChange()
+		c.addToSlot(c.outerSlot(in, lastName(target)), c.markIfInWait(value))
 	}
 }

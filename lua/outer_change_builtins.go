@@ -27,6 +27,7 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 	c.builtinDepth++
 	defer func() { c.builtinDepth-- }()
 	if c.builtinDepth > maxBuiltinDepth {
+		c.exhaustive = false
 		c.reportChange()
 		return nil
 	}
@@ -75,6 +76,8 @@ func (c *changeSearch) callBuiltin(site ast.Expr, name string, args referentList
 	case "xpcall":
 		return unionOf(c.call(site, first, listOf()), c.call(site, second, listOf(c.slots[raised])))
 	case "wait":
+		c.waitDepth++
+		defer func() { c.waitDepth-- }()
 		return c.call(site, first, listOf())
 	case "step":
 		return c.call(site, second, listOf())

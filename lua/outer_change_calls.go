@@ -17,7 +17,7 @@ import (
 
 // call searches every function that the call at site may reach, and returns all their results as one set.
 func (c *changeSearch) call(site ast.Expr, callees referents, args referentList) referents {
-	if alreadyFound := c.found.line != 0; alreadyFound {
+	if c.hasEnded() {
 		return nil
 	}
 	results := referents{}
@@ -36,6 +36,10 @@ func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) ref
 			return c.callBuiltin(site, c.session.builtinNames[f], args)
 		}
 		return c.searchClosure(f, args)
+	case setByWait: // A method is harmless by itself, as in output:find("ok"). The script's own methods get the value as self.
+		if call, isCall := site.(*ast.FuncCallExpr); !isCall || call.Receiver == nil {
+			c.reportWaitAlias()
+		}
 	case pairsIterator:
 		return c.entries(args.at(0))
 	case goResult, unknownOuter: // This is a method of a host, a cluster or a guest, or the step's own string.gmatch iterator.
@@ -76,8 +80,9 @@ func (c *changeSearch) searchFunction(f sourceFunction, captured map[string]valu
 	parameters := f.definition.ParList.Names
 	in := c.declare(visibleNames{f, captured}, f, parameters, args)
 	c.addToSlot(valueSlot{f, varargsSlot}, args.from(len(parameters)).all())
-	if !c.searchedFunctions[f] {
-		c.searchedFunctions[f] = true
+	key := searchedFunction{f, c.waitDepth > 0}
+	if !c.searchedFunctions[key] {
+		c.searchedFunctions[key] = true
 		lineOfCall := c.line
 		c.searchBlock(in, f.definition.Stmts)
 		c.line = lineOfCall

@@ -118,16 +118,25 @@ func (c *changeSearch) localVariable(visible visibleNames, name string) (values 
 	}
 	f := visible.function.closure // a real closure, whose outer variables can be inspected
 	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
-		return c.outerValue(f.Upvalues[i].Value()), true
+		return unionOf(c.outerValue(f.Upvalues[i].Value()), c.slots[c.outerSlot(visible, name)]), true
 	}
 	return nil, false
+}
+
+// outerSlot returns the slot of a captured or global variable.
+func (c *changeSearch) outerSlot(visible visibleNames, name string) valueSlot {
+	f := visible.function.closure
+	if i := slices.Index(f.Proto.DbgUpvalues, name); i >= 0 {
+		return valueSlot{f.Upvalues[i], name}
+	}
+	return valueSlot{c.session.state.G.Global, name}
 }
 
 func (c *changeSearch) global(name string) referents {
 	globals := c.session.state.G.Global
 	// A script may give _G a metatable that rejects misspelt names. Reading an existing global does not use it.
 	if value := globals.RawGetString(name); value != lua.LNil {
-		return c.outerValue(value)
+		return c.rawField(referents{globals: true}, name)
 	}
 	return c.inheritedField(c.outerValue(globals), name)
 }

@@ -26,12 +26,17 @@ import (
 
 // setField notes the assignment table[name] = value, and reports it if the table may be from outside.
 func (c *changeSearch) setField(tables referents, name string, values referents) {
+	if countOuterTables(tables) > 0 && isSharedField(tables, name, values) {
+		values = c.markIfInWait(values)
+	}
 	for table := range tables {
 		switch table.(type) {
 		case *lua.LFunction: // A function has no fields, so Lua raises an error.
 			continue
 		case lua.LValue, unknownOuter:
 			c.reportChange()
+		case setByWait:
+			c.reportWaitAlias()
 		}
 		c.addToSlot(valueSlot{table, name}, values)
 		if name != keysSlot && name != metatableSlot {
@@ -98,7 +103,7 @@ func (c *changeSearch) initialField(table any, name string) referents {
 		}
 	case *lua.LUserData, unknownOuter:
 		return referents{unknownOuter{}: true}
-	case goResult: // the result of one of pxrun's functions also stands for the tables nested in it
+	case goResult, setByWait: // these also stand for the tables nested in them
 		return referents{t: true}
 	}
 	return nil

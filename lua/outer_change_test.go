@@ -1,6 +1,7 @@
 package lua_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
@@ -128,6 +129,59 @@ func TestAnotherItemOfParallelDoesNotHideAWrite(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, err := killedElsewhere(t, src).process(src)
 			require.ErrorContains(t, err, "may change a variable outside itself", src)
+		})
+	}
+}
+
+// The first item's step runs while the second item is in the first of two attempts of a wait.
+func scriptWithWait(inWait, inStep string) string {
+	return `local t, box, alias = {add = function(self) self[1] = 1 end}, {}
+		local function set(v) alias = v end
+		parallel({{}, {}}, function(item, i)
+			local own = i == 2 and set(nil)
+			if i == 1 then h:query("1s") step("s", function() h:run("set y") ` + inStep + ` end) return end
+			wait(function()
+				if h:query("get y") == "yes" then return true end
+				` + inWait + ` h:query("2s")
+			end)
+		end)
+		h:run("die") return t[1]`
+}
+
+func TestAResumeLosesNoWriteThroughAnAliasFromAWait(t *testing.T) {
+	for inWait, inStep := range map[string]string{
+		`alias = t`:                       `alias[1] = 1`,
+		`set(t)`:                          `if alias then table.insert(alias, 1) end`,
+		`global = t`:                      `global:add()`,
+		`box.at = {t}`:                    `box.at[1][1] = 1`,
+		`box[i] = t`:                      `box[2][1] = 1`,
+		`alias = function() t[1] = 1 end`: `alias()`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRecordedRun(t)
+			src := scriptWithWait(inWait, inStep)
+			_, err := r.process(src)
+			require.ErrorIs(t, err, context.Canceled, inWait)
+			r.changes = nil
+			values, err := r.process(src)
+			require.ErrorContains(t, err, "through a shared value", "%s: %v", inWait, values)
+			require.Empty(t, r.changes)
+		})
+	}
+}
+
+func TestOrdinaryAssignmentsInAWaitDoNotPreventAResume(t *testing.T) {
+	for inWait, inStep := range map[string]string{
+		`own = t`:                   `if own then own[2] = 1 end`,
+		`tries = (tries or 0) + 1`:  `box.tries = tries`,
+		`output = h:query("get y")`: `if output then output:find("no") end`,
+		`box[i] = {}`:               `table.sort(box[i] or {})`,
+		`item.disks = {}`:           `table.sort(item.disks or {})`,
+		`table.insert(box, item)`:   `item.done = true`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			values := newRecordedRun(t).resumed(scriptWithWait(inWait, inStep+` t[1] = true`))
+			require.Equal(t, []lua.Value{true}, values, inWait)
 		})
 	}
 }

@@ -25,6 +25,11 @@ func (o *itemOrder) move(thread *lua.LState, position int) {
 	o.moved.Broadcast()
 }
 
+// isReplaying reports whether a thread's current operation was recorded before a resume.
+func (o *itemOrder) isReplaying(thread *lua.LState) bool {
+	return o.positions[thread] >= 0 && o.positions[thread] != replay.Unordered
+}
+
 func (o *itemOrder) isNext(position int) bool {
 	for _, other := range o.positions {
 		if other < position {
