@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -42,7 +44,7 @@ func TestARetryDoesNotWriteAFileOverLaterWork(t *testing.T) {
 	s.failOn("a", "try")
 	require.Error(t, s.start().run())
 
-	require.Error(t, s.start().run())
+	require.Error(t, s.start(continuing).run())
 	assert.Equal(t, "aa", s.writers("try"))
 	assert.Equal(t, "edited,,", s.values("conf"))
 }
@@ -61,7 +63,7 @@ func TestARetryWritesAFileAgainOnlyWithOtherArguments(t *testing.T) {
 		require.Error(t, s.start().run())
 		s.failOn("a", failing)
 
-		assert.Equal(t, failing != "", s.start().run() != nil)
+		assert.Equal(t, failing != "", s.start(continuing).run() != nil)
 		assert.Equal(t, "1,,", s.values("last"), failing)
 		assert.Equal(t, "edited,,", s.values("conf"), failing)
 		assert.Equal(t, writes, s.writers("conf"), failing)
@@ -127,7 +129,55 @@ func TestARetryRepeatsAllLaterEditsOfItsFile(t *testing.T) {
 	require.Error(t, s.start().run())
 	s.failOn("a", "")
 
-	require.NoError(t, s.start().run())
+	require.NoError(t, s.start(continuing).run())
 	assert.Equal(t, "final,,", s.values("conf"))
 	assert.Equal(t, "aaaaaa", s.writers("conf"))
+}
+
+const (
+	failingStop = `task "exec" "stop" {{ key = "work"; on_failure = "keep_going" }}; `
+	plainStart  = `task "exec" "start" {{ key = "start" }}`
+)
+
+func TestARetryAsksAboutTheCommandThatFollowedItsFailure(t *testing.T) {
+	for _, tasks := range []string{
+		failingStop + plainStart,
+		`task "put" "try" {{ key = "work"; value = "1"; on_failure = "keep_going" }}
+			task "exec" "stop" {{ key = "stop"; when = !task.try.failed }}; ` + plainStart,
+		`rolling "r" {{ over = ["a", "b", "c"]; ` + failingStop + `task "exec" "log" {{ key = "log"; when = task.stop.failed }}; ` + plainStart + ` }}`,
+	} {
+		for starts, choose := range map[string]func(*engine.Config){"abbc": startingOver, "abc": continuing} {
+			s := failedSite(t, tasks)
+			assert.Equal(t, []string{"start b changes_after_failure"}, s.start().decisions(resume.Ask), tasks)
+			require.NoError(t, s.start(choose).run(), tasks)
+			assert.Equal(t, starts, s.writers("start"), tasks)
+		}
+	}
+}
+
+func TestARetryAsksAboutAStartThatHadNothingToDo(t *testing.T) {
+	s := failedSite(t, failingStop+`task "exec" "start" {{ key = "up"; unless = "up" }}; task "exec" "log" {{ key = "log" }}`, "abc up=1")
+	assert.Contains(t, s.start().decisions(resume.Ask), "start b changes_after_failure")
+}
+
+func TestARetryThatFailsAgainRemembersOnlyTheChoiceToContinue(t *testing.T) {
+	for doubts, choose := range []func(*engine.Config){continuing, startingOver} {
+		s := failedSite(t, failingStop+plainStart)
+		s.failOn("b", "work")
+		require.Error(t, s.start(choose).run())
+		assert.Len(t, s.start().decisions(resume.Ask), doubts)
+	}
+}
+
+func TestARetryAsksNothingAboutIndependentWork(t *testing.T) {
+	for name, tasks := range map[string]string{
+		"other hosts":   failingStop + `task "exec" "start" {{ hosts = ["a", "c"]; key = "start" }}`,
+		"other items":   `task "exec" "all" {{ for_each = ["one", "work", "three"]; key = each.value; on_failure = "keep_going" }}`,
+		"file and read": failingStop + `task "get" "read" {{ key = "conf" }}; task "put" "conf" {{ key = "conf"; value = "new" }}`,
+		"a state":       failingStop + `task "install" "tool" {{ value = "1" }}`,
+		"a failed file": `task "put" "conf" {{ key = "work"; value = "1"; on_failure = "keep_going" }}; ` + plainStart,
+		"a failed read": `task "get" "read" {{ key = "missing"; on_failure = "keep_going" }}; ` + plainStart,
+	} {
+		assert.Empty(t, failedSite(t, tasks, "abc conf=old").start().decisions(resume.Ask), name)
+	}
 }

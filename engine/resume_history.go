@@ -42,6 +42,7 @@ func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 		facts.CleanedUp = true
 	}
 	w.addPreparation(&facts, pc)
+	w.addLateRetryDoubt(&facts, pc)
 	return facts
 }
 

@@ -211,14 +211,14 @@ func TestACommandWithAFailedCheckIsRetriedAfterARestoredFile(t *testing.T) {
 }
 
 func TestACommandThatThePlanSkipsIsNotRepeated(t *testing.T) {
-	for _, first := range []string{``, `task "exec" "try" {{ key = "work"; on_failure = "keep_going" }}`} {
+	for first, reason := range map[string]string{``: "finished", failingStop: "changes_after_failure"} {
 		for _, guard := range []string{``, `; unless = "disk"`, `; when = task.tool.changed`} {
 			s := failedSite(t, first+`
 				task "install" "tool" {{ value = "1" }}
 				task "exec" "grow" {{ key = "disk"`+guard+` }}
 				task "exec" "work" {{ key = "work" }}`)
-			p := s.start()
-			assert.Contains(t, p.decisions(resume.Skip), "grow b finished", first+guard)
+			p := s.start(continuing)
+			assert.Contains(t, p.decisions(resume.Skip), "grow b "+reason, first+guard)
 			s.machines["b"].put("installed", "")
 			s.machines["b"].put("disk", "")
 			_ = p.run() // The run may refuse the changes that it has not planned.

@@ -169,7 +169,7 @@ func TestTheRetryOfAFailureRepeatsOnlyItsRepair(t *testing.T) {
 		task "exec" "other" {{ key = "other" }}`)
 	s.failOn("a", "deploy")
 	require.Error(t, s.start().run())
-	require.Error(t, s.start().run())
+	require.Error(t, s.start(continuing).run())
 	assert.Equal(t, []string{"aabc", "aa", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
 }
 
@@ -183,7 +183,7 @@ func TestAResumeRetriesAFailureInAFinishedTurn(t *testing.T) {
 	require.Error(t, s.start().run())
 	assert.Equal(t, []string{"abc", "b", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
 
-	require.Error(t, s.start().run())
+	require.Error(t, s.start(continuing).run())
 	assert.Equal(t, []string{"abbc", "bb", "abc"}, []string{s.writers("deploy"), s.writers("repair"), s.writers("other")})
 }
 

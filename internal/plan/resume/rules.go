@@ -19,7 +19,7 @@ type History struct {
 	MayFollow           bool // earlier work on its host is new or restores a state, and may or may not need it again
 	AnswerChanged       bool // it is a read, and its new result alters the remaining work
 	WorkReverted        bool // somebody else has changed what it had done
-	ChangesAfterFailure bool // the script went on after a failure, and may have cleaned it up
+	ChangesAfterFailure bool // the run went on after a failure, and a cleanup or the retry may revert it
 	MayHavePrepared     bool // work that runs again may need it, as a copy needs a mount
 
 	// These two facts turn an edit into a question.
