@@ -8,6 +8,7 @@
 //	runs/<id>/plan.json      the plan that was approved
 //	runs/<id>/kept/<name>    values that were shown only once, mode 0600
 //	runs/<id>/lock           held by the process that is at it
+//	runs/<id>/undos-recorded empty if an undo has begun that the journal lacks
 //	rollbacks/<id>/          a file for each later run that has rolled the run back
 //	archive/runs/<id>/       an old run, without host logs and plan
 //	archive-limit            how many runs the archive keeps

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -189,6 +190,18 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 		_ = r.writePending() // the next event of the journal reports a failure
 		return nil
 	}
+	if registered, ok := e.Body.(event.UndoRegistered); ok && r.failed == nil {
+		r.failed = r.ensureUndoMarker(registered.Undo)
+	}
+	err := r.appendEvent(e)
+	if started, ok := e.Body.(undo.Started); ok && err != nil {
+		return errors.Join(err, r.store.markUnrecordedUndo(cmp.Or(started.Of, r.id)))
+	}
+	return err
+}
+
+// appendEvent adds a line to the journal. Call it with mu held, or before the run is shared.
+func (r *Run) appendEvent(e event.Event) error {
 	if r.failed != nil {
 		return r.failed
 	}

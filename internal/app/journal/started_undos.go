@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -20,6 +21,7 @@ func (s *Store) addUndosStartedElsewhere(record *Record) error {
 		return err
 	}
 	events := slices.Clone(record.Events)
+	hasPendingUndo := slices.ContainsFunc(record.History.Pending, func(p event.Pending) bool { return p.Undo.Origin != nil })
 	for _, id := range ids {
 		m, err := s.holding(id).readMeta(id)
 		endedEarlier := m.Ended != nil && m.Ended.At.Before(record.History.Started)
@@ -27,10 +29,11 @@ func (s *Store) addUndosStartedElsewhere(record *Record) error {
 			continue
 		}
 		other, err := s.Load(id)
-		if err != nil {
-			return err
+		if err == nil {
+			events = withStartedUndos(events, other.Events, record.Meta.ID)
+		} else if hasPendingUndo { // Otherwise the run's own journal says what has become of each undo.
+			return fmt.Errorf("cannot tell whether run %s has begun an undo of this run; make its journal readable, and resume again: %w", id, err)
 		}
-		events = withStartedUndos(events, other.Events, record.Meta.ID)
 	}
 	corrected := event.Fold(events)
 	record.History.Progress = corrected.Progress

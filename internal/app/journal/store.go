@@ -247,6 +247,9 @@ func (s *Store) Resume(id string) (*Run, *Record, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, run.Close())
 	}
+	if err := run.recordMissedUndos(record); err != nil {
+		return nil, nil, errors.Join(err, run.Close())
+	}
 	if err := s.addUndosStartedElsewhere(record); err != nil {
 		return nil, nil, errors.Join(err, run.Close())
 	}
