@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
 
@@ -27,4 +29,16 @@ func TestANewRunWarnsOfAnInvalidArchiveLimit(t *testing.T) {
 			require.Contains(t, warning, file)
 		}
 	}
+}
+
+func TestOnlySchedulesAndTakeoversAreUnattended(t *testing.T) {
+	isUnattended := func(r Request) bool {
+		s := &session{c: &Controller{Now: time.Now}, doc: &runbooks.Document{}, req: r}
+		var cfg engine.Config
+		s.setEngineOptions(&cfg)
+		return cfg.Unattended
+	}
+	require.True(t, isUnattended(Request{Schedule: "nightly"}))
+	require.True(t, isUnattended(Request{Takeover: true}))
+	require.False(t, isUnattended(Request{AutoApprove: true}))
 }
