@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"reflect"
 	"runtime/debug"
 	"strings"
@@ -28,9 +27,7 @@ func (m *Machine) Register(name string, program Program) {
 	}
 	key := path[strings.LastIndexByte(path, '/')+1:]
 	m.mu.Lock()
-	programs := maps.Clone(m.programs)
-	programs[key] = decodingArguments(key, program)
-	m.programs = programs
+	m.programs[key] = decodingArguments(key, program)
 	m.mu.Unlock()
 	if err := m.disk.Seed(path, 0o755, []byte(elfMark+key+"\n")); err != nil {
 		panic(fmt.Sprintf("register %s: %v", path, err)) // a path through a file: a mistake of the lab's author

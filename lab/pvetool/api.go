@@ -21,6 +21,7 @@ type Object = map[string]any
 type API struct {
 	mu     sync.Mutex
 	routes []Route
+	known  map[[2]string]bool // the verb and path of each route
 }
 
 // Route is one method of one path.
@@ -51,7 +52,14 @@ type Request struct {
 func (a *API) Handle(r Route) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.routes = slices.DeleteFunc(a.routes, func(old Route) bool { return old.Verb == r.Verb && old.Path == r.Path })
+	if a.known == nil {
+		a.known = map[[2]string]bool{}
+	}
+	key := [2]string{r.Verb, r.Path}
+	if a.known[key] {
+		a.routes = slices.DeleteFunc(a.routes, func(old Route) bool { return old.Verb == r.Verb && old.Path == r.Path })
+	}
+	a.known[key] = true
 	a.routes = append(a.routes, r)
 }
 

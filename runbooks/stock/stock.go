@@ -5,6 +5,7 @@ import (
 	"embed"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
@@ -26,10 +27,22 @@ func Names() []string {
 	return names
 }
 
+// expanded caches the results of Source by name.
+var expanded sync.Map
+
 // Source is the text of a built-in runbook.
 func Source(name string) ([]byte, bool) {
+	cached, _ := expanded.Load(name)
+	if text, ok := cached.(string); ok {
+		return []byte(text), true
+	}
 	text, err := files.ReadFile(name + ".hcl")
-	return traitComment.Compiled().ReplaceAll(expandSettingsOf(expandTaskOf(expandStepsWithout(expandArguments(text)))), nil), err == nil
+	if err != nil {
+		return nil, false
+	}
+	text = traitComment.Compiled().ReplaceAll(expandSettingsOf(expandTaskOf(expandStepsWithout(expandArguments(text)))), nil)
+	expanded.Store(name, string(text))
+	return text, true
 }
 
 var description = lazy.Compile(`(?m)^  description = "([^"]*)"$`)

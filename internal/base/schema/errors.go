@@ -155,8 +155,8 @@ func article(noun string) string {
 // quote shows a piece of a user's text, shortened.
 func quote(text string) string {
 	const most = 60
-	if r := []rune(text); len(r) > most {
-		text = string(r[:most]) + "…"
+	if head := fmt.Sprintf("%.*s", most, text); head != text {
+		text = head + "…"
 	}
 	return strconv.Quote(text)
 }
