@@ -61,6 +61,13 @@ func manual(t *testing.T) map[string]string {
 func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 	pages, link := manual(t), regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
 	heading, punctuation := regexp.MustCompile(`(?m)^#+ (.*)$`), regexp.MustCompile(`[^\w -]`)
+	anchors := map[string][]string{}
+	for path, text := range pages {
+		for _, h := range heading.FindAllStringSubmatch(text, -1) {
+			words := punctuation.ReplaceAllString(strings.ToLower(h[1]), "")
+			anchors[path] = append(anchors[path], strings.ReplaceAll(words, " ", "-"))
+		}
+	}
 	for path, text := range pages {
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
 			target := path
@@ -69,9 +76,7 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 			}
 			_, err := os.Stat(target)
 			assert.NoError(t, err, path)
-			assert.True(t, m[2] == "" || slices.ContainsFunc(heading.FindAllStringSubmatch(pages[target], -1), func(h []string) bool {
-				return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == m[2]
-			}), "%s: no heading for %s", path, m[0])
+			assert.True(t, m[2] == "" || slices.Contains(anchors[target], m[2]), "%s: no heading for %s", path, m[0])
 		}
 	}
 }

@@ -61,16 +61,16 @@ func (l *Local) Run(ctx context.Context, c transport.Command) (transport.Result,
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	argv := c.Argv
+	if c.Script == "" && len(c.Argv) == 0 {
+		return transport.Result{}, errors.New("no command")
+	}
+	// env finds the program along the command's PATH, and fails like a shell does.
+	argv := append([]string{"/usr/bin/env", "--"}, c.Argv...)
 	if c.Script != "" {
 		argv = append([]string{"/bin/sh", "-c", c.Script, "sh"}, c.Argv...)
 	}
-	if len(argv) == 0 {
-		return transport.Result{}, errors.New("no command")
-	}
-	// env finds the program along the PATH that it sets, and fails like a shell does.
-	cmd := exec.CommandContext(ctx, "/usr/bin/env", append(l.environment(c), argv...)...)
-	cmd.Env = []string{"HOME=/root"}
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Env = l.environment(c)
 	cmd.Stdin = bytes.NewReader(c.Stdin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -107,7 +107,7 @@ func (l *Local) environment(c transport.Command) []string {
 	if l.Bin != "" {
 		path = l.Bin + ":" + path
 	}
-	env := []string{"PATH=" + path, "LC_ALL=" + transport.Locale}
+	env := []string{"HOME=/root", "PATH=" + path, "LC_ALL=" + transport.Locale}
 	for k, v := range c.Env {
 		env = append(env, k+"="+v)
 	}

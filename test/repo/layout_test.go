@@ -2,10 +2,11 @@ package repo
 
 import (
 	"bytes"
-	"encoding/json"
+	"go/parser"
+	"go/token"
 	"io/fs"
 	"os"
-	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -28,25 +29,36 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// imported is one package as `go list` tells of it.
+// imported is one package, with its imports on all systems and without those of its tests.
 type imported struct {
 	ImportPath string
 	Imports    []string
 }
 
-var listPackages = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "list", "-json=ImportPath,Imports", "./...").Output()
-})
-
 func packages(t *testing.T) []imported {
 	t.Helper()
-	out, err := listPackages()
-	require.NoError(t, err)
+	imports := map[string][]string{}
+	texts(t, func(name, text string) {
+		inModule := !strings.HasPrefix(name, "bench/") && !strings.Contains(name, "/testdata/")
+		if !inModule || path.Ext(name) != ".go" {
+			return
+		}
+		var used []string
+		if !strings.HasSuffix(name, "_test.go") {
+			file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
+			require.NoError(t, err)
+			for _, spec := range file.Imports {
+				used = append(used, strings.Trim(spec.Path.Value, `"`))
+			}
+		}
+		importPath := path.Join(self, path.Dir(name))
+		imports[importPath] = append(imports[importPath], used...)
+	})
+	require.Contains(t, imports[self], self+"/cli")
 	var all []imported
-	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
-		var p imported
-		require.NoError(t, decoder.Decode(&p))
-		all = append(all, p)
+	for importPath, used := range imports {
+		slices.Sort(used)
+		all = append(all, imported{importPath, slices.Compact(used)})
 	}
 	return all
 }

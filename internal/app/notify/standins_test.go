@@ -2,6 +2,7 @@ package notify_test
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"html"
@@ -153,6 +154,8 @@ func newInternet(t *testing.T) *internet {
 	t.Cleanup(server.Close)
 	n.network = server.Client().Transport.(*http.Transport).Clone()
 	n.network.TLSClientConfig.ServerName = "example.com" // the name in httptest's certificate
+	// Each message has its own connection. A resumed session needs no RSA signature.
+	n.network.TLSClientConfig.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	n.network.DialContext = dialOnly(server.Listener.Addr())
 	n.send = notify.Through(n.network)
 	return n

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -396,6 +397,12 @@ func TestAnInterruptEndsTheWaitForAnAgentsKeys(t *testing.T) {
 
 func encrypt(t *testing.T, path, phrase string) string {
 	t.Helper()
+	// ssh-keygen can derive the key in one round. Go always uses 16, which makes writing and reading the file slow.
+	if keygen, err := exec.LookPath("ssh-keygen"); err == nil {
+		out, err := exec.CommandContext(t.Context(), keygen, "-p", "-a", "1", "-N", phrase, "-f", path).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return path
+	}
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
 	key, err := ssh.ParseRawPrivateKey(raw)
