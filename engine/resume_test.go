@@ -15,7 +15,7 @@ import (
 func oneAtATime(cfg *engine.Config) { cfg.Parallelism = 1 }
 
 // The run is killed before each of its changes in turn. The hosts must then see the same writes as without the kill.
-func TestAResumeEndsAsAnUninterruptedRun(t *testing.T) {
+func TestScenarioAResumeEndsAsAnUninterruptedRun(t *testing.T) {
 	for name, tasks := range map[string]string{
 		"commands and their follow-ups": `task "exec" "migrate" {{ for_each = ["1", "2"]; key = "m${each.value}" }}
 			task "put" "conf" {{ key = "conf"; value = "new" }}

@@ -51,7 +51,7 @@ func checklistAfter(t *testing.T, l *lab.Lab, script string) string {
 	return colour.ReplaceAllString(out, "")
 }
 
-func TestChecklistFollowsTheNode(t *testing.T) {
+func TestScenarioChecklistFollowsTheNode(t *testing.T) {
 	onRelease8(t, func(t *testing.T, l *lab.Lab) {
 		last := checklistAfter(t, l, "true")
 		require.Contains(t, last, "FAILURES: 0\n")

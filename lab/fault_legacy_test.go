@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/lab"
 )
 
-func TestLegacyFaultsDoTheirHarmOnlyOn9(t *testing.T) {
+func TestScenarioLegacyFaultsDoTheirHarmOnlyOn9(t *testing.T) {
 	t.Parallel()
 	const restart = "qm stop 100 && qm start 100 && qm status 100 | grep running"
 	for _, c := range []struct{ kind, value, upgraded, work, harm string }{

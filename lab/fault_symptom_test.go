@@ -16,7 +16,7 @@ func withTwoGuests(h *lab.HostSpec) {
 	h.Guests = []guest.Spec{{ID: 100, Running: true, Agent: true}, {ID: 200, Type: "lxc", Running: true}}
 }
 
-func TestTraces(t *testing.T) {
+func TestScenarioTraces(t *testing.T) {
 	const traces = `sleep 120; journalctl -o cat; cat /etc/pve/.rrd /var/log/pve/tasks/index; ls /run/qemu-server
 systemctl --failed
 echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100.qga,shut-none`

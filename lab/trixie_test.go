@@ -87,7 +87,7 @@ func TestTrixieTornWhileUnpacking(t *testing.T) {
 	}, lab.Fault{Kind: "die", Phase: "apt:extract:pve-cluster"})
 }
 
-func TestTrixieFaultsDoHarm(t *testing.T) {
+func TestScenarioTrixieFaultsDoHarm(t *testing.T) {
 	for _, c := range []struct {
 		kind, value, script string
 		status              int

@@ -22,18 +22,40 @@ func FuzzShell(f *testing.F) {
 		f.Add(string(file.Data))
 	}
 	for _, script := range []string{
-		":(){ :|:& };:", "x=a; while :; do x=$x$x; done", "f() { echo $(f); }; f", "cat /dev/zero | sort", "printf %999999999s x", "yes >f", "while :; do :; done",
 		"trap 'kill $$' TERM; kill $$", "exec 0<&-; read x", "echo ${x:${y:=", "((", "$((1/0))", "cat <<E", "eval 'eval \"exit 3\"'", "set -- $(seq 9999); echo ${99}", "exec 200>x; echo >&200",
 	} {
 		f.Add(script)
 	}
+	if !testing.Short() {
+		for _, script := range runawayScripts {
+			f.Add(script)
+		}
+	}
+	f.Fuzz(shellCheck(f))
+}
+
+// runawayScripts keep the shell busy until it reaches a limit.
+var runawayScripts = []string{
+	":(){ :|:& };:", "x=a; while :; do x=$x$x; done", "f() { echo $(f); }; f", "cat /dev/zero | sort",
+	"printf %999999999s x", "yes >f", "while :; do :; done",
+}
+
+func TestScenarioTheShellSurvivesRunawayScripts(t *testing.T) {
+	check := shellCheck(t)
+	for _, script := range runawayScripts {
+		t.Run(script, func(t *testing.T) { check(t, script) })
+	}
+}
+
+// shellCheck starts a machine, and returns a test that a script neither crashes nor hangs its shell.
+func shellCheck(tb testing.TB) func(*testing.T, string) {
 	c := clock.New(1000)
 	m := machine.New(machine.Options{Name: "fuzz", Clock: c, Disk: 4 << 20})
-	f.Cleanup(func() {
+	tb.Cleanup(func() {
 		c.Close()
 		m.Close()
 	})
-	f.Fuzz(func(t *testing.T, script string) {
+	return func(t *testing.T, script string) {
 		if len(script) > 2000 || strings.Contains(script, "reboot") || strings.Contains(script, "poweroff") || strings.Contains(script, "halt") || strings.Contains(script, "shutdown") {
 			t.Skip("too long, or would switch the machine off under the next input")
 		}
@@ -54,7 +76,7 @@ func FuzzShell(f *testing.F) {
 		for _, p := range m.Processes() {
 			m.Kill(p.PID, machine.SIGKILL)
 		}
-	})
+	}
 }
 
 // limited keeps the beginning of what is written.

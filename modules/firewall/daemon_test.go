@@ -20,7 +20,7 @@ systemctl() { [ -z "$dead" ]; }
 nft() { [ "$5" = "$chain" ] && [ $now -ge ${from:-0} ]; }
 `
 
-func TestTheWaitForLoadedRules(t *testing.T) {
+func TestScenarioTheWaitForLoadedRules(t *testing.T) {
 	programs := t.TempDir()
 	pending := "#!/bin/sh\necho 'Status: enabled/running (pending changes)'\n"
 	require.NoError(t, os.WriteFile(filepath.Join(programs, "pve-firewall"), []byte(pending), 0o700))

@@ -40,12 +40,16 @@ func TestAScriptChangesHosts(t *testing.T) {
 	require.True(t, conn.Calls()[0].Mutates)
 }
 
+func TestScenarioAnEndlessScriptFailsTheTask(t *testing.T) {
+	pve1 := testkit.NewTarget(t, "pve1", testkit.NewConn(t, "pve1"))
+	require.ErrorContains(t, script(t, pve1, "while true do end", "").Apply(t.Context(), pve1), "exceeded its limit of")
+}
+
 func TestAScriptFailsTheTask(t *testing.T) {
 	for src, want := range map[string]string{
 		"\nerror('broken')":        "s.lua:2: broken",
 		`fail("no balancer")`:      "the script failed: no balancer",
 		`retry("not yet")`:         "retry() is only for gates",
-		`while true do end`:        "exceeded its limit of",
 		`self:run("false")`:        "s.lua:1:",
 		"local x = nil; x.y = 1":   "s.lua:1:",
 		`print(secret("unknown"))`: `does not pass the secret "unknown"`,

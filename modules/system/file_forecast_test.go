@@ -101,7 +101,7 @@ func TestScenarioPlanOfFileTasksIsWhatTheRunDoes(t *testing.T) {
 	}
 }
 
-func TestPlanRefusesWhatEarlierFileTasksPrevent(t *testing.T) {
+func TestScenarioPlanRefusesWhatEarlierFileTasksPrevent(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before  string
 		tasks   []string
@@ -133,7 +133,7 @@ func TestLaterFileTaskShowsNothingOfAnEarlierSecret(t *testing.T) {
 }
 
 // Each change is planned twice and then made twice, as by two hosts that share the directory.
-func TestFileTaskSucceedsAfterAnotherHostHasDoneTheSame(t *testing.T) {
+func TestScenarioFileTaskSucceedsAfterAnotherHostHasDoneTheSame(t *testing.T) {
 	for name, tt := range map[string]struct{ before, task, look, want string }{
 		"directory": {"", fileAt("a/d", `state = "directory" | parents = true`), "ls -A a", "d"},
 		"with mode": {"", fileAt("d", `state = "directory" | mode = "0750" | owner = "root"`), "ls -A; stat -c %a d", "d\n750"},
@@ -174,7 +174,7 @@ func TestBackupOnAShareKeepsTheOldContent(t *testing.T) {
 	require.Equal(t, map[string]int{"file /srv/nas/x": 1}, plans[0][0].Slots, "all hosts hold the same slot")
 }
 
-func TestEditThatFailsBeforeItsWriteIsUntouched(t *testing.T) {
+func TestScenarioEditThatFailsBeforeItsWriteIsUntouched(t *testing.T) {
 	for name, tt := range map[string]struct{ task, meanwhile string }{
 		"file, rejected": {fileAt("d/x", `content = "b" | validate = "false %s"`), ""},
 		"line, rejected": {lineAt("d/x", `line = "b" | validate = "false %s"`), ""},

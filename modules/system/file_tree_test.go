@@ -30,7 +30,7 @@ func (s scratch) runTask(task string) []module.Change {
 	return testkit.Converge(s.t, get(s.t, name), s.Target, s.args(args))
 }
 
-func TestATreeIsCopiedAndRemoved(t *testing.T) {
+func TestScenarioATreeIsCopiedAndRemoved(t *testing.T) {
 	source := sourceTree(t, `mkdir -p a/empty 'n
 l'; printf 'x\0y' >a/binary; echo run >a/run; chmod 700 a/run; ln -s ../../keep a/link; : >a/zero
 for name in -rf "it's \$HOME *" 'back\slash' .hidden 'n

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPromtoolPassesTheAlertRules(t *testing.T) {
+func TestScenarioPromtoolPassesTheAlertRules(t *testing.T) {
 	path, err := exec.LookPath("promtool")
 	if err != nil && os.Getenv("CI") != "true" {
 		t.Skip("promtool is not installed")

@@ -83,7 +83,7 @@ func (w workbench) download(architecture string) (string, error) {
 		dpkg-deb --field ./*.deb Version Architecture`)
 }
 
-func TestAptTrustsASignedRelease(t *testing.T) {
+func TestScenarioAptTrustsASignedRelease(t *testing.T) {
 	w := newWorkbench(t)
 	w.must(sign)
 	for _, architecture := range []string{"amd64", "arm64"} {
@@ -116,7 +116,7 @@ func TestAReleaseWithoutAKeyWarnsAndKeepsNoOldSignature(t *testing.T) {
 	require.Contains(t, out, "is not signed")
 }
 
-func TestAFailedReleaseKeepsTheEarlierOne(t *testing.T) {
+func TestScenarioAFailedReleaseKeepsTheEarlierOne(t *testing.T) {
 	w := newWorkbench(t)
 	w.must(`
 		mkdir bin

@@ -149,7 +149,7 @@ func TestAMessageThatItsServiceRefusesBlocksNoOther(t *testing.T) {
 	})
 }
 
-func TestABlockThatStaysBrokenIsReportedDailyAndItsMessagesDoNotPileUp(t *testing.T) {
+func TestScenarioABlockThatStaysBrokenIsReportedDailyAndItsMessagesDoNotPileUp(t *testing.T) {
 	inSite(t, func(t *testing.T, s *site) {
 		ann := s.machine("ann")
 		s.refuse = down("pager")
@@ -228,7 +228,7 @@ func TestAQuestionIsNotSentOnceItIsAnsweredOrOver(t *testing.T) {
 }
 
 // A controller is cut off after each event, with its messages delivered or not, and another one goes on.
-func TestATakeoverDeliversWhatIsOwedAndNothingTwice(t *testing.T) {
+func TestScenarioATakeoverDeliversWhatIsOwedAndNothingTwice(t *testing.T) {
 	events := attempt(event.ChangeStarted{}, question, answer, event.ChangeStarted{}, event.RunDone{Status: event.Changed})
 	night := notify.Run{Schedule: "night"}
 	for cut := 1; cut <= len(events); cut++ {

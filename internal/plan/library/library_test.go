@@ -76,7 +76,7 @@ func TestFetchTakesThePinnedCommitAndThenNeedsNoRepository(t *testing.T) {
 	}
 }
 
-func TestFetchOverHTTPS(t *testing.T) {
+func TestScenarioFetchOverHTTPS(t *testing.T) {
 	s := published(t, "sha1")
 	runGit(t, s.Location, "update-server-info")
 	server := httptest.NewTLSServer(http.FileServer(http.Dir(s.Location)))
@@ -91,7 +91,7 @@ func TestFetchOverHTTPS(t *testing.T) {
 	require.NotContains(t, err.Error(), "hunter2")
 }
 
-func TestAlteredFilesAreRefusedAndRestored(t *testing.T) {
+func TestScenarioAlteredFilesAreRefusedAndRestored(t *testing.T) {
 	s := published(t, "sha1")
 	requireFetch(t, s, Fetched)
 	later := s

@@ -21,7 +21,7 @@ printf '/dev/sda3 / btrfs rw 0 0\n/dev/sdc3 /data btrfs rw 0 0\n' >mounts
 echo 'UUID=2-2 /data btrfs nofail 0 0' >fstab
 `
 
-func TestDegradedBtrfs(t *testing.T) {
+func TestScenarioDegradedBtrfs(t *testing.T) {
 	const (
 		root    = "decide btrfs:/"
 		flagged = "echo 1 >fs/1-1/devinfo/1/missing; "

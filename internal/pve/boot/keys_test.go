@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAKeyThatWasLoadedByHand(t *testing.T) {
+func TestScenarioAKeyThatWasLoadedByHand(t *testing.T) {
 	const node = `wants=/etc/systemd/system/zfs-mount.service.wants
 mkdir -p $wants /etc/pve /proc/ /sys/module/zfs
 printf 'zfspool: vms\n\tpool tank/safe/vms\n\tcontent images\n\ndir: files\n\tpath /safe/pve\n\tcontent images\n' >/etc/pve/storage.cfg

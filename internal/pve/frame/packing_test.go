@@ -50,7 +50,7 @@ func askAll(ctx context.Context, t *testing.T, conn transport.Conn, reads ...fra
 	return maps.Collect(answers.All())
 }
 
-func TestPackingChangesNoAnswer(t *testing.T) {
+func TestScenarioPackingChangesNoAnswer(t *testing.T) {
 	reads := []frame.Read{
 		{Name: "absent", Seconds: 600, Command: "no-such-program"},
 		{Name: "arguments", Seconds: 600, Command: `sh -c 'echo "$#$1"' sh 'a b'`},

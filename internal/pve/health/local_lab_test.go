@@ -66,7 +66,7 @@ func TestScenarioWhatBreaksOnANodeIsFound(t *testing.T) {
 	})
 }
 
-func TestSSHDIsReportedWhereALiveMigrationFails(t *testing.T) {
+func TestScenarioSSHDIsReportedWhereALiveMigrationFails(t *testing.T) {
 	const file, options = " >/etc/ssh/sshd_config.d/a.conf; ", " >/etc/pve/datacenter.cfg"
 	for setUp, fails := range map[string]bool{
 		"echo AllowTcpForwarding local" + file:                                                  false,

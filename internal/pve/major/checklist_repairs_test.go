@@ -12,7 +12,7 @@ import (
 )
 
 // The scripts run twice, with the real sh and sed, on files in a temporary directory.
-func TestRepairsEditFilesAndRevert(t *testing.T) {
+func TestScenarioRepairsEditFilesAndRevert(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs GNU sed")
 	}

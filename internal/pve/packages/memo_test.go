@@ -154,7 +154,7 @@ func TestScenarioAPlanAsksAptAgainWhenAnythingHasChanged(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(h.dir, "var/log/apt/eipp.log.xz"))
 }
 
-func TestAPlanReadsEachKindOfChangeAsASimulationDoes(t *testing.T) {
+func TestScenarioAPlanReadsEachKindOfChangeAsASimulationDoes(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	depends := func(stanza, more string) string {
@@ -185,7 +185,7 @@ func TestScenarioAPlanGetsBackWhatTheLastOneFoundSettled(t *testing.T) {
 	require.Equal(t, "nothing", given(&Memo{Earlier: first.Used(), Version: "next"}))
 }
 
-func TestAFailedSimulationIsNotKept(t *testing.T) {
+func TestScenarioAFailedSimulationIsNotKept(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	h.write(statusOfRoot, stanza("one", "1.0", "Status: install ok installed\nDepends: absent\n"))
@@ -194,7 +194,7 @@ func TestAFailedSimulationIsNotKept(t *testing.T) {
 	require.Empty(t, kept)
 }
 
-func TestHostsWithTheSameInputsShareASimulationOnlyInAPlan(t *testing.T) {
+func TestScenarioHostsWithTheSameInputsShareASimulationOnlyInAPlan(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	ctx := new(Memo).In(t.Context())

@@ -72,7 +72,7 @@ func TestOnlyAPlainUpgradeIsKnownToLeaveNothing(t *testing.T) {
 	}
 }
 
-func TestTheSolverSkipsTheListsOnlyIfTheyOfferNothing(t *testing.T) {
+func TestScenarioTheSolverSkipsTheListsOnlyIfTheyOfferNothing(t *testing.T) {
 	t.Parallel()
 	current := offer("one", "1.0") + offer("two", "1.0")
 	essential := strings.Replace(offer("new", "1"), "Size:", "Essential: yes\nSize:", 1)
@@ -125,7 +125,7 @@ func TestScenarioARunRepeatsAReadThatHasFailed(t *testing.T) {
 	}
 }
 
-func TestARemarkDoesNotMakeARepeatedProbeUnread(t *testing.T) {
+func TestScenarioARemarkDoesNotMakeARepeatedProbeUnread(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	h.Program(t, "date", `echo using the legacy configuration >&2; exec /bin/date "$@"`)
@@ -154,7 +154,7 @@ func TestOriginOfAnArchive(t *testing.T) {
 	}
 }
 
-func TestASimulationOfTheStockIsRepeatedAfterAnyChange(t *testing.T) {
+func TestScenarioASimulationOfTheStockIsRepeatedAfterAnyChange(t *testing.T) {
 	t.Parallel()
 	h := newAptRoot(t)
 	h.write("stock/lists/a_Packages", "")

@@ -14,7 +14,7 @@ import (
 )
 
 // Three HA guests leave pve1. pve2 has two small guests that are not under HA, pve3 a big one.
-func TestEachSchedulerIsPredicted(t *testing.T) {
+func TestScenarioEachSchedulerIsPredicted(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ release, scheduler, want string }{
 		{"8.4.14", "static", "[pve2 pve3 pve3]"},

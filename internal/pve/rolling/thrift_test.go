@@ -194,7 +194,7 @@ func migrationRatios(tb testing.TB, draws uint64, more ...uint64) (planned, made
 	return planned, made
 }
 
-func TestGuestsMigrateHardlyMoreOftenThanTheyMust(t *testing.T) {
+func TestScenarioGuestsMigrateHardlyMoreOftenThanTheyMust(t *testing.T) {
 	t.Parallel()
 	// The seeds beyond the first draws are of clusters with little room.
 	planned, _ := migrationRatios(t, 16, 112, 129, 229, 245, 252, 292, 312, 328, 344, 468, 582)

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAClusterShowsTheDriftThatItsScheduleHasFound(t *testing.T) {
+func TestScenarioAClusterShowsTheDriftThatItsScheduleHasFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := serve(t, newLab(t, 1), labSite+`
 schedule "watch" {

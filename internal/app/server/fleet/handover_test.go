@@ -31,7 +31,7 @@ func handedOver(t *testing.T) (w *onLab, run string) {
 }
 
 // A shutdown waits only while the run is running, and then takes the network down.
-func TestARunThatHandsOverRunsUntilItsMessageIsSent(t *testing.T) {
+func TestScenarioARunThatHandsOverRunsUntilItsMessageIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := serve(t, newLab(t, 1), twoTasks+`
 secret "pager" { file = "pager" }
@@ -77,7 +77,7 @@ func TestScenarioTheServerGoesOnWithWhatItHandedOver(t *testing.T) {
 	}
 }
 
-func TestAResumeThroughTheServerNeedsTheApprovedFiles(t *testing.T) {
+func TestScenarioAResumeThroughTheServerNeedsTheApprovedFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, run := handedOver(t)
 		writeSite(t, w.Dir, strings.Replace(twoTasks, "/etc/greeting", "/etc/other", 1))

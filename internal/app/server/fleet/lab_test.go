@@ -218,7 +218,7 @@ schedule "nightly" {
 	})
 }
 
-func TestAnotherControllersRunIsFollowedAndAnswered(t *testing.T) {
+func TestScenarioAnotherControllersRunIsFollowedAndAnswered(t *testing.T) {
 	site := strings.Replace(labSite, `task "file"`, "task \"pause\" \"look\" { prompt = \"Ready?\" }\ntask \"file\"", 1)
 	synctest.Test(t, func(t *testing.T) {
 		w := serve(t, newLab(t, 1), site)

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheOverviewShowsAnEndlessPauseAndThenItsProblem(t *testing.T) {
+func TestScenarioTheOverviewShowsAnEndlessPauseAndThenItsProblem(t *testing.T) {
 	const site = `
 cluster "prod" {
   node "pve1" { address = "192.0.2.11" }

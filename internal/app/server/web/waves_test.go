@@ -159,7 +159,7 @@ func TestScenarioTheNextUpgradeHeedsASoakThatEndsInAWindow(t *testing.T) {
 	})
 }
 
-func TestARunbookOfSeveralClustersIsAppliedToOneAndComparedWithEach(t *testing.T) {
+func TestScenarioARunbookOfSeveralClustersIsAppliedToOneAndComparedWithEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, lab := onWaves(t)
 		const form = "/runbooks/north/base?cluster=tokyo"
