@@ -7,13 +7,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
 func TestLaterGuestsStartWhileOneIsLocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target := labkit.New(t, 1, nil)
+		target := testkit.NewTarget(t, "pve1", testkit.NewConn(t, "pve1"))
 		var queue StartQueue
 		var started []int
 		for _, id := range []int{100, 101} {
